@@ -44,7 +44,7 @@ export class MemoryEngine implements Engine {
   skippedMs = 0;
   isStopped = false;
   waitingClaims = 0;
-  private readonly store = new MemoryStateStore();
+  readonly store = new MemoryStateStore();
 
   write(command: ClientCommand): Promise<CommandOutcome> {
     if (this.failure) return Promise.reject(this.failure);
@@ -56,7 +56,7 @@ export class MemoryEngine implements Engine {
 
   /** A claim without a free object waits until its client disconnects. */
   async claim(
-    { ns, filter, owner, ttlMs, limit, waitMs, idempotency }: ClaimRequest,
+    { ns, filter, owner, ttlMs, limit, waitMs, idempotency, provenance }: ClaimRequest,
     { signal }: { readonly signal: AbortSignal },
   ): Promise<CommandOutcome> {
     if (this.failure) throw this.failure;
@@ -70,7 +70,7 @@ export class MemoryEngine implements Engine {
       await new Promise((resolve) => signal.addEventListener('abort', resolve));
       this.waitingClaims--;
     }
-    return this.run({ kind: 'claim', ns, owner, ttlMs, candidates, idempotency });
+    return this.run({ kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance });
   }
 
   /** Applies a command directly, including commands that clients cannot send. */

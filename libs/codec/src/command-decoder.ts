@@ -127,10 +127,14 @@ export type CommandView =
 /** Flags that each kind of command supports. */
 const KNOWN_FLAGS: Readonly<Record<number, number>> = {
   [CommandKind.write]:
-    CommandFlag.idempotency | CommandFlag.fence | CommandFlag.budget | CommandFlag.createdAt,
+    CommandFlag.idempotency |
+    CommandFlag.fence |
+    CommandFlag.budget |
+    CommandFlag.createdAt |
+    CommandFlag.provenance,
   [CommandKind.lease]: CommandFlag.idempotency,
-  [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence,
-  [CommandKind.claim]: CommandFlag.idempotency,
+  [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
+  [CommandKind.claim]: CommandFlag.idempotency | CommandFlag.provenance,
 };
 
 /** Reads a command without decoding its strings. Throws {@link CodecError} if this version can't read it. */
@@ -156,8 +160,8 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   } else if (kind === CommandKind.remove) {
     view = { tsMs, ...guards, ...readRemove(reader) };
   } else if (kind === CommandKind.claim) {
-    const { idempotency } = guards;
-    view = { tsMs, idempotency, ...readClaim(reader) };
+    const { idempotency, provenance } = guards;
+    view = { tsMs, idempotency, provenance, ...readClaim(reader) };
   } else if (kind === CommandKind.streams) {
     view = { tsMs, ...readStreams(reader) };
   } else if (kind === CommandKind.expire || kind === CommandKind.expireServed) {
@@ -245,14 +249,7 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
   switch (view.kind) {
     case 'write': {
       const operations = view.operations.map((operation) => decodeOperation(bytes, operation));
-      const { ns, idempotency, fence, budgetBytes, withCreatedAt } = view;
-      const guards = {
-        ...(idempotency ? { idempotency } : {}),
-        ...(fence ? { fence } : {}),
-        ...(budgetBytes === undefined ? {} : { budgetBytes }),
-        ...(withCreatedAt ? { withCreatedAt } : {}),
-      };
-      return { command: { kind: 'write', ns, operations, ...guards }, tsMs };
+      return { command: { kind: 'write', ns: view.ns, operations, ...presentGuards(view) }, tsMs };
     }
     case 'lease': {
       const { ns, action, key, owner, token, ttlMs, idempotency } = view;
@@ -269,14 +266,12 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       return { command, tsMs };
     }
     case 'remove': {
-      const { kind, ns, objects, hasMore, idempotency, fence } = view;
-      const guards = { ...(idempotency ? { idempotency } : {}), ...(fence ? { fence } : {}) };
-      return { command: { kind, ns, objects, hasMore, ...guards }, tsMs };
+      const { kind, ns, objects, hasMore } = view;
+      return { command: { kind, ns, objects, hasMore, ...presentGuards(view) }, tsMs };
     }
     case 'claim': {
-      const { ns, owner, ttlMs, candidates, idempotency } = view;
-      const command = { kind: 'claim', ns, owner, ttlMs, candidates } as const;
-      return { command: { ...command, ...(idempotency ? { idempotency } : {}) }, tsMs };
+      const { kind, ns, owner, ttlMs, candidates } = view;
+      return { command: { kind, ns, owner, ttlMs, candidates, ...presentGuards(view) }, tsMs };
     }
     case 'streams':
       return { command: { kind: 'streams', ns: view.ns, operations: view.operations }, tsMs };
@@ -309,6 +304,11 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       return { command: { kind: 'build', ns, limit, limitBytes }, tsMs };
     }
   }
+}
+
+function presentGuards({ idempotency, fence, budgetBytes, withCreatedAt, provenance }: Guards): Guards {
+  const guards = Object.entries({ idempotency, fence, budgetBytes, withCreatedAt, provenance });
+  return Object.fromEntries(guards.filter(([, value]) => value !== undefined));
 }
 
 function readClaim(reader: ByteReader): ClaimCommand {

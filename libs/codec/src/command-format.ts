@@ -1,4 +1,4 @@
-import type { Fence, IdempotencyKey, LeaseCommand } from '#contracts';
+import type { Fence, IdempotencyKey, LeaseCommand, Provenance } from '#contracts';
 import type { ByteReader } from './byte-reader';
 import { CodecError } from './codec-error';
 import { type ByteWriter, sizedLength, varintLength } from './byte-writer';
@@ -45,6 +45,7 @@ export const CommandFlag = {
   fence: 0x02,
   budget: 0x04,
   createdAt: 0x08,
+  provenance: 0x10,
   extensions: 0x80,
 } as const;
 export const PatchFormat = { merge: 1, json: 2 } as const;
@@ -56,27 +57,33 @@ export interface Guards {
   readonly fence?: Fence;
   readonly budgetBytes?: number;
   readonly withCreatedAt?: true;
+  readonly provenance?: Provenance | undefined;
 }
 
 /** Flags for the guards that are present. */
-export function guardFlags({ idempotency, fence, budgetBytes, withCreatedAt }: Guards): number {
+export function guardFlags({ idempotency, fence, budgetBytes, withCreatedAt, provenance }: Guards): number {
   return (
     (idempotency ? CommandFlag.idempotency : 0) |
     (fence ? CommandFlag.fence : 0) |
     (budgetBytes === undefined ? 0 : CommandFlag.budget) |
-    (withCreatedAt ? CommandFlag.createdAt : 0)
+    (withCreatedAt ? CommandFlag.createdAt : 0) |
+    (provenance ? CommandFlag.provenance : 0)
   );
 }
 
-export function guardsLength({ idempotency, fence, budgetBytes }: Guards): number {
+export function guardsLength({ idempotency, fence, budgetBytes, provenance }: Guards): number {
   let bytes = 0;
   if (idempotency) bytes += stringLength(idempotency.key) + stringLength(idempotency.fingerprint);
   if (fence) bytes += stringLength(fence.key) + varintLength(fence.token);
   if (budgetBytes !== undefined) bytes += varintLength(budgetBytes);
+  if (provenance) bytes += stringLength(provenance.by ?? '') + stringLength(provenance.trace ?? '');
   return bytes;
 }
 
-export function writeGuards(writer: ByteWriter, { idempotency, fence, budgetBytes }: Guards): void {
+export function writeGuards(
+  writer: ByteWriter,
+  { idempotency, fence, budgetBytes, provenance }: Guards,
+): void {
   if (idempotency) {
     writer.string(idempotency.key);
     writer.string(idempotency.fingerprint);
@@ -86,6 +93,10 @@ export function writeGuards(writer: ByteWriter, { idempotency, fence, budgetByte
     writer.varint(fence.token);
   }
   if (budgetBytes !== undefined) writer.varint(budgetBytes);
+  if (provenance) {
+    writer.string(provenance.by ?? '');
+    writer.string(provenance.trace ?? '');
+  }
 }
 
 export function readGuards(flags: number, reader: ByteReader): Guards {
@@ -95,6 +106,10 @@ export function readGuards(flags: number, reader: ByteReader): Guards {
     fence: flags & CommandFlag.fence ? { key: reader.string(), token: reader.varint() } : undefined,
     budgetBytes: flags & CommandFlag.budget ? reader.varint() : undefined,
     withCreatedAt: flags & CommandFlag.createdAt ? true : undefined,
+    provenance:
+      flags & CommandFlag.provenance
+        ? { by: reader.string() || undefined, trace: reader.string() || undefined }
+        : undefined,
   };
 }
 

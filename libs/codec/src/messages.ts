@@ -5,6 +5,7 @@ import type {
   CommandOutcome,
   CommitSeq,
   OperationResult,
+  Provenance,
   ReadOutcome,
   ReadRequest,
   ReplacedVersion,
@@ -214,7 +215,8 @@ type BatchHead = readonly [
   prevCommitSeq: number,
   tsMs: number,
   events: readonly EventHead[],
-  streams?: readonly string[],
+  streams?: readonly string[] | null,
+  provenance?: Provenance,
 ];
 type RowHead = readonly [id: string, commitSeq: number, tsMs: number];
 
@@ -222,25 +224,31 @@ type RowHead = readonly [id: string, commitSeq: number, tsMs: number];
 export function encodeChangeBatches(batches: readonly ChangeBatch[]): Uint8Array {
   const objects: Uint8Array[] = [];
   const replacedObjects: Uint8Array[] = [];
-  const head = batches.map(({ ns, commitSeq: seq, prevCommitSeq, tsMs, events, streams }): BatchHead => {
-    const heads = events.map((event) => eventHead(event, objects, replacedObjects));
-    const batch = [ns, seq, prevCommitSeq, tsMs, heads] as const;
-    return streams === undefined ? batch : [...batch, streams];
-  });
+  const head = batches.map(
+    ({ ns, commitSeq: seq, prevCommitSeq, tsMs, events, streams, provenance }): BatchHead => {
+      const heads = events.map((event) => eventHead(event, objects, replacedObjects));
+      const batch = [ns, seq, prevCommitSeq, tsMs, heads] as const;
+      if (provenance) return [...batch, streams ?? null, provenance];
+      return streams === undefined ? batch : [...batch, streams];
+    },
+  );
   return pack(MessageKind.changeBatches, head, [...objects, ...replacedObjects]);
 }
 
 /** Objects in the result are views of `bytes`. Throws {@link CodecError} on malformed input. */
 export function decodeChangeBatches(bytes: Uint8Array): readonly ChangeBatch[] {
   const { head, blobs } = unpack(MessageKind.changeBatches, bytes);
-  const batches = (rowsOf(head, 5) as readonly BatchHead[]).map(([ns, seq, prev, tsMs, events, streams]) => ({
-    ns,
-    commitSeq: positionOf(seq),
-    prevCommitSeq: positionOf(prev),
-    tsMs,
-    events: rowsOf(events, 4) as readonly EventHead[],
-    ...(streams === undefined ? {} : { streams: textsOf(streams) }),
-  }));
+  const batches = (rowsOf(head, 5) as readonly BatchHead[]).map(
+    ([ns, seq, prev, tsMs, events, streams, provenance]) => ({
+      ns,
+      commitSeq: positionOf(seq),
+      prevCommitSeq: positionOf(prev),
+      tsMs,
+      events: rowsOf(events, 4) as readonly EventHead[],
+      ...(streams === undefined || streams === null ? {} : { streams: textsOf(streams) }),
+      ...(provenance ? { provenance } : {}),
+    }),
+  );
   let next = 0;
   let nextReplaced = 0;
   for (const { events } of batches) for (const [eventType] of events) if (eventType === 'p') nextReplaced++;

@@ -3,6 +3,14 @@ import type { CommitSeq } from './identifiers';
 /** Tags of an object. Either parsed from JSON or created without a prototype, because a key may be `__proto__`. */
 export type Tags = Readonly<Record<string, string>>;
 
+/** The origin of a change. Neither field is empty. */
+export interface Provenance {
+  /** The author: the `sub` or `jti` of the token, or the `X-Actor` header on a server without keys. */
+  readonly by?: string | undefined;
+  /** The `traceparent` header of the request. */
+  readonly trace?: string | undefined;
+}
+
 /** A version that a change replaced or removed. Filters compare it to find out whether an object stops matching. */
 export interface ReplacedVersion {
   readonly type: string;
@@ -42,6 +50,7 @@ export interface ChangeBatch {
   /** The leader's time of the proposal, in milliseconds since 1970. Never decreases within a group. */
   readonly tsMs: number;
   readonly events: readonly ChangeEvent[];
+  readonly provenance?: Provenance | undefined;
   /** Ids of the streams that the command created, changed or deleted. Such a batch has no events. */
   readonly streams?: readonly string[] | undefined;
 }

@@ -5,7 +5,10 @@ import type { QueryRequest } from './reads';
 export type ClaimFilter = Pick<QueryRequest, 'tags' | 'type' | 'prefix' | 'where'>;
 
 /** A client's request for work. The leader chooses the objects and proposes a {@link ClaimCommand}. */
-export interface ClaimRequest extends Pick<ClaimCommand, 'ns' | 'owner' | 'ttlMs' | 'idempotency'> {
+export interface ClaimRequest extends Pick<
+  ClaimCommand,
+  'ns' | 'owner' | 'ttlMs' | 'idempotency' | 'provenance'
+> {
   readonly filter: ClaimFilter;
   /** Maximum number of objects. */
   readonly limit: number;

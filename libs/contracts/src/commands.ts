@@ -1,6 +1,6 @@
 import type { CommitSeq, GroupId } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
-import type { ChangeBatch, Tags } from './changes';
+import type { ChangeBatch, Provenance, Tags } from './changes';
 import type { StreamResult, StreamsCommand } from './streams';
 
 /**
@@ -88,6 +88,7 @@ export interface WriteCommand {
   readonly kind: 'write';
   readonly ns: string;
   readonly operations: readonly Operation[];
+  readonly provenance?: Provenance | undefined;
   readonly fence?: Fence;
   readonly idempotency?: IdempotencyKey;
   /**
@@ -129,6 +130,7 @@ export interface RemoveCommand {
   readonly objects: readonly ObjectVersion[];
   /** Whether the query matches further objects. Part of the outcome, so that a retry returns it too. */
   readonly hasMore: boolean;
+  readonly provenance?: Provenance | undefined;
   readonly fence?: Fence;
   readonly idempotency?: IdempotencyKey;
 }
@@ -146,6 +148,7 @@ export interface ClaimCommand {
   readonly ttlMs: number;
   /** Objects that the leader has found free. Their versions show that they still match the client's filter. */
   readonly candidates: readonly ObjectVersion[];
+  readonly provenance?: Provenance | undefined;
   readonly idempotency?: IdempotencyKey;
 }
 

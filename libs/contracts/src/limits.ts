@@ -59,6 +59,8 @@ export const LIMITS = {
   fieldIndexPathCharacters: 256,
   /** Entries in the `fields` list of a query. */
   queryFields: 64,
+  /** Length of the author of a change, in characters. */
+  actorCharacters: 256,
   /** Length of an idempotency key, in characters. */
   idempotencyKeyCharacters: 255,
   /** Lifetime of an idempotency record (24 hours). */

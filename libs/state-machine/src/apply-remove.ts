@@ -21,6 +21,7 @@ export function applyRemove(state: BatchState, view: RemoveView, tsMs: number): 
   const stale = checkFence(state, view, ns?.number ?? counters.nextNamespace, tsMs);
   if (stale) return stale;
   state.workBytes += view.objects.length * DELETION_BYTES;
+  const { provenance } = view;
   let { hasMore } = view;
   const seq = (counters.commitSeq + 1) as CommitSeq;
   const prevCommitSeq = ns?.commitSeq ?? (0 as CommitSeq);
@@ -36,7 +37,7 @@ export function applyRemove(state: BatchState, view: RemoveView, tsMs: number): 
       hasMore = true;
       continue;
     }
-    const place = { ns, seq, operation: events.length, tsMs, prevCommitSeq };
+    const place = { ns, seq, operation: events.length, tsMs, prevCommitSeq, provenance };
     events.push(state.deleteObject(place, key, idBytes, head, 'delete'));
   }
   const result = { kind: 'removed', count: events.length, hasMore } as const;
@@ -45,6 +46,6 @@ export function applyRemove(state: BatchState, view: RemoveView, tsMs: number): 
   state.commit(ns, seq, tsMs, events.length);
   return {
     outcome: { kind: 'done', commitSeq: seq, results: [result] },
-    changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events }],
+    changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events, provenance }],
   };
 }

@@ -77,6 +77,7 @@ export function applyWrite(
   const ns = existing ?? state.createNamespace(view.ns);
   const prevCommitSeq = ns.commitSeq;
   const seq = (state.counters.commitSeq + 1) as CommitSeq;
+  const { provenance } = view;
   const results: OperationResult[] = [];
   const events: ChangeEvent[] = [];
   targets.forEach((target, operation) => {
@@ -84,14 +85,14 @@ export function applyWrite(
       results.push(checked(target));
       return;
     }
-    const place: ChangePlace = { ns, seq, operation, tsMs, prevCommitSeq };
+    const place: ChangePlace = { ns, seq, operation, tsMs, prevCommitSeq, provenance };
     const event = change(state, view, target, place, builder);
     events.push(event);
     results.push(event.object ? { kind: 'object', json: event.object } : { kind: 'deleted' });
   });
   state.commit(ns, seq, tsMs, events.length);
   const outcome: CommandOutcome = { kind: 'done', commitSeq: seq, results };
-  return { outcome, changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events }] };
+  return { outcome, changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events, provenance }] };
 }
 
 /** Rejects a write with a fencing token unless the lease is held with that token, by the time of the log. */
@@ -265,6 +266,7 @@ function change(
     attempts,
     tsMs,
     expiresAtMs: ttlSeconds === undefined ? 0 : tsMs + ttlSeconds * 1000,
+    provenance: place.provenance,
     prevCommitSeq: place.prevCommitSeq,
     endedSeq: stored?.commitSeq ?? 0,
     endedOperation: stored?.operation ?? 0,

@@ -1,5 +1,5 @@
 import { encodeUtf8 } from '#codec';
-import type { ChangeEvent, CommitSeq } from '#contracts';
+import type { ChangeEvent, CommitSeq, Provenance } from '#contracts';
 import {
   ChangeRow,
   decodeCommit,
@@ -46,6 +46,7 @@ export interface ChangePlace {
   readonly tsMs: number;
   /** The commit position of the namespace's last change before this command. */
   readonly prevCommitSeq: CommitSeq;
+  readonly provenance?: Provenance | undefined;
 }
 
 /** A version to store, and the fields that its head has in addition to the row. */
@@ -187,7 +188,7 @@ export class BatchState {
       idBytes: id.length,
       labelBytes: labels.length,
     };
-    this.rows.put(changeKey(ns.number, seq, operation), encodeDeletion(change, id, labels));
+    this.rows.put(changeKey(ns.number, seq, operation), encodeDeletion(change, id, labels, place.provenance));
     this.changeIndexRows(ns.number, id, labels, 'delete');
     this.updateFieldIndexes(ns, id, previous, undefined);
     return new CommittedChange(id, labels, reason, labels);

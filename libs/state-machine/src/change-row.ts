@@ -1,5 +1,5 @@
-import { ByteReader, ByteWriter, decodeUtf8, varintLength } from '#codec';
-import type { ChangeEvent, CommitSeq, ReplacedVersion, Tags } from '#contracts';
+import { ByteReader, ByteWriter, decodeUtf8, utf8Length, varintLength } from '#codec';
+import type { ChangeEvent, CommitSeq, Provenance, ReplacedVersion, Tags } from '#contracts';
 import { ChangeKind } from './format';
 import { readLabels } from './head-row';
 
@@ -52,7 +52,10 @@ export class ChangeRow {
     return this.row.subarray(this.labelStart, this.jsonStart);
   }
 
-  /** The object, as returned by a GET: a view of the row. This and all properties below exist only for puts. */
+  /**
+   * A view of the row: the object, as returned by a GET, or the provenance of a deletion. All properties below exist only
+   * for puts.
+   */
   get json(): Uint8Array {
     return this.row.subarray(this.jsonStart);
   }
@@ -108,11 +111,18 @@ export function writePutFields(writer: ByteWriter, fields: PutFields): void {
   writer.u32(fields.bodyBytes);
 }
 
-export function encodeDeletion(fields: ChangeFields, id: Uint8Array, labels: Uint8Array): Uint8Array {
-  const writer = new ByteWriter(FIXED_BYTES + id.length + labels.length);
+export function encodeDeletion(
+  fields: ChangeFields,
+  id: Uint8Array,
+  labels: Uint8Array,
+  provenance?: Provenance,
+): Uint8Array {
+  const json = provenance ? JSON.stringify({ by: provenance.by, trace: provenance.trace }) : '';
+  const writer = new ByteWriter(FIXED_BYTES + id.length + labels.length + utf8Length(json));
   writeFields(writer, fields.kind, fields);
   writer.raw(id);
   writer.raw(labels);
+  writer.text(json);
   return writer.finish();
 }
 

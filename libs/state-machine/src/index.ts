@@ -28,3 +28,4 @@ export { digestOfPiece, rowsOfPiece, stateDigest, type StatePiece, StatePieces }
 export { toMessages } from './streams/json-messages';
 export { feedPosition } from './streams/read-feed';
 export { findValue } from './json-spans';
+export { readProvenance } from './object-row';

@@ -1,4 +1,5 @@
-import { ByteReader, ByteWriter, encodeUtf8, type PutView, type Span, allocate } from '#codec';
+import { allocate, ByteReader, ByteWriter, decodeUtf8, encodeUtf8, type PutView, type Span } from '#codec';
+import type { Provenance } from '#contracts';
 import { BODY_OFFSET_AT, type ChangeRow, writePutFields } from './change-row';
 
 /** Returns the hex digest of `bytes`. Must be pure and equal on every node. The server uses SHA-256. */
@@ -13,6 +14,7 @@ export interface VersionFields {
   /** 0 if there is none. */
   readonly notBeforeMs: number;
   readonly attempts: number;
+  readonly provenance?: Provenance | undefined;
   readonly tsMs: number;
   /** 0 if the object never expires. */
   readonly expiresAtMs: number;
@@ -50,6 +52,8 @@ const PIECES = {
   createdAt: encodeUtf8(',"created_at":"'),
   notBefore: encodeUtf8(',"not_before":"'),
   attempts: encodeUtf8(',"attempts":'),
+  by: encodeUtf8(',"by":'),
+  trace: encodeUtf8(',"trace":'),
   ts: encodeUtf8(',"ts":"'),
   end: encodeUtf8('"}'),
 };
@@ -125,7 +129,9 @@ export class ObjectRowBuilder {
     row.patchU32(BODY_OFFSET_AT, body.start);
     row.raw(id);
     row.raw(labels);
-    row.copy(json, 0, startOfEnd(json));
+    const end = startOfEnd(json);
+    if (end < 0) throw new Error('stored object without a commit position');
+    row.copy(json, 0, end);
     return this.finish(fields);
   }
 
@@ -142,6 +148,8 @@ export class ObjectRowBuilder {
       row.raw(PIECES.attempts);
       row.text(String(fields.attempts));
     }
+    if (fields.provenance?.by) this.writeText(PIECES.by, fields.provenance.by);
+    if (fields.provenance?.trace) this.writeText(PIECES.trace, fields.provenance.trace);
     row.raw(PIECES.ts);
     row.text(formatTime(fields.tsMs));
     row.raw(PIECES.end);
@@ -149,6 +157,11 @@ export class ObjectRowBuilder {
     const bytes = allocate(built.length);
     bytes.set(built);
     return bytes;
+  }
+
+  private writeText(piece: Uint8Array, text: string): void {
+    this.row.raw(piece);
+    this.row.text(JSON.stringify(text));
   }
 
   private writeTime(piece: Uint8Array, ms: number): void {
@@ -170,16 +183,23 @@ export class ObjectRowBuilder {
   }
 }
 
+/** Returns the author and the trace of a change. Doesn't parse the body of a put. */
+export function readProvenance({ isPut, json }: Pick<ChangeRow, 'isPut' | 'json'>): Provenance | undefined {
+  const start = isPut ? startOfEnd(json) : 0;
+  if (json.length === 0 || start < 0) return undefined;
+  const fields = isPut ? `{${decodeUtf8(json, start + '",'.length)}` : decodeUtf8(json);
+  const { by, trace } = JSON.parse(fields) as Provenance;
+  return by === undefined && trace === undefined ? undefined : { by, trace };
+}
+
 /**
- * Returns the offset of the fields behind the digest. They contain only numbers and times, so the last occurrence of the
+ * Returns the offset of the fields behind the digest, or -1. Quotes in their values are escaped, so the last occurrence of the
  * first field's name is the field itself.
  */
 function startOfEnd(json: Uint8Array): number {
   const { commitSeq } = PIECES;
   let at = json.length - commitSeq.length;
-  while (!commitSeq.every((byte, index) => json[at + index] === byte)) {
-    if (--at < 0) throw new Error('stored object without a commit position');
-  }
+  while (at >= 0 && !commitSeq.every((byte, index) => json[at + index] === byte)) at--;
   return at;
 }
 

@@ -5,6 +5,7 @@ import { ChangeKind, Table } from './format';
 import { changeKey, commitKey, namespacePrefix, prefixRange, readCommitKey, readPosition } from './keys';
 import { readNamespace } from './namespaces';
 import type { StateReader } from './state-reader';
+import { readProvenance } from './object-row';
 
 /** Bytes that each change adds to a page besides its object. */
 const EVENT_BYTES = 64;
@@ -43,7 +44,14 @@ export function readChanges(
     if (open?.commitSeq !== seq) {
       if (open && bytes >= maxBytes) return { batches, through: open.commitSeq };
       events = [];
-      open = { ns, commitSeq: seq, prevCommitSeq: change.prevCommitSeq, tsMs: change.tsMs, events };
+      open = {
+        ns,
+        commitSeq: seq,
+        prevCommitSeq: change.prevCommitSeq,
+        tsMs: change.tsMs,
+        events,
+        provenance: readProvenance(change),
+      };
       batches.push(open);
     }
     if (change.kind === ChangeKind.streams) {

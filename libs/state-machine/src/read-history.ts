@@ -7,7 +7,7 @@ import { ChangeKind } from './format';
 import { HeadRow } from './head-row';
 import { changeKey, commitKey, headKey, readCommitKey, versionKey } from './keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
-import { formatTime } from './object-row';
+import { formatTime, readProvenance } from './object-row';
 import { firstAvailable } from './read-changes';
 import type { StateReader } from './state-reader';
 import { decodeVersionEntry } from './version-index';
@@ -140,9 +140,10 @@ function versionOf(reader: StateReader, ns: number, seq: CommitSeq, operation: n
   return { seq, row: new ChangeRow(row) };
 }
 
-function deletionJson({ ns, id }: HistoryRequest, seq: CommitSeq, { kind, tsMs }: ChangeRow): Uint8Array {
-  const reason = kind === ChangeKind.expired ? 'expired' : 'delete';
-  return encodeUtf8(JSON.stringify({ id, ns, deleted: true, reason, commit_seq: seq, ts: formatTime(tsMs) }));
+function deletionJson({ ns, id }: HistoryRequest, seq: CommitSeq, row: ChangeRow): Uint8Array {
+  const reason = row.kind === ChangeKind.expired ? 'expired' : 'delete';
+  const deletion = { id, ns, deleted: true, reason, commit_seq: seq, ts: formatTime(row.tsMs) };
+  return encodeUtf8(JSON.stringify({ ...deletion, ...readProvenance(row) }));
 }
 
 /**

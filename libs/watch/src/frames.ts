@@ -1,4 +1,5 @@
-import type { ChangeBatch, CommitSeq, ScannedObject } from '#contracts';
+import type { ChangeBatch, CommitSeq, Provenance, ScannedObject } from '#contracts';
+import { readProvenance } from '#state-machine';
 import { ComparedObjects, type Delivery } from './filter';
 import type { WatchEndReason } from './types';
 
@@ -35,8 +36,9 @@ export function endFrame(reason: WatchEndReason): Uint8Array {
  * breaks.
  */
 export function initialFrame(ns: string, row: ScannedObject): Uint8Array {
+  const provenance = readProvenance({ isPut: true, json: row.json });
   return spliceObject(
-    `data: {"type":"PUT","ns":${JSON.stringify(ns)},"id":${JSON.stringify(row.id)},"commit_seq":${row.commitSeq},"ts":"${timestamp(row.tsMs)}","object":`,
+    `data: {"type":"PUT","ns":${JSON.stringify(ns)},"id":${JSON.stringify(row.id)},"commit_seq":${row.commitSeq},"ts":"${timestamp(row.tsMs)}"${provenanceFields(provenance)},"object":`,
     row.json,
   );
 }
@@ -62,17 +64,22 @@ export class BatchFrames {
   }
 
   private encode(index: number, delivery: Delivery, withId: boolean): Uint8Array {
-    const { ns, commitSeq, tsMs, events } = this.batch;
+    const { ns, commitSeq, tsMs, events, provenance } = this.batch;
     const event = events[index];
     if (event === undefined) throw new Error(`no event ${index} in the batch at ${commitSeq}`);
     const idLine = withId ? `id: ${commitSeq}\n` : '';
     const type = EVENT_TYPES[delivery];
-    const head = `${idLine}data: {"type":"${type}","ns":${JSON.stringify(ns)},"id":${JSON.stringify(event.id)},"commit_seq":${commitSeq},"ts":"${timestamp(tsMs)}"`;
+    const head = `${idLine}data: {"type":"${type}","ns":${JSON.stringify(ns)},"id":${JSON.stringify(event.id)},"commit_seq":${commitSeq},"ts":"${timestamp(tsMs)}"${provenanceFields(provenance)}`;
     if (delivery === 'leave') return encoder.encode(`${head}}\n\n`);
     if (delivery === 'delete') return encoder.encode(`${head},"reason":"${event.reason ?? 'delete'}"}\n\n`);
     if (event.object === undefined) throw new Error(`put event without its object at ${commitSeq}`);
     return spliceObject(`${head},"object":`, event.object);
   }
+}
+
+function provenanceFields(provenance: Provenance | undefined): string {
+  const by = provenance?.by ? `,"by":${JSON.stringify(provenance.by)}` : '';
+  return provenance?.trace ? `${by},"trace":${JSON.stringify(provenance.trace)}` : by;
 }
 
 function timestamp(ms: number): string {

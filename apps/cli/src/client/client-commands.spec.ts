@@ -102,13 +102,25 @@ test('delete with conditions repeats the request until nothing matches', async (
   );
 });
 
-test('history prints the versions of an object', async () => {
-  const deletion = { id: 'task-1', deleted: true, reason: 'expired', commit_seq: 14, ts: 't2' };
-  node.reply = { status: 200, text: JSON.stringify([deletion, { ...OBJECT, ts: 't1' }]) };
+test('history prints the time, the author and the changes of each version', async () => {
+  const stored = { ...OBJECT, type: 'task', tags: {}, created_seq: 12 };
+  const versions = [
+    { deleted: true, reason: 'expired', id: 'task-1', commit_seq: 14, ts: 't3' },
+    { ...stored, commit_seq: 13, ts: 't2', by: 'coder', body: { status: 'done', steps: [1, 2] } },
+    { ...stored, commit_seq: 12, ts: 't1', by: 'planner', body: { status: 'open', steps: [1], due: 3 } },
+  ];
+  node.reply = { status: 200, text: JSON.stringify(versions) };
   const { out } = await run(['history', 'agent://demo', 'task-1'], { isInteractive: true });
-  expect(out).toBe(`VERSION  TIME  BODY
-14       t2    (expired)
-12       t1    {"status":"running"}
+  expect(out).toBe(`version 14  t3  expired
+version 13  t2  changed by coder
+  ~ body.status: "open" -> "done"
+  + body.steps[1]: 2
+  - body.due: 3
+version 12  t1  created by planner
+  + type: "task"
+  + body.status: "open"
+  + body.steps: [1]
+  + body.due: 3
 `);
   expect(node.received[0]?.url).toBe(`${NS}/objects/task-1/history?limit=1000`);
 });

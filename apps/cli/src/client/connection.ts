@@ -17,6 +17,7 @@ import { CommandFailure, type Terminal, UsageError } from '../terminal';
 export interface ConnectionOptions {
   readonly endpoint?: string;
   readonly token?: string;
+  readonly actor?: string;
   readonly output?: 'table' | 'json';
 }
 
@@ -33,7 +34,8 @@ export function withEndpointOptions(command: Command): Command {
     .option(
       '--token <token>',
       'capability token (default: AGENTSTATE_TOKEN, which is safer: other users can see command lines)',
-    );
+    )
+    .option('--actor <name>', 'author of changes on a server without keys (default: AGENTSTATE_ACTOR)');
 }
 
 export function withConnectionOptions(command: Command): Command {
@@ -59,12 +61,13 @@ export interface RequestOverrides {
 }
 
 export function clientOptionsOf(
-  { endpoint, token }: ConnectionOptions,
+  { endpoint, token, actor }: ConnectionOptions,
   { environment }: Terminal,
 ): ClientOptions & { readonly endpoints: string } {
   return {
     endpoints: endpoint ?? (environment['AGENTSTATE_ENDPOINT'] || DEFAULT_ENDPOINT),
     token: token ?? (environment['AGENTSTATE_TOKEN'] || environment['AGENTSTATE_API_KEY'] || null),
+    actor: actor ?? environment['AGENTSTATE_ACTOR'],
     retry: RETRY,
   };
 }

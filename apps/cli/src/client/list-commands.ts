@@ -1,9 +1,10 @@
 import { Command, Option } from 'commander';
-import type { Filter, Pages, Query, StoredObject, Version } from '#client';
+import type { Filter, Pages, Query, StoredObject } from '#client';
 import { type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
-import { printJson, printObjects, printTable, shortened, visible } from './printing';
+import { printJson, printObjects, visible } from './printing';
 import { collected, jsonOf, tagsOf, wholeNumber, whereOf } from './values';
+import { printVersions } from './version-diff';
 
 interface ListOptions extends ConnectionOptions {
   readonly prefix?: string;
@@ -41,7 +42,8 @@ Examples:
   $ agentstate query agent://demo --tag priority=high --count
 `;
 const HISTORY_HELP = `
-Prints the versions of an object, newest first, including deletions. To restore one, put its body again.
+Prints the versions of an object, newest first, with their time, author and changes: + added, - removed, ~ replaced.
+--output json prints whole versions. To restore one, put its body again.
 
 Examples:
   $ agentstate history agent://demo task-1
@@ -102,25 +104,12 @@ export function historyCommand(terminal: Terminal): Command {
     .action(async (ns: string, id: string, options: ListOptions) => {
       const limit = wholeNumber(options.limit, '--limit');
       await withClient(options, terminal, async (client) => {
-        const versions = client.history(ns, id, paged(limit));
-        if (forPeople(options, terminal)) printVersions(terminal, await versions.all());
-        else for await (const version of versions) printJson(terminal, version);
+        // The oldest printed version is compared with the one before it.
+        if (forPeople(options, terminal))
+          printVersions(terminal, await client.history(ns, id, paged(limit + 1)).all(), limit);
+        else for await (const version of client.history(ns, id, paged(limit))) printJson(terminal, version);
       });
     });
-}
-
-function printVersions(terminal: Terminal, versions: readonly Version[]): void {
-  if (versions.length === 0) terminal.err('no versions found\n');
-  else
-    printTable(
-      terminal,
-      ['VERSION', 'TIME', 'BODY'],
-      versions.map((version) => [
-        `${version.commit_seq}`,
-        version.ts,
-        version.deleted ? `(${version.reason ?? 'delete'})` : shortened(JSON.stringify(version.body)),
-      ]),
-    );
 }
 
 export function prefixesCommand(terminal: Terminal): Command {

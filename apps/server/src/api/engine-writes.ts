@@ -30,6 +30,7 @@ import { checkId } from '../http/identifiers';
 import { ENGINE } from '../replication';
 import { rejection } from './responses';
 import { UNKNOWN_FIELD } from './validation';
+import { provenanceOf } from './provenance';
 
 /** After this time, a client receives `timeout`, because the outcome is unknown. */
 const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;
@@ -70,6 +71,7 @@ export class EngineWrites {
       operations: granted,
       idempotency: idempotencyOf(headers, { kind: 'write', ns, operations: requested }),
       fence: fenceOf(headers),
+      provenance: provenanceOf(exchange.request),
     };
     const outcome = await this.run(exchange.reply, command);
     if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted);
@@ -99,7 +101,13 @@ export class EngineWrites {
     const whole = idempotencyKeyOf(headers, () => Buffer.from(JSON.stringify(query)));
     // No client can send a key with a line break, so these keys belong to the parts alone.
     const idempotency = whole && part > 0 ? { ...whole, key: `${whole.key}\n${part}` } : whole;
-    const outcome = await this.run(reply, { kind: 'remove', ...found, idempotency, fence: fenceOf(headers) });
+    const outcome = await this.run(reply, {
+      kind: 'remove',
+      ...found,
+      idempotency,
+      fence: fenceOf(headers),
+      provenance: provenanceOf(request),
+    });
     if (outcome.kind === 'rejected') throw rejection(outcome);
     const [result] = outcome.results;
     if (result?.kind !== 'removed') throw new Error('the engine returned no result for a deletion');
@@ -114,7 +122,10 @@ export class EngineWrites {
   ): Promise<Done> {
     refuseParameters(request);
     const idempotency = idempotencyKeyOf(request.headers, () => encodeClaimRequest({ ...claim, waitMs: 0 }));
-    const outcome = await this.engine.claim({ ...claim, idempotency }, { ...WRITE_TIMEOUT, signal });
+    const outcome = await this.engine.claim(
+      { ...claim, idempotency, provenance: provenanceOf(request) },
+      { ...WRITE_TIMEOUT, signal },
+    );
     if (outcome.replayed) reply.header('idempotency-replayed', 'true');
     if (outcome.kind === 'rejected') throw rejection(outcome);
     return outcome;

@@ -33,6 +33,8 @@ export interface Capability {
   readonly maxQps?: number;
   /** Identifies the token for per-token limits: its `jti`, or a digest of the token. */
   readonly owner: string;
+  /** The author of the token's changes: its `sub`, or else its `jti`. */
+  readonly actor?: string | undefined;
 }
 
 export function grantsNamespace(capability: Capability, ns: string): boolean {

@@ -35,6 +35,7 @@ export function capabilityOf(
   if (expiresAtSeconds === undefined) throw malformed('the claim exp is missing');
   const jti = own('jti');
   if (jti !== undefined && typeof jti !== 'string') throw malformed('the claim jti must be a string');
+  const sub = own('sub');
   const regions = own('regions');
   return {
     keyId,
@@ -46,6 +47,7 @@ export function capabilityOf(
     maxBodyBytes: optionalNumber('max_bytes', own('max_bytes')),
     maxQps: optionalNumber('max_qps', own('max_qps')),
     owner: jti ?? fallbackOwner,
+    actor: typeof sub === 'string' && sub !== '' ? sub : jti,
   };
 }
 

@@ -29,7 +29,7 @@ export class Claims {
    * serve the claim. Rejects like a write.
    */
   async claim(replica: Replica, request: ClaimRequest, limits: ClaimLimits): Promise<CommandOutcome> {
-    const { ns, owner, ttlMs, idempotency } = request;
+    const { ns, owner, ttlMs, idempotency, provenance } = request;
     const { clock, log } = this.options;
     const endMs = clock.monotonicMs() + request.waitMs;
     const isRepeated = (): boolean =>
@@ -45,7 +45,7 @@ export class Claims {
         // Checked again after the wait: no claim may follow the freeze of a namespace in the log.
         if (!replica.mayWrite(ns)) throw moved();
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
-        const command = { kind: 'claim', ns, owner, ttlMs, candidates, idempotency } as const;
+        const command = { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance } as const;
         refuseWhenFull(log, command);
         const bytes = encodeCommand(command, clock.wallMs());
         const outcome = await replica.propose(bytes, clock.monotonicMs() + limits.timeoutMs);

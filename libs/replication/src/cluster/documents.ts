@@ -36,8 +36,9 @@ export const REMOVALS_MARK = 'admin://nodes';
  * - 3: writes that store `created_at`; deletions by a query; claims, and objects with a start time or a number of
  *   attempts.
  * - 4: streams.
+ * - 5: provenance.
  */
-export const COMMAND_LEVEL = 4;
+export const COMMAND_LEVEL = 5;
 
 /** A node, identified by its member id. Documents are never deleted, so an id is never given out twice. */
 export interface NodeDocument extends PeerAddress {

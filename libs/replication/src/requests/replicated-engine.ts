@@ -114,6 +114,7 @@ export class ReplicatedEngine implements Engine {
   ): Promise<CommandOutcome> {
     const { clock, claims, directory } = this.options;
     if (directory.commandLevel < CLAIM_LEVEL) throw upgradePending();
+    const provenance = directory.commandLevel < PROVENANCE_LEVEL ? undefined : request.provenance;
     const endMs = clock.monotonicMs() + request.waitMs;
     const controller = new AbortController();
     const end = (): void => controller.abort();
@@ -125,7 +126,11 @@ export class ReplicatedEngine implements Engine {
         const roundMs = Math.max(0, endMs - clock.monotonicMs()) + timeoutMs;
         const outcome = await this.routed(request.ns, roundMs, (group, leftMs) => {
           const waitMs = Math.max(0, leftMs - timeoutMs);
-          return claims.claim(group, { ...request, waitMs }, { timeoutMs, signal: controller.signal });
+          return claims.claim(
+            group,
+            { ...request, waitMs, provenance },
+            { timeoutMs, signal: controller.signal },
+          );
         });
         // A rounding error of a shorter wait would repeat it without any time passing.
         const isOver = signal.aborted || endMs - clock.monotonicMs() < 1;
@@ -404,15 +409,27 @@ function upgradePending(): StateError {
   );
 }
 
-/** Adds the options of a write that every node supports. */
+/** Gives a write exactly the options that every node supports. */
 function supported(command: ClientCommand, level: number): ClientCommand {
   if (command.kind === 'remove' && level < 3) throw upgradePending();
+  if (level < PROVENANCE_LEVEL && 'provenance' in command && command.provenance)
+    return supported({ ...command, provenance: undefined }, level);
   if (command.kind !== 'write' || level < 2) return command;
-  const { kind, ns, operations, idempotency, fence } = command;
+  const { kind, ns, operations, idempotency, fence, provenance } = command;
   const withCreatedAt = level < 3 ? undefined : true;
-  return { kind, ns, operations, idempotency, fence, budgetBytes: LIMITS.writeBytes, withCreatedAt };
+  return {
+    kind,
+    ns,
+    operations,
+    idempotency,
+    fence,
+    provenance,
+    budgetBytes: LIMITS.writeBytes,
+    withCreatedAt,
+  };
 }
 
+const PROVENANCE_LEVEL = 5;
 const STREAMS_LEVEL = 4;
 /** The level from which on objects have a start time and can be claimed. */
 const CLAIM_LEVEL = 3;

@@ -35,6 +35,7 @@ export function applyClaim(
   const prevCommitSeq = ns.commitSeq;
   const seq = (state.counters.commitSeq + 1) as CommitSeq;
   const lease = { owner: command.owner, token: seq, expiresAtMs: tsMs + command.ttlMs };
+  const { provenance } = command;
   const results: OperationResult[] = [];
   const events: ChangeEvent[] = [];
   claimed.forEach(({ key, id, head }, operation) => {
@@ -47,6 +48,7 @@ export function applyClaim(
       commitSeq: seq,
       tsMs,
       prevCommitSeq,
+      provenance,
       endedSeq: head.commitSeq,
       endedOperation: head.operation,
     });
@@ -59,7 +61,7 @@ export function applyClaim(
   state.commit(ns, seq, tsMs, events.length);
   return {
     outcome: { kind: 'done', commitSeq: seq, results },
-    changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events }],
+    changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events, provenance }],
   };
 }
 

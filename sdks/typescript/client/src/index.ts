@@ -50,6 +50,7 @@ export type {
   MergePatch,
   NamespaceTotals,
   Patch,
+  Provenance,
   PutObject,
   Query,
   StoredObject,

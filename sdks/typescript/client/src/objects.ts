@@ -1,8 +1,16 @@
 /** Any JSON value. */
 export type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json };
 
+/** The origin of a change. */
+export interface Provenance {
+  /** The author: the `sub` or `jti` of the token or, on a server without keys, the client's `actor`. */
+  readonly by?: string;
+  /** The W3C `traceparent` header of the request. */
+  readonly trace?: string;
+}
+
 /** One version of an object. Field names are those of the HTTP API. */
-export interface StoredObject<Body = unknown> {
+export interface StoredObject<Body = unknown> extends Provenance {
   /** Unique within its namespace. */
   readonly id: string;
   /** Its namespace. */
@@ -56,7 +64,7 @@ export interface PutObject<Body = unknown> {
 }
 
 /** A deletion in an object's history. */
-export interface DeletedVersion {
+export interface DeletedVersion extends Provenance {
   /** Distinguishes a deletion from a stored version. */
   readonly deleted: true;
   /** The id of the deleted object. */

@@ -37,6 +37,11 @@ export interface ClientOptions {
    * `AGENTSTATE_TOKEN` or `AGENTSTATE_API_KEY`.
    */
   readonly token?: string | null | (() => string | Promise<string>);
+  /**
+   * The author that a server without keys records as `by`. Other servers take it from the token. Default:
+   * `AGENTSTATE_ACTOR`.
+   */
+  readonly actor?: string;
   /** The timeout of one attempt in milliseconds. Default 15,000. */
   readonly timeoutMs?: number;
   /** Retry limits and delays. */
@@ -62,6 +67,8 @@ export interface Settings {
   readonly endpoints: readonly Endpoint[];
   readonly region: string | undefined;
   readonly token: () => string | undefined | Promise<string>;
+  /** The value of `X-Actor`: one character for each byte of UTF-8. */
+  readonly actor: string | undefined;
   readonly timeoutMs: number;
   readonly retry: Required<RetryOptions>;
   readonly shareWatches: boolean;
@@ -85,6 +92,7 @@ export function settingsOf(options: ClientOptions): Settings {
     endpoints: endpointsOf(options.endpoints ?? (environment('AGENTSTATE_ENDPOINT') || DEFAULT_ENDPOINT)),
     region: options.region,
     token: tokenOf(options.token),
+    actor: actorOf(options.actor ?? environment('AGENTSTATE_ACTOR')),
     timeoutMs: options.timeoutMs ?? 15_000,
     retry: { ...DEFAULT_RETRY, ...options.retry },
     shareWatches: options.shareWatches ?? isBrowser(),
@@ -135,6 +143,13 @@ function parsed(text: string): URL | undefined {
 }
 
 const withoutCredentials = (text: string): string => text.replace(/\/\/[^/@]*@/, '//…@');
+
+function actorOf(name: string | undefined): string | undefined {
+  if (!name) return undefined;
+  if (/\p{Cc}/u.test(name))
+    throw new ConfigurationError('the actor contains control characters; check it for line breaks');
+  return String.fromCharCode(...new TextEncoder().encode(name));
+}
 
 function tokenOf(given: ClientOptions['token']): Settings['token'] {
   if (given === null) return () => undefined;

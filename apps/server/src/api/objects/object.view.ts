@@ -69,6 +69,15 @@ export class ObjectView {
   })
   attempts?: number;
 
+  @ApiPropertyOptional({
+    example: 'planner',
+    description: 'Author of this version: the sub or jti of the token, or X-Actor on a server without keys',
+  })
+  by?: string;
+
+  @ApiPropertyOptional({ description: 'The traceparent header of the write' })
+  trace?: string;
+
   @ApiProperty({ format: 'date-time', example: '2026-11-23T09:00:00.000Z' })
   ts!: string;
 }

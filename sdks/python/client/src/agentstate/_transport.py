@@ -135,6 +135,8 @@ class Transport:
         timeout = httpx2.Timeout(self.settings.timeout, read=read_timeout)
         # The key of a lease may have any characters.
         headers = httpx2.Headers(request.headers, encoding="utf-8")
+        if self.settings.actor is not None:
+            headers["x-actor"] = self.settings.actor
         token = self.settings.token()
         if token is not None:
             headers["authorization"] = f"Bearer {token}"

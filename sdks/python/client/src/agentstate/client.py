@@ -243,6 +243,7 @@ class Client:
         *,
         region: str | None = None,
         token: Token = None,
+        actor: str | None = None,
         session: bool = False,
         timeout: float = 15.0,
         retry: Retry | None = None,
@@ -256,6 +257,7 @@ class Client:
         - ``region``: prefers nodes in this region.
         - ``token``: the capability token, or a function that returns a valid one before each request. ``False`` sends
           none. Default: ``AGENTSTATE_TOKEN`` or ``AGENTSTATE_API_KEY``.
+        - ``actor``: the author that a server without keys records as ``by``. Default: ``AGENTSTATE_ACTOR``.
         - ``session``: lets the nearest replica serve reads, which always reflect this client's earlier reads and
           writes.
         - ``timeout``: the timeout of one attempt, in seconds.
@@ -267,6 +269,7 @@ class Client:
             endpoints,
             region=region,
             token=token,
+            actor=actor,
             timeout=timeout,
             retry=retry,
             max_response_bytes=max_response_bytes,

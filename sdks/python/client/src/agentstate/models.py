@@ -19,7 +19,14 @@ class WireModel(BaseModel):
     model_config = ConfigDict(frozen=True, extra="allow")
 
 
-class StoredObject(WireModel):
+class _Change(WireModel):
+    by: str | None = None
+    """The author: the ``sub`` or ``jti`` of the token or, on a server without keys, the client's ``actor``."""
+    trace: str | None = None
+    """The W3C ``traceparent`` header of the request."""
+
+
+class StoredObject(_Change):
     """One version of an object."""
 
     id: str
@@ -58,7 +65,7 @@ class StoredObject(WireModel):
         return TypeAdapter(model).validate_python(self.body)
 
 
-class DeletedVersion(WireModel):
+class DeletedVersion(_Change):
     """A deletion in an object's history."""
 
     deleted: Literal[True]
@@ -150,7 +157,7 @@ class ClaimRecord(WireModel):
     lease: LeaseRecord
 
 
-class _ObjectEvent(WireModel):
+class _ObjectEvent(_Change):
     ns: str
     """The watched namespace."""
     id: str

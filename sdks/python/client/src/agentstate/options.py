@@ -269,6 +269,7 @@ class Settings:
     endpoints: tuple[Endpoint, ...]
     region: str | None
     token: Callable[[], str | None]
+    actor: str | None
     timeout: float
     retry: Retry
     max_response_bytes: int
@@ -282,6 +283,7 @@ def settings_of(
     timeout: float,
     retry: Retry | None,
     max_response_bytes: int,
+    actor: str | None = None,
 ) -> Settings:
     """Validates the options and adds the defaults."""
     given = endpoints or os.environ.get("AGENTSTATE_ENDPOINT") or _DEFAULT_ENDPOINT
@@ -289,6 +291,7 @@ def settings_of(
         endpoints=_endpoints_of(given),
         region=region,
         token=_token_of(token),
+        actor=_actor_of(actor),
         timeout=timeout,
         retry=retry or Retry(),
         max_response_bytes=max_response_bytes,
@@ -313,6 +316,13 @@ def _checked_url(text: str) -> str:
     if url.username is not None or url.password is not None:
         raise ConfigurationError(f'the endpoint {url.hostname} contains credentials; use the "token" option instead')
     return f"{url.scheme}://{url.netloc}{url.path.rstrip('/')}"
+
+
+def _actor_of(given: str | None) -> str | None:
+    actor = os.environ.get("AGENTSTATE_ACTOR", "") if given is None else given
+    if not actor.isprintable():
+        raise ConfigurationError("the actor contains control characters; check it for line breaks")
+    return actor.strip() or None
 
 
 def _token_of(given: Token) -> Callable[[], str | None]:

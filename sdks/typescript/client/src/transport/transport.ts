@@ -132,11 +132,16 @@ export class Transport {
     }
   }
 
-  /** Adds the current token, which a token function may have renewed since the last attempt. */
+  /** Adds the actor and the current token, which a token function may have renewed since the last attempt. */
   private async authorized(request: OutgoingRequest): Promise<OutgoingRequest> {
     const token = await this.settings.token();
-    if (token === undefined) return request;
-    return { ...request, headers: { ...request.headers, authorization: `Bearer ${token}` } };
+    const { actor } = this.settings;
+    if (token === undefined && actor === undefined) return request;
+    const identity = {
+      ...(actor && { 'x-actor': actor }),
+      ...(token && { authorization: `Bearer ${token}` }),
+    };
+    return { ...request, headers: { ...request.headers, ...identity } };
   }
 
   /** Returns `undefined` if the server's `Retry-After` exceeds the client's limit. */

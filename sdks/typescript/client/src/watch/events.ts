@@ -1,7 +1,7 @@
-import type { StoredObject } from '../objects.js';
+import type { Provenance, StoredObject } from '../objects.js';
 
 /** An object was stored. */
-export interface PutEvent<Body = unknown> {
+export interface PutEvent<Body = unknown> extends Provenance {
   /** The type of the event. */
   readonly type: 'PUT';
   /** The watched namespace. */
@@ -19,7 +19,7 @@ export interface PutEvent<Body = unknown> {
 }
 
 /** An object changed and no longer matches the filter of the watch. Only watches with a type, tags or `where` yield it. */
-export interface LeaveEvent {
+export interface LeaveEvent extends Provenance {
   /** The type of the event. */
   readonly type: 'LEAVE';
   /** The watched namespace. */
@@ -35,7 +35,7 @@ export interface LeaveEvent {
 }
 
 /** An object was deleted or has expired. */
-export interface DeleteEvent {
+export interface DeleteEvent extends Provenance {
   /** The type of the event. */
   readonly type: 'DELETE';
   /** The watched namespace. */

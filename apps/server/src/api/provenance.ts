@@ -1,0 +1,32 @@
+import { isUtf8 } from 'node:buffer';
+import type { FastifyRequest } from 'fastify';
+import { LIMITS, type Provenance } from '#contracts';
+import { accessOf } from '../auth';
+import { invalidField } from '../http/errors';
+
+/** W3C Trace Context, section 3.2. Receivers ignore a header of any other form. */
+const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
+
+/** Returns the author and the trace of a request. With a token, `X-Actor` has no effect: any client can send it. */
+export function provenanceOf(request: FastifyRequest): Provenance | undefined {
+  const { capability } = accessOf(request);
+  const { traceparent, 'x-actor': actor } = request.headers;
+  const by = capability ? storable(capability.actor) : declaredActor(actor);
+  const trace = typeof traceparent === 'string' && TRACEPARENT.test(traceparent) ? traceparent : undefined;
+  return by === undefined && trace === undefined ? undefined : { by, trace };
+}
+
+/** The holder of a token can't change its claims, so a long or malformed name must not fail its writes. */
+function storable(name: string | undefined): string | undefined {
+  return name ? name.slice(0, LIMITS.actorCharacters).replace(/\p{Surrogate}/gu, '\ufffd') : undefined;
+}
+
+function declaredActor(header: string | readonly string[] | undefined): string | undefined {
+  if (typeof header !== 'string' || header === '') return undefined;
+  // Node exposes header bytes as Latin-1. That is the encoding of `fetch`, while curl sends UTF-8.
+  const bytes = Buffer.from(header, 'latin1');
+  const name = isUtf8(bytes) ? bytes.toString() : header;
+  if (name.length > LIMITS.actorCharacters)
+    throw invalidField('x-actor', `must have at most ${LIMITS.actorCharacters} characters`);
+  return name;
+}
