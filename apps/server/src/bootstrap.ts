@@ -80,6 +80,7 @@ async function createApplication(
     { logger: new NestLogger(logger), bodyParser: false, abortOnError: false },
   );
   edge.authorizer = nest.get(Authorizer);
+  edge.engine = nest.get<Engine>(ENGINE);
   nest.useGlobalFilters(new ProblemFilter(logger));
   nest.useGlobalPipes(new RequestValidationPipe());
   registerOpenApi(nest);

@@ -1,6 +1,7 @@
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
+import type { Engine } from '#replication';
 import { auditLog } from './api/admin/audit';
 import type { Authorizer } from './auth';
 import { type ServerConfig, StartError } from './config';
@@ -17,6 +18,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   readonly servers: HttpServers;
   /** Set before the lifecycle leaves the starting phase. */
   authorizer: Authorizer | undefined;
+  engine: Engine | undefined;
   private closed: Promise<void> | undefined;
   /** Certificates presented to clients. */
   private readonly tls: ReloadingTls | undefined;
@@ -34,6 +36,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
       lifecycle: this.lifecycle,
       onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
       onConnectionRefused: (reason) => this.metrics.connectionRefused(reason),
+      leaderHint: (ns) => this.engine?.leaderHint(ns),
       authorizer: () => {
         if (!this.authorizer) throw new Error('request received before the application was created');
         return this.authorizer;
@@ -46,6 +49,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
     const { config, servers, logger, metrics, tls } = this;
     const host = config.httpHost;
     const httpPort = await listen(servers.apiServer, { host, port: config.httpPort, variable: 'HTTP_PORT' });
+    this.lifecycle.httpPort = httpPort;
     const adminPort = await listen(servers.adminServer, {
       ...{ host, port: config.adminPort },
       variable: 'ADMIN_PORT',

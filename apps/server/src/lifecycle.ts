@@ -4,6 +4,8 @@ import { type DynamicModule, Global, Module } from '@nestjs/common';
 export class Lifecycle {
   /** The current step of the start, shown by `/ready`. */
   startingOn = 'opening the data folder';
+  /** The port that the API listens on; set before the engine starts. */
+  httpPort = 0;
   isDraining = false;
   /** The server will stop soon but still serves requests; load balancers stop sending new ones. */
   isLeaving = false;

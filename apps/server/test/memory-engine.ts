@@ -32,6 +32,8 @@ export class MemoryEngine implements Engine {
     { name: 'storage', ok: true, detail: '' },
     { name: 'nats', ok: true, detail: 'degraded' },
   ];
+  readonly instance = '1-memory';
+  readonly leaderHint = (): undefined => undefined;
   readonly cluster = new MemoryCluster();
   readonly namespaces = new MemoryNamespaces();
   readonly snapshots = new MemorySnapshots();

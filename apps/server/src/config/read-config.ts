@@ -39,6 +39,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     httpHost: read('HTTP_HOST') ?? (devMode ? '127.0.0.1' : '0.0.0.0'),
     devHosts: read('DEV_HOSTS') ?? [],
     httpPort: read('HTTP_PORT') ?? 8080,
+    advertiseUrl: read('ADVERTISE_URL'),
     adminPort: read('ADMIN_PORT') ?? 9090,
     adminOnApiPort: read('ADMIN_ON_API_PORT') ?? true,
     capabilityKeys: capabilityKeys(read, devMode),

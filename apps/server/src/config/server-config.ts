@@ -47,6 +47,8 @@ export interface ServerConfig {
   readonly devHosts: readonly string[];
   /** 0 picks a free port, for `adminPort` too. */
   readonly httpPort: number;
+  /** The URL at which clients reach this node directly. Empty: none. `undefined`: derived from its peer address. */
+  readonly advertiseUrl: string | undefined;
   readonly adminPort: number;
   readonly adminOnApiPort: boolean;
   /** Active key first. Empty only in dev mode; every request is then authorized. */

@@ -121,6 +121,15 @@ export function url(protocols: readonly string[], example: string): ValueForm<st
   };
 }
 
+export const advertisedUrl: ValueForm<string> = {
+  form: 'an http or https URL without a path, or "off"',
+  example: 'https://node-1.example.com:8080',
+  parse: (text) => {
+    if (text === 'off') return '';
+    return /^https?:\/\/[^/@?#]+\/?$/.test(text) && URL.canParse(text) ? new URL(text).origin : undefined;
+  },
+};
+
 export const corsOrigin: ValueForm<string> = {
   form: 'an origin (scheme, host and port, nothing after them) or *',
   example: 'https://console.example.com',

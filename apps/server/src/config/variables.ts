@@ -13,6 +13,7 @@ export const VARIABLES = {
   REGION: forms.name('a region', 'us-west-2'),
   HTTP_HOST: forms.host,
   HTTP_PORT: forms.wholeNumber(0, 65_535, 8080),
+  ADVERTISE_URL: forms.advertisedUrl,
   ADMIN_PORT: forms.wholeNumber(0, 65_535, 9090),
   ADMIN_ON_API_PORT: forms.flag,
   CAP_KEY_ACTIVE_ID: forms.name('a key id', 'prod-2026-01'),

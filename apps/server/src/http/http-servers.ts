@@ -31,7 +31,10 @@ export interface HttpServers {
   useTls(material: TlsMaterial): void;
 }
 
-export interface HttpServersHost extends Pick<RequestHookOptions, 'authorizer' | 'audit' | 'onOperation'> {
+export interface HttpServersHost extends Pick<
+  RequestHookOptions,
+  'authorizer' | 'leaderHint' | 'audit' | 'onOperation'
+> {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */
   readonly tls: TlsMaterial | undefined;

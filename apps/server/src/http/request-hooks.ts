@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import { type ErrorCode, StateError } from '#contracts';
+import type { Engine } from '#replication';
 import type { Authorizer, CapabilityOperation } from '../auth';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
@@ -46,6 +47,7 @@ export interface RequestHookOptions {
   readonly config: ServerConfig;
   /** Called per request, because routes are registered before the application is created. */
   readonly authorizer: () => Authorizer;
+  readonly leaderHint: Engine['leaderHint'];
   /** Whether a request arrived on the admin port. */
   readonly isOnAdminPort: (message: IncomingMessage) => boolean;
   readonly isDraining: () => boolean;
@@ -96,7 +98,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
     if (capability === undefined && GUARDED_PATHS.test(route.url)) {
       throw new Error(`the route ${route.url} declares no capability in its RouteConfig`);
     }
-    route.onRequest = (request: FastifyRequest, _reply: FastifyReply, done: Done) => {
+    route.onRequest = (request: FastifyRequest, reply: FastifyReply, done: Done) => {
       const isServedHere = isOnAdminPort(request.raw)
         ? isProbe || isOperator
         : !isOperator || config.adminOnApiPort;
@@ -113,10 +115,21 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
       } catch (error) {
         return done(error as Error);
       }
+      if (WRITES.has(capability)) nameLeader(request, reply, options);
       done(isCatchAll ? wrongMethod(routes, request) : undefined);
     };
     if (operation !== undefined) route.handler = measured(route.handler, operation, options.onOperation);
   });
+}
+
+const WRITES: ReadonlySet<CapabilityOperation> = new Set(['PUT', 'DELETE', 'LEASE']);
+
+/** Lets the client send its next writes to the leader, which saves forwarding them. */
+function nameLeader({ access }: FastifyRequest, reply: FastifyReply, options: RequestHookOptions): void {
+  const hint = access && options.leaderHint(access.ns);
+  if (hint === undefined) return;
+  reply.header('x-agentstate-leader', hint.url);
+  reply.header('x-agentstate-leader-instance', hint.instance);
 }
 
 /** Reports each run of a handler, including failed ones. */
@@ -235,7 +248,7 @@ const ALLOWED_METHODS = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 const ALLOWED_HEADERS =
   'authorization, content-type, if-match, if-none-match, if-resource, if-fence, idempotency-key, last-event-id, x-request-id, x-actor, traceparent, stream-ttl, stream-expires-at, stream-closed, stream-seq, stream-forked-from, stream-fork-offset, stream-fork-sub-offset, producer-id, producer-epoch, producer-seq, mcp-protocol-version, mcp-session-id, mcp-method, mcp-name';
 const EXPOSED_HEADERS =
-  'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
+  'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, X-AgentState-Leader, X-AgentState-Leader-Instance, X-AgentState-Instance, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
 
 /**
  * Implements CORS (Fetch standard) for the configured origins. Clients authenticate with bearer tokens, not cookies.

@@ -1,4 +1,5 @@
 import { hash, randomBytes } from 'node:crypto';
+import { isIPv6 } from 'node:net';
 import { NO_MEMBER } from '#contracts';
 import { NatsBus } from '#nats';
 import {
@@ -46,7 +47,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       ...data,
       newSnapshotId: (prefix) => `${prefix}-${ulid()}`,
       ...{ network, introductions, bus },
-      address: { ...address, region: config.region, httpUrl: httpUrl(config, address.host) },
+      address: { ...address, region: config.region, httpUrl: httpUrl(context, address.host) },
       addressOverrides: new Map(config.clusterNodes.map((node) => [node.name, node])),
       defaultReplicas: config.defaultReplicas,
       clock: SYSTEM_CLOCK,
@@ -143,9 +144,10 @@ function openBus(identity: NodeIdentity, { config, metrics, logger }: NodeContex
   return NatsBus.open({ ...nats, name: `agentstate ${nodeId}`, clusterId, secret, onForged, logger });
 }
 
-/** URL of this node for clients; empty if the port is only chosen at the start. */
-function httpUrl(config: ServerConfig, host: string): string {
-  return config.httpPort === 0 ? '' : `${config.tls ? 'https' : 'http'}://${host}:${config.httpPort}`;
+/** URL of this node for clients; empty if it advertises none. */
+function httpUrl({ config, lifecycle }: NodeContext, host: string): string {
+  const scheme = config.tls ? 'https' : 'http';
+  return config.advertiseUrl ?? `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${lifecycle.httpPort}`;
 }
 
 type Settings = Pick<

@@ -277,10 +277,10 @@ export class Node {
   }
 
   private newEngine(peers: PeerService): Engine {
-    const { log, clock } = this.options;
+    const { log, clock, identity } = this.options;
     const { driver, hub, history } = this;
     return new ReplicatedEngine({
-      ...{ driver, hub, history, log, clock },
+      ...{ driver, hub, history, log, clock, identity },
       routing: this.placements.routes,
       directory: this.directory,
       forwarding: peers,
@@ -366,6 +366,7 @@ export class Node {
       clock,
       streams: this.streams,
       holders: (group) => this.directory.holdersOf(group, identity.founders),
+      ask: (member) => this.admin.ask(member),
       regionPolicy: this.placements.regionPolicy,
       onPeer: (member, connected) => {
         clock.peerChanged(member, connected);

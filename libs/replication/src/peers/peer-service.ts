@@ -12,6 +12,7 @@ import type { Driver } from '../replica/driver';
 import type { Consistency, ReadResponse } from '../requests/engine';
 import type { Forwarding } from '../requests/forwarding';
 import type { RegionPolicy } from '../namespaces/region-policy';
+import type { NodeStatus } from '../node/node-status';
 import { noLeader } from '../replica/pending-requests';
 import { proposeForwarded } from '../replica/propose-command';
 import { moved } from '../errors';
@@ -21,6 +22,7 @@ import { readFrom } from '../requests/replica-reads';
 import type { CombinedStreams } from '../streams/combined-streams';
 import { PeerKind } from './peer-kinds';
 import { readRaftFrame } from './raft-frame';
+import { RemoteLeaders } from './remote-leaders';
 import {
   decodeForwardedRead,
   decodeForwardedWrite,
@@ -39,6 +41,8 @@ export interface PeerServiceOptions {
   readonly streams: CombinedStreams;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
+  /** Returns the status of another node, if it responds. */
+  readonly ask: (member: MemberId) => Promise<NodeStatus | undefined>;
   /** Decides which nodes may receive the data of a group, and send data to it. */
   readonly regionPolicy: RegionPolicy;
   /** A message for a group that has no replica here, but may need one. */
@@ -55,7 +59,17 @@ export const MAX_HOPS = 2;
 
 /** This node's side of the peer links: handles the messages of peers, and forwards requests to other nodes. */
 export class PeerService implements Forwarding {
+  private readonly remoteLeaders: RemoteLeaders;
+
   constructor(private readonly options: PeerServiceOptions) {
+    this.remoteLeaders = new RemoteLeaders({
+      clock: options.clock,
+      network: options.network,
+      askHolder: async (group) => {
+        const holder = this.nearestHolder(group);
+        return holder === undefined ? undefined : options.ask(holder);
+      },
+    });
     options.network.setHandlers({
       onMessage: (from, kind, body) => this.onMessage(from, kind, body),
       onRequest: (from, kind, body) => this.onRequest(from, kind, body),
@@ -73,12 +87,21 @@ export class PeerService implements Forwarding {
     const to = this.towardsLeader(group, leader);
     this.refuseCommandBeyond(group, to, command);
     const body = encodeForwardedWrite({ group, hops: hops + 1, timeoutMs, command });
-    return decodeOutcome(await this.options.network.request(to, PeerKind.write, body, { timeoutMs }));
+    try {
+      return decodeOutcome(await this.options.network.request(to, PeerKind.write, body, { timeoutMs }));
+    } catch (error) {
+      this.remoteLeaders.forget(group);
+      throw error;
+    }
+  }
+
+  leaderOf(group: GroupId): MemberId {
+    return this.options.driver.get(group)?.leader ?? this.remoteLeaders.get(group) ?? NO_MEMBER;
   }
 
   /** Returns the node that a request for a group's leader is sent to. */
   towardsLeader(group: GroupId, leader: MemberId | undefined): MemberId {
-    const to = leader === undefined ? this.nearestHolder(group) : leader;
+    const to = leader ?? this.remoteLeaders.get(group) ?? this.nearestHolder(group);
     if (to === NO_MEMBER || to === undefined || to === this.options.member) throw noLeader();
     return to;
   }

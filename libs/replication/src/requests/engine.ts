@@ -127,6 +127,12 @@ export interface FollowedStream {
   readonly owner?: string | undefined;
 }
 
+/** The address at which a leader accepts clients, and its {@link Engine.instance}. */
+export interface LeaderHint {
+  readonly url: string;
+  readonly instance: string;
+}
+
 /** The server's interface to the engine. It uses only plain data, so that the engine can run in another thread. */
 export interface Engine {
   /**
@@ -161,6 +167,13 @@ export interface Engine {
    * resolved sees all earlier changes. Rejects like {@link watch}.
    */
   followStream(stream: FollowedStream, reader: StreamReader): Promise<() => void>;
+  /**
+   * Returns the leader of a namespace's group, from memory. Returns `undefined` if it is this node, is unknown, or
+   * advertises no URL.
+   */
+  leaderHint(ns: string): LeaderHint | undefined;
+  /** Distinguishes this member from those of all clusters, so that clients can verify where a URL leads. */
+  readonly instance: string;
   readonly cluster: ClusterOperations;
   readonly namespaces: NamespaceOperations;
   readonly snapshots: SnapshotOperations;

@@ -3,6 +3,8 @@ import type { Consistency, ReadResponse } from './engine';
 
 /** Forwards requests to a node that can serve them. */
 export interface Forwarding {
+  /** Returns the last known leader of a group, from memory, or `NO_MEMBER`. */
+  leaderOf(group: GroupId): MemberId;
   /** Sends an encoded command to the group's leader; rejects with `no_leader` if none is known. */
   write(
     group: GroupId,

@@ -18,6 +18,7 @@ import type {
   Consistency,
   Engine,
   FollowedStream,
+  LeaderHint,
   NamespaceOperations,
   NamespacePage,
   NamespaceQuery,
@@ -28,6 +29,7 @@ import type { Forwarding } from './forwarding';
 import { isLeaderless } from '../replica/leader-patience';
 import type { WatchedHistory } from '../watch-source/watched-history';
 import type { Directory } from '../cluster/directory';
+import type { NodeIdentity } from '../cluster/identity';
 import type { Clock, LogStore } from '../ports';
 import type { SnapshotOperations } from '../backup/snapshot-operations';
 import type { ClaimService } from '../claims/claim-service';
@@ -40,9 +42,10 @@ import type { Routing } from './routing';
 import type { WatchBus } from '../watch-source/watch-bus';
 
 export interface ReplicatedEngineOptions {
+  readonly identity: NodeIdentity;
   readonly driver: Driver;
   readonly routing: Routing;
-  readonly directory: Pick<Directory, 'commandLevel'>;
+  readonly directory: Pick<Directory, 'commandLevel' | 'nodes'>;
   readonly hub: WatchHub;
   readonly history: WatchedHistory;
   readonly bus: WatchBus | undefined;
@@ -87,6 +90,17 @@ export class ReplicatedEngine implements Engine {
 
   get snapshots(): SnapshotOperations {
     return this.options.snapshots;
+  }
+
+  get instance(): string {
+    return instanceOf(this.options.identity);
+  }
+
+  leaderHint(ns: string): LeaderHint | undefined {
+    const { routing, forwarding, directory, identity } = this.options;
+    const member = forwarding.leaderOf(routing.groupOf(ns));
+    const leader = member === identity.member ? undefined : directory.nodes.get(member);
+    return leader?.httpUrl ? { url: leader.httpUrl, instance: instanceOf(leader) } : undefined;
   }
 
   async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
@@ -354,6 +368,11 @@ export class ReplicatedEngine implements Engine {
   private refuseWhenDraining(): void {
     if (this.draining) throw drainingError();
   }
+}
+
+/** Peers identify themselves with the whole incarnation, so only a part of it is published. */
+function instanceOf({ member, incarnation }: Pick<NodeIdentity, 'member' | 'incarnation'>): string {
+  return `${member}-${incarnation.slice(0, 16)}`;
 }
 
 /** A replica this close to the commit index counts as caught up. */

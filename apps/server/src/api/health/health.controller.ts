@@ -16,7 +16,7 @@ export class HealthController {
 
   @Get('health')
   async health(@Res() reply: FastifyReply): Promise<void> {
-    await send(ALIVE, reply);
+    await send(ALIVE, reply.header('x-agentstate-instance', this.engine.instance));
   }
 
   @Get('ready')
