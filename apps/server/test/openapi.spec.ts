@@ -105,6 +105,8 @@ const OPERATIONS = [
   ['post', '/v1/{ns}/claim'],
   ['post', '/v1/{ns}/query'],
   ['post', '/v1/{ns}/search'],
+  ['get', '/v1/{ns}/timeline'],
+  ['get', '/v1/{ns}/diff'],
   ['post', '/v1/{ns}/batch'],
   ['delete', '/v1/{ns}/objects/{id}'],
   ['post', '/v1/{ns}/delete'],
@@ -224,6 +226,8 @@ describe('the OpenAPI document', () => {
     );
     const objects = new Set(properties.filter(([, { type }]) => type === 'object').map(([name]) => name));
     expect([...objects].sort()).toEqual([
+      'after',
+      'before',
       'body',
       'environment',
       'explanation',

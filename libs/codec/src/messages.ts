@@ -91,6 +91,7 @@ export function encodeReadOutcome(outcome: ReadOutcome): Uint8Array {
     case 'plan':
     case 'rejected':
     case 'streams':
+    case 'timeline':
       return pack(MessageKind.readOutcome, outcome, NO_BLOBS);
   }
 }

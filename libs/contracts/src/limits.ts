@@ -48,6 +48,8 @@ export const LIMITS = {
   watchedPaths: 64,
   /** Objects that a query with `where` may read without `allow_scan`. */
   scanObjects: 10_000,
+  /** Changes since a past moment up to which a query at that moment can use indexes. */
+  undoneChanges: 10_000,
   /** Objects that one request may return by their ids. */
   objectsByIds: 1_000,
   /** Objects that one command may delete by a query. */

@@ -13,6 +13,7 @@ export type ReadRequest =
   | {
       readonly kind: 'list';
       readonly ns: string;
+      readonly at?: PastMoment;
       readonly prefix?: string;
       readonly limit: number;
       readonly cursor?: string;
@@ -25,6 +26,9 @@ export type ReadRequest =
       readonly cursor?: string;
     }
   | QueryRequest
+  /** The readable history of a namespace, and the position of a moment in it; of the present without `at`. */
+  | { readonly kind: 'timeline'; readonly ns: string; readonly at?: PastMoment }
+  | DifferencesRequest
   /** Several objects. The result has `null` for each id without an object. */
   | { readonly kind: 'objects'; readonly ns: string; readonly ids: readonly string[] }
   /** The namespaces of the group that serves `ns`, behind the name `after`. */
@@ -73,6 +77,35 @@ export type ReadRequest =
  * it.
  */
 export type PastMoment = { readonly seq: number } | { readonly timeMs: number };
+
+/** A commit position and its time. The time is absent if the history no longer contains it. */
+export interface TimedPosition {
+  readonly seq: number;
+  readonly tsMs?: number;
+}
+
+export interface Timeline {
+  readonly kind: 'timeline';
+  /** The first and the last change at which the namespace can be read; position 0 if it has never changed. */
+  readonly oldest: TimedPosition;
+  readonly newest: TimedPosition;
+  readonly at: TimedPosition;
+}
+
+/**
+ * The objects whose content differs between two commit positions, in id order. The page has two entries for each: the
+ * object at `fromSeq` and at `toSeq`, empty if it did not exist. The cursor of the page is the next `after`.
+ */
+export interface DifferencesRequest {
+  readonly kind: 'differences';
+  readonly ns: string;
+  readonly fromSeq: number;
+  readonly toSeq: number;
+  readonly prefix?: string;
+  /** The id to continue behind. */
+  readonly after?: string;
+  readonly limit: number;
+}
 
 /** An exact namespace, or all whose names begin with `text`. */
 export interface NamespacePattern {
@@ -128,6 +161,7 @@ export type QueryOrder = (typeof QUERY_ORDERS)[number];
 export interface QueryRequest {
   readonly kind: 'query';
   readonly ns: string;
+  readonly at?: PastMoment;
   readonly tags?: Tags;
   readonly type?: string;
   readonly prefix?: string;
@@ -160,6 +194,7 @@ export type ReadOutcome =
       readonly bytes: number;
       readonly nextCursor?: string;
     }
+  | Timeline
   | StreamPage
   | { readonly kind: 'streams'; readonly ids: readonly string[] }
   /** If `nextCursor` is set, only a part of the objects was counted. */

@@ -38,6 +38,7 @@ function requestHash(request: PagedRequest): number {
   writer.string(request.kind);
   writer.string(request.ns);
   writeOptional(writer, request.kind === 'history' ? request.id : request.prefix);
+  if ('at' in request && request.at) writer.string(JSON.stringify(request.at));
   if (request.kind === 'segments') writer.string(request.delimiter);
   if (request.kind === 'query') {
     writer.string(JSON.stringify(request.where ?? []));

@@ -17,6 +17,8 @@ import { isObjectAt, members } from './json-spans';
 import { expiryRange, headKey, readExpiryKey } from './keys';
 import { readLease } from './lease-row';
 import { readNamespace } from './namespaces';
+import { readTimeline } from './past/moments';
+import { readDifferences } from './past/read-differences';
 import {
   mayScan,
   PAGE_SCAN_ROWS,
@@ -46,6 +48,10 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return request.at ? readPast(reader, request, request.at) : readObject(reader, request.ns, request.id);
     case 'history':
       return readHistory(reader, request);
+    case 'timeline':
+      return readTimeline(reader, request);
+    case 'differences':
+      return readDifferences(reader, request);
     case 'explain':
       return explainQuery(reader, request.query);
     case 'indexes':
@@ -138,7 +144,7 @@ function readPage(reader: StateReader, request: SearchRequest): { outcome: ReadO
 /** Counts the objects that match a query: as many as one page may read. */
 function countMatches(reader: StateReader, request: QueryRequest): ReadOutcome {
   const query: QueryRequest = { ...request, order: 'id', fields: undefined };
-  if (isUnfiltered(query) && query.cursor === undefined) {
+  if (isUnfiltered(query) && query.cursor === undefined && query.at === undefined) {
     const { number, objects } = readNamespace(reader, query.ns) ?? NO_NAMESPACE;
     // Expired objects are part of the stored number until a command removes them.
     const expired = countExpired(reader, number);

@@ -147,21 +147,21 @@ function* spanIds(
   }
 }
 
-/** Merges several sequences that are sorted by `order`. */
-function* merged(
-  runs: readonly Generator<NamedId>[],
-  order: (left: NamedId, right: NamedId) => number,
-): Generator<NamedId> {
+/** Merges several sequences that are sorted by `order`. Equal items keep the order of their sequences. */
+export function* merged<Item>(
+  runs: readonly Generator<Item>[],
+  order: (left: Item, right: Item) => number,
+): Generator<Item> {
   try {
     const fronts = runs.map((one) => ({ run: one, next: one.next() })).filter(({ next }) => !next.done);
     while (fronts.length > 0) {
       let least = 0;
       for (let at = 1; at < fronts.length; at++) {
-        const [one, best] = [fronts[at]?.next.value as NamedId, fronts[least]?.next.value as NamedId];
+        const [one, best] = [fronts[at]?.next.value as Item, fronts[least]?.next.value as Item];
         if (order(one, best) < 0) least = at;
       }
       const front = fronts[least] as (typeof fronts)[number];
-      yield front.next.value as NamedId;
+      yield front.next.value as Item;
       front.next = front.run.next();
       if (front.next.done) fronts.splice(least, 1);
     }

@@ -17,6 +17,7 @@ export { ComparedObject, costOf, meets, parseWhere } from './query/where';
 export { parseSingularPath, type SingularPath } from './query/singular-path';
 export { type FieldIndex, isSamePath } from './fields/field-indexes';
 export { allFieldIndexes } from './fields/all-field-indexes';
+export { fieldsOf, hasSameContent, idOfObject, NO_OBJECT } from './past/object-content';
 export { parseJsonPatch } from './patch/json-patch';
 export type { ObjectConditions } from './object-filter';
 export { type Digest, formatTime } from './object-row';

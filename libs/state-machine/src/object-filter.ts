@@ -15,8 +15,8 @@ export interface ObjectConditions {
 /** Conditions as bytes, so that rows can be compared without decoding them. */
 export class ObjectFilter {
   /** The ids that the conditions allow: from `first` (inclusive) to `end` (exclusive, `undefined` for no bound). */
-  private readonly first: Uint8Array;
-  private readonly end: Uint8Array | undefined;
+  readonly first: Uint8Array;
+  readonly end: Uint8Array | undefined;
   readonly type: Uint8Array | undefined;
   /** Sorted by the bytes of their keys, as in rows. */
   readonly tags: LabelBytes['tags'];

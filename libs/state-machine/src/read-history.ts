@@ -1,14 +1,13 @@
 import { ByteReader, ByteWriter, encodeUtf8 } from '#codec';
 import { type CommitSeq, LIMITS, type PastMoment, type ReadOutcome, type ReadRequest } from '#contracts';
-import { ChangeRow, decodeCommit } from './change-row';
-import { readApplied } from './counters';
+import { ChangeRow } from './change-row';
 import { decodeCursor, encodeCursor } from './cursor';
 import { ChangeKind } from './format';
 import { HeadRow } from './head-row';
-import { changeKey, commitKey, headKey, readCommitKey, versionKey } from './keys';
+import { changeKey, headKey, versionKey } from './keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
 import { formatTime, readProvenance } from './object-row';
-import { firstAvailable } from './read-changes';
+import { resolveMoment } from './past/moments';
 import type { StateReader } from './state-reader';
 import { decodeVersionEntry } from './version-index';
 
@@ -23,32 +22,13 @@ const SEQUENCE_BYTES = 8;
  * `compacted`, because the state no longer shows whether the object existed.
  */
 export function readPast(reader: StateReader, request: GetRequest, moment: PastMoment): ReadOutcome {
-  const { ns, id } = request;
-  const { commitSeq: newest, lastTsMs } = readApplied(reader);
-  const namespace = readNamespace(reader, ns);
-  const first = firstAvailable(reader, ns);
-  const seq = 'seq' in moment ? moment.seq : positionAt(reader, moment.timeMs);
-  if (seq !== undefined && seq > newest) {
-    const reason = `is higher than the newest commit position, ${newest}`;
-    return {
-      kind: 'rejected',
-      code: 'invalid_request',
-      detail: `at_seq: ${reason}`,
-      extras: { errors: [{ field: 'at_seq', reason }] },
-    };
-  }
-  const isPresent = namespace !== undefined && seq !== undefined && seq >= namespace.commitSeq;
-  if (!isPresent && first > 1 && (seq === undefined || seq < first)) {
-    const detail = `the history of this namespace begins at commit position ${first}`;
-    return { kind: 'rejected', code: 'compacted', detail, extras: { first_available: first } };
-  }
-  if (!namespace || seq === undefined) return { kind: 'absent' };
-  const version = versionAt(reader, namespace.number, encodeUtf8(id), seq);
+  const past = resolveMoment(reader, request.ns, moment);
+  if (past.kind === 'rejected') return past;
+  const namespace = readNamespace(reader, request.ns);
+  const version = namespace && versionAt(reader, namespace.number, encodeUtf8(request.id), past.seq);
   if (!version?.row.isPut) return { kind: 'absent' };
   const { json, expiresAtMs } = version.row;
-  // An object that expires after the last command has not expired yet.
-  const momentMs = 'timeMs' in moment ? Math.min(moment.timeMs, lastTsMs) : timeOf(reader, seq);
-  if (expiresAtMs !== 0 && expiresAtMs <= momentMs) return { kind: 'absent' };
+  if (expiresAtMs !== 0 && expiresAtMs <= past.timeMs) return { kind: 'absent' };
   return { kind: 'object', json, commitSeq: version.seq };
 }
 
@@ -96,8 +76,9 @@ function sequenceOf(position: Uint8Array | undefined): number | undefined {
   return Number.isSafeInteger(sequence) ? sequence : undefined;
 }
 
-interface Version {
+export interface Version {
   readonly seq: CommitSeq;
+  readonly operation: number;
   readonly row: ChangeRow;
 }
 
@@ -118,7 +99,7 @@ function* versions(
 }
 
 /** Returns the newest version of an object at a commit position; `undefined` if the object did not exist before. */
-function versionAt(reader: StateReader, ns: number, id: Uint8Array, seq: number): Version | undefined {
+export function versionAt(reader: StateReader, ns: number, id: Uint8Array, seq: number): Version | undefined {
   const head = readHead(reader, ns, id);
   if (head && head.commitSeq <= seq) return versionOf(reader, ns, head.commitSeq, head.operation);
   const range = { gte: versionKey(ns, id, 0), lt: versionKey(ns, id, seq + 1), reverse: true, limit: 1 };
@@ -134,58 +115,14 @@ function readHead(reader: StateReader, ns: number, id: Uint8Array): HeadRow | un
   return row && new HeadRow(row);
 }
 
-function versionOf(reader: StateReader, ns: number, seq: CommitSeq, operation: number): Version {
+export function versionOf(reader: StateReader, ns: number, seq: CommitSeq, operation: number): Version {
   const row = reader.get(changeKey(ns, seq, operation));
   if (!row) throw new Error(`missing version at commit position ${seq}`);
-  return { seq, row: new ChangeRow(row) };
+  return { seq, operation, row: new ChangeRow(row) };
 }
 
 function deletionJson({ ns, id }: HistoryRequest, seq: CommitSeq, row: ChangeRow): Uint8Array {
   const reason = row.kind === ChangeKind.expired ? 'expired' : 'delete';
   const deletion = { id, ns, deleted: true, reason, commit_seq: seq, ts: formatTime(row.tsMs) };
   return encodeUtf8(JSON.stringify({ ...deletion, ...readProvenance(row) }));
-}
-
-/**
- * Returns the newest commit position at `timeMs`: 0 before the first commit, `undefined` before the retained history.
- */
-function positionAt(reader: StateReader, timeMs: number): number | undefined {
-  const { commitSeq, historyFrom, historyFloor, lastTsMs } = readApplied(reader);
-  if (timeMs >= lastTsMs) return commitSeq;
-  let found: number | undefined = historyFrom <= 1 && historyFloor <= 1 ? 0 : undefined;
-  // Times never decrease, so a binary search finds the last commit that is not too late.
-  let low: number = historyFrom;
-  let high: number = commitSeq;
-  while (low <= high) {
-    const middle = Math.floor((low + high) / 2);
-    const commit = commitFrom(reader, middle, high);
-    if (!commit) {
-      high = middle - 1;
-    } else if (commit.tsMs <= timeMs) {
-      found = commit.seq;
-      low = commit.seq + 1;
-    } else {
-      high = middle - 1;
-    }
-  }
-  return found;
-}
-
-/** Returns the first commit from `low` to `high`, both inclusive. */
-function commitFrom(
-  reader: StateReader,
-  low: number,
-  high: number,
-): { readonly seq: number; readonly tsMs: number } | undefined {
-  for (const [key, value] of reader.scan({ gte: commitKey(low, 0), lt: commitKey(high + 1, 0), limit: 1 })) {
-    return { seq: readCommitKey(key).seq, tsMs: decodeCommit(value).tsMs };
-  }
-  return undefined;
-}
-
-/** Returns the time of the newest change at or below a commit position; 0 if it is not retained. */
-function timeOf(reader: StateReader, seq: number): number {
-  const range = { gte: commitKey(0, 0), lt: commitKey(seq + 1, 0), reverse: true, limit: 1 };
-  for (const [, value] of reader.scan(range)) return decodeCommit(value).tsMs;
-  return 0;
 }

@@ -6,7 +6,8 @@ import { Table } from './format';
 import { HeadRow } from './head-row';
 import { joinKey, namespacePrefix } from './keys';
 import { readNamespace } from './namespaces';
-import { invalidField, PAGE_SCAN_ROWS } from './query/matches';
+import { PAGE_SCAN_ROWS } from './query/matches';
+import { invalidField } from './rejection';
 import type { StateReader } from './state-reader';
 
 /**

@@ -1,4 +1,4 @@
-import type { Applied, CommandOutcome, ErrorCode, ErrorExtras } from '#contracts';
+import type { Applied, CommandOutcome, ErrorCode, ErrorExtras, ReadOutcome } from '#contracts';
 
 const NO_CHANGES: Applied['changes'] = [];
 
@@ -11,4 +11,11 @@ export function rejected(code: ErrorCode, detail: string, extras?: ErrorExtras):
 /** The result of a command that changed no object. */
 export function unchanged(outcome: CommandOutcome): Applied {
   return { outcome, changes: NO_CHANGES };
+}
+
+export type RejectedRead = Extract<ReadOutcome, { kind: 'rejected' }>;
+
+export function invalidField(field: string, reason: string): RejectedRead {
+  const extras = { errors: [{ field, reason }] };
+  return { kind: 'rejected', code: 'invalid_request', detail: `${field}: ${reason}`, extras };
 }

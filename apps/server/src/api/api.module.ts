@@ -17,6 +17,7 @@ import { SearchController } from './search/search.controller';
 import { SearchService } from './search/search.service';
 import { FeedController, StreamsController } from './streams/streams.controller';
 import { StreamsService } from './streams/streams.service';
+import { TimeController } from './time/time.controller';
 import { WatchController } from './watch/watch.controller';
 import { WatchService } from './watch/watch.service';
 
@@ -28,6 +29,7 @@ import { WatchService } from './watch/watch.service';
     DeletionsController,
     QueryController,
     ExplainController,
+    TimeController,
     SearchController,
     LeasesController,
     ClaimsController,

@@ -1,12 +1,14 @@
+import { applyDecorators } from '@nestjs/common';
 import { ApiProperty } from '@nestjs/swagger';
-import { IsOptional, Length } from 'class-validator';
-import { type ErrorCode, LIMITS, commitSeq } from '#contracts';
+import { IsOptional, IsString, Length } from 'class-validator';
+import { type ErrorCode, LIMITS, commitSeq, type PastMoment } from '#contracts';
 import type { Consistency, Engine } from '#replication';
+import { parseTime } from '#state-machine';
 import { invalidField } from '../http/errors';
 import { NAMESPACE, type Parameter } from './openapi';
 import { FastValidator, Valid, wholeNumber } from './validation';
 
-const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER);
+export const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER);
 
 /** Accepts the names of the consistency levels. */
 function consistencyError(value: unknown): string | undefined {
@@ -63,21 +65,46 @@ export class PageParameters extends ReadParameters {
 
 const PAST_POSITION = wholeNumber(1, Number.MAX_SAFE_INTEGER);
 
-/**
- * Query parameters of a read of one object, now or in the past. `at_seq` and `at` have no examples, because no
- * position exists on every server.
- */
+/** Declares a field with a commit position. It has no example, because no position exists on every server. */
+export function PositionField(description: string, rule = PAST_POSITION): PropertyDecorator {
+  return applyDecorators(
+    ApiProperty({ required: false, type: 'integer', description }),
+    IsOptional(),
+    Valid(rule),
+  );
+}
+
+/** Declares the field with a time that a client can send instead of a position. */
+export function TimeField(position: string): PropertyDecorator {
+  const description = `A time (RFC 3339) instead of ${position}`;
+  return applyDecorators(
+    ApiProperty({ required: false, type: String, description }),
+    IsOptional(),
+    IsString({ message: TIME_REASON }),
+  );
+}
+
+const TIME_REASON = 'must be an RFC 3339 time, for example 2026-11-23T10:00:00Z';
+
+/** Reads a past position or time; `undefined` for the present. `field` is the name of the time in the request. */
+export function momentOf(
+  { at, at_seq: seq }: { readonly at?: string | null; readonly at_seq?: number | null },
+  field = 'at',
+): PastMoment | undefined {
+  if (typeof at !== 'string') return typeof seq === 'number' ? { seq } : undefined;
+  if (typeof seq === 'number') throw invalidField(field, `cannot be combined with ${field}_seq`);
+  // A plus sign that was not percent-encoded arrives as a space.
+  const timeMs = parseTime(at.replace(' ', '+'));
+  if (timeMs === undefined) throw invalidField(field, TIME_REASON);
+  return { timeMs };
+}
+
+/** Query parameters of a read, now or in the past. */
 export class GetParameters extends ReadParameters {
-  @ApiProperty({ required: false, type: 'integer', description: 'Read the object at this commit position' })
-  @IsOptional()
-  @Valid(PAST_POSITION)
+  @PositionField('Read the state at this commit position')
   at_seq?: number;
 
-  @ApiProperty({
-    required: false,
-    description: 'Read the object at this time (RFC 3339); cannot be combined with at_seq',
-  })
-  @IsOptional()
+  @TimeField('at_seq')
   at?: string;
 }
 
@@ -86,18 +113,27 @@ export const GET_FIELDS = new FastValidator({
   consistency: consistencyError,
   min_seq: POSITION,
   at_seq: PAST_POSITION,
-  at: () => undefined,
+  at: (value) => (typeof value === 'string' ? undefined : TIME_REASON),
 });
 
-/** Query parameters of a list. */
-export class ListParameters extends PageParameters {
+/** Query parameters of a paged read in id order. */
+export class IdPageParameters extends PageParameters {
   @ApiProperty({ required: false, description: 'Prefix of the object ids', example: 'task-' })
   @IsOptional()
   prefix?: string;
 }
 
+/** Query parameters of a list. */
+export class ListParameters extends IdPageParameters {
+  @PositionField('List the objects at this commit position')
+  at_seq?: number;
+
+  @TimeField('at_seq')
+  at?: string;
+}
+
 /** Query parameters of a list of prefixes. */
-export class PrefixParameters extends ListParameters {
+export class PrefixParameters extends IdPageParameters {
   @ApiProperty({
     required: false,
     description: `Text between two segments of an id, 1 to ${LIMITS.delimiterCharacters} characters`,

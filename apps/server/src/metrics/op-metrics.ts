@@ -17,6 +17,8 @@ export const API_OPERATIONS = [
   'namespaces',
   'query',
   'search',
+  'timeline',
+  'diff',
   'watch',
   'lease_acquire',
   'lease_renew',

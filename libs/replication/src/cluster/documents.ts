@@ -36,7 +36,8 @@ export const REMOVALS_MARK = 'admin://nodes';
  * - 3: writes that store `created_at`; deletions by a query; claims, and objects with a start time or a number of
  *   attempts.
  * - 4: streams.
- * - 5: provenance.
+ * - 5: lists and queries in the past; forks and merges;
+ *   provenance.
  */
 export const COMMAND_LEVEL = 5;
 

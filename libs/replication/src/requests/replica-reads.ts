@@ -10,6 +10,8 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'list',
   'query',
   'history',
+  'timeline',
+  'differences',
   'explain',
   'feed',
   'count',

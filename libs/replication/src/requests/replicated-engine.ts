@@ -407,7 +407,13 @@ function levelOf(request: ReadRequest): number {
     case 'stream':
     case 'streams':
       return STREAMS_LEVEL;
+    case 'differences':
+    case 'timeline':
+      return FORKS_LEVEL;
+    case 'list':
+      return request.at ? FORKS_LEVEL : 1;
     case 'query':
+      if (request.at) return FORKS_LEVEL;
       return request.order === '-id' || request.ids !== undefined ? 3 : 1;
     case 'count':
     case 'matches':
@@ -450,6 +456,8 @@ function supported(command: ClientCommand, level: number): ClientCommand {
 
 const PROVENANCE_LEVEL = 5;
 const STREAMS_LEVEL = 4;
+/** The level from which on whole namespaces can be read in the past, forked and merged. */
+const FORKS_LEVEL = 5;
 /** The level from which on objects have a start time and can be claimed. */
 const CLAIM_LEVEL = 3;
 

@@ -1,15 +1,20 @@
-import { LIMITS, type ReadOutcome, type ReadRequest } from '#contracts';
+import { LIMITS, type ReadRequest } from '#contracts';
 import { ChangeRow } from '../change-row';
 import { readApplied } from '../counters';
 import { decodeCursor, encodeCursor } from '../cursor';
 import { buildingPaths } from '../fields/field-conditions';
 import { readFieldIndexes } from '../fields/field-indexes';
 import type { HeadRow } from '../head-row';
+import { headSource, type RowCount } from '../id-sources';
 import { changeKey } from '../keys';
 import { type NamespaceRow, readNamespace } from '../namespaces';
+import { resolveMoment } from '../past/moments';
+import { changedBetween, type PastPage, scanVersions, undoChanges } from '../past/past-objects';
+import { invalidField, type RejectedRead } from '../rejection';
 import type { StateReader } from '../state-reader';
 import {
   type AccessPath,
+  type Candidate,
   candidates,
   chooseAccessPath,
   countObjects,
@@ -38,8 +43,7 @@ export interface MatchVisitor {
 }
 
 export type VisitedPage =
-  | { readonly kind: 'visited'; readonly rows: number; readonly nextCursor?: string }
-  | Extract<ReadOutcome, { kind: 'rejected' }>;
+  { readonly kind: 'visited'; readonly rows: number; readonly nextCursor?: string } | RejectedRead;
 
 /**
  * Visits the live objects that match a list or query, in its order, behind its cursor. Returns the cursor of the next
@@ -55,28 +59,29 @@ export function visitMatches(
     after = decodeCursor(request, request.cursor);
     if (!after) return invalidField('cursor', 'the cursor is corrupt or belongs to another query');
   }
+  const moment = request.at && resolveMoment(reader, request.ns, request.at);
+  if (moment?.kind === 'rejected') return moment;
   const namespace = readNamespace(reader, request.ns);
   if (!namespace) return { kind: 'visited', rows: 0 };
   const search = searchOf(reader, namespace, request);
-  const access = chooseAccessPath(reader, search);
-  if (!mayScan(reader, search, access))
-    return invalidField('where', `${scanLimitReason(search, access)}, or send allow_scan=true`);
   const read = { rows: 0 };
-  const { lastTsMs } = readApplied(reader);
+  const found = candidatesAt(reader, { search, seq: moment?.seq ?? namespace.commitSeq, after }, read);
+  if ('reason' in found) return invalidField('where', `${found.reason}, or send allow_scan=true`);
+  const timeMs = moment?.timeMs ?? readApplied(reader).lastTsMs;
   const { filter, where } = search;
   const readsVersions = visitor.readsVersions || where.length > 0;
   const costPerByte = 1 + costOf(where);
   let rowsVisited = 0;
   let cost = 0;
   let last: Uint8Array | undefined;
-  for (const candidate of candidates(reader, search, access, after, read)) {
+  for (const candidate of found) {
     const { id, head, position } = candidate;
     if (last && (visitor.isFull() || rowsVisited >= PAGE_SCAN_ROWS || cost >= PAGE_SCAN_COST))
       return { kind: 'visited', rows: read.rows, nextCursor: encodeCursor(request, last) };
     last = position;
-    rowsVisited++;
+    rowsVisited += candidate.rows ?? 1;
     cost += candidate.version?.row.length ?? 0;
-    if (!head?.isLive(lastTsMs) || !filter.matchesId(id) || !filter.matchesLabels(head.labels)) continue;
+    if (!head?.isLive(timeMs) || !filter.matchesId(id) || !filter.matchesLabels(head.labels)) continue;
     const version = readsVersions
       ? (candidate.version ?? readVersion(reader, namespace.number, head))
       : undefined;
@@ -85,6 +90,29 @@ export function visitMatches(
     visitor.take(id, head, version);
   }
   return { kind: 'visited', rows: read.rows };
+}
+
+/** Returns the candidates of a page at a commit position, or the reason why the query would read too many. */
+export function candidatesAt(
+  reader: StateReader,
+  page: PastPage,
+  read: RowCount,
+  maxChanges?: number,
+): Iterable<Candidate> | { readonly reason: string } {
+  const { search, seq, after } = page;
+  const { number, commitSeq } = search.namespace;
+  const changed = changedBetween(reader, number, { fromSeq: seq, toSeq: commitSeq }, maxChanges);
+  if (changed === undefined) {
+    if (mayScan(reader, search, { kind: 'source', source: headSource(number) }))
+      return scanVersions(reader, page);
+    return {
+      reason: `indexes are not available this far in the past, and the query would read more than ${LIMITS.scanObjects} objects; filter by prefix, query a fork of that moment`,
+    };
+  }
+  const access = chooseAccessPath(reader, search);
+  if (!mayScan(reader, search, access)) return { reason: scanLimitReason(search, access) };
+  const present = candidates(reader, search, access, after, read);
+  return changed.length === 0 ? present : undoChanges(reader, page, present, changed);
 }
 
 /** Returns the version that a head refers to. Throws if it is missing, because the state is then corrupt. */
@@ -119,9 +147,4 @@ export function scanLimitReason(search: Search, access: AccessPath): string {
       ? `wait until the index of ${building.join(', ')} is complete`
       : `add an index on ${texts.join(', ')} (namespace setting indexes)`;
   return `the query would read more than ${LIMITS.scanObjects} objects; ${index}, filter by type, tags or prefix`;
-}
-
-export function invalidField(field: string, reason: string): Extract<ReadOutcome, { kind: 'rejected' }> {
-  const extras = { errors: [{ field, reason }] };
-  return { kind: 'rejected', code: 'invalid_request', detail: `${field}: ${reason}`, extras };
 }

@@ -27,6 +27,8 @@ export interface Candidate {
   readonly position: Uint8Array;
   /** Set if the access path has already read the version. */
   readonly version?: ChangeRow;
+  /** The cost of finding the candidate, in rows of a scan; 1 if absent. */
+  readonly rows?: number;
 }
 
 /** The conditions of a query, and the indexes that can serve it. */
@@ -83,7 +85,7 @@ export function chooseAccessPath(reader: StateReader, search: Search): AccessPat
     : accessPathByChange(reader, search, sources, heads);
 }
 
-function isById(order: QueryOrder): boolean {
+export function isById(order: QueryOrder): boolean {
   return order === 'id' || order === '-id';
 }
 
@@ -198,7 +200,7 @@ function* byId(
   ns: number,
   { rows }: IdSource,
   ids: Iterable<NamedId>,
-): Generator<Required<Omit<Candidate, 'version'>>> {
+): Generator<Required<Omit<Candidate, 'version' | 'rows'>>> {
   for (const { id, value } of ids) {
     const head = rows.kind === 'heads' ? new HeadRow(value) : readHead(reader, ns, id);
     if (head) yield { id, head, position: id };
@@ -206,7 +208,7 @@ function* byId(
 }
 
 function* bySorting(
-  found: Iterable<Required<Omit<Candidate, 'version'>>>,
+  found: Iterable<Required<Omit<Candidate, 'version' | 'rows'>>>,
   order: QueryOrder,
   after: Uint8Array | undefined,
 ): Generator<Candidate> {

@@ -16,7 +16,8 @@ import { HeadRow, readLabels } from '../head-row';
 import { changeKey, keyAfter, namespacePrefix, prefixRange } from '../keys';
 import { readNamespace } from '../namespaces';
 import { formatTime } from '../object-row';
-import { invalidField, PAGE_SCAN_ROWS } from '../query/matches';
+import { PAGE_SCAN_ROWS } from '../query/matches';
+import { invalidField } from '../rejection';
 import { newestChange, readChanges } from '../read-changes';
 import type { StateReader } from '../state-reader';
 

@@ -12,7 +12,7 @@ import { readApplied } from '../counters';
 import { Table } from '../format';
 import { namespacePrefix, prefixRange } from '../keys';
 import { readNamespace } from '../namespaces';
-import { invalidField } from '../query/matches';
+import { invalidField } from '../rejection';
 import type { StateReader } from '../state-reader';
 import { isBoundary, piecesFrom } from './stream-data';
 import { decodeStream, isUnexpired, readStreamRow } from './stream-row';

@@ -35,6 +35,7 @@ import {
 } from './search.js';
 import { SessionPositions } from './session.js';
 import type { Stream, StreamOptions } from './streams/stream.js';
+import type { Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline } from './time.js';
 import { type Answer, Transport } from './transport/transport.js';
 import { CONNECTION_DEFAULTS } from './watch/connection.js';
 import type { WatchOptions } from './watch/options.js';
@@ -179,7 +180,7 @@ export class Client {
   /** Lists objects in order of their ids. */
   list<Body = unknown>(
     ns: string,
-    options?: ReadOptions & PageOptions & { readonly prefix?: string },
+    options?: GetOptions & PageOptions & { readonly prefix?: string },
   ): Pages<StoredObject<Body>> {
     return this.namespace<Body>(ns).list(options);
   }
@@ -188,7 +189,7 @@ export class Client {
   query<Body = unknown>(
     ns: string,
     query: Query,
-    options?: ReadOptions & PageOptions,
+    options?: GetOptions & PageOptions,
   ): Pages<StoredObject<Body>> {
     return this.namespace(ns).query(query, options) as Pages<StoredObject<Body>>;
   }
@@ -211,7 +212,7 @@ export class Client {
   }
 
   /** Returns the number of objects that match a filter. */
-  count(ns: string, filter?: Filter, options?: ReadOptions): Promise<number> {
+  count(ns: string, filter?: Filter, options?: GetOptions): Promise<number> {
     return this.namespace(ns).count(filter, options);
   }
 
@@ -223,6 +224,26 @@ export class Client {
   /** Lists the versions of an object, newest first. */
   history<Body = unknown>(ns: string, id: string, options?: ReadOptions & PageOptions): Pages<Version<Body>> {
     return this.namespace<Body>(ns).history(id, options);
+  }
+
+  /** Returns the oldest and the newest moment that can be read, and the origin of a fork. */
+  timeline(ns: string, options?: GetOptions): Promise<Timeline> {
+    return this.namespace(ns).timeline(options);
+  }
+
+  /** Lists the objects that differ between two moments or namespaces: see {@link Namespace.diff}. */
+  diff<Body = unknown>(ns: string, options: DiffOptions): Pages<Difference<Body>> {
+    return this.namespace<Body>(ns).diff(options);
+  }
+
+  /** Copies a namespace at one moment into the namespace `to`: see {@link Namespace.fork}. */
+  fork(ns: string, to: string, options?: ForkOptions): Promise<Fork> {
+    return this.namespace(ns).fork(to, options);
+  }
+
+  /** Applies the changes of the fork `from` to its origin `ns`: see {@link Namespace.merge}. */
+  merge(ns: string, from: string, options?: MergeOptions): Promise<Merge> {
+    return this.namespace(ns).merge(from, options);
   }
 
   /** Applies up to 128 operations atomically, at one commit position. */

@@ -1,3 +1,4 @@
+import type { StoredObject } from './objects.js';
 import type { ResyncReason } from './watch/events.js';
 
 /** Base class of all errors of this client. Calls also throw the reason of an aborted signal, or a `TypeError`. */
@@ -6,6 +7,18 @@ export class AgentStateError extends Error {
   override get name(): string {
     return this.constructor.name;
   }
+}
+
+/** An object that both a namespace and its fork have changed. */
+export interface MergeConflict {
+  /** The id of the object. */
+  readonly id: string;
+  /** The version that the fork started from; `null` if there was none. */
+  readonly base: StoredObject | null;
+  /** The version in the namespace; `null` if it is deleted. */
+  readonly ours: StoredObject | null;
+  /** The version in the fork; `null` if it is deleted. */
+  readonly theirs: StoredObject | null;
 }
 
 /** The description of an error in a response (RFC 9457), with the fields of its error code. */
@@ -41,6 +54,8 @@ export interface Problem {
   readonly expires_at?: string;
   /** With `conflict`: the stream is closed. */
   readonly closed?: boolean;
+  /** With `merge_conflict`: the first conflicts, in order of their ids. */
+  readonly conflicts?: readonly MergeConflict[];
   /** Seconds until a retry makes sense, from the `Retry-After` header. */
   readonly retry_after?: number;
 }
@@ -90,6 +105,15 @@ export class LeaseHeldError extends ConflictError {
 }
 /** 409 `lease_lost`: the lease expired or was taken over. */
 export class LeaseLostError extends ConflictError {}
+/** 409 `namespace_not_empty`: the target of a fork has objects, streams or leases. */
+export class NamespaceNotEmptyError extends ConflictError {}
+/** 409 `merge_conflict`: both sides changed the same objects. The merge changed nothing. */
+export class MergeConflictError extends ConflictError {
+  /** The first conflicts, in order of their ids. */
+  get conflicts(): readonly MergeConflict[] {
+    return this.problem.conflicts ?? [];
+  }
+}
 /** 410: compaction has removed the requested part of the history; or the stream was deleted, but has forks. */
 export class CompactedError extends ApiError {
   /** The oldest commit position still in the history. */
@@ -160,6 +184,8 @@ const BY_CODE: Readonly<Record<string, ApiErrorClass>> = {
   fence_stale: FenceStaleError,
   lease_held: LeaseHeldError,
   lease_lost: LeaseLostError,
+  merge_conflict: MergeConflictError,
+  namespace_not_empty: NamespaceNotEmptyError,
 };
 const BY_STATUS: Readonly<Record<number, ApiErrorClass>> = {
   400: InvalidRequestError,

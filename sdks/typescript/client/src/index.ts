@@ -14,6 +14,9 @@ export {
   InvalidRequestError,
   LeaseHeldError,
   LeaseLostError,
+  type MergeConflict,
+  MergeConflictError,
+  NamespaceNotEmptyError,
   NotFoundError,
   OutcomeUnknownError,
   PayloadTooLargeError,
@@ -78,6 +81,17 @@ export type {
   StreamOptions,
 } from './streams/stream.js';
 export type { Embed, NamespaceOptions, ScorePart, SearchHit, SearchQuery, SearchSettings } from './search.js';
+export type {
+  Difference,
+  DiffOptions,
+  Fork,
+  ForkOptions,
+  Merge,
+  MergeOptions,
+  Moment,
+  TimedPosition,
+  Timeline,
+} from './time.js';
 export type { Answer } from './transport/transport.js';
 export type { Checkpoint } from './watch/checkpoint.js';
 export type {

@@ -28,6 +28,17 @@ import type {
 } from './request-options.js';
 import type { Embedder, SearchHit, SearchQuery } from './search.js';
 import type { SessionPositions } from './session.js';
+import {
+  atParameters,
+  type Difference,
+  type DiffOptions,
+  type Fork,
+  type ForkOptions,
+  type Merge,
+  type MergeOptions,
+  momentParameter,
+  type Timeline,
+} from './time.js';
 import type { Answer, Transport } from './transport/transport.js';
 import { reasonOf, wait } from './transport/waiting.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
@@ -42,6 +53,9 @@ const LEASE_POLL_MS = 1_000;
 
 /** The most ids that the server accepts in one request. */
 const IDS_PER_REQUEST = 1_000;
+
+/** Additional time for the response to a fork or merge, which may wait for others and copy much data. */
+const COPY_MS = 300_000;
 
 /** The parts of a client that all its namespaces use. */
 export interface ClientParts {
@@ -83,12 +97,7 @@ export class Namespace<Body = unknown> {
 
   /** Returns the current version of an object, or an earlier one. Throws `NotFoundError` if there is none. */
   async get(id: string, options: GetOptions = {}): Promise<StoredObject<Body>> {
-    const { at, atSeq } = options;
-    const search = {
-      ...(atSeq !== undefined && { at_seq: `${atSeq}` }),
-      ...(at !== undefined && { at: typeof at === 'string' ? at : at.toISOString() }),
-    };
-    const { json } = await this.read('GET', objectPath(id), search, options);
+    const { json } = await this.read('GET', objectPath(id), atParameters(options), options);
     return objectOf<StoredObject<Body>>(json);
   }
 
@@ -159,16 +168,20 @@ export class Namespace<Body = unknown> {
   }
 
   /** Lists objects in order of their ids. */
-  list(options: ReadOptions & PageOptions & { readonly prefix?: string } = {}): Pages<StoredObject<Body>> {
+  list(options: GetOptions & PageOptions & { readonly prefix?: string } = {}): Pages<StoredObject<Body>> {
     const { prefix } = options;
-    return this.pages('/objects', prefix === undefined ? {} : { prefix }, options);
+    return this.pages(
+      '/objects',
+      { ...(prefix !== undefined && { prefix }), ...atParameters(options) },
+      options,
+    );
   }
 
   /** Returns the objects that match all conditions of a query. */
-  query(query: Query<Body>, options: ReadOptions & PageOptions = {}): Pages<StoredObject<Body>> {
+  query(query: Query<Body>, options: GetOptions & PageOptions = {}): Pages<StoredObject<Body>> {
     return new Pages(async (limit, cursor) => {
       const body = { ...query, limit, ...(cursor !== undefined && { cursor }) };
-      return pageOf(await this.read('POST', '/query', {}, options, body));
+      return pageOf(await this.read('POST', '/query', atParameters(options), options, body));
     }, options);
   }
 
@@ -184,9 +197,9 @@ export class Namespace<Body = unknown> {
   }
 
   /** Returns the number of objects that match a filter. */
-  async count(filter: Filter<Body> = {}, options: ReadOptions = {}): Promise<number> {
+  async count(filter: Filter<Body> = {}, options: GetOptions = {}): Promise<number> {
     const body = { ...filter, count: true, fields: [], limit: 1 };
-    const { headers } = await this.read('POST', '/query', {}, options, body);
+    const { headers } = await this.read('POST', '/query', atParameters(options), options, body);
     const total = headers.get('x-total-count');
     if (total === null) throw new ProtocolError(`the response has no X-Total-Count; ${CHECK_ENDPOINT}`);
     return Number(total);
@@ -205,6 +218,50 @@ export class Namespace<Body = unknown> {
   /** Lists the versions of an object, newest first. */
   history(id: string, options: ReadOptions & PageOptions = {}): Pages<Version<Body>> {
     return this.pages(`${objectPath(id)}/history`, {}, options);
+  }
+
+  /** Returns the oldest and the newest moment that can be read, and the origin of a fork. */
+  async timeline(options: GetOptions = {}): Promise<Timeline> {
+    return objectOf<Timeline>((await this.read('GET', '/timeline', atParameters(options), options)).json);
+  }
+
+  /** Lists the objects that differ between two moments, or between this namespace and another, in order of their ids. */
+  diff(options: DiffOptions): Pages<Difference<Body>> {
+    const { from, to, with: other, prefix } = options;
+    const search = {
+      ...momentParameter('from', from),
+      ...momentParameter('to', to),
+      ...(other !== undefined && { with: other }),
+      ...(prefix !== undefined && { prefix }),
+    };
+    return this.pages('/diff', search, options);
+  }
+
+  /**
+   * Copies this namespace, as it is now or was at a moment, into the independent namespace `to`. Throws
+   * `NamespaceNotEmptyError` if that has objects, streams or leases.
+   */
+  async fork(to: string, options: ForkOptions = {}): Promise<Fork> {
+    const body = { to, at_seq: options.atSeq, at: options.at };
+    const { json } = await this.send('POST', '/fork', body, writeHeaders(options), {
+      ...options,
+      waitMs: COPY_MS,
+    });
+    const fork = objectOf<Fork>(json);
+    this.client.session?.saw(to, fork.commit_seq);
+    return fork;
+  }
+
+  /**
+   * Applies the changes of a fork since its creation or its last merge, at one commit position. Throws
+   * `MergeConflictError` and changes nothing if both sides changed an object, unless `onConflict` resolves that.
+   */
+  async merge(from: string, options: MergeOptions = {}): Promise<Merge> {
+    const body = { from, on_conflict: options.onConflict };
+    const headers = writeHeaders(this.fenced(options));
+    return objectOf<Merge>(
+      (await this.send('POST', '/merge', body, headers, { ...options, waitMs: COPY_MS })).json,
+    );
   }
 
   /** Applies up to 128 operations atomically, at one commit position. */

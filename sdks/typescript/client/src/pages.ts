@@ -60,7 +60,8 @@ export class Pages<Item> implements AsyncIterable<Item> {
 
   /** Returns the first item, or `undefined` if there is none. */
   async first(): Promise<Item | undefined> {
-    const page = await this.fetch(1, this.options.cursor);
-    return page.items[0];
+    // A page can be empty although others follow.
+    const [item] = await new Pages(this.fetch, { ...this.options, limit: 1 }).all();
+    return item;
   }
 }

@@ -20,11 +20,11 @@ export interface ReadOptions extends CallOptions {
   readonly minSeq?: number;
 }
 
-/** Options of `get`. To read an earlier version, set a commit position or a time. */
+/** Options of `get`, `list`, `query` and `count`. To read the past, set a commit position or a time. */
 export interface GetOptions extends ReadOptions {
-  /** Returns the version that was current at this commit position. */
+  /** Selects the state at this commit position. */
   readonly atSeq?: number;
-  /** Returns the version that was current at this time: a `Date` or an RFC 3339 string. */
+  /** Selects the state at this time: a `Date` or an RFC 3339 string. */
   readonly at?: Date | string;
 }
 

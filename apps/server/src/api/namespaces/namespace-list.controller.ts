@@ -8,7 +8,7 @@ import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
-import { ListParameters, readOptions } from '../parameters';
+import { IdPageParameters, readOptions } from '../parameters';
 
 /** A namespace in a list; used only for the documentation. */
 class NamespaceTotalsView {
@@ -37,7 +37,7 @@ export class NamespaceListController {
     isArray: true,
   })
   async list(
-    @Query() parameters: ListParameters,
+    @Query() parameters: IdPageParameters,
     @Req() request: FastifyRequest,
     @Res() reply: FastifyReply,
   ): Promise<void> {

@@ -1,11 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { monotonicFactory } from 'ulid';
-import { LIMITS, mediaTypeOf, StateError, type PastMoment } from '#contracts';
+import { LIMITS, mediaTypeOf, StateError } from '#contracts';
 import type { Engine } from '#replication';
-import { parseTime } from '#state-machine';
 import { accessOf } from '../../auth';
-import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
 import { readBatch } from '../batch/read-batch';
@@ -14,6 +12,7 @@ import {
   GET_FIELDS,
   GetParameters,
   type ListParameters,
+  momentOf,
   type PageParameters,
   type PrefixParameters,
   type ReadParameters,
@@ -122,6 +121,7 @@ export class ObjectsService {
       {
         kind: 'list',
         ns: accessOf(request).ns,
+        at: momentOf(parameters),
         prefix: parameters.prefix,
         limit: parameters.limit ?? LIMITS.pageRowsDefault,
         cursor: parameters.cursor,
@@ -152,7 +152,8 @@ export class ObjectsService {
   ): Promise<void> {
     const allowScan = parameters.allow_scan ?? query.allow_scan;
     const { ns } = accessOf(request);
-    const search = queryRequest(ns, { ...query, allow_scan: allowScan });
+    const moment = { at: parameters.at ?? query.at, at_seq: parameters.at_seq ?? query.at_seq };
+    const search = queryRequest(ns, { ...query, ...moment, allow_scan: allowScan });
     const options = readOptions(parameters);
     const page = await this.engine.read(search, options);
     if (parameters.count ?? query.count) {
@@ -164,14 +165,4 @@ export class ObjectsService {
     }
     sendPage(reply, page);
   }
-}
-
-/** Reads the past position or time of a read (`at_seq`, `at`); `undefined` for the present. */
-function momentOf({ at, at_seq: seq }: GetParameters): PastMoment | undefined {
-  if (at === undefined) return seq === undefined ? undefined : { seq };
-  if (seq !== undefined) throw invalidField('at', 'cannot be combined with at_seq');
-  // A plus sign that was not percent-encoded arrives as a space.
-  const timeMs = parseTime(at.replace(' ', '+'));
-  if (timeMs !== undefined) return { timeMs };
-  throw invalidField('at', 'must be an RFC 3339 time, for example 2026-11-23T10:00:00Z');
 }

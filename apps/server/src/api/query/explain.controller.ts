@@ -1,6 +1,6 @@
 import { Body, Controller, Inject, Post, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiTags, ApiProperty } from '@nestjs/swagger';
+import { ApiTags, ApiProperty, OmitType } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import { LIMITS } from '#contracts';
 import type { Engine } from '#replication';
@@ -14,7 +14,7 @@ import { Valid } from '../validation';
 import { QueryDto, queryRequest } from './query.dto';
 
 /** A query to explain, with its namespace. */
-class ExplainQueryDto extends QueryDto {
+class ExplainQueryDto extends OmitType(QueryDto, ['at', 'at_seq']) {
   @ApiProperty({ example: 'agent://demo' })
   @Valid(dataNamespaceError)
   ns!: string;

@@ -9,7 +9,7 @@ import {
   type Tags,
 } from '#contracts';
 import { isSamePath, parseSingularPath, parseWhere, type SingularPath, tagsError } from '#state-machine';
-import { ReadParameters } from '../parameters';
+import { GetParameters, momentOf, PositionField, TimeField } from '../parameters';
 import { Valid, wholeNumber } from '../validation';
 
 const TEXT = { message: 'must be a string' };
@@ -115,10 +115,16 @@ export class QueryDto extends FilterDto {
   @IsOptional()
   @IsBoolean(TRUE_OR_FALSE)
   count?: boolean | null;
+
+  @PositionField('Query the objects at this commit position')
+  at_seq?: number | null;
+
+  @TimeField('at_seq')
+  at?: string | null;
 }
 
 /** Query parameters of a query. */
-export class QueryParameters extends ReadParameters {
+export class QueryParameters extends GetParameters {
   @ApiHideProperty()
   @IsOptional()
   @IsBoolean(TRUE_OR_FALSE)
@@ -177,6 +183,7 @@ export function queryRequest(ns: string, query: QueryDto): QueryRequest {
   return {
     kind: 'query',
     ns,
+    at: momentOf(query),
     tags: query.tags ?? undefined,
     type: query.type ?? undefined,
     prefix: query.prefix ?? undefined,

@@ -1,0 +1,53 @@
+import {
+  type DifferencesRequest,
+  type PastMoment,
+  type ReadOutcome,
+  type ReadRequest,
+  type Timeline,
+} from '#contracts';
+import type { Engine } from '#replication';
+import { idOfObject, NO_OBJECT } from '#state-machine';
+import { readOptions } from '../parameters';
+import { rejection } from '../responses';
+
+/** The JSON of an object on both sides of a comparison; empty where it doesn't exist. */
+export interface Difference {
+  readonly id: string;
+  readonly before: Uint8Array;
+  readonly after: Uint8Array;
+}
+
+/** Typed reads of the engine. They throw its rejections. */
+export class PastReads {
+  constructor(
+    private readonly engine: Engine,
+    private readonly options = readOptions({}),
+  ) {}
+
+  timeline(ns: string, at?: PastMoment): Promise<Timeline> {
+    return this.read({ kind: 'timeline', ns, at }, 'timeline');
+  }
+
+  /** `next` is set if more may follow: the `after` of the next page. */
+  async differences(
+    request: Omit<DifferencesRequest, 'kind'>,
+  ): Promise<{ readonly found: Difference[]; readonly next?: string }> {
+    const { objects, nextCursor } = await this.read({ kind: 'differences', ...request }, 'page');
+    const found: Difference[] = [];
+    for (let at = 0; at < objects.length; at += 2) {
+      const [before = NO_OBJECT, after = NO_OBJECT] = objects.slice(at, at + 2);
+      found.push({ id: idOfObject(after.length > 0 ? after : before), before, after });
+    }
+    return { found, next: nextCursor };
+  }
+
+  async read<Kind extends ReadOutcome['kind']>(
+    request: ReadRequest,
+    kind: Kind,
+  ): Promise<Extract<ReadOutcome, { kind: Kind }>> {
+    const { outcome } = await this.engine.read(request, this.options);
+    if (outcome.kind === 'rejected') throw rejection(outcome);
+    if (outcome.kind !== kind) throw new Error(`expected ${kind} from the engine, got ${outcome.kind}`);
+    return outcome as Extract<ReadOutcome, { kind: Kind }>;
+  }
+}
