@@ -2,7 +2,6 @@ import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
-import { auditLog } from './api/admin/audit';
 import type { Authorizer } from './auth';
 import { type ServerConfig, StartError } from './config';
 import { type HttpServers, createHttpServers } from './http/http-servers';
@@ -10,6 +9,7 @@ import { ReloadingTls } from './http/tls';
 import { Lifecycle } from './lifecycle';
 import type { Logger } from './logging';
 import { ServerMetrics } from './metrics';
+import { AuditLog } from './telemetry/audit-log';
 
 /** The listening servers and their dependencies. They exist from the start, before the engine. */
 export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
@@ -19,6 +19,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   /** Set before the lifecycle leaves the starting phase. */
   authorizer: Authorizer | undefined;
   engine: Engine | undefined;
+  private readonly audit: AuditLog;
   private closed: Promise<void> | undefined;
   /** Certificates presented to clients. */
   private readonly tls: ReloadingTls | undefined;
@@ -30,9 +31,15 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   ) {
     this.tls = config.tls && new ReloadingTls(config.tls, 'clients');
     this.metrics = new ServerMetrics(config.memoryLimitBytes);
+    this.audit = new AuditLog({
+      logger,
+      registry: this.metrics.registry,
+      linesPerSecond: config.auditLinesPerSecond,
+      levelOf: (ns) => this.engine?.namespaces.settings(ns)?.audit ?? config.auditDataAccess,
+    });
     this.servers = createHttpServers(config, {
       tls: this.tls?.material,
-      audit: auditLog(logger),
+      onResponse: (request, status) => this.audit.record(request, status),
       lifecycle: this.lifecycle,
       onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
       onConnectionRefused: (reason) => this.metrics.connectionRefused(reason),
@@ -74,6 +81,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   /** Waits for running requests. By now, the engine has stopped and ended all watches. */
   async beforeApplicationShutdown(): Promise<void> {
     await this.closed;
+    this.audit.flush();
   }
 
   /** Closes all connections immediately after a failed start. */

@@ -232,6 +232,7 @@ describe('the OpenAPI document', () => {
       'environment',
       'explanation',
       'id',
+      'quota',
       'read_replicas',
       'search',
       'tags',

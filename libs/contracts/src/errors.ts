@@ -34,6 +34,7 @@ export const ERROR_CODES = [
   'draining',
   'timeout',
   'storage_full',
+  'quota_exceeded',
   'internal',
 ] as const;
 
@@ -51,6 +52,9 @@ export interface ErrorExtras {
   readonly first_available?: number;
   readonly current_commit_seq?: number;
   readonly limit_bytes?: number;
+  /** The resource whose quota a write would exceed, and that quota. */
+  readonly resource?: string;
+  readonly limit?: number | undefined;
   readonly region?: string;
   readonly allowed_regions?: readonly string[];
   readonly owner?: string;

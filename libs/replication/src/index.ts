@@ -19,6 +19,9 @@ export {
 } from './cluster/formation';
 export { KINDS_BEFORE_MEMBERSHIP, PeerKind } from './peers/peer-kinds';
 export type { BusTopic, WatchBus } from './watch-source/watch-bus';
+export type { AuditLevel } from './cluster/documents';
+export { type Quota, QUOTA_RESOURCES } from './quotas/quota';
+export type { QuotaReport } from './quotas/quotas';
 export { RegionChanged } from './namespaces/region-change';
 export { StateCorruption } from './replica/state-corruption';
 export { UncertainInstall } from './replica/uncertain-install';

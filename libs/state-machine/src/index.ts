@@ -22,6 +22,7 @@ export { parseJsonPatch } from './patch/json-patch';
 export type { ObjectConditions } from './object-filter';
 export { type Digest, formatTime } from './object-row';
 export { Overlay, keyString, RowCache } from './overlay';
+export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { skipPositions } from './skip-positions';
 export { type ObjectScan, openScan } from './object-scan';
 export { type ChangesPage, firstAvailable, newestChange, oldestCommit, readChanges } from './read-changes';

@@ -27,6 +27,7 @@ Examples:
   $ agentstate namespaces set agent://demo --regions eu-west-1,eu-central-1 --replicas 3
   $ agentstate namespaces set agent://demo --regions eu-west-1 --read-replicas eu-west-1=1
   $ agentstate namespaces set agent://demo --max-qps 500 --max-bytes 65536
+  $ agentstate namespaces set agent://demo --quota-objects 100000 --quota-bytes 1073741824 --audit writes
   $ agentstate namespaces set agent://demo --index '$.status' --index '$.owner.id'
   $ agentstate namespaces set agent://memory --search-text '$.text' --search-vector '$.embedding' --dimensions 384
 `;
@@ -101,6 +102,10 @@ function setCommand(terminal: Terminal): Command {
     .option('--read-replicas <list>', 'additional read-only replicas: region=number, comma-separated')
     .option('--max-qps <number>', 'maximum requests per second and node')
     .option('--max-bytes <number>', 'maximum size of a request body')
+    .option('--quota-objects <number>', 'maximum number of objects (default: QUOTA_OBJECTS)')
+    .option('--quota-bytes <number>', 'maximum size of all objects and streams (default: QUOTA_BYTES)')
+    .option('--quota-streams <number>', 'maximum number of streams (default: QUOTA_STREAMS)')
+    .option('--audit <level>', 'requests to log: none, writes or all (default: AUDIT_DATA_ACCESS)')
     .option('--history-retention-seconds <number>', 'retention time of the history')
     .option('--history-retention-commits <number>', 'retention of the history in commits')
     .option('--index <path>', 'JSON path in the body to index; repeatable', collected)
@@ -140,6 +145,10 @@ interface SettingOptions {
   readonly readReplicas?: string;
   readonly maxQps?: string;
   readonly maxBytes?: string;
+  readonly quotaObjects?: string;
+  readonly quotaBytes?: string;
+  readonly quotaStreams?: string;
+  readonly audit?: string;
   readonly historyRetentionSeconds?: string;
   readonly historyRetentionCommits?: string;
   /** One path per option, because a path may contain commas. */
@@ -158,10 +167,21 @@ function settingsOf(options: SettingOptions): object {
     ...(options.readReplicas !== undefined && { read_replicas: readReplicasOf(options.readReplicas) }),
     ...number('max_qps', options.maxQps),
     ...number('max_bytes', options.maxBytes),
+    quota: quotaOf(options),
+    audit: options.audit,
     ...number('history_retention_seconds', options.historyRetentionSeconds),
     ...number('history_retention_commits', options.historyRetentionCommits),
     ...(options.index !== undefined && { indexes: options.index }),
     search: searchOf(options),
+  };
+}
+
+function quotaOf({ quotaObjects, quotaBytes, quotaStreams }: SettingOptions): object | undefined {
+  if ((quotaObjects ?? quotaBytes ?? quotaStreams) === undefined) return undefined;
+  return {
+    objects: number('quota_objects', quotaObjects)['quota_objects'],
+    bytes: number('quota_bytes', quotaBytes)['quota_bytes'],
+    streams: number('quota_streams', quotaStreams)['quota_streams'],
   };
 }
 
@@ -210,6 +230,8 @@ interface Namespace {
   readonly read_replicas: Readonly<Record<string, number>>;
   readonly max_qps: number | null;
   readonly max_bytes: number | null;
+  readonly quota?: Readonly<Record<string, number>>;
+  readonly audit?: string;
   readonly history_retention_seconds: number | null;
   readonly history_retention_commits: number | null;
   /** Absent in responses of servers without index support. */
@@ -255,6 +277,8 @@ function limitsOf(one: Namespace): string {
   const limits = [
     ['qps', one.max_qps],
     ['bytes', one.max_bytes],
+    ...Object.entries(one.quota ?? {}).map(([resource, limit]) => [`quota-${resource}`, limit] as const),
+    ['audit', one.audit ?? null],
     ['history', one.history_retention_seconds === null ? null : `${one.history_retention_seconds}s`],
     ['commits', one.history_retention_commits],
   ] as const;

@@ -189,6 +189,7 @@ export const WRITE_ERRORS: readonly ErrorCode[] = [
   'idempotency_key_reused',
   'overloaded',
   'storage_full',
+  'quota_exceeded',
 ];
 export const BODY_ERRORS: readonly ErrorCode[] = [
   'invalid_json',

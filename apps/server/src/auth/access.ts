@@ -9,6 +9,8 @@ export interface Access {
   /** `undefined` in dev mode without keys, where everything is allowed. */
   readonly capability?: Capability;
   readonly bodyLimitBytes: number;
+  /** Further namespaces that the request names in its body or query, for the audit log. */
+  readonly otherNamespaces: string[];
 }
 
 /** Returns the result of authorizing a request. Every API route declares a capability, so it always exists. */

@@ -16,6 +16,8 @@ const MCP_NAMESPACE = 'mcp';
 export interface Credentials {
   readonly headers: { readonly authorization?: string };
   readonly socket: Pick<Socket, 'remoteAddress'>;
+  /** Set once the token is verified, so that the audit log can name the actor of a denied request. */
+  verified?: Capability | undefined;
 }
 
 /** Authorizes a request by its headers and path alone, so that no body is read in vain. */
@@ -75,7 +77,7 @@ export class Authorizer {
     if (capability) this.limitToken(capability, ns, nowMs);
     this.limitNamespace(ns, settings, nowMs);
     const bodyLimitBytes = Math.min(this.bodyLimitBytes(capability), settings?.maxBytes ?? Infinity);
-    return { ns, operation, capability, bodyLimitBytes };
+    return { ns, operation, capability, bodyLimitBytes, otherNamespaces: [] };
   }
 
   /** Authorizes a request that names its namespaces in its body. Each of them needs {@link authorizeNamespace}. */
@@ -86,11 +88,18 @@ export class Authorizer {
       this.checkCapability(capability, operation);
       this.limitToken(capability, '', nowMs);
     }
-    return { ns: '', operation, capability, bodyLimitBytes: this.bodyLimitBytes(capability) };
+    return {
+      ns: '',
+      operation,
+      capability,
+      bodyLimitBytes: this.bodyLimitBytes(capability),
+      otherNamespaces: [],
+    };
   }
 
   /** Authorizes a namespace in the body of a request that {@link authorizeToken} has accepted. */
-  authorizeNamespace(ns: string, { operation, capability }: Access): void {
+  authorizeNamespace(ns: string, { operation, capability, otherNamespaces }: Access): void {
+    if (!otherNamespaces.includes(ns)) otherNamespaces.push(ns);
     this.limitNamespace(ns, this.checkAccess(capability, operation, ns), Date.now());
   }
 
@@ -106,7 +115,13 @@ export class Authorizer {
       this.checkCapability({ ...capability, namespaces: named }, 'ADMIN', ADMIN_NAMESPACE);
       this.limitToken(capability, ADMIN_NAMESPACE, nowMs);
     }
-    return { ns: '', operation: 'ADMIN', capability, bodyLimitBytes: this.bodyLimitBytes(capability) };
+    return {
+      ns: '',
+      operation: 'ADMIN',
+      capability,
+      bodyLimitBytes: this.bodyLimitBytes(capability),
+      otherNamespaces: [],
+    };
   }
 
   /**
@@ -117,7 +132,11 @@ export class Authorizer {
     if (regions) this.checkPin(operation, regions);
   }
 
-  private capabilityOf({ headers, socket }: Credentials, nowMs: number): Capability | undefined {
+  private capabilityOf(credentials: Credentials, nowMs: number): Capability | undefined {
+    return (credentials.verified = this.authenticate(credentials, nowMs));
+  }
+
+  private authenticate({ headers, socket }: Credentials, nowMs: number): Capability | undefined {
     if (this.isOpen) return undefined;
     const { authorization } = headers;
     const token = authorization === undefined ? undefined : BEARER.exec(authorization)?.[1];

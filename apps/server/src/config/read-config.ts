@@ -59,6 +59,9 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     searchMemoryBytes: read('SEARCH_MEMORY_BYTES'),
     maxBodyBytes: read('MAX_BODY_BYTES') ?? LIMITS.bodyBytes,
     rateLimitQps: read('RATE_LIMIT_QPS') ?? 0,
+    defaultQuota: defaultQuota(read),
+    auditDataAccess: read('AUDIT_DATA_ACCESS') ?? 'none',
+    auditLinesPerSecond: read('AUDIT_LINES_PER_SECOND') ?? 1_000,
     maxConnectionsPerAddress:
       read('MAX_CONNECTIONS_PER_ADDRESS') ??
       maxWatchers + SERVER_LIMITS.requestConnections - SERVER_LIMITS.connectionsForOthers,
@@ -111,6 +114,15 @@ function defaultReplicasFor(firstMembers: number): number {
 /** Keeps one token from using up all watchers. Small limits are not divided: such nodes mostly serve one client. */
 function watchersPerToken(maxWatchers: number): number {
   return Math.min(maxWatchers, Math.max(100, Math.floor(maxWatchers / 10)));
+}
+
+function defaultQuota(read: Read): ServerConfig['defaultQuota'] {
+  const quota = {
+    objects: read('QUOTA_OBJECTS'),
+    bytes: read('QUOTA_BYTES'),
+    streams: read('QUOTA_STREAMS'),
+  };
+  return Object.values(quota).some((limit) => limit !== undefined) ? quota : undefined;
 }
 
 function reader(environment: NodeJS.ProcessEnv): Read {

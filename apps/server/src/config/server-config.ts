@@ -1,6 +1,6 @@
 import type { Location } from '#backup';
 import type { NatsCredentials } from '#nats';
-import type { EntryName } from '#replication';
+import type { AuditLevel, EntryName, Quota } from '#replication';
 
 /** An initial member of a cluster, as listed in `CLUSTER_NODES`. */
 export interface ClusterNode {
@@ -74,6 +74,10 @@ export interface ServerConfig {
   readonly maxBodyBytes: number;
   /** Requests per second and namespace; 0 disables the limit. */
   readonly rateLimitQps: number;
+  /** Defaults for the settings `quota` and `audit` of namespaces. */
+  readonly defaultQuota: Quota | undefined;
+  readonly auditDataAccess: AuditLevel;
+  readonly auditLinesPerSecond: number;
   /** TCP connections per address, both ports together; 0 disables the limit. */
   readonly maxConnectionsPerAddress: number;
   /**

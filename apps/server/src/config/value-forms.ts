@@ -193,3 +193,11 @@ function parseHostAndPort(text: string): HostAndPort | undefined {
   const port = wholeNumber(1, 65_535, 7400).parse(text.slice(colon + 1));
   return colon > 0 && port !== undefined && HOST_PATTERN.test(address) ? { host: address, port } : undefined;
 }
+
+export const AUDIT_LEVELS = ['none', 'writes', 'all'] as const;
+
+export const auditLevel: ValueForm<(typeof AUDIT_LEVELS)[number]> = {
+  form: 'none, writes or all',
+  example: 'writes',
+  parse: (text) => AUDIT_LEVELS.find((level) => level === text),
+};

@@ -91,6 +91,7 @@ export const STATUS_TABLE: Readonly<Record<ErrorCode, { readonly status: number;
     draining: { status: 503, title: 'The node is shutting down' },
     timeout: { status: 504, title: 'The outcome is unknown' },
     storage_full: { status: 507, title: 'Storage is full' },
+    quota_exceeded: { status: 507, title: 'The quota of the namespace is exceeded' },
     internal: { status: 500, title: 'Internal error' },
   };
 

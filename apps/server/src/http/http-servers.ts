@@ -33,7 +33,7 @@ export interface HttpServers {
 
 export interface HttpServersHost extends Pick<
   RequestHookOptions,
-  'authorizer' | 'leaderHint' | 'audit' | 'onOperation'
+  'authorizer' | 'leaderHint' | 'onResponse' | 'onOperation'
 > {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */

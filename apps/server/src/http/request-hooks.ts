@@ -17,6 +17,10 @@ declare module 'fastify' {
     /** Set by the error filter. */
     errorCode: ErrorCode | undefined;
   }
+  interface FastifyReply {
+    /** Like `hijack`, for a response with the status 200. Unlike it, keeps the request in the audit log and in traces. */
+    takeOver(): void;
+  }
   interface FastifyContextConfig {
     /** The operation that a token must grant for this route; absent on public routes. */
     capability?: CapabilityOperation;
@@ -53,8 +57,8 @@ export interface RequestHookOptions {
   readonly isDraining: () => boolean;
   /** Called after every run of an API operation; `errorCode` is undefined if it succeeded. */
   readonly onOperation: (operation: ApiOperation, errorCode: string | undefined, seconds: number) => void;
-  /** Called after every response to an operator's request. */
-  readonly audit: (request: FastifyRequest, status: number) => void;
+  /** Called when a response begins, even if its client has disconnected. */
+  readonly onResponse: (request: FastifyRequest, status: number) => void;
 }
 
 /**
@@ -84,10 +88,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
     done(wrongMethod(routes, request) ?? unknownPath());
   });
 
-  fastify.addHook('onResponse', (request: FastifyRequest, reply: FastifyReply, done: Done) => {
-    if (request.routeOptions.config?.capability === 'ADMIN') options.audit(request, reply.statusCode);
-    done();
-  });
+  reportResponses(fastify, options.onResponse);
 
   fastify.addHook('onRoute', (route: RouteOptions) => {
     routes.add(route.method, route.url);
@@ -130,6 +131,17 @@ function nameLeader({ access }: FastifyRequest, reply: FastifyReply, options: Re
   if (hint === undefined) return;
   reply.header('x-agentstate-leader', hint.url);
   reply.header('x-agentstate-leader-instance', hint.instance);
+}
+
+function reportResponses(fastify: FastifyInstance, onResponse: RequestHookOptions['onResponse']): void {
+  fastify.addHook('onSend', (request, reply, _payload, done) => {
+    onResponse(request, reply.statusCode);
+    done();
+  });
+  fastify.decorateReply('takeOver', function (this: FastifyReply) {
+    this.hijack();
+    onResponse(this.request, 200);
+  });
 }
 
 /** Reports each run of a handler, including failed ones. */

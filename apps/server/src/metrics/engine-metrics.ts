@@ -1,5 +1,7 @@
 import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
+import type { QuotaReport } from '#replication';
 import { FAULT_REASONS } from '#transport';
+import { registerQuotaMetrics } from './quota-metrics';
 
 /**
  * Receives events of the engine as plain calls, which keeps the engine independent of Prometheus. Durations are in
@@ -32,6 +34,7 @@ export interface EngineObserver {
   statesDiffered(): void;
   /** Sets the source of the gauges; scrapes omit them until then. */
   readGauges(gauges: () => EngineGauges): void;
+  readQuotas(report: () => Promise<readonly QuotaReport[]>): void;
 }
 
 /** One group's replica on this node. */
@@ -76,7 +79,7 @@ export class EngineMetrics implements EngineObserver {
   private readonly metrics: Metrics;
   private gauges: (() => EngineGauges) | undefined;
 
-  constructor(registry: Registry) {
+  constructor(private readonly registry: Registry) {
     this.metrics = createMetrics(registry);
     this.registerGauges(registry);
     this.initializeSeries();
@@ -96,6 +99,10 @@ export class EngineMetrics implements EngineObserver {
 
   readGauges(gauges: () => EngineGauges): void {
     this.gauges = gauges;
+  }
+
+  readQuotas(report: () => Promise<readonly QuotaReport[]>): void {
+    registerQuotaMetrics(this.registry, report);
   }
 
   walSynced(seconds: number, batchBytes: number): void {

@@ -50,6 +50,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       address: { ...address, region: config.region, httpUrl: httpUrl(context, address.host) },
       addressOverrides: new Map(config.clusterNodes.map((node) => [node.name, node])),
       defaultReplicas: config.defaultReplicas,
+      defaultQuota: config.defaultQuota,
       clock: SYSTEM_CLOCK,
       random: SYSTEM_RANDOM,
       forgetBackups: backupEraser(config, identity.clusterId),
@@ -63,6 +64,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
     });
     peers.serve(node);
     metrics.readGauges(() => gauges(node, data, bus));
+    metrics.readQuotas(() => node.quotas.report());
     return node.engine;
   } catch (error) {
     await storage.closeLog();

@@ -9,6 +9,7 @@ import {
 } from '#contracts';
 import { DEFAULT_GROUP } from './default-group';
 import type { PeerAddress } from '../ports';
+import type { Quota } from '../quotas/quota';
 
 /**
  * Namespaces of the meta group's documents. They are ordinary objects in reserved namespaces of its own state machine,
@@ -77,6 +78,9 @@ export interface Retention {
   readonly commits: number | undefined;
 }
 
+/** The requests for a namespace's data that the audit log records. */
+export type AuditLevel = 'none' | 'writes' | 'all';
+
 /** The settings that an operator gives to a namespace. `undefined` stands for the default. */
 export interface NamespaceSettings {
   readonly regions: readonly string[] | undefined;
@@ -85,6 +89,8 @@ export interface NamespaceSettings {
   /** Maximum requests per second at each node, and maximum size of a request's body. */
   readonly maxQps: number | undefined;
   readonly maxBytes: number | undefined;
+  readonly quota?: Quota | undefined;
+  readonly audit?: AuditLevel | undefined;
   readonly retention: Retention;
   /** Indexed fields of its objects, as singular JSONPaths. */
   readonly indexes: readonly string[];

@@ -13,7 +13,7 @@ export function refuseWhenFull(log: LogStore, command: Command): void {
 }
 
 /** A held lease can still be renewed and released: a client that lost it could not clean up. */
-function growsData(command: Command): boolean {
+export function growsData(command: Command): boolean {
   if (command.kind === 'lease') return command.action === 'acquire';
   if (command.kind === 'claim') return true;
   if (command.kind === 'streams')

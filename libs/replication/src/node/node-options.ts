@@ -9,6 +9,7 @@ import type { Introductions } from '../cluster/formation';
 import type { IdentityStore, NodeIdentity } from '../cluster/identity';
 import type { NodeAddress } from '../peers/peer-book';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
+import type { Quota } from '../quotas/quota';
 import type { EntryName } from '../replica/entry-name';
 import type { ReplicaLimits } from '../replica/replica';
 import type { WatchBus } from '../watch-source/watch-bus';
@@ -44,6 +45,8 @@ export interface NodeOptions {
   readonly tickMs: number;
   readonly raft: Omit<RaftConfig, 'id' | 'random' | 'mayLead'>;
   readonly replicaLimits: ReplicaLimits;
+  /** The quota of namespaces without one of their own, while this node leads them. */
+  readonly defaultQuota?: Quota | undefined;
   readonly watchLimits: WatchLimits;
   readonly watchObserver: WatchObserver;
   /** Largest offset of this node's clock from the time of a majority; beyond it the node doesn't lead. */

@@ -42,6 +42,7 @@ import { PeerBook, type PeerStanding } from '../peers/peer-book';
 import { PeerKind } from '../peers/peer-kinds';
 import { PeerService } from '../peers/peer-service';
 import { StateDiskFull } from '../ports';
+import { Quotas } from '../quotas/quotas';
 import type { Replica } from '../replica/replica';
 import { ReplicaHost } from '../replica/replica-host';
 import { ReplicatedEngine } from '../requests/replicated-engine';
@@ -56,6 +57,7 @@ export class Node {
   readonly engine: Engine;
   readonly admin: ClusterAdmin;
   readonly directory: Directory;
+  readonly quotas: Quotas;
   private readonly driver: Driver;
   private readonly hub: WatchHub;
   private readonly history: WatchedHistory;
@@ -136,6 +138,7 @@ export class Node {
     });
     this.claims = new Claims({ driver, log, clock });
     this.streams = new CombinedStreams(clock);
+    this.quotas = this.newQuotas();
     this.book = new PeerBook({ ...options, directory });
     this.replicaGc = new ReplicaGc({
       member,
@@ -286,6 +289,7 @@ export class Node {
       forwarding: peers,
       claims: this.claimService,
       streams: this.streams,
+      quotas: this.quotas,
       cluster: this.admin,
       namespaces: this.placements.admin(this.writer, () => this.admin.gather()),
       snapshots: this.snapshots.operations,
@@ -294,6 +298,17 @@ export class Node {
       release: () => this.release(),
       stopGraceMs: this.tuning.stopGraceMs,
       leaderPatienceMs: leaderPatienceMs(this.options),
+    });
+  }
+
+  private newQuotas(): Quotas {
+    const { directory, driver, streams, placements } = this;
+    return new Quotas({
+      ...this.options,
+      directory,
+      driver,
+      streams,
+      groupOf: (ns) => placements.routes.groupOf(ns),
     });
   }
 
@@ -365,6 +380,7 @@ export class Node {
       log,
       clock,
       streams: this.streams,
+      quotas: this.quotas,
       holders: (group) => this.directory.holdersOf(group, identity.founders),
       ask: (member) => this.admin.ask(member),
       regionPolicy: this.placements.regionPolicy,

@@ -51,6 +51,8 @@ export interface AppliedStateOptions {
 
 /** Observes the writes to a replica's state. */
 export interface StateFollower {
+  /** Called while the state doesn't contain the writes yet. */
+  willWrite?(writes: WriteSet): void;
   wrote(writes: WriteSet): void;
   /** A snapshot replaced the state: the writes observed from here on are no longer all of its changes. */
   lost(): void;
@@ -247,6 +249,7 @@ export class AppliedState {
       confRow === undefined
         ? writes
         : { ...writes, puts: [...writes.puts, [CONF_STATE_KEY, confRow] as const] };
+    for (const follower of this.followers) follower.willWrite?.(all);
     while (!fits(this.current, all)) {
       yield;
       if (this.at >= at.index) return false;

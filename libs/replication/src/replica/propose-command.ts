@@ -2,6 +2,7 @@ import { CodecError, decodeCommand } from '#codec';
 import { StateError, type Command, type CommandOutcome, type OwnershipCommand } from '#contracts';
 import { refuseWhenFull } from '../node/disk-space';
 import type { LogStore } from '../ports';
+import type { Quotas } from '../quotas/quotas';
 import { moved } from '../errors';
 import type { CombinedStreams } from '../streams/combined-streams';
 import type { Replica } from './replica';
@@ -16,12 +17,20 @@ export function proposeForwarded(
   {
     log,
     streams,
+    quotas,
     deadlineMs,
-  }: { readonly log: LogStore; readonly streams: CombinedStreams; readonly deadlineMs: number },
+  }: {
+    readonly log: LogStore;
+    readonly streams: CombinedStreams;
+    readonly quotas: Quotas;
+    readonly deadlineMs: number;
+  },
 ): Promise<CommandOutcome> {
   const decoded = readForwarded(command);
   refuseWhenFull(log, decoded);
   if (decoded.kind === 'ownership') return proposeOwnership(replica, decoded, { bytes: command, deadlineMs });
+  if ((decoded.kind === 'write' || decoded.kind === 'streams') && quotas.restricts(decoded))
+    return quotas.propose(replica, { command: decoded, bytes: command, deadlineMs });
   if (decoded.kind === 'streams') return streams.propose(replica, decoded, deadlineMs);
   if (decoded.kind === 'write' || decoded.kind === 'lease' || decoded.kind === 'remove') {
     if (!replica.mayWrite(decoded.ns)) throw moved();

@@ -34,6 +34,7 @@ import type { Clock, LogStore } from '../ports';
 import type { SnapshotOperations } from '../backup/snapshot-operations';
 import type { ClaimService } from '../claims/claim-service';
 import { isMoved, moved, overloaded, tooLarge } from '../errors';
+import type { Quotas } from '../quotas/quotas';
 import type { Replica } from '../replica/replica';
 import { listNamespaces } from './namespace-listing';
 import { readFrom } from './replica-reads';
@@ -60,6 +61,7 @@ export interface ReplicatedEngineOptions {
   readonly forwarding: Forwarding;
   readonly claims: ClaimService;
   readonly streams: CombinedStreams;
+  readonly quotas: Quotas;
   /** Closes the stores, the log and the links, which the creator of the engine has opened. */
   readonly release: () => Promise<void>;
   /** Maximum time that a stop waits for pending requests, in milliseconds. */
@@ -157,6 +159,9 @@ export class ReplicatedEngine implements Engine {
   }
 
   private propose(replica: Replica, command: ClientCommand, deadlineMs: number): Promise<CommandOutcome> {
+    const { quotas } = this.options;
+    if ((command.kind === 'write' || command.kind === 'streams') && quotas.restricts(command))
+      return quotas.propose(replica, { command, bytes: this.encode(command), deadlineMs });
     return command.kind === 'streams'
       ? this.options.streams.propose(replica, command, deadlineMs)
       : replica.propose(this.encode(command), deadlineMs);

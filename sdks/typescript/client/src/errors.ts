@@ -140,7 +140,7 @@ export class RegionNotAllowedError extends ApiError {}
 export class UnavailableError extends ApiError {}
 /** 504, 408: the outcome is unknown. A retry with the same idempotency key returns it. */
 export class OutcomeUnknownError extends ApiError {}
-/** 507: the disk is too full for writes. Reads and deletes still work. */
+/** 507: the disk is too full for writes, or a quota is reached. Reads and deletes still work. */
 export class StorageFullError extends ApiError {}
 /** 500, and any status without a class of its own. */
 export class ServerError extends ApiError {}

@@ -1,6 +1,8 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { IsOptional } from 'class-validator';
 import { LIMITS } from '#contracts';
+import { type AuditLevel, QUOTA_RESOURCES } from '#replication';
+import { AUDIT_LEVELS, auditLevel } from '../../config/value-forms';
 import { pathsError } from '../query/query.dto';
 import { SearchSettingsDto, searchSettingsError } from '../search/search-settings.dto';
 import { Valid, wholeNumber } from '../validation';
@@ -8,6 +10,30 @@ import { nameError } from './node-name';
 
 /** Upper limit of all numeric settings, well within the integers that a double represents exactly. */
 const SETTING_MAX = 1_000_000_000_000;
+
+const QUOTA_LIMIT = {
+  required: false,
+  type: 'integer',
+  nullable: true,
+  minimum: 0,
+  maximum: SETTING_MAX,
+} as const;
+
+/** Limits for the live data of a namespace. */
+export class QuotaDto {
+  @ApiProperty({ ...QUOTA_LIMIT, example: 100_000, description: 'null: QUOTA_OBJECTS' })
+  objects?: number | null;
+
+  @ApiProperty({
+    ...QUOTA_LIMIT,
+    example: 1_073_741_824,
+    description: 'Of objects and streams; null: QUOTA_BYTES',
+  })
+  bytes?: number | null;
+
+  @ApiProperty({ ...QUOTA_LIMIT, example: 10_000, description: 'null: QUOTA_STREAMS' })
+  streams?: number | null;
+}
 
 /** All settings of a namespace; a request replaces them as a whole. */
 export class NamespaceSettingsDto {
@@ -74,6 +100,23 @@ export class NamespaceSettingsDto {
   @Valid(wholeNumber(1, SETTING_MAX))
   max_bytes?: number | null;
 
+  @ApiProperty({ required: false, type: QuotaDto, nullable: true, description: 'Limits for the live data' })
+  @IsOptional()
+  @Valid(quotaError)
+  quota?: QuotaDto | null;
+
+  @ApiProperty({
+    required: false,
+    type: String,
+    enum: AUDIT_LEVELS,
+    nullable: true,
+    example: 'writes',
+    description: 'Requests that the audit log records; null: AUDIT_DATA_ACCESS',
+  })
+  @IsOptional()
+  @Valid((value) => (auditLevel.parse(value as string) ? undefined : `must be ${auditLevel.form}`))
+  audit?: AuditLevel | null;
+
   @ApiProperty({
     required: false,
     type: 'integer',
@@ -122,6 +165,17 @@ export class NamespaceSettingsDto {
   @IsOptional()
   @Valid(searchSettingsError)
   search?: SearchSettingsDto | null;
+}
+
+function quotaError(value: unknown): string | undefined {
+  const form = 'must be an object with limits for objects, bytes or streams';
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return form;
+  for (const [name, limit] of Object.entries(value)) {
+    if (!QUOTA_RESOURCES.some((resource) => resource === name)) return form;
+    const reason = limit === null ? undefined : wholeNumber(0, SETTING_MAX)(limit);
+    if (reason !== undefined) return `${name} ${reason}`;
+  }
+  return undefined;
 }
 
 /** Describes why the regions of a pin are invalid; `undefined` if they are valid. */

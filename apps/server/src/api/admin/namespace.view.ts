@@ -1,5 +1,6 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { SearchSettingsDto } from '../search/search-settings.dto';
+import { QuotaDto } from './namespace-settings.dto';
 
 /** A configured namespace. `null` means that the default applies. */
 export class NamespaceView {
@@ -31,6 +32,16 @@ export class NamespaceView {
 
   @ApiProperty({ type: 'integer', nullable: true, example: 65_536 })
   max_bytes!: number | null;
+
+  @ApiProperty({ required: false, type: QuotaDto, description: 'Limits for the live data, if set' })
+  quota?: QuotaDto;
+
+  @ApiProperty({
+    required: false,
+    example: 'writes',
+    description: 'Requests that the audit log records, if set',
+  })
+  audit?: string;
 
   @ApiProperty({ type: 'integer', nullable: true, example: null })
   history_retention_seconds!: number | null;

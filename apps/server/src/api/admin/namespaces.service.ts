@@ -83,12 +83,15 @@ function settingsOf(fields: NamespaceSettingsDto): NamespaceSettings {
     }));
     throw invalidFields(errors);
   }
+  const limits = Object.entries(fields.quota ?? {}).filter(([, limit]) => limit !== null);
   return {
     regions,
     replicas: fields.replicas ?? undefined,
     readReplicas,
     maxQps: fields.max_qps ?? undefined,
     maxBytes: fields.max_bytes ?? undefined,
+    quota: limits.length > 0 ? Object.fromEntries(limits) : undefined,
+    audit: fields.audit ?? undefined,
     retention: {
       seconds: fields.history_retention_seconds ?? undefined,
       commits: fields.history_retention_commits ?? undefined,
@@ -122,6 +125,8 @@ function viewOf(
     read_replicas: settings.readReplicas,
     max_qps: settings.maxQps ?? null,
     max_bytes: settings.maxBytes ?? null,
+    quota: settings.quota,
+    audit: settings.audit,
     history_retention_seconds: settings.retention.seconds ?? null,
     history_retention_commits: settings.retention.commits ?? null,
     indexes: settings.indexes,

@@ -122,7 +122,7 @@ class NdjsonStream {
   ) {}
 
   start(): void {
-    this.reply.hijack();
+    this.reply.takeOver();
     const response = this.reply.raw;
     // The client may have disconnected while the dump was opened. `close` does not fire again.
     if (writableOf(response).destroyed) return this.dump.close();

@@ -60,7 +60,7 @@ export class StreamsController {
     status: 201,
     path: PATH,
     headers: CREATE_HEADERS,
-    errors: ['not_found', 'conflict', 'payload_too_large', 'overloaded', 'storage_full'],
+    errors: ['not_found', 'conflict', 'payload_too_large', 'overloaded', 'storage_full', 'quota_exceeded'],
   })
   create(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
     return this.streams.create({ request, reply });
@@ -81,6 +81,7 @@ export class StreamsController {
       'payload_too_large',
       'overloaded',
       'storage_full',
+      'quota_exceeded',
     ],
   })
   append(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {

@@ -42,7 +42,7 @@ export class EventStream implements WatchSink {
   open(): void {
     if (this.isOpen) return;
     this.isOpen = true;
-    this.reply.hijack();
+    this.reply.takeOver();
     const response = this.reply.raw;
     response.useChunkedEncodingByDefault = false;
     for (const [name, value] of Object.entries(this.reply.getHeaders())) {

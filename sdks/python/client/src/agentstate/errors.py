@@ -112,7 +112,7 @@ class OutcomeUnknownError(ApiError):
 
 
 class StorageFullError(ApiError):
-    """507: the disk is too full for writes. Reads and deletes still work."""
+    """507: the disk is too full for writes, or a quota is reached. Reads and deletes still work."""
 
 
 class ServerError(ApiError):

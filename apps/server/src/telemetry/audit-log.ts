@@ -1,0 +1,148 @@
+import type { FastifyRequest } from 'fastify';
+import { Counter, type Registry } from 'prom-client';
+import { ADMIN_NAMESPACE, NAMESPACE_PATTERN } from '#contracts';
+import type { AuditLevel } from '#replication';
+import type { Credentials } from '../auth/authorizer';
+import type { Logger } from '../logging';
+import { SharedBudget } from './shared-budget';
+
+const MESSAGES = { admin: 'admin request', denied: 'request denied', data: 'data access' } as const;
+type Kind = keyof typeof MESSAGES;
+
+/** Maximum length of client-supplied text in a line; every valid path and id is shorter. */
+const TEXT_CHARACTERS = 1_024;
+/** Lines per second for the denied requests of one actor. All clients without a valid token count as one. */
+const DENIED_LINES_PER_SECOND = 20;
+/** Sources whose dropped lines are reported separately. */
+const REPORTED_SOURCES = 20;
+
+export interface AuditOptions {
+  readonly logger: Logger;
+  readonly registry: Registry;
+  readonly linesPerSecond: number;
+  readonly levelOf: (ns: string) => AuditLevel;
+}
+
+/**
+ * Logs admin requests, denied requests and access to audited namespaces, at every log level except `silent`. Lines
+ * never contain tokens or bodies. Each kind of line has its own budget, so a flood of one kind doesn't hide the others.
+ */
+export class AuditLog {
+  private readonly log: Logger;
+  private readonly budgets: Readonly<Record<Kind, SharedBudget>>;
+  private readonly dropped = new Map<
+    string,
+    { readonly kind: Kind; readonly source: string; dropped: number }
+  >();
+  private readonly droppedTotal: Counter;
+
+  constructor(private readonly options: AuditOptions) {
+    const { logger, registry, linesPerSecond } = options;
+    this.log = logger.child({ audit: true }, logger.level === 'silent' ? {} : { level: 'info' });
+    this.budgets = {
+      admin: new SharedBudget(linesPerSecond),
+      denied: new SharedBudget(DENIED_LINES_PER_SECOND),
+      data: new SharedBudget(linesPerSecond),
+    };
+    this.droppedTotal = new Counter({
+      name: 'audit_lines_dropped_total',
+      help: 'Audit lines that were not written because of their rate limit',
+      labelNames: ['kind'],
+      registers: [registry],
+    });
+    for (const kind of Object.keys(MESSAGES)) this.droppedTotal.inc({ kind }, 0);
+  }
+
+  /** Called once for each request, when its response begins. */
+  record(request: FastifyRequest, status: number): void {
+    const { access } = request;
+    if (access?.operation === 'ADMIN') {
+      this.write('admin', request, status, adminTargetOf(request));
+    } else if (access === undefined && request.routeOptions.config?.capability === 'ADMIN') {
+      this.write('denied', request, status, adminTargetOf(request));
+    } else if (isDenied(request, status)) {
+      // Without the id: this node may be outside the regions of the namespace.
+      const ns = access?.otherNamespaces.at(-1) ?? parametersOf(request).ns ?? '';
+      this.write('denied', request, status, { ns: NAMESPACE_PATTERN.test(ns) ? ns : null });
+    } else if (access !== undefined) {
+      if (this.isAudited(request, access.ns))
+        this.write('data', request, status, { ns: access.ns, id: shortened(parametersOf(request).id) });
+      for (const ns of access.otherNamespaces)
+        if (this.isAudited(request, ns)) this.write('data', request, status, { ns });
+    }
+  }
+
+  /** Logs the number of lines that were dropped since the last call. */
+  flush(): void {
+    for (const line of this.dropped.values()) this.log.warn(line, 'audit lines dropped; rate limit reached');
+    this.dropped.clear();
+  }
+
+  private isAudited({ access, method }: FastifyRequest, ns: string): boolean {
+    const level = ns === '' ? 'none' : this.options.levelOf(ns);
+    if (level !== 'writes') return level === 'all';
+    return method !== 'GET' && access?.operation !== 'GET' && access?.operation !== 'WATCH';
+  }
+
+  private write(kind: Kind, request: FastifyRequest, status: number, target: Target): void {
+    const capability = (request.raw as Credentials).verified;
+    const actor = shortened(capability?.actor ?? capability?.owner) ?? null;
+    const source = (kind === 'data' ? target.ns : actor) ?? '';
+    if (!this.budgets[kind].take(source)) return this.drop(kind, source);
+    this.log.info(
+      {
+        kind,
+        request_id: request.id,
+        actor,
+        token_id: shortened(capability?.owner) ?? null,
+        key_id: capability?.keyId ?? null,
+        remote_address: request.raw.socket?.remoteAddress,
+        method: request.method,
+        route: request.routeOptions.url,
+        status,
+        outcome: isDenied(request, status) ? 'denied' : status < 400 ? 'ok' : 'failed',
+        code: request.errorCode,
+        ...target,
+      },
+      MESSAGES[kind],
+    );
+  }
+
+  private drop(kind: Kind, from: string): void {
+    this.droppedTotal.inc({ kind });
+    if (this.dropped.size === 0) setTimeout(() => this.flush(), 1_000).unref();
+    const source = this.dropped.size < REPORTED_SOURCES || this.dropped.has(`${kind} ${from}`) ? from : '';
+    const line = this.dropped.get(`${kind} ${source}`) ?? { kind, source, dropped: 0 };
+    line.dropped += 1;
+    this.dropped.set(`${kind} ${source}`, line);
+  }
+}
+
+interface Target {
+  readonly ns: string | null;
+  readonly id?: string | undefined;
+  readonly path?: string | undefined;
+  readonly snapshot_id?: string | undefined;
+}
+
+function isDenied(request: FastifyRequest, status: number): boolean {
+  return status === 401 || status === 451 || (status === 403 && request.errorCode !== 'producer_fenced');
+}
+
+function adminTargetOf(request: FastifyRequest): Target {
+  const [path, search] = (request.raw.url ?? '').split('?', 2);
+  const query = new URLSearchParams(search);
+  return {
+    ns: shortened(parametersOf(request).ns ?? query.get('ns')) ?? ADMIN_NAMESPACE,
+    path: shortened(path),
+    snapshot_id: shortened(query.get('snapshot_id')),
+  };
+}
+
+function parametersOf({ params }: FastifyRequest): { readonly ns?: string; readonly id?: string } {
+  return params ?? {};
+}
+
+function shortened(text: string | null | undefined): string | undefined {
+  return text?.slice(0, TEXT_CHARACTERS);
+}

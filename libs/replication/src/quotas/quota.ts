@@ -1,0 +1,46 @@
+import { LIMITS, StateError, type StreamsCommand, type WriteCommand } from '#contracts';
+import type { Usage } from '#state-machine';
+
+export const QUOTA_RESOURCES = ['objects', 'bytes', 'streams'] as const;
+export type QuotaResource = (typeof QUOTA_RESOURCES)[number];
+
+/** Limits for the live data of a namespace. */
+export type Quota = { readonly [Resource in QuotaResource]?: number | undefined };
+
+/** The commands that can add data to a namespace. */
+export type GrowingCommand = WriteCommand | StreamsCommand;
+
+/** Returns a resource that would grow beyond its limit. A namespace above a limit may keep or reduce its usage. */
+export function exceededResource(quota: Quota, usage: Usage, growth: Usage): QuotaResource | undefined {
+  return QUOTA_RESOURCES.find(
+    (one) => growth[one] > 0 && usage[one] + growth[one] > (quota[one] ?? Infinity),
+  );
+}
+
+export function quotaExceeded(quota: Quota, resource: QuotaResource): StateError {
+  const limit = quota[resource];
+  return new StateError(
+    'quota_exceeded',
+    `The write would exceed the namespace's quota of ${limit} ${resource}. Delete data, or ask an operator to raise the quota.`,
+    { resource, limit },
+  );
+}
+
+/** JSON escapes a byte with at most six. */
+const ESCAPED = 6;
+/** Upper limit for the fields that the server adds to an object. */
+const OWN_FIELDS_BYTES = 4_096;
+const LABELS_BYTES = ESCAPED * (LIMITS.typeBytes + 2 * LIMITS.tags * LIMITS.tagBytes);
+
+/** Returns an upper limit for the growth by a command, in any state. */
+export function maxGrowth({ operations }: GrowingCommand, commandBytes: number): Usage {
+  const growth = { objects: 0, bytes: ESCAPED * commandBytes, streams: 0 };
+  for (const operation of operations) {
+    growth.bytes += OWN_FIELDS_BYTES;
+    if (operation.op === 'put') growth.objects += 1;
+    if (operation.op === 'create') growth.streams += 1;
+    // A short JSON Patch can copy large values.
+    if (operation.op === 'patch') growth.bytes += operation.limitBytes + LABELS_BYTES;
+  }
+  return growth;
+}
