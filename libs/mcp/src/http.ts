@@ -36,7 +36,7 @@ export class HttpEndpoint {
 
   async respond(exchange: Exchange): Promise<Response> {
     const { method, headers, message, ns, owner, resultBytes, fetch, signal } = exchange;
-    const client = new Client({ endpoints: ADDRESS, token: null, retry: RETRY, fetch });
+    const client = new Client({ endpoints: ADDRESS, token: null, retry: RETRY, fetch, followLeader: false });
     const target = { client, ns, resultBytes };
     // By the whole token: two tokens with the same owner can have different permissions.
     const { subscriptions, sessions } = this.callers.use(

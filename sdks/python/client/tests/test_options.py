@@ -12,7 +12,9 @@ from agentstate.options import Endpoints, Settings, Token, settings_of
 
 
 def settings(endpoints: Endpoints | None = None, token: Token = None) -> Settings:
-    return settings_of(endpoints, region=None, token=token, timeout=1.0, retry=None, max_response_bytes=1)
+    return settings_of(
+        endpoints, region=None, token=token, timeout=1.0, retry=None, follow_leader=True, max_response_bytes=1
+    )
 
 
 def test_default_retries_last_at_least_thirty_seconds() -> None:

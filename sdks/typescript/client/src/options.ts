@@ -56,6 +56,11 @@ export interface ClientOptions {
    * host.
    */
   readonly shareWatches?: boolean;
+  /**
+   * Sends writes directly to the leader of their namespace, if it is reachable, even if it is not one of the endpoints.
+   * Default: true, except in browsers.
+   */
+  readonly followLeader?: boolean;
   /** Replaces the global `fetch`. */
   readonly fetch?: typeof globalThis.fetch;
   /** The maximum size of a response in bytes. Default 256 MiB. */
@@ -72,6 +77,7 @@ export interface Settings {
   readonly timeoutMs: number;
   readonly retry: Required<RetryOptions>;
   readonly shareWatches: boolean;
+  readonly followLeader: boolean;
   readonly fetch: typeof globalThis.fetch;
   readonly maxResponseBytes: number;
 }
@@ -96,6 +102,7 @@ export function settingsOf(options: ClientOptions): Settings {
     timeoutMs: options.timeoutMs ?? 15_000,
     retry: { ...DEFAULT_RETRY, ...options.retry },
     shareWatches: options.shareWatches ?? isBrowser(),
+    followLeader: options.followLeader ?? !isBrowser(),
     fetch: fetchOf(options.fetch),
     maxResponseBytes: options.maxResponseBytes ?? 256 * 1024 * 1024,
   };

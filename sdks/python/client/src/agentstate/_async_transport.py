@@ -22,6 +22,7 @@ from ._attempts import Attempts
 from ._calls import Call, Positions
 from ._endpoint_pool import EndpointPool, PooledEndpoint
 from ._http import new_async_client
+from ._leaders import LEADER_TIMEOUT, Leader, Leaders
 from .errors import AgentStateError, ConnectionError, ProtocolError
 from .options import Retry, Settings
 
@@ -64,11 +65,16 @@ class AsyncTransport:
         self.settings = settings
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
+        self._leaders = Leaders(settings.follow_leader)
+        self._probes: set[asyncio.Task[None]] = set()
         self._owned = http is None
         self._http = http or new_async_client()
 
     async def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
+        for probe in self._probes:
+            probe.cancel()
+        await asyncio.gather(*self._probes, return_exceptions=True)
         if self._owned:
             await self._http.aclose()
 
@@ -86,7 +92,7 @@ class AsyncTransport:
         while True:
             endpoint = attempts.endpoint()
             try:
-                return await asyncio.wait_for(self._attempt(endpoint, request), timeout)
+                return await self._attempt_leader_first(endpoint, request, timeout)
             except asyncio.TimeoutError:
                 delay = attempts.failed(endpoint, timeout_error(endpoint.url, timeout))
             except AgentStateError as error:
@@ -119,6 +125,31 @@ class AsyncTransport:
                 delay = attempts.failed(endpoint, error)
             await asyncio.sleep(delay)
 
+    async def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
+        """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
+        leader = self._leaders.pick(request, self._start_probe)
+        if leader is not None:
+            seconds = min(timeout, LEADER_TIMEOUT + request.wait)
+            try:
+                return await asyncio.wait_for(self._attempt(leader, request), seconds)
+            except (asyncio.TimeoutError, AgentStateError) as error:
+                if not leader.drop_after(error):
+                    raise
+        return await asyncio.wait_for(self._attempt(endpoint, request), timeout)
+
+    def _start_probe(self, leader: Leader) -> None:
+        probe = asyncio.create_task(self._probe(leader))
+        self._probes.add(probe)
+        probe.add_done_callback(self._probes.discard)
+
+    async def _probe(self, leader: Leader) -> None:
+        try:
+            response = await self._http.send(leader.probe(), stream=True, follow_redirects=False, auth=None)
+            await response.aclose()
+            leader.probed(response.headers)
+        except Exception:  # Includes the errors of a client that was closed in the meantime.
+            leader.probed({})
+
     async def _attempt(self, endpoint: PooledEndpoint, request: Request) -> Answer:
         response = await self._start(endpoint, request, self.settings.timeout + request.wait)
         try:
@@ -147,6 +178,7 @@ class AsyncTransport:
             raise connection_error(endpoint.url, error) from error
         if 200 <= response.status_code < 300:
             self._pool.succeeded(endpoint, response.headers.get("x-agentstate-region"))
+            self._leaders.learn(request, endpoint, response.headers)
             return response
         try:
             if 300 <= response.status_code < 400:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
+import threading
 import time
 from collections.abc import Iterator
 from typing import TypeVar
@@ -23,6 +25,7 @@ from ._attempts import Attempts
 from ._calls import Call, Positions
 from ._endpoint_pool import EndpointPool, PooledEndpoint
 from ._http import new_client
+from ._leaders import LEADER_TIMEOUT, Leader, Leaders
 from .errors import AgentStateError, ConnectionError, ProtocolError
 from .options import Retry, Settings
 
@@ -74,6 +77,7 @@ class Transport:
         self.settings = settings
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
+        self._leaders = Leaders(settings.follow_leader)
         self._owned = http is None
         self._http = http or new_client()
 
@@ -95,7 +99,7 @@ class Transport:
         while True:
             endpoint = attempts.endpoint()
             try:
-                return self._attempt(endpoint, request, self.settings.timeout + request.wait)
+                return self._attempt_leader_first(endpoint, request)
             except AgentStateError as error:
                 delay = attempts.failed(endpoint, error)
             time.sleep(delay)
@@ -122,6 +126,30 @@ class Transport:
                 delay = attempts.failed(endpoint, error)
             time.sleep(delay)
 
+    def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request) -> Answer:
+        """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
+        leader = self._leaders.pick(request, self._start_probe)
+        if leader is not None:
+            try:
+                return self._attempt(leader, request, min(self.settings.timeout, LEADER_TIMEOUT) + request.wait)
+            except AgentStateError as error:
+                if not leader.drop_after(error):
+                    raise
+        return self._attempt(endpoint, request, self.settings.timeout + request.wait)
+
+    def _start_probe(self, leader: Leader) -> None:
+        # No thread can start while the interpreter shuts down.
+        with contextlib.suppress(RuntimeError):
+            threading.Thread(target=self._probe, args=(leader,), name="agentstate-leader", daemon=True).start()
+
+    def _probe(self, leader: Leader) -> None:
+        try:
+            response = self._http.send(leader.probe(), stream=True, follow_redirects=False, auth=None)
+            response.close()
+            leader.probed(response.headers)
+        except Exception:  # Includes the errors of a client that was closed in the meantime.
+            leader.probed({})
+
     def _attempt(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
         deadline = time.monotonic() + timeout
         response = self._start(endpoint, request, timeout)
@@ -132,7 +160,7 @@ class Transport:
         return Answer(response.status_code, response.headers, content)
 
     def _start(self, endpoint: PooledEndpoint, request: Request, read_timeout: float) -> httpx2.Response:
-        timeout = httpx2.Timeout(self.settings.timeout, read=read_timeout)
+        timeout = httpx2.Timeout(min(self.settings.timeout, read_timeout), read=read_timeout)
         # The key of a lease may have any characters.
         headers = httpx2.Headers(request.headers, encoding="utf-8")
         if self.settings.actor is not None:
@@ -151,6 +179,7 @@ class Transport:
             raise connection_error(endpoint.url, error) from error
         if 200 <= response.status_code < 300:
             self._pool.succeeded(endpoint, response.headers.get("x-agentstate-region"))
+            self._leaders.learn(request, endpoint, response.headers)
             return response
         try:
             if 300 <= response.status_code < 400:

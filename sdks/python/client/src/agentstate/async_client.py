@@ -251,6 +251,7 @@ class AsyncClient:
         session: bool = False,
         timeout: float = 15.0,
         retry: Retry | None = None,
+        follow_leader: bool = True,
         max_response_bytes: int = 256 * 1024 * 1024,
         http: httpx2.AsyncClient | None = None,
     ) -> None:
@@ -266,6 +267,7 @@ class AsyncClient:
           writes.
         - ``timeout``: the timeout of one attempt, in seconds.
         - ``retry``: retry limits and delays.
+        - ``follow_leader``: sends writes directly to the leader of their namespace, if it is reachable.
         - ``max_response_bytes``: the maximum size of a response.
         - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it.
         """
@@ -276,6 +278,7 @@ class AsyncClient:
             actor=actor,
             timeout=timeout,
             retry=retry,
+            follow_leader=follow_leader,
             max_response_bytes=max_response_bytes,
         )
         self._http = http

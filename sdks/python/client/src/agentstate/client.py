@@ -247,6 +247,7 @@ class Client:
         session: bool = False,
         timeout: float = 15.0,
         retry: Retry | None = None,
+        follow_leader: bool = True,
         max_response_bytes: int = 256 * 1024 * 1024,
         http: httpx2.Client | None = None,
     ) -> None:
@@ -262,6 +263,7 @@ class Client:
           writes.
         - ``timeout``: the timeout of one attempt, in seconds.
         - ``retry``: retry limits and delays.
+        - ``follow_leader``: sends writes directly to the leader of their namespace, if it is reachable.
         - ``max_response_bytes``: the maximum size of a response.
         - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it.
         """
@@ -272,6 +274,7 @@ class Client:
             actor=actor,
             timeout=timeout,
             retry=retry,
+            follow_leader=follow_leader,
             max_response_bytes=max_response_bytes,
         )
         self._http = http

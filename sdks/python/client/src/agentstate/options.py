@@ -272,6 +272,7 @@ class Settings:
     actor: str | None
     timeout: float
     retry: Retry
+    follow_leader: bool
     max_response_bytes: int
 
 
@@ -282,6 +283,7 @@ def settings_of(
     token: Token,
     timeout: float,
     retry: Retry | None,
+    follow_leader: bool,
     max_response_bytes: int,
     actor: str | None = None,
 ) -> Settings:
@@ -294,6 +296,7 @@ def settings_of(
         actor=_actor_of(actor),
         timeout=timeout,
         retry=retry or Retry(),
+        follow_leader=follow_leader,
         max_response_bytes=max_response_bytes,
     )
 

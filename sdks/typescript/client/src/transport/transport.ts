@@ -10,6 +10,7 @@ import {
 import type { Settings } from '../options.js';
 import { attempt, connectionError, type OutgoingRequest, timeoutError } from './attempt.js';
 import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
+import { LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
 import { bodyBytes, bodyText } from './response-body.js';
 import { backoffMs, wait } from './waiting.js';
 
@@ -52,9 +53,11 @@ const RETRIED = new Set([408, 429, 503, 504]);
 /** Selects a node for each request and retries where that is safe. All views of a client share one transport. */
 export class Transport {
   private readonly pool: EndpointPool;
+  private readonly leaders: Leaders;
 
   constructor(private readonly settings: Settings) {
     this.pool = new EndpointPool(settings.endpoints, settings.region);
+    this.leaders = new Leaders(settings);
   }
 
   send(request: OutgoingRequest, signal?: AbortSignal): Promise<Answer> {
@@ -111,7 +114,7 @@ export class Transport {
       const endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
       const authorized = await this.authorized(exchange.request);
       try {
-        const result = await this.attemptOnce(endpoint, { ...exchange, request: authorized });
+        const result = await this.attemptLeaderFirst(endpoint, { ...exchange, request: authorized });
         exchange.onEndpoint?.(endpoint);
         return result;
       } catch (error) {
@@ -163,9 +166,27 @@ export class Transport {
     if (error instanceof ConnectionError || error instanceof UnavailableError) this.pool.failed(endpoint);
   }
 
+  /** Falling back from the leader to the endpoint is part of one attempt, so a leader's address never fails a write. */
+  private async attemptLeaderFirst<Result>(
+    endpoint: PooledEndpoint,
+    exchange: Exchange<Result>,
+  ): Promise<Result> {
+    const { timeoutMs } = this.settings;
+    const leader = this.leaders.pick(exchange.request);
+    if (leader !== undefined) {
+      try {
+        return await this.attemptOnce(leader, exchange, Math.min(timeoutMs, LEADER_TIMEOUT_MS));
+      } catch (error) {
+        if (exchange.signal?.aborted || !this.leaders.dropAfter(leader, error)) throw error;
+      }
+    }
+    return this.attemptOnce(endpoint, exchange, timeoutMs);
+  }
+
   private async attemptOnce<Result>(
     endpoint: PooledEndpoint,
     { request, signal, streams, ...exchange }: Exchange<Result>,
+    limitMs: number,
   ): Promise<Result> {
     const { settings } = this;
     const abortController = new AbortController();
@@ -173,7 +194,7 @@ export class Transport {
     const onAbort = (): void => abortController.abort(signal?.reason);
     if (signal?.aborted) onAbort();
     signal?.addEventListener('abort', onAbort, { once: true });
-    const timeoutMs = settings.timeoutMs + (request.waitMs ?? 0);
+    const timeoutMs = limitMs + (request.waitMs ?? 0);
     const timer = setTimeout(() => {
       hasTimedOut = true;
       abortController.abort(timeoutError(endpoint, timeoutMs));
@@ -184,6 +205,7 @@ export class Transport {
       const result = await exchange.read(response);
       isStreaming = streams;
       this.pool.succeeded(endpoint, response.headers.get('x-agentstate-region'));
+      this.leaders.learn(request, endpoint, response.headers);
       return result;
     } catch (error) {
       if (hasTimedOut) throw timeoutError(endpoint, timeoutMs);

@@ -1,0 +1,103 @@
+import { ApiError } from '../errors.js';
+import type { Settings } from '../options.js';
+import type { OutgoingRequest } from './attempt.js';
+import type { PooledEndpoint } from './endpoint-pool.js';
+import { bodyText } from './response-body.js';
+
+/** Time that a leader's address gets to respond, before the client uses its endpoints again. */
+export const LEADER_TIMEOUT_MS = 2_000;
+/** An address is verified at most this often, and used for twice as long afterwards. */
+const VERIFY_EVERY_MS = 15_000;
+/** Fewer writes don't repay the additional request and connection. */
+const WRITES_PER_VERIFICATION = 10;
+const MAX_ENTRIES = 10_000;
+const MAX_HEALTH_BYTES = 1_024;
+const ORIGIN = /^https?:\/\/[\w.:[\]-]{1,260}$/;
+/** Statuses that the configured endpoints may not return: a proxy there may add credentials, for example. */
+const ROUTE_FAILURES = new Set([401, 403, 408, 451, 502, 503, 504]);
+
+/** A leader that a response has named. Its `region` is the required one: that of the node that named it. */
+export interface Leader extends PooledEndpoint {
+  readonly instance: string;
+  writes: number;
+  verifyAtMs: number;
+  verifiedUntilMs: number;
+}
+
+/**
+ * The leaders of the namespaces that a client writes to. From the client's network, an advertised address may lead
+ * nowhere or to another server. It is therefore used only after a request without a token has reached the named node.
+ */
+export class Leaders {
+  private readonly byNamespace = new Map<string, Leader>();
+  private readonly byHint = new Map<string, Leader>();
+
+  constructor(private readonly settings: Pick<Settings, 'fetch' | 'followLeader'>) {}
+
+  /** Returns the verified leader for a write. Never waits: verification runs in the background. */
+  pick(request: OutgoingRequest): Leader | undefined {
+    const leader = isWrite(request) ? this.byNamespace.get(namespaceOf(request)) : undefined;
+    if (leader === undefined) return undefined;
+    const nowMs = Date.now();
+    if (++leader.writes >= WRITES_PER_VERIFICATION && nowMs >= leader.verifyAtMs) {
+      leader.writes = 0;
+      leader.verifyAtMs = nowMs + VERIFY_EVERY_MS;
+      void this.isReached(leader).then((isReached) => {
+        leader.verifiedUntilMs = isReached ? nowMs + 2 * VERIFY_EVERY_MS : 0;
+      });
+    }
+    return nowMs < leader.verifiedUntilMs ? leader : undefined;
+  }
+
+  /** Records the leader that a successful response names. */
+  learn(request: OutgoingRequest, from: PooledEndpoint, headers: Headers): void {
+    if (!this.settings.followLeader || !isWrite(request)) return;
+    const ns = namespaceOf(request);
+    const url = headers.get('x-agentstate-leader') ?? '';
+    const instance = headers.get('x-agentstate-leader-instance');
+    const isDowngrade = from.url.startsWith('https:') && !url.startsWith('https:');
+    if (instance === null || isDowngrade || !ORIGIN.test(url)) {
+      if (this.byNamespace.get(ns) !== from) this.byNamespace.delete(ns);
+      return;
+    }
+    const hint = `${url} ${instance} ${from.region}`;
+    const leader = this.byHint.get(hint) ?? { url, instance, region: from.region, ...UNVERIFIED };
+    setBounded(this.byHint, hint, leader);
+    setBounded(this.byNamespace, ns, leader);
+  }
+
+  /** Stops using a leader if the error may be caused by its address, and returns whether it has. */
+  dropAfter(leader: Leader, error: unknown): boolean {
+    if (error instanceof ApiError && !ROUTE_FAILURES.has(error.status)) return false;
+    leader.verifiedUntilMs = 0;
+    leader.verifyAtMs = Date.now() + VERIFY_EVERY_MS;
+    return true;
+  }
+
+  private async isReached({ url, instance, region }: Leader): Promise<boolean> {
+    try {
+      const signal = AbortSignal.timeout(LEADER_TIMEOUT_MS);
+      const response = await this.settings.fetch(`${url}/health`, { redirect: 'manual', signal });
+      await bodyText(response, MAX_HEALTH_BYTES);
+      const { headers } = response;
+      return (
+        headers.get('x-agentstate-instance') === instance && headers.get('x-agentstate-region') === region
+      );
+    } catch {
+      return false;
+    }
+  }
+}
+
+const UNVERIFIED = { failures: 0, cooldownEndsMs: 0, writes: 0, verifyAtMs: 0, verifiedUntilMs: 0 };
+
+/** Only writes that the server deduplicates go to a leader, because each may be sent again to an endpoint. */
+const isWrite = ({ headers }: OutgoingRequest): boolean =>
+  'idempotency-key' in headers || 'producer-id' in headers;
+
+const namespaceOf = ({ path }: OutgoingRequest): string => path.split('/', 3)[2] ?? '';
+
+function setBounded(map: Map<string, Leader>, key: string, leader: Leader): void {
+  if (map.size >= MAX_ENTRIES) map.clear();
+  map.set(key, leader);
+}
