@@ -12,10 +12,12 @@ RUN --mount=type=secret,id=npmrc --mount=type=secret,id=ca npm ci --no-update-no
 # This stage has few layers, because engines without a layered file system copy all files for each layer. .dockerignore
 # selects the input; /image contains the output with its final paths.
 COPY . .
+# The bundles contain the code of OpenTelemetry and gRPC. Their packages only remain for their licenses and versions.
 RUN node_modules/.bin/tsc -p tsconfig.build.json --noCheck --sourceMap false \
  && node tools/runner/bundle.mjs \
  && rm -rf dist/*/ dist/.tsbuildinfo \
  && npm prune --omit=dev --offline \
+ && rm -rf node_modules/@opentelemetry/*/build node_modules/@grpc/*/build node_modules/@grpc/*/src \
  && find node_modules \( -name '*.map' -o -name '*.d.ts' -o -name '*.md' \) -delete \
  && mkdir -p /image/app /image/data \
  && mv node_modules dist package.json LICENSE bin /image/app/

@@ -19,7 +19,7 @@ const OF_NODE = /^(nodejs|process)_/;
  */
 test('the dashboard and the alerts use existing metrics and cover all metrics of the server', async () => {
   const dataDir = await mkdtemp(path.join(os.tmpdir(), 'agentstate-dashboards-'));
-  const environment = { BACKUP_TARGETS: `local=${dataDir}` };
+  const environment = { BACKUP_TARGETS: `local=${dataDir}`, OTEL_TRACES_EXPORTER: 'otlp' };
   const server = await ServerProcess.start({ dataDir, environment });
   try {
     const text = await (await fetch(`${server.adminUrl}/metrics`)).text();

@@ -18,6 +18,13 @@ fullnameOverride: ''
 # certificates and members itself.
 env:
   REGION: local
+  # Traces and metrics: docs/operations/opentelemetry.md
+  # OTEL_EXPORTER_OTLP_ENDPOINT: http://otel-collector.monitoring.svc:4318
+  # OTEL_TRACES_SAMPLER: parentbased_traceidratio
+  # OTEL_TRACES_SAMPLER_ARG: 0.01
+  # Defaults for all namespaces: docs/how-to/limit-a-namespace.md, docs/operations/audit.md
+  # QUOTA_BYTES: 1073741824
+  # AUDIT_DATA_ACCESS: writes
 # Additional variables in the format of a container's `env`, for example credentials from a secret.
 extraEnv: []
 

@@ -104,6 +104,15 @@ groups:
           summary: Writes fail because a disk is full
           description: '{{ $labels.instance }} rejects writes with status 507.'
           runbook: docs/operations/troubleshooting.md#writes-answer-507-storage_full
+      - alert: AgentStateQuotaNearlyFull
+        expr: 'max by (cluster, ns) (namespace_quota_used / namespace_quota_limit) > 0.9'
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A namespace is close to its quota
+          description: '{{ $labels.ns }} uses {{ $value | humanizePercentage }} of its quota.'
+          runbook: docs/operations/troubleshooting.md#a-namespace-reaches-its-quota
       - alert: AgentStateWatchDrops
         expr: 'sum by (cluster, instance, reason) (rate(watch_drops_total[10m])) > 0.1'
         for: 10m

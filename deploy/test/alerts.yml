@@ -33,6 +33,10 @@ tests:
           series: 'agentstate_ops_total{cluster="bad",result="error",code="storage_full"}',
           values: '0+30x90',
         }
+      - { series: 'namespace_quota_used{cluster="bad",ns="a"}', values: '95x90' }
+      - { series: 'namespace_quota_limit{cluster="bad",ns="a"}', values: '100x90' }
+      - { series: 'namespace_quota_used{cluster="good",ns="a"}', values: '50x90' }
+      - { series: 'namespace_quota_limit{cluster="good",ns="a"}', values: '100x90' }
       - { series: 'agentstate_ops_total{cluster="good",result="ok"}', values: '0+60x90' }
       - { series: 'agentstate_ops_total{cluster="good",result="error",code="not_found"}', values: '0+30x90' }
       - { series: 'op_duration_seconds_bucket{cluster="bad",op="put",le="0.1"}', values: '0x90' }
@@ -96,6 +100,7 @@ tests:
           - { labels: '{alertname="AgentStateLogSyncSlow",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateDiskHangs",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateStorageFull",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateQuotaNearlyFull",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchDrops",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchBacklog",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchLag",cluster="bad"}', value: 1 }

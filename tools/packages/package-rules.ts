@@ -51,6 +51,7 @@ const LICENSES: ReadonlySet<string> = new Set([
 const REVIEWED_SCRIPTS: ReadonlyMap<string, string> = new Map([
   ['msgpackr-extract', 'builds from source if no prebuilt binary fits; msgpackr works without it'],
   ['@scarf/scarf', 'reports installations of swagger-ui-dist to its authors'],
+  ['protobufjs', 'warns about the form of version ranges in dependent packages'],
   ['@swc/core', 'looks for its native binary, which is a separate package'],
   ['@parcel/watcher', 'builds from source if no prebuilt binary fits; development only'],
   ['esbuild', 'looks for its native binary, which is a separate package'],

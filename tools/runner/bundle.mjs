@@ -17,21 +17,25 @@ const UNUSED = [
   'class-transformer',
 ];
 
-/** Keeps libs/mcp in a file of its own, so that only its users pay for its size. */
-const separateMcp = {
-  name: 'separate-mcp',
+/** Keeps optional libraries in files of their own, so that only their users pay for their size. */
+const separateLibraries = {
+  name: 'separate-libraries',
   setup: ({ onResolve }) =>
-    onResolve({ filter: /^#mcp$/ }, () => ({ path: './agentstate-mcp.js', external: true })),
+    onResolve({ filter: /^#(mcp|telemetry)$/ }, ({ path: name }) => ({
+      path: `./agentstate-${name.slice(1)}.js`,
+      external: true,
+    })),
 };
 
 await build({
   entryPoints: {
     agentstate: inRoot('dist/apps/cli/src/main.js'),
+    'agentstate-telemetry': inRoot('dist/libs/telemetry/src/index.js'),
     'search-worker': inRoot('dist/libs/search/src/search-worker.js'),
     'agentstate-mcp': inRoot('dist/libs/mcp/src/index.js'),
   },
   outdir: inRoot('dist'),
-  plugins: [separateMcp],
+  plugins: [separateLibraries],
   bundle: true,
   platform: 'node',
   target: 'node20',
@@ -54,6 +58,7 @@ const node = spawn(process.execPath, [...flags, '--require', keepCode, program, 
   env: {
     ...process.env,
     DEV_MODE: 'true',
+    OTEL_SDK_DISABLED: 'true',
     HTTP_PORT: '0',
     ADMIN_PORT: '0',
     DATA_DIR: path.join(folder, 'data'),

@@ -17,6 +17,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(L3.map((lib) => [lib, [...L0, ...L1, ...L2]])),
   testkit: [...L0, ...L1, ...L2, ...L3],
   client: [],
+  telemetry: [],
   // A client of the HTTP API, also inside the server.
   mcp: ['contracts', 'client'],
 };

@@ -42,6 +42,7 @@ export async function serve(
     // requests.
     const listening = { api: `${host}:${httpPort}`, admin: `${host}:${adminPort}` };
     logger.info(listening, 'agentstate is starting; only health probes are served');
+    await edge.exportTelemetry();
     const nest = await createApplication(edge, environment, engineModule);
     edge.lifecycle.started();
     logger.info(

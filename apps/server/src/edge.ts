@@ -10,6 +10,7 @@ import { Lifecycle } from './lifecycle';
 import type { Logger } from './logging';
 import { ServerMetrics } from './metrics';
 import { AuditLog } from './telemetry/audit-log';
+import { startExport } from './telemetry/start-export';
 
 /** The listening servers and their dependencies. They exist from the start, before the engine. */
 export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
@@ -20,6 +21,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   authorizer: Authorizer | undefined;
   engine: Engine | undefined;
   private readonly audit: AuditLog;
+  private stopExport: (() => Promise<void>) | undefined;
   private closed: Promise<void> | undefined;
   /** Certificates presented to clients. */
   private readonly tls: ReloadingTls | undefined;
@@ -39,7 +41,10 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
     });
     this.servers = createHttpServers(config, {
       tls: this.tls?.material,
-      onResponse: (request, status) => this.audit.record(request, status),
+      onResponse: (request, status) => {
+        this.audit.record(request, status);
+        this.metrics.tracing?.responseBegan(request, status);
+      },
       lifecycle: this.lifecycle,
       onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
       onConnectionRefused: (reason) => this.metrics.connectionRefused(reason),
@@ -71,6 +76,10 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
     return { httpPort, adminPort };
   }
 
+  async exportTelemetry(): Promise<void> {
+    if (this.config.otlpSignals.length > 0) this.stopExport = await startExport(this, this.servers.fastify);
+  }
+
   /** Stops accepting connections and writes. Nest destroys this part first, before the engine. */
   onModuleDestroy(): void {
     this.lifecycle.isDraining = true;
@@ -82,6 +91,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   async beforeApplicationShutdown(): Promise<void> {
     await this.closed;
     this.audit.flush();
+    await this.stopExport?.();
   }
 
   /** Closes all connections immediately after a failed start. */

@@ -5,6 +5,9 @@ existingSecret: agentstate-keys
 env:
   REGION: eu-west-1
   WATCH_BUFFER_BYTES: 10485760
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://otel-collector.monitoring.svc:4318
+  QUOTA_BYTES: 1073741824
+  AUDIT_DATA_ACCESS: writes
   NATS_URL: nats://nats.nats.svc:4222
 extraEnv:
   - name: NATS_TOKEN

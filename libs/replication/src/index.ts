@@ -22,6 +22,7 @@ export type { BusTopic, WatchBus } from './watch-source/watch-bus';
 export type { AuditLevel } from './cluster/documents';
 export { type Quota, QUOTA_RESOURCES } from './quotas/quota';
 export type { QuotaReport } from './quotas/quotas';
+export type { TracedCommand, WriteTracer } from './requests/write-tracer';
 export { RegionChanged } from './namespaces/region-change';
 export { StateCorruption } from './replica/state-corruption';
 export { UncertainInstall } from './replica/uncertain-install';

@@ -106,7 +106,11 @@ export class Feed<Watcher extends GroupMember> implements Task {
     const run = this.pending.length <= RUN_BATCHES ? this.pending : this.pending.slice(0, RUN_BATCHES);
     this.pending = run === this.pending ? [] : this.pending.slice(RUN_BATCHES);
     if (run.length > 0) for (const group of this.groups.values()) group.append(run);
-    for (const { batch } of run) this.streams.wake(batch);
+    const { observer, clock } = this.context;
+    for (const { batch, watchers, receivedMs } of run) {
+      this.streams.wake(batch);
+      if (watchers > 0) observer.delivered?.(batch, watchers, clock.monotonicMs() - receivedMs);
+    }
     const last = run[run.length - 1];
     if (this.pending.length === 0) this.through = this.received;
     else if (last !== undefined) this.through = last.batch.commitSeq;

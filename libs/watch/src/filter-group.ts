@@ -10,8 +10,8 @@ import type { WatchDropReason } from './types';
 const SWEEP_WATCHERS = 128;
 const WATCHER_COST = 4;
 
-/** Adds the events that a batch causes for a filter, with the `id:` line on the last of them. */
-export function gatherMatches(gatherer: ChunkGatherer, frames: BatchFrames, filter: CompiledFilter): void {
+/** Adds a batch's events for a filter, with the `id:` line on the last of them. Returns whether there are any. */
+export function gatherMatches(gatherer: ChunkGatherer, frames: BatchFrames, filter: CompiledFilter): boolean {
   const { batch, receivedMs, objects } = frames;
   const { events, commitSeq } = batch;
   let last = events.length - 1;
@@ -20,12 +20,13 @@ export function gatherMatches(gatherer: ChunkGatherer, frames: BatchFrames, filt
     lastDelivery = filter.deliveryOf(events[last]!, objects);
     if (lastDelivery !== undefined) break;
   }
-  if (lastDelivery === undefined) return;
+  if (lastDelivery === undefined) return false;
   for (let index = 0; index < last; index++) {
     const delivery = filter.deliveryOf(events[index]!, objects);
     if (delivery !== undefined) gatherer.add(frames.frame(index, delivery, false), delivery, receivedMs);
   }
   gatherer.add(frames.frame(last, lastDelivery, true), lastDelivery, receivedMs, commitSeq);
+  return true;
 }
 
 /** A watcher, as its group and its feed use it. */
@@ -61,7 +62,8 @@ export class FilterGroup implements Task {
     if (this.live.size === 0) return;
     const before = this.chain.tail;
     const gatherer = new ChunkGatherer(this.chain);
-    for (const frames of run) gatherMatches(gatherer, frames, this.filter);
+    for (const frames of run)
+      if (gatherMatches(gatherer, frames, this.filter)) frames.watchers += this.live.size;
     gatherer.cut();
     if (this.chain.tail === before) return;
     for (const watcher of this.blocked) watcher.checkBuffer();

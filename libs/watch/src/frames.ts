@@ -47,6 +47,8 @@ const EVENT_TYPES = { put: 'PUT', delete: 'DELETE', leave: 'LEAVE' } as const;
 
 /** The frames of one batch. Each frame is encoded on first use and then shared. */
 export class BatchFrames {
+  /** The live watchers for which events of the batch were queued. */
+  watchers = 0;
   readonly objects = new ComparedObjects();
   /** Four slots for each event: as itself and as `LEAVE`, each without and with an `id:` line. */
   private readonly encoded: (Uint8Array | undefined)[] = [];

@@ -1,3 +1,4 @@
+import type { ChangeBatch } from '#contracts';
 import type { Clock } from './clock';
 import type { ChangeSource, WatchDropReason } from './types';
 
@@ -46,6 +47,8 @@ export interface WatchObserver {
    * change.
    */
   emitLag(seconds: number): void;
+  /** Reports a live change that was queued for watchers, and the time since the hub received it. */
+  delivered?(batch: ChangeBatch, watchers: number, elapsedMs: number): void;
   /** Called when a stream is opened with a position. */
   resumed(): void;
 }

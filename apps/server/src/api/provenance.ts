@@ -3,16 +3,14 @@ import type { FastifyRequest } from 'fastify';
 import { LIMITS, type Provenance } from '#contracts';
 import { accessOf } from '../auth';
 import { invalidField } from '../http/errors';
-
-/** W3C Trace Context, section 3.2. Receivers ignore a header of any other form. */
-const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
+import { traceOf } from '../http/identifiers';
 
 /** Returns the author and the trace of a request. With a token, `X-Actor` has no effect: any client can send it. */
 export function provenanceOf(request: FastifyRequest): Provenance | undefined {
   const { capability } = accessOf(request);
-  const { traceparent, 'x-actor': actor } = request.headers;
+  const { 'x-actor': actor } = request.headers;
   const by = capability ? storable(capability.actor) : declaredActor(actor);
-  const trace = typeof traceparent === 'string' && TRACEPARENT.test(traceparent) ? traceparent : undefined;
+  const trace = traceOf(request.headers);
   return by === undefined && trace === undefined ? undefined : { by, trace };
 }
 

@@ -116,7 +116,6 @@ describe('readConfig', () => {
     ['CLUSTER_JOIN', 'host'],
     ['NATS_URL', 'http://x'],
     ['CLUSTER_SECRET', 'x'.repeat(31)],
-    ['OTEL_EXPORTER_OTLP_ENDPOINT', 'collector'],
   ])('rejects %s=%s with the expected format and an example', (name, value) => {
     const message = startErrorOf({ ...DEV, [name]: value });
     const { form, example } = VARIABLES[name as keyof typeof VARIABLES];
@@ -201,10 +200,7 @@ describe('readConfig', () => {
   });
 
   it('rejects variables of features that this version does not support', () => {
-    for (const [name, value] of [
-      ['API_WORKERS', '2'],
-      ['OTEL_EXPORTER_OTLP_ENDPOINT', 'http://127.0.0.1:4318'],
-    ] as const) {
+    for (const [name, value] of [['API_WORKERS', '2']] as const) {
       expect(startErrorOf({ ...DEV, [name]: value })).toBe(
         `${name} is not supported by this version. Unset it.`,
       );
@@ -220,4 +216,15 @@ describe('readConfig', () => {
     expect(startErrorOf({ ...DEV, RAFT_HEARTBEAT_MS: '500' })).toMatch(/^RAFT_ELECTION_TIMEOUT_MS must be/);
     expect(startErrorOf({ ...DEV, HTTP_PORT: '9090' })).toMatch(/^ADMIN_PORT must differ/);
   });
+});
+
+it.each([
+  [{ OTEL_SERVICE_NAME: 'x' }, []],
+  [{ OTEL_EXPORTER_OTLP_ENDPOINT: 'x' }, ['traces', 'metrics']],
+  [{ OTEL_EXPORTER_OTLP_ENDPOINT: 'x', OTEL_SDK_DISABLED: 'TRUE' }, []],
+  [{ OTEL_EXPORTER_OTLP_ENDPOINT: 'x', OTEL_TRACES_EXPORTER: 'none' }, ['metrics']],
+  [{ OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'x' }, ['traces']],
+  [{ OTEL_METRICS_EXPORTER: 'console, otlp' }, ['metrics']],
+])('with %j, a node exports %j', (variables, signals) => {
+  expect(readConfig({ ...DEV, ...variables }).otlpSignals).toEqual(signals);
 });

@@ -86,7 +86,8 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     maxClockOffsetMs: read('MAX_CLOCK_OFFSET_MS') ?? 5_000,
     apiWorkers: read('API_WORKERS') ?? 0,
     logLevel: read('LOG_LEVEL') ?? 'info',
-    otlpEndpoint: read('OTEL_EXPORTER_OTLP_ENDPOINT'),
+    otlpSignals: otlpSignals(environment),
+    traceSpansPerSecond: read('TRACE_SPANS_PER_SECOND') ?? 500,
   };
   checkTogether(config);
   refuseUnsupportedVariables(config);
@@ -114,6 +115,18 @@ function defaultReplicasFor(firstMembers: number): number {
 /** Keeps one token from using up all watchers. Small limits are not divided: such nodes mostly serve one client. */
 function watchersPerToken(maxWatchers: number): number {
   return Math.min(maxWatchers, Math.max(100, Math.floor(maxWatchers / 10)));
+}
+
+/** Accepts any value, because platforms inject these variables. */
+function otlpSignals(environment: NodeJS.ProcessEnv): ServerConfig['otlpSignals'] {
+  const read = (name: string): string =>
+    environment[`OTEL_${name.toUpperCase()}`]?.trim().toLowerCase() ?? '';
+  if (read('SDK_DISABLED') === 'true') return [];
+  return (['traces', 'metrics'] as const).filter((signal) => {
+    const exporters = read(`${signal}_EXPORTER`);
+    if (exporters !== '') return exporters.split(/\s*,\s*/).includes('otlp');
+    return read(`EXPORTER_OTLP_${signal}_ENDPOINT`) !== '' || read('EXPORTER_OTLP_ENDPOINT') !== '';
+  });
 }
 
 function defaultQuota(read: Read): ServerConfig['defaultQuota'] {

@@ -112,5 +112,7 @@ export interface ServerConfig {
   readonly maxClockOffsetMs: number;
   readonly apiWorkers: number;
   readonly logLevel: LogLevel;
-  readonly otlpEndpoint?: string;
+  /** The signals to export. The OpenTelemetry SDK reads its other variables itself. */
+  readonly otlpSignals: readonly ('traces' | 'metrics')[];
+  readonly traceSpansPerSecond: number;
 }

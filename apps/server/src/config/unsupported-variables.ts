@@ -7,7 +7,6 @@ import { StartError } from './start-error';
  */
 const UNSUPPORTED: readonly (readonly [name: string, isSet: (config: ServerConfig) => boolean])[] = [
   ['API_WORKERS', (config) => config.apiWorkers > 0],
-  ['OTEL_EXPORTER_OTLP_ENDPOINT', (config) => config.otlpEndpoint !== undefined],
 ];
 
 export function refuseUnsupportedVariables(config: ServerConfig): void {

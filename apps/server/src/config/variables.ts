@@ -77,7 +77,7 @@ export const VARIABLES = {
   MAX_CLOCK_OFFSET_MS: forms.wholeNumber(1_000, 3_600_000, 5_000),
   API_WORKERS: forms.wholeNumber(0, 256, 0),
   LOG_LEVEL: forms.logLevel,
-  OTEL_EXPORTER_OTLP_ENDPOINT: forms.url(['http:', 'https:'], 'http://127.0.0.1:4318'),
+  TRACE_SPANS_PER_SECOND: forms.wholeNumber(1, 100_000, 500),
 } satisfies Record<string, ValueForm<unknown>>;
 
 export type VariableName = keyof typeof VARIABLES;

@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import { LIMITS, NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX, StateError } from '#contracts';
 import { invalidField } from './errors';
 import { isWellFormed } from './json-text';
@@ -45,4 +46,11 @@ export function pathParameter(params: unknown, name: 'ns' | 'id' | 'key' | 'node
   const value = (params as Record<string, string | undefined>)[name];
   if (value === undefined) throw new StateError('not_found', 'This path does not exist. Check the URL.');
   return value;
+}
+
+/** W3C Trace Context, section 3.2. Receivers ignore a header of any other form. */
+const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}$/;
+
+export function traceOf({ traceparent }: IncomingHttpHeaders): string | undefined {
+  return typeof traceparent === 'string' && TRACEPARENT.test(traceparent) ? traceparent : undefined;
 }

@@ -25,6 +25,7 @@ import {
 } from '#transport';
 import { type ServerConfig, StartError } from '../config';
 import { type Storage, type StorageContext, isClustered, isSingleNode } from '../storage';
+import type { Tracing } from '../telemetry/tracing';
 import { ReloadingTls } from '../http/tls';
 
 /** The links of a node to its peers, and its identity on them. */
@@ -41,6 +42,7 @@ export interface PeerNetwork {
 
 export interface NodeContext extends StorageContext {
   readonly storage: Storage;
+  readonly tracing?: Tracing | undefined;
 }
 
 const DEVELOPMENT_SECRET = 'agentstate-development';

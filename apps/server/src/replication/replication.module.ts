@@ -20,12 +20,12 @@ export const ENGINE = Symbol('Engine');
       inject: [SERVER_CONFIG, ServerMetrics, LOGGER, Lifecycle, Storage],
       useFactory: async (
         config: ServerConfig,
-        { engine: metrics }: ServerMetrics,
+        { engine: metrics, tracing }: ServerMetrics,
         logger: Logger,
         lifecycle: Lifecycle,
         storage: Storage,
       ) => {
-        const context = { config, metrics, logger, lifecycle, storage };
+        const context = { config, metrics, tracing, logger, lifecycle, storage };
         try {
           return await whenDiskHasSpace(context, () => startNode(context));
         } catch (error) {

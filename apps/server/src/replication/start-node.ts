@@ -15,7 +15,7 @@ import { monotonicFactory } from 'ulid';
 import { backupEraser } from '../backup/backup-eraser';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
-import type { EngineGauges, EngineObserver } from '../metrics';
+import type { EngineGauges } from '../metrics';
 import { type NodeData, isSingleNode } from '../storage';
 import { clusterSecret, connectPeers, type NodeContext, type PeerNetwork } from './peer-network';
 
@@ -56,7 +56,8 @@ async function openNode(context: NodeContext): Promise<Engine> {
       forgetBackups: backupEraser(config, identity.clusterId),
       digest: (bytes) => hash('sha256', bytes, 'hex'),
       ...engineSettings(config),
-      watchObserver: watchObserver(metrics),
+      watchObserver: watchObserver(context),
+      tracer: context.tracing,
       observer: nodeObserver(context),
       onFatal: storage.fail,
       // A second SIGTERM would interrupt the shutdown that the first one started.
@@ -100,7 +101,7 @@ function logClock(offsetMs: number, logger: Logger): void {
   );
 }
 
-function watchObserver(metrics: EngineObserver): NodeOptions['watchObserver'] {
+function watchObserver({ metrics, tracing }: NodeContext): NodeOptions['watchObserver'] {
   return {
     clients: () => undefined,
     events: (type, count) => metrics.watchEventsSent(type, count),
@@ -108,6 +109,7 @@ function watchObserver(metrics: EngineObserver): NodeOptions['watchObserver'] {
     dropped: (reason) => metrics.watchDropped(reason),
     backlog: () => undefined,
     emitLag: (seconds) => metrics.watchEmitted(seconds),
+    delivered: tracing?.delivered.bind(tracing),
     resumed: () => metrics.watchResumed(),
   };
 }

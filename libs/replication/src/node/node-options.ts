@@ -12,6 +12,7 @@ import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { Quota } from '../quotas/quota';
 import type { EntryName } from '../replica/entry-name';
 import type { ReplicaLimits } from '../replica/replica';
+import type { WriteTracer } from '../requests/write-tracer';
 import type { WatchBus } from '../watch-source/watch-bus';
 
 export interface NodeOptions {
@@ -58,6 +59,7 @@ export interface NodeOptions {
   /** Limits that operators can't set. Tests lower them, so that short runs reach them. */
   readonly tuning?: Partial<NodeTuning>;
   readonly observer: NodeObserver;
+  readonly tracer?: WriteTracer | undefined;
   /** The process must end: an invariant is broken, or the disk failed. */
   readonly onFatal: (error: Error) => void;
   /** Called at least once after this node was removed from its cluster: it has no more work. */

@@ -245,6 +245,7 @@ export class Node {
       stores,
       replica: {
         ...{ random, raft, limits, digest },
+        tracer: options.tracer,
         isSkipped: (group, entry) => this.isSkipped(group, entry),
         mayLead: (member, voters) => options.clock.mayLead(member, voters),
       },
@@ -290,6 +291,7 @@ export class Node {
       claims: this.claimService,
       streams: this.streams,
       quotas: this.quotas,
+      tracer: this.options.tracer,
       cluster: this.admin,
       namespaces: this.placements.admin(this.writer, () => this.admin.gather()),
       snapshots: this.snapshots.operations,
@@ -381,6 +383,7 @@ export class Node {
       clock,
       streams: this.streams,
       quotas: this.quotas,
+      tracer: this.options.tracer,
       holders: (group) => this.directory.holdersOf(group, identity.founders),
       ask: (member) => this.admin.ask(member),
       regionPolicy: this.placements.regionPolicy,

@@ -18,6 +18,7 @@ import { proposeForwarded } from '../replica/propose-command';
 import { moved } from '../errors';
 import type { Clock, LogStore, Network } from '../ports';
 import type { Quotas } from '../quotas/quotas';
+import type { WriteTracer } from '../requests/write-tracer';
 import type { Replica } from '../replica/replica';
 import { readFrom } from '../requests/replica-reads';
 import type { CombinedStreams } from '../streams/combined-streams';
@@ -41,6 +42,7 @@ export interface PeerServiceOptions {
   readonly clock: Clock;
   readonly streams: CombinedStreams;
   readonly quotas: Quotas;
+  readonly tracer?: WriteTracer | undefined;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
   /** Returns the status of another node, if it responds. */
@@ -165,14 +167,16 @@ export class PeerService implements Forwarding {
 
   private async serveWrite(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
     const { group, hops, timeoutMs, command } = decodeForwardedWrite(body);
-    const { clock, driver, log, streams, quotas } = this.options;
+    const { clock, driver, log, streams, quotas, tracer } = this.options;
     const replica = driver.get(group);
     this.refuseCommandBeyond(group, from, command);
     if (replica?.isLeader === true) {
       // A command carries the time of the leader that proposes it.
       stampCommand(command, clock.wallMs());
       const deadlineMs = clock.monotonicMs() + timeoutMs;
-      return encodeOutcome(await proposeForwarded(replica, command, { log, streams, quotas, deadlineMs }));
+      return encodeOutcome(
+        await proposeForwarded(replica, command, { log, streams, quotas, tracer, deadlineMs }),
+      );
     }
     if (replica === undefined || hops >= MAX_HOPS) throw noLeader();
     return encodeOutcome(await this.write(group, replica.leader, command, timeoutMs, hops));

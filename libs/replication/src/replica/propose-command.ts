@@ -3,9 +3,18 @@ import { StateError, type Command, type CommandOutcome, type OwnershipCommand } 
 import { refuseWhenFull } from '../node/disk-space';
 import type { LogStore } from '../ports';
 import type { Quotas } from '../quotas/quotas';
+import type { WriteTracer } from '../requests/write-tracer';
 import { moved } from '../errors';
 import type { CombinedStreams } from '../streams/combined-streams';
 import type { Replica } from './replica';
+
+interface ProposalContext {
+  readonly log: LogStore;
+  readonly streams: CombinedStreams;
+  readonly quotas: Quotas;
+  readonly tracer?: WriteTracer | undefined;
+  readonly deadlineMs: number;
+}
 
 /**
  * Proposes a command that another node sent to this leader. Refuses a command that this release can't read, because it
@@ -14,19 +23,20 @@ import type { Replica } from './replica';
 export function proposeForwarded(
   replica: Replica,
   command: Uint8Array,
-  {
-    log,
-    streams,
-    quotas,
-    deadlineMs,
-  }: {
-    readonly log: LogStore;
-    readonly streams: CombinedStreams;
-    readonly quotas: Quotas;
-    readonly deadlineMs: number;
-  },
+  context: ProposalContext,
 ): Promise<CommandOutcome> {
   const decoded = readForwarded(command);
+  const outcome = proposeDecoded(replica, decoded, command, context);
+  if ('ns' in decoded) context.tracer?.began('commit', replica.group, decoded, outcome);
+  return outcome;
+}
+
+function proposeDecoded(
+  replica: Replica,
+  decoded: Command,
+  command: Uint8Array,
+  { log, streams, quotas, deadlineMs }: ProposalContext,
+): Promise<CommandOutcome> {
   refuseWhenFull(log, decoded);
   if (decoded.kind === 'ownership') return proposeOwnership(replica, decoded, { bytes: command, deadlineMs });
   if ((decoded.kind === 'write' || decoded.kind === 'streams') && quotas.restricts(decoded))

@@ -21,7 +21,10 @@ export interface ReplicaHostOptions {
   readonly driver: Driver;
   readonly log: LogStore;
   readonly stores: StateStores;
-  readonly replica: Pick<ReplicaOptions, 'random' | 'raft' | 'mayLead' | 'limits' | 'digest' | 'isSkipped'>;
+  readonly replica: Pick<
+    ReplicaOptions,
+    'random' | 'raft' | 'mayLead' | 'limits' | 'digest' | 'isSkipped' | 'tracer'
+  >;
   readonly onChanges: (replica: Replica, changes: readonly ChangeBatch[]) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   readonly onOwnership: (replica: Replica) => void;

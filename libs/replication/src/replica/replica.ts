@@ -37,6 +37,7 @@ import {
 import { diskFull, dropped, overloaded, tooLarge } from '../errors';
 import type { ReplicaStatus } from '../node/node-status';
 import type { LogStore, Random, StateStore } from '../ports';
+import type { WriteTracer } from '../requests/write-tracer';
 import { NamespaceOwnership } from '../namespaces/namespace-ownership';
 
 /** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
@@ -57,6 +58,7 @@ export interface ReplicaOptions {
   /** Whether a member's clock is close enough to those of the voters for it to lead them. */
   readonly mayLead: (member: MemberId, voters: readonly MemberId[]) => boolean;
   readonly limits: ReplicaLimits;
+  readonly tracer?: WriteTracer | undefined;
   readonly digest: (bytes: Uint8Array) => string;
   /** Whether the operator has configured this entry to be skipped; if so, this also reports it. */
   readonly isSkipped: (group: GroupId, entry: LogEntry) => boolean;
@@ -429,10 +431,12 @@ export class Replica {
   applyQueued(): void {
     if (this.isHeld || (this.applying === undefined && this.queue.length === 0)) return;
     this.applying ??= this.state.apply([...this.queue]);
+    const traceApplied = this.options.tracer?.applying(this.group);
     const step = this.applying.next();
     if (step.done !== true) return;
     this.applying = undefined;
     const { outcomes, changes } = step.value;
+    traceApplied?.(changes);
     const entries = this.queue.splice(0, outcomes.length);
     // Not the state's index: it is ahead if a snapshot that the core ignored has replaced the state.
     this.raft.applied((entries[entries.length - 1] as LogEntry).index);

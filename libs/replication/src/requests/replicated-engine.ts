@@ -35,6 +35,7 @@ import type { SnapshotOperations } from '../backup/snapshot-operations';
 import type { ClaimService } from '../claims/claim-service';
 import { isMoved, moved, overloaded, tooLarge } from '../errors';
 import type { Quotas } from '../quotas/quotas';
+import type { WriteTracer } from './write-tracer';
 import type { Replica } from '../replica/replica';
 import { listNamespaces } from './namespace-listing';
 import { readFrom } from './replica-reads';
@@ -62,6 +63,7 @@ export interface ReplicatedEngineOptions {
   readonly claims: ClaimService;
   readonly streams: CombinedStreams;
   readonly quotas: Quotas;
+  readonly tracer?: WriteTracer | undefined;
   /** Closes the stores, the log and the links, which the creator of the engine has opened. */
   readonly release: () => Promise<void>;
   /** Maximum time that a stop waits for pending requests, in milliseconds. */
@@ -159,6 +161,12 @@ export class ReplicatedEngine implements Engine {
   }
 
   private propose(replica: Replica, command: ClientCommand, deadlineMs: number): Promise<CommandOutcome> {
+    const outcome = this.admit(replica, command, deadlineMs);
+    this.options.tracer?.began('commit', replica.group, command, outcome);
+    return outcome;
+  }
+
+  private admit(replica: Replica, command: ClientCommand, deadlineMs: number): Promise<CommandOutcome> {
     const { quotas } = this.options;
     if ((command.kind === 'write' || command.kind === 'streams') && quotas.restricts(command))
       return quotas.propose(replica, { command, bytes: this.encode(command), deadlineMs });
@@ -179,8 +187,11 @@ export class ReplicatedEngine implements Engine {
     const { driver, clock, forwarding, log } = this.options;
     return this.routed(command.ns, timeoutMs, (group, leftMs) => {
       const replica = driver.get(group);
-      if (replica?.isLeader !== true)
-        return forwarding.write(group, replica?.leader, this.encode(command), leftMs);
+      if (replica?.isLeader !== true) {
+        const outcome = forwarding.write(group, replica?.leader, this.encode(command), leftMs);
+        this.options.tracer?.began('forward', group, command, outcome);
+        return outcome;
+      }
       if (!replica.mayWrite(command.ns)) throw moved();
       refuseWhenFull(log, command);
       return this.propose(replica, command, clock.monotonicMs() + leftMs);

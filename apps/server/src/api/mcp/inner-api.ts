@@ -19,14 +19,18 @@ export class InnerApi {
     this.server = createServer({ maxHeaderSize: SERVER_LIMITS.headerBytes }, route);
   }
 
-  /** Returns a `fetch` for the SDK that has the credentials of a request. */
-  fetchAs({ headers: { authorization }, raw }: FastifyRequest): typeof fetch {
+  /** Returns a `fetch` for the SDK that has the credentials and the trace of a request. */
+  fetchAs({ headers: { authorization, traceparent }, raw }: FastifyRequest): typeof fetch {
     const { remoteAddress, authorized } = raw.socket as TLSSocket;
     return (url, { method, headers, body, signal } = {}) =>
       new Promise((resolve, reject) => {
         const options = {
           method,
-          headers: { ...(headers as Record<string, string>), ...(authorization && { authorization }) },
+          headers: {
+            ...(headers as Record<string, string>),
+            ...(authorization && { authorization }),
+            ...(traceparent && { traceparent }),
+          },
           signal: signal ?? undefined,
           createConnection: () => this.connect({ remoteAddress, authorized }),
         };

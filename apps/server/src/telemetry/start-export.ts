@@ -1,0 +1,69 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { FastifyInstance } from 'fastify';
+import type { ServerConfig } from '../config';
+import type { Logger } from '../logging';
+import type { ServerMetrics } from '../metrics';
+import { Tracing } from './tracing';
+
+/** Time for the last export, so that an unreachable collector doesn't delay a shutdown. */
+const LAST_EXPORT_MS = 1_500;
+const WARNINGS_PER_MINUTE = 5;
+
+interface ExportHost {
+  readonly config: ServerConfig;
+  readonly logger: Logger;
+  readonly metrics: ServerMetrics;
+}
+
+/**
+ * Starts the configured exports over OTLP, and returns a function that ends them. Platforms inject `OTEL_*` variables
+ * into every container, so an unusable value only causes a warning. Must be called before routes are registered.
+ */
+export async function startExport(
+  { config, logger, metrics }: ExportHost,
+  fastify: FastifyInstance,
+): Promise<() => Promise<void>> {
+  const { OtlpExport } = await import('#telemetry');
+  const warn = limitedWarnings(logger);
+  const otlp = new OtlpExport(
+    { 'service.name': 'agentstate', 'service.instance.id': config.nodeId, 'cloud.region': config.region },
+    warn,
+  );
+  const start = {
+    metrics: () => otlp.exportMetrics(() => metrics.registry.getMetricsAsJSON()),
+    traces: async () => {
+      await otlp.exportTraces();
+      metrics.tracing = new Tracing(otlp, metrics.registry, config.traceSpansPerSecond);
+      traceRequests(fastify, metrics.tracing);
+    },
+  };
+  for (const signal of config.otlpSignals) {
+    await start[signal]().then(
+      () => logger.info({ signal }, 'exporting over OTLP'),
+      (error: unknown) => warn(`${signal} are not exported: ${String(error)}`),
+    );
+  }
+  return () => Promise.race([otlp.stop(), delay(LAST_EXPORT_MS)]);
+}
+
+function traceRequests(fastify: FastifyInstance, tracing: Tracing): void {
+  fastify.addHook('onRoute', (route) => {
+    const { url } = route;
+    route.preParsing = (request, _reply, _payload, done) => {
+      tracing.requestBegan(request, url);
+      done();
+    };
+  });
+}
+
+function limitedWarnings(logger: Logger): (message: string) => void {
+  const recent = new Set<string>();
+  return (message) => {
+    if (recent.has(message) || recent.size >= WARNINGS_PER_MINUTE) return;
+    if (recent.size === 0) setTimeout(() => recent.clear(), 60_000).unref();
+    recent.add(message);
+    // An endpoint can contain a password.
+    const reason = String(message).replace(/\/\/\S*@/g, '//');
+    logger.warn({ reason }, 'OpenTelemetry reported a problem; traces or metrics may be missing');
+  };
+}

@@ -1,0 +1,2 @@
+export { OtlpExport, type SampledSpan } from './otlp-export';
+export type { MetricFamily } from './prometheus-bridge';
