@@ -110,7 +110,7 @@ describe('npm run cluster', () => {
     const urls = [0, 1, 2].map((at) => `http://127.0.0.1:${http + at}`);
     const [first = '', second = ''] = urls;
     const led = (status: Status | undefined): Status | false =>
-      status?.groups.length === 2 && status.groups.every(({ leader }) => leader !== null) && status;
+      status?.groups.length === 4 && status.groups.every(({ leader }) => leader !== null) && status;
     await until('a leader', async () => led(await statusOf(first)));
     await until('the URLs', async () =>
       (await statusOf(first))?.nodes.every((node) => urls.includes(node.http_url)),

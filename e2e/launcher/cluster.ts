@@ -222,6 +222,9 @@ export class Cluster {
       PEER_HOST: '127.0.0.1',
       PEER_PORT: `${peer}`,
       CLUSTER_SECRET: this.secret,
+      // Most tests need to know which node leads their namespace.
+      RAFT_GROUPS: '1',
+      BALANCER: 'leaders',
       ...this.options.environment,
     };
   }

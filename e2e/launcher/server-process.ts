@@ -77,6 +77,7 @@ export class ServerProcess {
         DEV_MODE: 'true',
         HTTP_PORT: '0',
         ADMIN_PORT: '0',
+        SHARDS: '1',
         DATA_DIR: options.dataDir,
         ...options.environment,
       },

@@ -8,6 +8,7 @@ Environment variables configure the node. The most common ones:
   CAP_KEY_ACTIVE_ID       id of that key in the token header (kid)
   DATA_DIR                data folder (default ./data)
   HTTP_HOST, HTTP_PORT    address of the API (default 0.0.0.0:8080, with DEV_MODE 127.0.0.1:8080; port 0 picks a free one)
+  SHARDS                  engine processes, to use several cores (default 1, or by the CPU limit of a container)
   ADMIN_PORT              port for health, metrics and administration (default 9090)
   TLS_CERT_PATH, TLS_KEY_PATH  HTTPS on both ports; TLS_CLIENT_CA_PATH also requires client certificates.
                           The node reloads changed files without a restart

@@ -9,6 +9,7 @@ import { Edge } from './edge';
 import { LifecycleModule } from './lifecycle';
 import { LoggingModule } from './logging';
 import { MetricsModule } from './metrics';
+import { ShardsModule } from './shards/shards.module';
 
 /** A module that provides the engine: the `ReplicationModule`, or a replacement in tests of the HTTP layer. */
 export type EngineModule = NonNullable<ModuleMetadata['imports']>[number];
@@ -25,6 +26,7 @@ export class AppModule {
         LoggingModule.register(edge.logger),
         LifecycleModule.register(edge.lifecycle),
         MetricsModule.register(edge.metrics),
+        ShardsModule.register(edge.shards),
         engineModule,
         AuthModule,
         ApiModule,

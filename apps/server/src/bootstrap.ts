@@ -11,11 +11,14 @@ import { ProblemFilter } from './http/errors';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { ENGINE, ReplicationModule } from './replication';
 import { startErrorOf } from './storage';
+import { configOfShard, shardStartIn } from './shards/shard-settings';
+import { Shards } from './shards/shards';
 
 /** A running node. `stop` is idempotent and resolves once all data is flushed and closed. */
 export interface RunningServer {
   readonly config: ServerConfig;
   readonly logger: Logger;
+  readonly shards: Shards;
   readonly httpPort: number;
   readonly adminPort: number;
   /** Reports the node as not ready and transfers its leaderships; requests are served until `stop`. */
@@ -31,9 +34,13 @@ export async function serve(
   environment: NodeJS.ProcessEnv,
   engineModule: EngineModule = ReplicationModule,
 ): Promise<RunningServer> {
-  const config = readConfig(environment);
-  const logger = createLogger(config.logLevel);
-  const edge = new Edge(config, logger);
+  const node = readConfig(environment);
+  const logger = createLogger(node.logLevel, shardStartIn(environment)?.shard);
+  const shards = new Shards(node, environment, logger);
+  const config = configOfShard(node, shards.own);
+  const edge = new Edge(config, logger, shards);
+  // Scripts wait for the lines about the start, so only the first shard logs them.
+  const startLog = shards.own === 0 ? logger : undefined;
   try {
     // Listening comes before opening the data, so a port conflict fails early and probes respond during a long start.
     const { httpPort, adminPort } = await edge.listen();
@@ -41,11 +48,11 @@ export async function serve(
     // Field names differ from those of the "agentstate is serving" line, because scripts wait for that line to send
     // requests.
     const listening = { api: `${host}:${httpPort}`, admin: `${host}:${adminPort}` };
-    logger.info(listening, 'agentstate is starting; only health probes are served');
+    startLog?.info(listening, 'agentstate is starting; only health probes are served');
     await edge.exportTelemetry();
     const nest = await createApplication(edge, environment, engineModule);
     edge.lifecycle.started();
-    logger.info(
+    startLog?.info(
       {
         http_host: host,
         http_port: httpPort,
@@ -58,10 +65,11 @@ export async function serve(
     );
     const leave = async (): Promise<void> => {
       edge.lifecycle.isLeaving = true;
-      await nest.get<Engine>(ENGINE).handOver();
+      await Promise.all([nest.get<Engine>(ENGINE).handOver(), shards.leave()]);
     };
     let stopped: Promise<void> | undefined;
-    return { config, logger, httpPort, adminPort, leave, stop: () => (stopped ??= nest.close()) };
+    const stop = async (): Promise<void> => void (await Promise.all([nest.close(), shards.stop()]));
+    return { config, logger, shards, httpPort, adminPort, leave, stop: () => (stopped ??= stop()) };
   } catch (error) {
     await edge.abandon();
     throw startErrorOf(error, config.dataDir);

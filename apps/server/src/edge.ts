@@ -1,5 +1,5 @@
 import type { Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Server as TcpServer } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
 import type { Authorizer } from './auth';
@@ -11,6 +11,8 @@ import type { Logger } from './logging';
 import { ServerMetrics } from './metrics';
 import { AuditLog } from './telemetry/audit-log';
 import { startExport } from './telemetry/start-export';
+import type { Shards } from './shards/shards';
+import { SharedPort } from './shards/shared-port';
 
 /** The listening servers and their dependencies. They exist from the start, before the engine. */
 export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
@@ -22,6 +24,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   engine: Engine | undefined;
   private readonly audit: AuditLog;
   private stopExport: (() => Promise<void>) | undefined;
+  private sharedPort: SharedPort | undefined;
   private closed: Promise<void> | undefined;
   /** Certificates presented to clients. */
   private readonly tls: ReloadingTls | undefined;
@@ -30,6 +33,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   constructor(
     readonly config: ServerConfig,
     readonly logger: Logger,
+    readonly shards: Shards,
   ) {
     this.tls = config.tls && new ReloadingTls(config.tls, 'clients');
     this.metrics = new ServerMetrics(config.memoryLimitBytes);
@@ -56,16 +60,19 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
     });
   }
 
-  /** Listens on both ports and returns their numbers. */
+  /** Listens on both ports and returns their numbers. Only the first shard has the admin port. */
   async listen(): Promise<{ readonly httpPort: number; readonly adminPort: number }> {
     const { config, servers, logger, metrics, tls } = this;
     const host = config.httpHost;
-    const httpPort = await listen(servers.apiServer, { host, port: config.httpPort, variable: 'HTTP_PORT' });
+    const httpPort = await this.listenForClients();
     this.lifecycle.httpPort = httpPort;
-    const adminPort = await listen(servers.adminServer, {
-      ...{ host, port: config.adminPort },
-      variable: 'ADMIN_PORT',
-    });
+    const adminPort =
+      this.shards.own > 0
+        ? 0
+        : await listen(servers.adminServer, {
+            ...{ host, port: config.adminPort },
+            variable: 'ADMIN_PORT',
+          });
     tls?.follow(
       {
         logger,
@@ -78,6 +85,17 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
 
   async exportTelemetry(): Promise<void> {
     if (this.config.otlpSignals.length > 0) this.stopExport = await startExport(this, this.servers.fastify);
+  }
+
+  /** Several shards share the API port. Each also has a port of its own, at which clients reach the leaders in it. */
+  private async listenForClients(): Promise<number> {
+    const { config, shards, servers, lifecycle } = this;
+    const address = { host: config.httpHost, port: config.httpPort, variable: 'HTTP_PORT' };
+    if (!shards.areSeveral) return listen(servers.apiServer, address);
+    const port = config.shardPort === 0 ? 0 : config.shardPort + shards.own;
+    lifecycle.directPort = await listen(servers.apiServer, { ...address, port, variable: 'SHARD_PORT' });
+    this.sharedPort = new SharedPort(shards, servers.apiServer);
+    return shards.start?.httpPort ?? listen(this.sharedPort.listener, address);
   }
 
   /** Stops accepting connections and writes. Nest destroys this part first, before the engine. */
@@ -106,7 +124,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   private async close(): Promise<void> {
     this.tls?.close();
     const { apiServer, adminServer } = this.servers;
-    await Promise.all([apiServer, adminServer].map((server) => closeServer(server)));
+    await Promise.all([closeServer(apiServer), closeServer(adminServer), this.sharedPort?.close()]);
   }
 }
 
@@ -118,7 +136,7 @@ const BACKLOG = 1_024;
 
 /** Listens and resolves with the port. `variable` names the port's environment variable for the error message. */
 function listen(
-  server: Server,
+  server: TcpServer,
   address: { readonly host: string; readonly port: number; readonly variable: string },
 ): Promise<number> {
   const { host, port, variable } = address;

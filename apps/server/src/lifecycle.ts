@@ -6,6 +6,8 @@ export class Lifecycle {
   startingOn = 'opening the data folder';
   /** The port that the API listens on; set before the engine starts. */
   httpPort = 0;
+  /** The port of this shard alone, if the node has several. */
+  directPort: number | undefined;
   isDraining = false;
   /** The server will stop soon but still serves requests; load balancers stop sending new ones. */
   isLeaving = false;

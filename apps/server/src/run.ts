@@ -1,8 +1,9 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { serve } from './bootstrap';
-import { StartError } from './config';
+import { StartError, readConfig } from './config';
 import { endAtOnce } from './end-at-once';
+import { defaultShards, shardStartIn } from './shards/shard-settings';
 
 /** Time limit for a clean shutdown, below the 10 s after which supervisors usually kill a process. */
 const STOP_LIMIT_MS = 9_500;
@@ -11,13 +12,19 @@ const STOP_LIMIT_MS = 9_500;
 export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
   // A node that is still waiting for its peers has acknowledged nothing, so it may exit at once.
   let stop: (signal: NodeJS.Signals) => void = () => process.exit(0);
-  // Handlers stay registered throughout: a signal that arrives while its last listener is removed is lost.
-  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stop(signal));
   // Sent before the stop, for example by a container's preStop hook.
   let leave: () => void = () => undefined;
-  process.on('SIGUSR2', () => leave());
+  if (shardStartIn(environment) === undefined) {
+    // Handlers stay registered throughout: a signal that arrives while its last listener is removed is lost.
+    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => stop(signal));
+    process.on('SIGUSR2', () => leave());
+  } else {
+    // Terminals and supervisors may signal all processes of a node. The first shard passes each signal on, once.
+    for (const signal of ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const) process.on(signal, () => undefined);
+  }
   try {
-    const server = await serve(environment);
+    const shards = environment['SHARDS'] || String(defaultShards(readConfig(environment)));
+    const server = await serve({ ...environment, SHARDS: shards });
     dropStartGarbage();
     leave = () => {
       server.logger.info('received SIGUSR2; transferring leadership and reporting not ready');
@@ -43,6 +50,8 @@ export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
       server.logger.fatal({ err: error }, 'uncaught exception; exiting');
       process.exit(1);
     });
+    server.shards.handle({ leave, stop: () => stop('SIGTERM') });
+    await server.shards.call(0, 'report', server.shards.own, 'serving');
   } catch (error) {
     const line = error instanceof StartError ? error.message : `the server failed to start: ${String(error)}`;
     process.stderr.write(`agentstate: ${line.replaceAll('\n', ' ')}\n`, () => process.exit(1));

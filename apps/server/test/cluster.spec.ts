@@ -18,21 +18,29 @@ describe('/admin/cluster', () => {
     expect(response.status).toBe(200);
     const urlOf = (member: number): string => `http://127.0.0.1:${8080 + member}`;
     const members = [
-      { node_id: 'node-1', role: 'leader', match_index: 40 },
-      { node_id: 'node-2', role: 'follower', match_index: 30 },
-      { node_id: 'node-3', role: 'learner', match_index: 20 },
+      { node_id: 'node-1', role: 'leader', shard: 0, match_index: 40 },
+      { node_id: 'node-2', role: 'follower', shard: 0, match_index: 30 },
+      { node_id: 'node-3', role: 'learner', shard: 0, match_index: 20 },
     ];
-    const numbers = { leader: 'node-1', term: 7, commit_index: 42, applied_index: 41, members };
+    const numbers = {
+      leader: 'node-1',
+      term: 7,
+      commit_index: 42,
+      applied_index: 41,
+      writes_per_second: 0,
+      members,
+    };
     const settled = { replicas: null, under_replicated: false, repair: [], namespaces: 0 };
     const underRepair = { replicas: 3, under_replicated: true, repair: ['adding node-3'], namespaces: 1 };
     expect(response.json()).toEqual({
       cluster_id: 'c0ffee',
+      balancer: null,
       node_id: 'node-1',
       region: 'local',
       nodes: [
-        { node_id: 'node-1', region: 'local', http_url: urlOf(1), alive: true },
-        { node_id: 'node-2', region: 'local', http_url: urlOf(2), alive: true },
-        { node_id: 'node-3', region: 'local', http_url: urlOf(3), alive: false },
+        { node_id: 'node-1', region: 'local', http_url: urlOf(1), shards: 1, alive: true },
+        { node_id: 'node-2', region: 'local', http_url: urlOf(2), shards: 1, alive: true },
+        { node_id: 'node-3', region: 'local', http_url: urlOf(3), shards: 1, alive: false },
       ],
       groups: [
         { group_id: 0, regions: null, ...numbers, ...settled },
@@ -51,14 +59,15 @@ describe('/admin/cluster', () => {
       term: 7,
       commit_index: 42,
       applied_index: 41,
+      writes_per_second: 0,
       replicas: 3,
       under_replicated: true,
       repair: ['adding node-3'],
       namespaces: 1,
       members: [
-        { node_id: 'node-1', role: 'pre_candidate', match_index: null },
-        { node_id: 'node-2', role: 'follower', match_index: null },
-        { node_id: 'node-3', role: 'learner', match_index: null },
+        { node_id: 'node-1', role: 'pre_candidate', shard: 0, match_index: null },
+        { node_id: 'node-2', role: 'follower', shard: 0, match_index: null },
+        { node_id: 'node-3', role: 'learner', shard: 0, match_index: null },
       ],
     });
   });

@@ -45,6 +45,10 @@ export class MemoryNamespaces implements NamespaceOperations {
     return Promise.resolve(this.known.delete(ns));
   }
 
+  move(): Promise<void> {
+    return this.failure ? Promise.reject(this.failure) : Promise.resolve();
+  }
+
   private view(ns: string): NamespaceView {
     const settings = this.known.get(ns);
     if (settings === undefined) throw new Error(`no settings for ${ns}`);

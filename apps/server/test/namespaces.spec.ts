@@ -157,6 +157,7 @@ const OPERATORS_OTHER_VERBS = [
   ['POST', '/admin/cluster/nodes'],
   ['DELETE', '/admin/cluster/nodes/x'],
   ['POST', '/admin/cluster/transfer-leader'],
+  ['POST', '/admin/cluster/move-namespace'],
   ['GET', '/admin/namespaces'],
   ['GET', '/admin/namespaces/x'],
   ['PUT', '/admin/namespaces/x'],

@@ -119,6 +119,7 @@ const OPERATIONS = [
   ['post', '/admin/explain-query'],
   ['post', '/admin/cluster/nodes'],
   ['post', '/admin/cluster/transfer-leader'],
+  ['post', '/admin/cluster/move-namespace'],
   ['delete', '/admin/cluster/nodes/{node_id}'],
   ['post', '/admin/snapshot'],
   ['get', '/admin/snapshots'],
@@ -227,6 +228,7 @@ describe('the OpenAPI document', () => {
     const objects = new Set(properties.filter(([, { type }]) => type === 'object').map(([name]) => name));
     expect([...objects].sort()).toEqual([
       'after',
+      'balancer',
       'before',
       'body',
       'environment',

@@ -27,7 +27,8 @@ export const pieceKey = (
   `${clusterId}/group-${group}/snapshots/${padded(index)}-${createdMs}-${snapshotId}/${padded(at)}-${count}`;
 
 /** Key of a node's {@link Checkpoint}. */
-export const checkpointKey = (clusterId: string, node: string): string => `${clusterId}/checkpoints/${node}`;
+export const checkpointKey = (clusterId: string, node: string): string =>
+  `${clusterId}/checkpoints/${node.replace('/', '~')}`;
 
 export type ParsedKey = { readonly clusterId: string } & (
   | { readonly kind: 'checkpoint' }

@@ -2,7 +2,9 @@ export * from './ports';
 export * from './requests/engine';
 export type { FoundingMember, IdentityStore, NodeIdentity } from './cluster/identity';
 export { NO_PEERS } from './node/no-peers';
-export { DEFAULT_GROUP } from './cluster/default-group';
+export { DEFAULT_GROUP, homeGroupIds, homeOf } from './cluster/default-group';
+export { SCALING_LEVEL, isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';
+export type { BalancerMode } from './balance/reports';
 export { cannotBegin, hasEnded } from './cluster/groups-in-use';
 export { Node } from './node/node';
 export { parseEntryName, withoutSkipped, type EntryName } from './replica/entry-name';
@@ -40,6 +42,6 @@ export {
   type RestoredSelf,
 } from './backup/begin-alone';
 export { beginState } from './replica/bootstrap';
-export { groupsOf, isOnlyNode, nodeNamed } from './backup/meta-queries';
+export { groupsInShards, groupsOf, homeGroupsIn, isOnlyNode, nodeNamed } from './backup/meta-queries';
 export { OverlaidStore } from './backup/overlaid-store';
 export { rollForward, type RolledState, type RollTarget } from './backup/roll-forward';

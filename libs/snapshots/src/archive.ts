@@ -5,7 +5,7 @@ import { MANIFEST_NAME, readManifest, writeManifest } from './manifest';
 import { PartFile } from './part-file';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
-const UNFINISHED = '.tmp';
+export const UNFINISHED = '.tmp';
 
 export const partName = (snapshotId: string, group: GroupId): string => `${snapshotId}.group-${group}`;
 
@@ -16,6 +16,8 @@ export interface OpenArchiveOptions {
   readonly dir: string;
   readonly disk: SnapshotDisk;
   readonly compression?: Compression;
+  /** Receives the ids of snapshots that were deleted as a whole. */
+  readonly onDeleted?: (snapshotIds: readonly string[]) => void;
 }
 
 /**
@@ -68,7 +70,9 @@ export class Archive implements SnapshotArchive {
         this.writers.delete(name + UNFINISHED);
       }
       await completed((done) => disk.syncFolder(dir, done));
-      await this.replaceManifest([...this.named, record].sort(byAge));
+      const known = this.named.find(({ snapshotId }) => snapshotId === record.snapshotId);
+      const others = this.named.filter((one) => one !== known);
+      await this.replaceManifest([...others, known ? withParts(known, [record]) : record].sort(byAge));
     });
   }
 
@@ -115,7 +119,10 @@ export class Archive implements SnapshotArchive {
 
   private async replaceManifest(records: readonly SnapshotRecord[]): Promise<void> {
     await writeManifest(this.options.disk, this.options.dir, records);
+    const kept = new Set(records.map(({ snapshotId }) => snapshotId));
+    const deleted = this.named.map(({ snapshotId }) => snapshotId).filter((id) => !kept.has(id));
     this.named = records;
+    if (deleted.length > 0) this.options.onDeleted?.(deleted);
   }
 
   private isNamed(name: string): boolean {
@@ -133,6 +140,13 @@ export class Archive implements SnapshotArchive {
   private path(name: string): string {
     return `${this.options.dir}/${name}`;
   }
+}
+
+/** Adds the parts that a record lacks from other records of the same snapshot. */
+export function withParts(record: SnapshotRecord, others: readonly SnapshotRecord[]): SnapshotRecord {
+  const all = [record, ...others].flatMap(({ parts }) => parts);
+  const parts = all.filter((part) => all.find(({ group }) => group === part.group) === part);
+  return { ...record, parts: parts.sort((left, right) => left.group - right.group) };
 }
 
 function byAge(left: SnapshotRecord, right: SnapshotRecord): number {

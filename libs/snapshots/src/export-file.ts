@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '#codec';
+import type { GroupId } from '#contracts';
 import type { SnapshotRecord } from '#replication';
-import { partName } from './archive';
 import { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 import { decodeManifest, encodeManifest } from './manifest';
 import { completed, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
@@ -16,7 +16,7 @@ const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 /** Writes a snapshot into one synced file: a header, a manifest of this snapshot, and copies of its parts. */
 export async function exportSnapshot(
   disk: SnapshotDisk,
-  folder: string,
+  fileOf: (group: GroupId) => string,
   record: SnapshotRecord,
   to: { readonly folder: string; readonly name: string },
 ): Promise<number> {
@@ -30,7 +30,7 @@ export async function exportSnapshot(
     await completed((done) => target.write([head.finish(), manifest], 0, done));
     let position = HEAD_BYTES + manifest.length;
     for (const { group, bytes } of record.parts) {
-      const source = disk.open(`${folder}/${partName(record.snapshotId, group)}`, 'read');
+      const source = disk.open(fileOf(group), 'read');
       try {
         await copy(source, { at: 0, bytes }, target, position);
       } finally {

@@ -19,7 +19,10 @@ async function exported(change: (records: (Json & { parts: Json[] })[]) => unkno
   const disk = new SimDisk();
   disk.automatic = true;
   const record = await take(await openOn(disk), ID, [sampleState(3), sampleState(3)]);
-  await exportSnapshot(disk, FOLDER, record, { folder: FOLDER, name: 'valid' });
+  await exportSnapshot(disk, (group) => `${FOLDER}/${record.snapshotId}.group-${group}`, record, {
+    folder: FOLDER,
+    name: 'valid',
+  });
   const valid = Buffer.from(disk.contents(`${FOLDER}/valid`));
   const end = HEAD_BYTES + valid.readUInt32BE(12);
   const text = valid.toString('utf8', HEAD_BYTES, end);

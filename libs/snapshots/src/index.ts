@@ -8,3 +8,11 @@ export { completed, type DiskDone, type SnapshotDisk, type SnapshotFile } from '
 export { nodeFolders, type FolderDisk } from './folder-disk';
 export { BUILDING_FOLDER, RestoreSwitch } from './restore-switch';
 export { exportSnapshot, readExported, type ExportedSnapshot } from './export-file';
+export {
+  SHARDS_FOLDER,
+  joinRecords,
+  partFile,
+  shardFolder,
+  shardsIn,
+  spreadSnapshots,
+} from './shard-folders';

@@ -1,12 +1,13 @@
 import { join } from 'node:path';
 import { SnapshotCorruption } from './errors';
 import { nodeFolders, type FolderDisk } from './folder-disk';
+import { SHARDS_FOLDER } from './shard-folders';
 
 /** Subfolder of the data folder in which a restore builds the new node. */
 export const BUILDING_FOLDER = 'restore.building';
 const MARKER = 'restore.json';
 /** Everything that makes up a node. The identity is moved first: without it, the remaining files identify no node. */
-const SWITCHED = ['node.json', 'incarnation', 'rejoin.json', 'wal', 'groups'] as const;
+const SWITCHED = ['node.json', 'incarnation', 'rejoin.json', 'wal', 'groups', SHARDS_FOLDER] as const;
 
 interface Marker {
   readonly format: 1;

@@ -8,6 +8,8 @@ import { UnknownFolderFormat } from './generation-pointer';
 const FILE = 'node.json';
 const INCARNATION_FILE = 'incarnation';
 const FORMAT = 2;
+/** Earlier versions must not open a node with several home groups: they would look for all namespaces in the first. */
+const FORMAT_WITH_HOME_GROUPS = 3;
 /** Format 1 had no checksum. */
 const FORMAT_WITHOUT_CHECKSUM = 1;
 
@@ -54,13 +56,15 @@ export class IdentityFile implements IdentityStore {
     if (text === undefined) return undefined;
     const { format, checksum, ...identity } = parse(path, text);
     if (format === FORMAT_WITHOUT_CHECKSUM && checksum === undefined) return identity;
-    if (format !== FORMAT) throw new UnknownFolderFormat(path, format, FORMAT);
+    if (format !== FORMAT && format !== FORMAT_WITH_HOME_GROUPS)
+      throw new UnknownFolderFormat(path, format, FORMAT_WITH_HOME_GROUPS);
     if (checksum !== checksumOf(identity)) throw new StateCorruption(path, 'checksum mismatch');
     return identity;
   }
 
   save(identity: NodeIdentity): Promise<void> {
-    const record = { format: FORMAT, checksum: checksumOf(identity), ...identity };
+    const format = (identity.homeGroups ?? 1) > 1 ? FORMAT_WITH_HOME_GROUPS : FORMAT;
+    const record = { format, checksum: checksumOf(identity), ...identity };
     return this.replace(join(this.folder, FILE), `${JSON.stringify(record, undefined, 2)}\n`);
   }
 

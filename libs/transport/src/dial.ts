@@ -1,4 +1,4 @@
-import { connect } from 'node:net';
+import { connect, type Socket } from 'node:net';
 
 import type { MemberId } from '#contracts';
 
@@ -6,10 +6,13 @@ import type { TransportContext } from './context';
 import { FrameSocket } from './frame-socket';
 import { Handshake, type HandshakeOutcome } from './handshake';
 import type { LinkChannel, PeerHello, RefusalReason } from './options';
+import { markedShard, shardMark } from './shard-mark';
 
 export interface DialTarget {
   readonly host: string;
   readonly port: number;
+  /** The shard of the node at that address; the first one if absent. */
+  readonly shard?: number;
   readonly channel: LinkChannel;
   /** The member id that the peer must have; `undefined` accepts any peer that the host admits. */
   readonly expected: MemberId | undefined;
@@ -27,6 +30,37 @@ export function dial(
   context: TransportContext,
   target: DialTarget,
   done: (outcome: DialOutcome) => void,
+): () => void {
+  const { host, port, shard = 0 } = target;
+  if (shard === 0) return authenticate(context, target, done);
+  const socket = connect(port, host);
+  const cancelTimer = context.clock.after(context.limits.handshakeTimeoutMs, () => socket.destroy());
+  let detail = `shard ${shard} is not running`;
+  const fail = (): void => {
+    cancelTimer();
+    done({ ok: false, reason: 'unreachable', detail });
+  };
+  let cancel = (): void => {
+    cancelTimer();
+    socket.off('close', fail).destroy();
+  };
+  socket.on('error', (error) => (detail = error.message)).once('close', fail);
+  socket.once('data', (bytes: Buffer) => {
+    if (markedShard(bytes) !== shard) return void socket.destroy();
+    cancelTimer();
+    socket.off('close', fail);
+    cancel = authenticate(context, target, done, socket);
+  });
+  socket.write(shardMark(shard));
+  return () => cancel();
+}
+
+/** Runs TLS and the handshake, over a new connection unless one is `open`. */
+function authenticate(
+  context: TransportContext,
+  target: DialTarget,
+  done: (outcome: DialOutcome) => void,
+  open?: Socket,
 ): () => void {
   const { clock, limits, observer, tls } = context;
   let connected = false;
@@ -52,22 +86,26 @@ export function dial(
     { kind: 'dialer', channel: target.channel, expected: target.expected },
     finish,
   );
-  const socket = tls?.connect(target.host, target.port) ?? connect(target.port, target.host);
+  const socket = tls?.connect(target.host, target.port, open) ?? open ?? connect(target.port, target.host);
   const frames = new FrameSocket(socket, context, handshake);
   let started = false;
   let cancelTimer = clock.after(limits.connectTimeoutMs, () => frames.destroy('connecting took too long'));
 
-  socket.once('connect', () => {
+  const start = (): void => {
+    started = true;
+    handshake.start(frames);
+  };
+  const onConnected = (): void => {
     connected = true;
     cancelTimer();
     cancelTimer = clock.after(limits.handshakeTimeoutMs, () =>
       handshake.refuse('timeout', 'the handshake took too long'),
     );
-  });
-  socket.once(tls ? 'secureConnect' : 'connect', () => {
-    started = true;
-    handshake.start(frames);
-  });
+    if (tls === undefined) start();
+  };
+  socket.once('secureConnect', start);
+  if (open === undefined) socket.once('connect', onConnected);
+  else onConnected();
   socket.on('error', (error: NodeJS.ErrnoException) => {
     if (!tls || !connected || error.code === 'ECONNRESET' || error.code === 'EPIPE') return;
     // In TLS 1.3 the acceptor rejects the dialer's certificate after the dialer has completed its handshake.

@@ -3,7 +3,8 @@ import { createServer, type AddressInfo, type Server, type Socket } from 'node:n
 import type { TransportContext } from './context';
 import { FrameSocket } from './frame-socket';
 import { Handshake, type HandshakeOutcome } from './handshake';
-import type { PeerHello } from './options';
+import type { PeerHello, TransportOptions } from './options';
+import { markedShard } from './shard-mark';
 
 /** An accepted socket whose peer is not authenticated yet. */
 interface Attempt {
@@ -28,6 +29,7 @@ export class Listener {
   private constructor(
     private readonly context: TransportContext,
     private readonly onAuthenticated: AuthenticatedSink,
+    private readonly passToShard: TransportOptions['passToShard'],
   ) {
     this.server = createServer({ noDelay: true }, (socket) => this.accept(socket));
     context.tls?.server.on('secureConnection', (socket) => {
@@ -49,10 +51,11 @@ export class Listener {
   /** Rejects with the system's error if it cannot listen at the address. */
   static async open(
     context: TransportContext,
-    address: { readonly host: string; readonly port: number },
+    { listen: address, passToShard }: Pick<TransportOptions, 'listen' | 'passToShard'>,
     onAuthenticated: AuthenticatedSink,
   ): Promise<Listener> {
-    const listener = new Listener(context, onAuthenticated);
+    const listener = new Listener(context, onAuthenticated, passToShard);
+    if (address === undefined) return listener;
     await new Promise<void>((resolve, reject) => {
       listener.server.once('error', reject);
       listener.server.listen(address.port, address.host, () => {
@@ -78,8 +81,8 @@ export class Listener {
     return closed;
   }
 
-  private accept(socket: Socket): void {
-    const { clock, limits, observer, tls } = this.context;
+  accept(socket: Socket): void {
+    const { clock, limits, observer } = this.context;
     this.unauthenticated.set(socket, socket.remoteAddress ?? 'gone');
     if (this.unauthenticated.size > limits.unauthenticatedConnections) {
       observer.onRefused?.('too_many', 'us');
@@ -106,11 +109,24 @@ export class Listener {
       this.unauthenticated.delete(socket);
       if (this.tlsHandshakes.get(remote) === attempt) this.tlsHandshakes.delete(remote);
     });
-    if (tls === undefined) this.begin(attempt, socket);
-    else {
-      this.tlsHandshakes.set(remote, attempt);
-      tls.server.emit('connection', socket);
-    }
+    const { passToShard } = this;
+    if (passToShard === undefined) return this.secure(attempt, socket);
+    socket.once('data', (bytes: Buffer) => {
+      const shard = markedShard(bytes);
+      if (shard === 0) return this.secure(attempt, socket, bytes);
+      cancelTimer();
+      this.unauthenticated.delete(socket);
+      passToShard(shard, socket);
+    });
+  }
+
+  /** Starts TLS, or the handshake without it. Both need the bytes that were already `read`. */
+  private secure(attempt: Attempt, socket: Socket, read?: Buffer): void {
+    const { tls } = this.context;
+    if (read !== undefined) socket.pause().unshift(read);
+    if (tls === undefined) return this.begin(attempt, socket.resume());
+    this.tlsHandshakes.set(attempt.remote, attempt);
+    tls.server.emit('connection', socket);
   }
 
   /** Prefers addresses from which no peer has authenticated yet. */

@@ -1,3 +1,5 @@
+import type { Socket } from 'node:net';
+
 import type { MemberId, NodeName } from '#contracts';
 import type { Channel, Clock, Random } from '#replication';
 
@@ -137,8 +139,10 @@ export interface TransportLogger {
 }
 
 export interface TransportOptions {
-  /** Port 0 selects a free port. */
-  readonly listen: { readonly host: string; readonly port: number };
+  /** Port 0 selects a free port. `undefined` for a shard that gets its connections from the node's first one. */
+  readonly listen: { readonly host: string; readonly port: number } | undefined;
+  /** Takes over a connection for another shard of this node, which passes it to `Transport.adopt`. */
+  readonly passToShard?: ((shard: number, socket: Socket) => void) | undefined;
   readonly identity: TransportIdentity;
   readonly credentials: TransportCredentials;
   /**

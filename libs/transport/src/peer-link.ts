@@ -1,4 +1,4 @@
-import type { Channel, PeerAddress } from '#replication';
+import { shardOf, type Channel, type PeerAddress } from '#replication';
 
 import { Connection } from './connection';
 import type { TransportContext } from './context';
@@ -25,10 +25,10 @@ export class PeerLink {
   }
 
   start(): void {
-    const { host, port, member } = this.address;
+    const { host, port, member, name } = this.address;
     this.cancelPending = dial(
       this.context,
-      { host, port, channel: this.channel, expected: member },
+      { host, port, shard: shardOf(name), channel: this.channel, expected: member },
       (outcome) => this.onDialed(outcome),
     );
   }

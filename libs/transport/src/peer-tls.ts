@@ -37,10 +37,11 @@ export class PeerTls {
     this.server.setSecureContext({ ...material, minVersion: MIN_VERSION });
   }
 
-  connect(host: string, port: number): Socket {
+  connect(host: string, port: number, socket?: Socket): Socket {
     return tls.connect({
       host,
       port,
+      socket,
       secureContext: this.context,
       rejectUnauthorized: true,
       // RFC 6066 section 3 does not allow IP addresses as server names.

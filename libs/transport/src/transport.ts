@@ -1,5 +1,14 @@
+import type { Socket } from 'node:net';
 import { type MemberId, StateError } from '#contracts';
-import type { Channel, Clock, Network, NetworkHandlers, PeerAddress, Random } from '#replication';
+import {
+  shardOf,
+  type Channel,
+  type Clock,
+  type Network,
+  type NetworkHandlers,
+  type PeerAddress,
+  type Random,
+} from '#replication';
 import { Connection, type ConnectionEvents } from './connection';
 import type { TransportContext } from './context';
 import { dial } from './dial';
@@ -16,6 +25,7 @@ import {
 } from './options';
 import { PeerLink } from './peer-link';
 import { PeerTls } from './peer-tls';
+import { shardMark } from './shard-mark';
 
 /** The system clocks, timers and event loop. */
 export const SYSTEM_CLOCK: Clock = {
@@ -51,6 +61,8 @@ export interface Transport extends Network {
     body: Uint8Array,
     options: { readonly timeoutMs: number },
   ): Promise<{ readonly peer: PeerHello; readonly body: Uint8Array }>;
+  /** Accepts a connection that the first shard has passed on, and no longer reads. */
+  adopt(socket: Socket): void;
   /** Reloads the TLS material for new connections. Throws and keeps the old material if the new one is unusable. */
   reloadCredentials(): void;
 }
@@ -82,7 +94,7 @@ export async function openTransport(options: TransportOptions): Promise<Transpor
   };
   let handlers: NetworkHandlers | undefined;
   const inbound = new InboundConnections(context, options, () => handlers);
-  const listener = await Listener.open(context, options.listen, (frames, hello, member) =>
+  const listener = await Listener.open(context, options, (frames, hello, member) =>
     inbound.add(frames, hello, member),
   );
   return new SocketTransport(context, listener, inbound, (set) => (handlers = set));
@@ -214,6 +226,12 @@ class SocketTransport implements Transport {
 
   connected(to: MemberId): boolean {
     return this.links.messages.get(to)?.connection !== undefined;
+  }
+
+  adopt(socket: Socket): void {
+    if (this.closing !== undefined) return void socket.destroy();
+    socket.write(shardMark(shardOf(this.context.identity.name)));
+    this.listener.accept(socket);
   }
 
   reloadCredentials(): void {

@@ -7,6 +7,7 @@ import type { LogReader } from '#wal';
 import { lockData, expectStopped, exists, foldersIn } from '../data/data-folder';
 import { sha256 } from '../data/sha256';
 import { CommandFailure, type Terminal, UsageError } from '../terminal';
+import { nodeStates, openNodeLog } from '../data/stored-groups';
 
 interface DumpOptions {
   readonly dataDir: string;
@@ -44,8 +45,9 @@ async function dumpDataDir({ dataDir, ns }: DumpOptions, terminal: Terminal): Pr
       `a restore in ${dataDir} was interrupted in its last step. Start the node or repeat the restore to complete it.`,
     );
   }
-  const { IdentityFile, RocksStateViews } = await import('#storage');
-  const { openLogReader } = await import('#wal');
+  const { IdentityFile } = await import('#storage');
+  const { OverlaidStore, rollForward, withoutSkipped } = await import('#replication');
+  const { readApplied } = await import('#state-machine');
   const { groups: folder, wal } = foldersIn(dataDir);
   const identity = await new IdentityFile(dataDir).load();
   if (identity === undefined || !(await exists(folder)) || !(await exists(wal))) {
@@ -54,22 +56,14 @@ async function dumpDataDir({ dataDir, ns }: DumpOptions, terminal: Terminal): Pr
   const lock = await lockData(dataDir, 'untouched');
   let log: LogReader | undefined;
   try {
-    log = openLogReader(wal);
-    const views = new RocksStateViews(folder);
-    for (const group of await views.groups()) {
+    log = await openNodeLog(dataDir);
+    for await (const [group, stored] of nodeStates(dataDir)) {
       if (group === META_GROUP) continue;
-      const view = await views.open(group);
-      try {
-        const { OverlaidStore, rollForward, withoutSkipped } = await import('#replication');
-        const { readApplied } = await import('#state-machine');
-        const state = new OverlaidStore(view.state);
-        const all = committedEntries(log, group, readApplied(state).appliedIndex, identity);
-        const entries = withoutSkipped(group, all, terminal.environment['RAFT_SKIP_ENTRIES']);
-        await rollForward({ store: state, digest: sha256, entries, target: { kind: 'latest' } });
-        await print(state, ns, terminal);
-      } finally {
-        await view.close();
-      }
+      const state = new OverlaidStore(stored);
+      const all = committedEntries(log, group, readApplied(state).appliedIndex, identity);
+      const entries = withoutSkipped(group, all, terminal.environment['RAFT_SKIP_ENTRIES']);
+      await rollForward({ store: state, digest: sha256, entries, target: { kind: 'latest' } });
+      await print(state, ns, terminal);
     }
   } finally {
     log?.close();

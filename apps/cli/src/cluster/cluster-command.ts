@@ -31,12 +31,21 @@ Examples:
   $ agentstate cluster transfer-leader 0 node-2 --output json
 `;
 
+const MOVE_HELP = `${CONNECTION_HELP}
+The group must have the regions and replicas of the namespace. Clients can continue to read and write.
+This also reverses a move of the balancer, whose steps agentstate cluster status shows.
+
+Examples:
+  $ agentstate cluster move-namespace agent://demo 2
+`;
+
 export function clusterCommand(terminal: Terminal): Command {
   return new Command('cluster')
     .description('show and change a running cluster')
     .addCommand(statusCommand(terminal))
     .addCommand(removeCommand(terminal))
-    .addCommand(transferCommand(terminal));
+    .addCommand(transferCommand(terminal))
+    .addCommand(moveCommand(terminal));
 }
 
 function statusCommand(terminal: Terminal): Command {
@@ -73,14 +82,12 @@ function transferCommand(terminal: Terminal): Command {
     .argument('<group>', 'number of the group, as shown by status')
     .argument('<node>', 'NODE_ID of the new leader')
     .action(async (group: string, node: string, options: Options) => {
-      if (!/^\d{1,10}$/.test(group)) {
-        throw new UsageError(
-          `${JSON.stringify(group)} is not a group number. Example: transfer-leader 1 node-2`,
-        );
-      }
-      const client = new AdminClient(options, terminal);
-      const body = { group_id: Number(group), node_id: node };
-      const transfer = await client.send('POST', '/admin/cluster/transfer-leader', body);
+      const body = { group_id: groupNumber(group, 'transfer-leader 1 node-2'), node_id: node };
+      const transfer = await new AdminClient(options, terminal).send(
+        'POST',
+        '/admin/cluster/transfer-leader',
+        body,
+      );
       print(
         terminal,
         options,
@@ -88,4 +95,25 @@ function transferCommand(terminal: Terminal): Command {
         `transferring group ${group} to ${node}; agentstate cluster status shows the current leader\n`,
       );
     });
+}
+
+function moveCommand(terminal: Terminal): Command {
+  return requestCommand('move-namespace', MOVE_HELP)
+    .description('move a namespace to another group')
+    .argument('<namespace>', 'name of the namespace')
+    .argument('<group>', 'number of the group, as shown by status')
+    .action(async (ns: string, group: string, options: Options) => {
+      const body = { ns, group_id: groupNumber(group, 'move-namespace agent://demo 2') };
+      const move = await new AdminClient(options, terminal).send(
+        'POST',
+        '/admin/cluster/move-namespace',
+        body,
+      );
+      print(terminal, options, move, `moving ${ns} to group ${group}\n`);
+    });
+}
+
+function groupNumber(text: string, example: string): number {
+  if (/^\d{1,10}$/.test(text)) return Number(text);
+  throw new UsageError(`${JSON.stringify(text)} is not a group number. Example: ${example}`);
 }

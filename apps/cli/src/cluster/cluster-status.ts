@@ -26,6 +26,10 @@ export interface ClusterStatus {
       readonly match_index: number | null;
     }[];
   }[];
+  readonly balancer?: {
+    readonly state: string;
+    readonly steps: readonly { readonly ts: string; readonly action: string; readonly reason: string }[];
+  } | null;
 }
 
 /** Formats the cluster for people: nodes by region, groups with their members, then problems. */
@@ -37,10 +41,21 @@ export function explainStatus(status: ClusterStatus): string {
       ['GROUP', 'REGIONS', 'NAMESPACES', 'LEADER', 'TERM', 'COMMIT', 'MEMBER', 'REGION', 'ROLE', 'LAG'],
       ...status.groups.flatMap((group) => groupRows(group, status)),
     ]),
+    ...balancerLines(status),
   ];
   const problems = problemsOf(status);
   return [...parts, ...(problems.length > 0 ? [`${problems.join('\n')}\n`] : [])].join('\n');
 }
+
+function balancerLines({ balancer }: ClusterStatus): readonly string[] {
+  if (!balancer?.steps.length) return [];
+  const steps = balancer.steps
+    .slice(0, SHOWN_STEPS)
+    .map(({ ts, action, reason }) => `  ${ts}  ${action}: ${reason}\n`);
+  return [`Balancer: ${balancer.state}\n${steps.join('')}`];
+}
+
+const SHOWN_STEPS = 3;
 
 function nodeRows({ nodes }: ClusterStatus): readonly Row[] {
   const sorted = [...nodes].sort(
@@ -58,7 +73,9 @@ function groupRows(group: ClusterStatus['groups'][number], { nodes }: ClusterSta
   const head = [
     group.group_id === 0 ? '0 (meta)' : String(group.group_id),
     group.regions?.join(',') ?? 'any',
-    group.group_id <= 1 ? '-' : String(group.namespaces),
+    group.group_id <= 1 || (group.regions === null && group.namespaces === 0)
+      ? '-'
+      : String(group.namespaces),
     group.leader ?? 'NONE',
     String(group.term),
     String(group.commit_index),

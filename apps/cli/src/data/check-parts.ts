@@ -1,6 +1,6 @@
 import type { SnapshotPart, SnapshotRecord } from '#replication';
 import { CommandFailure } from '../terminal';
-import { exists, foldersIn } from './data-folder';
+import { exists } from './data-folder';
 import { sha256 } from './sha256';
 
 export interface CheckedParts {
@@ -32,19 +32,21 @@ export async function checkParts(
   return { rows, rawBytes };
 }
 
-/** Reads and verifies one part, and checks that it matches the manifest. `suffix` selects an unpublished file. */
+/** Reads and verifies one part, and checks that it matches the manifest. It may be in an `unpublished` file. */
 export async function readWholePart(
   dataDir: string,
   record: SnapshotRecord,
   part: SnapshotPart,
   onPiece: (bytes: Uint8Array, positionBytes: number) => void | Promise<void>,
-  { suffix = '' }: { readonly suffix?: string } = {},
+  unpublished?: string,
 ): Promise<void> {
-  const { partName, readPart } = await import('#snapshots');
+  const { partFile, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  const file = `${foldersIn(dataDir).snapshots}/${partName(record.snapshotId, part.group)}${suffix}`;
+  const file = unpublished ?? partFile(dataDir, record.snapshotId, part.group);
   if (!(await exists(file))) {
-    throw new CommandFailure(`the snapshot ${record.snapshotId} is incomplete: ${file} is missing. Use another snapshot.`);
+    throw new CommandFailure(
+      `the snapshot ${record.snapshotId} is incomplete: ${file} is missing. Use another snapshot.`,
+    );
   }
   const read = await readPart({ disk: nodeDisk, path: file, digest: sha256, onPiece });
   const isExpected =
@@ -55,5 +57,6 @@ export async function readWholePart(
     read.part.commitSeq === part.commitSeq &&
     read.part.digest === part.digest &&
     read.bytes === part.bytes;
-  if (!isExpected) throw new CommandFailure(`${file} does not match the snapshot manifest. Use another snapshot.`);
+  if (!isExpected)
+    throw new CommandFailure(`${file} does not match the snapshot manifest. Use another snapshot.`);
 }

@@ -11,6 +11,20 @@ export const foldersIn = (dataDir: string): Readonly<Record<'wal' | 'groups' | '
   snapshots: path.join(dataDir, 'snapshots'),
 });
 
+/** Returns one of these folders for the first shard, and for each other shard that has it. */
+export async function foldersOfShards(
+  dataDir: string,
+  kind: keyof ReturnType<typeof foldersIn>,
+): Promise<readonly string[]> {
+  const { shardFolder, shardsIn } = await import('#snapshots');
+  const folders = [];
+  for (const shard of shardsIn(dataDir)) {
+    const folder = foldersIn(shardFolder(dataDir, shard))[kind];
+    if (shard === 0 || (await exists(folder))) folders.push(folder);
+  }
+  return folders;
+}
+
 /** Whether a file or folder exists. Fails if this user has no permission to find out. */
 export async function exists(file: string): Promise<boolean> {
   try {
@@ -30,7 +44,8 @@ export function notReadable(file: string): CommandFailure {
 /** Fails if the data folder does not exist or a running node uses it. The check does not change the folder. */
 export async function expectStopped(dataDir: string): Promise<void> {
   const { isKnownInUse } = await import('#storage');
-  if (!(await exists(dataDir))) throw new CommandFailure(`the folder ${dataDir} does not exist. Check --data-dir.`);
+  if (!(await exists(dataDir)))
+    throw new CommandFailure(`the folder ${dataDir} does not exist. Check --data-dir.`);
   if (await isKnownInUse(dataDir)) throw inUse(dataDir);
 }
 
@@ -46,10 +61,12 @@ export async function lockData(dataDir: string, how?: 'untouched'): Promise<Fold
 
 /** Named snapshots in a data folder, oldest first. */
 export async function snapshotsIn(dataDir: string): Promise<readonly SnapshotRecord[]> {
-  const { readManifest } = await import('#snapshots');
+  const { joinRecords, readManifest } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  const { snapshots } = foldersIn(dataDir);
-  return (await exists(snapshots)) ? readManifest(nodeDisk, snapshots) : [];
+  if (!(await exists(foldersIn(dataDir).snapshots))) return [];
+  return joinRecords(
+    (await foldersOfShards(dataDir, 'snapshots')).map((folder) => readManifest(nodeDisk, folder)),
+  );
 }
 
 export async function snapshotIn(dataDir: string, snapshotId: string): Promise<SnapshotRecord> {

@@ -1,8 +1,6 @@
-import { access } from 'node:fs/promises';
-import path from 'node:path';
 import { META_GROUP, type CommitSeq, type GroupId, type LogIndex } from '#contracts';
 import type { StateReader } from '#state-machine';
-import { foldersIn } from '../data/data-folder';
+import { nodeStates, openNodeLog } from '../data/stored-groups';
 import { sha256 } from '../data/sha256';
 import type { RestorePlan } from './restore-plan';
 
@@ -44,29 +42,21 @@ async function reachedByLog(plan: RestorePlan, meta: StateReader): Promise<Reach
 async function reachedByState(plan: RestorePlan): Promise<Reached | undefined> {
   // A folder without a node has assigned no positions beyond the snapshot.
   if (plan.identity === undefined) return undefined;
-  const { RocksStateViews } = await import('#storage');
   const { readApplied } = await import('#state-machine');
-  const { groups: folder } = foldersIn(plan.dataDir);
-  const views = new RocksStateViews(folder);
   const applied = new Map<GroupId, LogIndex>();
   let position = 0;
   let isComplete = false;
   try {
-    for (const { group } of plan.record.parts) await access(path.join(folder, String(group)));
-    for (const group of await views.groups()) {
-      const view = await views.open(group);
-      try {
-        const { appliedIndex, commitSeq } = readApplied(view.state);
-        applied.set(group, appliedIndex);
-        position = Math.max(position, commitSeq);
-        if (group === META_GROUP) isComplete = await isLogComplete(plan, view.state);
-      } finally {
-        await view.close();
-      }
+    for await (const [group, state] of nodeStates(plan.dataDir)) {
+      const { appliedIndex, commitSeq } = readApplied(state);
+      applied.set(group, appliedIndex);
+      position = Math.max(position, commitSeq);
+      if (group === META_GROUP) isComplete = await isLogComplete(plan, state);
     }
   } catch {
     return undefined;
   }
+  if (plan.record.parts.some(({ group }) => !applied.has(group))) return undefined;
   return { position: position + entriesAfter(plan.log, applied), isComplete };
 }
 
@@ -88,12 +78,11 @@ async function isLogComplete(
   if (identity === undefined || !identity.founder || identity.founders.length > 1) return false;
   const { OverlaidStore, groupsOf, isOnlyNode, rollForward, withoutSkipped } = await import('#replication');
   const { readApplied } = await import('#state-machine');
-  const { openLogReader } = await import('#wal');
   const { appliedIndex } = readApplied(meta);
   const held = log.get(META_GROUP);
   if (held === undefined || held.floorIndex > appliedIndex) return false;
   const newest = new OverlaidStore(meta);
-  const reader = openLogReader(foldersIn(dataDir).wal);
+  const reader = await openNodeLog(dataDir);
   try {
     const all = reader.entries(META_GROUP, (appliedIndex + 1) as LogIndex);
     const entries = withoutSkipped(META_GROUP, all, skippedEntries);

@@ -18,7 +18,7 @@ import type {
 } from '#replication';
 import type { RocksStateStore, RocksStateStores } from '#storage';
 import { readWholePart } from '../data/check-parts';
-import { foldersIn } from '../data/data-folder';
+import { openNodeLog } from '../data/stored-groups';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
 import { lastPosition } from './last-position';
@@ -53,8 +53,8 @@ export async function buildRestored(
   options: { readonly nowMs: number; readonly onProgress: OnProgress },
 ): Promise<Restored> {
   const { RocksStateStores, IdentityFile } = await import('#storage');
-  const { beginAlone, beginLost, lostGroups, takeOverMeta } = await import('#replication');
-  const { record, dataDir } = plan;
+  const { beginAlone, beginLost, homeGroupsIn, lostGroups, takeOverMeta } = await import('#replication');
+  const { record } = plan;
   const memory = { ...STATE_MEMORY, shares: Math.max(1, record.parts.length - 1) };
   const stores = new RocksStateStores({ folder: path.join(building, 'groups'), memory });
   const opened = new Map<GroupId, RocksStateStore>();
@@ -62,13 +62,9 @@ export async function buildRestored(
     for (const part of record.parts) {
       const store = await stores.open(part.group);
       opened.set(part.group, store);
-      await load(plan, part, store, options.onProgress);
+      await loadPart(plan, part, store, options.onProgress);
     }
-    const meta = opened.get(META_GROUP);
-    if (meta === undefined)
-      throw new CommandFailure(
-        'the snapshot is incomplete: group 0 (the cluster metadata) is missing. Use another snapshot.',
-      );
+    const meta = await metaOfComplete(plan, opened);
     const lastSeq = await lastPosition(plan, meta);
     const rolled = await rollAll(plan, { stores, opened }, options.onProgress);
     const identities = new IdentityFile(building);
@@ -105,25 +101,44 @@ export async function buildRestored(
       founders: [{ ...self, member }],
       founder: true,
       begun: true,
+      homeGroups: homeGroupsIn(meta) ?? Math.max(1, ...opened.keys()),
     };
     await identities.save(identity);
     return { identity, groups, rolled, lost };
   } finally {
     for (const store of opened.values()) await store.close();
   }
+}
 
-  async function load(
-    { record: from }: RestorePlan,
-    part: SnapshotPart,
-    store: RocksStateStore,
-    onProgress: OnProgress,
-  ): Promise<void> {
-    const { rowsOfPiece } = await import('#state-machine');
-    await readWholePart(dataDir, from, part, (bytes, position) => {
-      store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] });
-      onProgress(`group ${part.group}: rows`, position / part.bytes);
-    });
-  }
+async function loadPart(
+  { dataDir, record }: RestorePlan,
+  part: SnapshotPart,
+  store: RocksStateStore,
+  onProgress: OnProgress,
+): Promise<void> {
+  const { rowsOfPiece } = await import('#state-machine');
+  await readWholePart(dataDir, record, part, (bytes, position) => {
+    store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] });
+    onProgress(`group ${part.group}: rows`, position / part.bytes);
+  });
+}
+
+/** Returns the state of the meta group. Fails if the snapshot lacks it, or lacks the parts of one of the node's shards. */
+async function metaOfComplete(
+  { record, isOwnState, isBackup }: RestorePlan,
+  opened: ReadonlyMap<GroupId, RocksStateStore>,
+): Promise<RocksStateStore> {
+  const { groupsInShards } = await import('#replication');
+  const meta = opened.get(META_GROUP);
+  if (meta === undefined)
+    throw new CommandFailure(
+      'the snapshot is incomplete: group 0 (the cluster metadata) is missing. Use another snapshot.',
+    );
+  const missing = groupsInShards(meta, record.node.name).find((group) => !opened.has(group));
+  if (missing === undefined || isOwnState || isBackup === true) return meta;
+  throw new CommandFailure(
+    `the snapshot is incomplete: group ${missing} is missing. If you copied the data folder, include its folder shards; otherwise use another snapshot.`,
+  );
 }
 
 /**
@@ -139,8 +154,7 @@ async function rollAll(
   if (target.kind === 'snapshot') return [];
   const { beginState, groupsOf, rollForward, withoutSkipped } = await import('#replication');
   const { readApplied } = await import('#state-machine');
-  const { openLogReader } = await import('#wal');
-  const reader = openLogReader(foldersIn(dataDir).wal);
+  const reader = await openNodeLog(dataDir);
   const rolled: (RolledState & { readonly group: GroupId })[] = [];
   let current: RollTarget = target;
   const roll = async (group: GroupId, store: RocksStateStore): Promise<void> => {

@@ -19,6 +19,7 @@ interface TargetOptions {
 interface RestoreOptions extends TargetOptions {
   readonly dataDir: string;
   readonly from?: string;
+  readonly ns?: string;
   readonly at?: string;
   readonly snapshotId?: string;
   readonly nodeId?: string;
@@ -59,6 +60,10 @@ export function restoreCommand(terminal: Terminal): Command {
     .option('--from <location>', 'restore from a backup: s3://bucket/prefix, or a folder')
     .option('--at <time>', 'moment to restore from the backup (RFC 3339; default: its end)')
     .option('--to-seq <position>', 'roll forward to this commit_seq, inclusive')
+    .option(
+      '--ns <namespace>',
+      'namespace that --to-seq refers to, if there are several groups; all are restored',
+    )
     .option('--to-time <time>', 'roll forward to this time (RFC 3339)')
     .addOption(new Option('--to <where>', 'roll forward to the end of the log').choices(['latest']))
     .option('--node-id <name>', 'NODE_ID of the restored node (default: unchanged)')
@@ -68,11 +73,13 @@ export function restoreCommand(terminal: Terminal): Command {
     )
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText('after', HELP)
-    .action((options: RestoreOptions) =>
-      options.from === undefined
+    .action((options: RestoreOptions) => {
+      if (options.ns !== undefined && options.toSeq === undefined)
+        throw new UsageError('--ns requires --to-seq; a restore always includes all namespaces');
+      return options.from === undefined
         ? restore(options, terminal)
-        : restoreBackup(options.from, options, terminal),
-    );
+        : restoreBackup(options.from, options, terminal);
+    });
 }
 
 async function restore(options: RestoreOptions, terminal: Terminal): Promise<void> {
@@ -85,7 +92,16 @@ async function restore(options: RestoreOptions, terminal: Terminal): Promise<voi
   const bar = new ProgressBar(terminal);
   const snapshotId = options.snapshotId ?? (await ownState(options, terminal));
   const skippedEntries = terminal.environment['RAFT_SKIP_ENTRIES'];
-  const request = { dataDir, snapshotId, target, nodeId, ignoreDamagedLog, isOwnState, skippedEntries };
+  const request = {
+    dataDir,
+    snapshotId,
+    target,
+    ns: options.ns,
+    nodeId,
+    ignoreDamagedLog,
+    isOwnState,
+    skippedEntries,
+  };
   const plan = await planRestore(request, (bytes) =>
     bar.show(`checking, ${Math.round(bytes / 1_000_000)} MB`, 0),
   ).finally(() => bar.end());
@@ -193,7 +209,9 @@ async function replace(
   terminal: Terminal,
   build: (building: string) => Promise<Restored>,
 ): Promise<{ readonly kept: string; readonly restored: Restored }> {
-  const { BUILDING_FOLDER, RestoreSwitch, nodeFolders } = await import('#snapshots');
+  const { BUILDING_FOLDER, RestoreSwitch, nodeFolders, shardsIn, spreadSnapshots } =
+    await import('#snapshots');
+  const { nodeDisk } = await import('#wal');
   const lock = await lockData(dataDir);
   try {
     const folders = new RestoreSwitch(dataDir);
@@ -203,6 +221,8 @@ async function replace(
       await nodeFolders.remove(dataDir, BUILDING_FOLDER);
       throw error;
     });
+    // The restored node has one shard, and keeps the snapshots of all.
+    if (shardsIn(dataDir).length > 1) await spreadSnapshots(nodeDisk, dataDir, 1);
     return { kept: await folders.begin(terminal.nowMs()), restored };
   } finally {
     await lock.release();
@@ -255,7 +275,7 @@ function explainRestored({ identity, groups, rolled, lost }: Restored, kept: str
 }
 
 function explainLost({ group, namespaces, isAllowed, isDefault }: LostGroup): string {
-  const others = isDefault ? ['all namespaces without settings'] : [];
+  const others = isDefault ? ['its namespaces without settings'] : [];
   const what = [...namespaces, ...others].join(', ') || 'no namespace';
   const after = isAllowed
     ? 'these namespaces are now empty'

@@ -1,5 +1,5 @@
 import { statfs } from 'node:fs/promises';
-import { commandTime } from '#codec';
+import { commandNamespace, commandTime } from '#codec';
 import { EntryKind, META_GROUP, type CommitSeq, type GroupId } from '#contracts';
 import type { LogGroupState, NodeIdentity, RollTarget, SnapshotPart, SnapshotRecord } from '#replication';
 import type { LogReader } from '#wal';
@@ -7,11 +7,14 @@ import { checkParts } from '../data/check-parts';
 import { exists, foldersIn, snapshotIn } from '../data/data-folder';
 import { CommandFailure } from '../terminal';
 import { UNKNOWN_CLUSTER } from './state-snapshot';
+import { openNodeLog } from '../data/stored-groups';
 
 export interface RestoreRequest {
   readonly dataDir: string;
   readonly snapshotId: string;
   readonly target: RollTarget;
+  /** The namespace that a target position refers to. */
+  readonly ns?: string | undefined;
   /** NODE_ID of the restored node, if it changes. */
   readonly nodeId: string | undefined;
   /** Restores exactly the snapshot if the log is unusable. */
@@ -56,7 +59,10 @@ export async function planRestore(
   const { reader, damage } = await readLog(request);
   try {
     const log = reader?.groups ?? new Map<GroupId, LogGroupState>();
-    const seqGroup = record.parts.find(({ group }) => group !== META_GROUP)?.group;
+    const seqGroup =
+      request.target.kind === 'seq' && reader !== undefined
+        ? groupOfPosition(record, reader, request.ns)
+        : undefined;
     const clusterId = identity?.clusterId ?? UNKNOWN_CLUSTER;
     const isOfThisLog =
       clusterId === record.clusterId &&
@@ -79,6 +85,34 @@ export async function planRestore(
   }
 }
 
+/** Each group counts its own positions. Returns the one that clients wrote to after the snapshot, in `ns` if it is given. */
+function groupOfPosition(
+  record: SnapshotRecord,
+  reader: LogReader,
+  ns: string | undefined,
+): GroupId | undefined {
+  const parts = record.parts.filter(({ group }) => group !== META_GROUP);
+  const written = parts.filter((part) => {
+    if (!continuesFrom(part, reader)) return false;
+    for (const { kind, data } of reader.entries(part.group, (part.index + 1) as typeof part.index)) {
+      const command = kind === EntryKind.normal && data.length > 0 ? commandNamespace(data) : undefined;
+      if (command?.isWrite === true && command.ns === (ns ?? command.ns)) return true;
+    }
+    return false;
+  });
+  if (ns === undefined && written.length > 1) {
+    throw new CommandFailure(
+      'several groups count their own positions. Name the namespace of the position with --ns, or use --to-time.',
+    );
+  }
+  if (ns !== undefined && written.length !== 1) {
+    throw new CommandFailure(
+      `the log has no writes of ${ns} after the snapshot, or has them in several groups. Use --to-time.`,
+    );
+  }
+  return (written[0] ?? parts[0])?.group;
+}
+
 /** Returns `undefined` if the folder contains no node. */
 export async function identityIn(dataDir: string): Promise<NodeIdentity | undefined> {
   const { IdentityFile } = await import('#storage');
@@ -98,11 +132,11 @@ async function readLog({ dataDir, target, ignoreDamagedLog, isOwnState }: Restor
   readonly reader: LogReader | undefined;
   readonly damage: string | undefined;
 }> {
-  const { LogCorruption, openLogReader } = await import('#wal');
+  const { LogCorruption } = await import('#wal');
   const { wal } = foldersIn(dataDir);
   if (!(await exists(wal))) return { reader: undefined, damage: undefined };
   try {
-    return { reader: openLogReader(wal), damage: undefined };
+    return { reader: await openNodeLog(dataDir), damage: undefined };
   } catch (error) {
     if (!(error instanceof LogCorruption)) throw error;
     const isEnough = isOwnState || target.kind === 'snapshot';

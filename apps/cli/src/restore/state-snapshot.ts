@@ -4,6 +4,7 @@ import type { StateReader } from '#state-machine';
 import { lockData, exists, foldersIn } from '../data/data-folder';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
+import { nodeStates } from '../data/stored-groups';
 
 /** Cluster id of a snapshot from a folder without `node.json`. Only the log in the same folder continues it. */
 export const UNKNOWN_CLUSTER = 'unknown';
@@ -21,7 +22,6 @@ export interface StoppedNode {
  */
 export async function snapshotState(node: StoppedNode): Promise<SnapshotRecord> {
   const { openArchive } = await import('#snapshots');
-  const { RocksStateViews } = await import('#storage');
   const { nodeDisk } = await import('#wal');
   const { dataDir, identity, nowMs: createdMs } = node;
   const folders = foldersIn(dataDir);
@@ -31,19 +31,13 @@ export async function snapshotState(node: StoppedNode): Promise<SnapshotRecord> 
     const archive = await openArchive({ dir: folders.snapshots, disk: nodeDisk });
     const snapshotId = `state-${new Date(createdMs).toISOString().replaceAll(/[:.]/g, '-')}`;
     const clusterId = identity?.clusterId ?? UNKNOWN_CLUSTER;
-    const views = new RocksStateViews(folders.groups);
     const parts: SnapshotPart[] = [];
     let self: SnapshotRecord['node'] | undefined;
     try {
-      for (const group of await views.groups()) {
-        const view = await views.open(group);
-        try {
-          if (group === META_GROUP) self = await nodeIn(view.state, node);
-          const part = await writePart(() => archive.begin(snapshotId, group), group, view.state);
-          if (part !== undefined) parts.push(part);
-        } finally {
-          await view.close();
-        }
+      for await (const [group, state] of nodeStates(dataDir)) {
+        if (group === META_GROUP) self = await nodeIn(state, node);
+        const part = await writePart(() => archive.begin(snapshotId, group), group, state);
+        if (part !== undefined) parts.push(part);
       }
       if (self === undefined || parts.length === 0) throw noState(dataDir);
       const record = { snapshotId, createdMs, clusterId, node: self, parts };

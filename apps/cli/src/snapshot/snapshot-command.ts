@@ -149,14 +149,14 @@ function lineOf({ snapshotId, createdMs, parts }: SnapshotRecord): string {
 
 /** Exports a snapshot to a new file and returns its size. Removes the file if the export fails. */
 async function exportTo(dataDir: string, record: SnapshotRecord, file: string): Promise<number> {
-  const { exportSnapshot } = await import('#snapshots');
+  const { exportSnapshot, partFile } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
   if (await exists(file)) throw new CommandFailure(`${file} already exists. Choose another file.`);
   const to = { folder: path.dirname(path.resolve(file)), name: path.basename(file) };
   if (!(await exists(to.folder)))
     throw new CommandFailure(`the folder ${to.folder} does not exist. Create it first.`);
   try {
-    return await exportSnapshot(nodeDisk, foldersIn(dataDir).snapshots, record, to);
+    return await exportSnapshot(nodeDisk, (group) => partFile(dataDir, record.snapshotId, group), record, to);
   } catch (error) {
     await rm(file, { force: true });
     throw error;
@@ -179,8 +179,9 @@ async function importFrom(dataDir: string, file: string): Promise<SnapshotRecord
     }
     try {
       for (const part of record.parts) {
-        await exported.extract(nodeDisk, part, `${dir}/${partName(record.snapshotId, part.group)}.tmp`);
-        await readWholePart(dataDir, record, part, () => undefined, { suffix: '.tmp' });
+        const unpublished = `${dir}/${partName(record.snapshotId, part.group)}.tmp`;
+        await exported.extract(nodeDisk, part, unpublished);
+        await readWholePart(dataDir, record, part, () => undefined, unpublished);
       }
       await archive.publish(record);
     } catch (error) {

@@ -1,7 +1,6 @@
-import path from 'node:path';
 import { Command, Option } from 'commander';
 import type { LogDamage, LogReport } from '#wal';
-import { notReadable } from '../data/data-folder';
+import { foldersOfShards, notReadable } from '../data/data-folder';
 import { CommandFailure, type Terminal } from '../terminal';
 
 interface VerifyOptions {
@@ -30,10 +29,16 @@ export function walCommand(terminal: Terminal): Command {
 
 async function verifyDataDir({ dataDir, output }: VerifyOptions, terminal: Terminal): Promise<void> {
   const { verifyLog } = await import('#wal');
-  const folder = path.join(dataDir, 'wal');
-  const report = readReport(() => verifyLog(folder), folder);
-  terminal.out(output === 'json' ? `${JSON.stringify(report, null, 2)}\n` : explainReport(report));
-  if (report.damage !== undefined && report.damage.kind !== 'tornTail') {
+  const folders = await foldersOfShards(dataDir, 'wal');
+  const reports = folders.map((folder) => readReport(() => verifyLog(folder), folder));
+  const [first, ...shards] = reports;
+  if (output === 'json')
+    terminal.out(`${JSON.stringify({ ...first, ...(shards.length > 0 && { shards }) }, null, 2)}\n`);
+  else
+    reports.forEach((report, at) =>
+      terminal.out(`${at === 0 ? '' : `\n${folders[at]}:\n`}${explainReport(report)}`),
+    );
+  if (reports.some(({ damage }) => damage !== undefined && damage.kind !== 'tornTail')) {
     throw new CommandFailure('the log is corrupt (details above). See agentstate restore --help.');
   }
 }

@@ -10,13 +10,20 @@ import {
   type Checkpoint,
 } from '#backup';
 import { META_GROUP, type GroupId, type LogIndex, type NodeName } from '#contracts';
-import type { ClusterView, Engine, NodeManifest, SnapshotRecord } from '#replication';
+import {
+  shardName,
+  type ClusterView,
+  type Engine,
+  type NodeManifest,
+  type SnapshotRecord,
+} from '#replication';
 import { Counter, Gauge } from 'prom-client';
 import { SERVER_CONFIG, type ServerConfig } from '../config';
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
 import { GroupBackup } from './group-backup';
+import { Shards } from '../shards/shards';
 
 /**
  * Copies the cluster to storage outside of it: the newest named snapshot, and in each interval the new entries of the
@@ -38,6 +45,7 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(LOGGER) private readonly logger: Logger,
     private readonly metrics: ServerMetrics,
+    private readonly shards: Shards,
   ) {}
 
   onApplicationBootstrap(): void {
@@ -59,8 +67,10 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
       metrics.failures.inc();
       this.logger.warn({ err: error }, 'a backup failed; retrying');
     };
+    // All nodes and shards upload at the same times, so that the backups of their groups end at the same moment.
+    const intervalMs = backupIntervalSeconds * 1_000;
     const pause = (): Promise<void> =>
-      setTimeout(backupIntervalSeconds * 1_000, undefined, { signal }).catch(() => undefined);
+      setTimeout(intervalMs - (Date.now() % intervalMs), undefined, { signal }).catch(() => undefined);
     for (await pause(); !signal.aborted; await pause()) {
       await this.round(target, metrics, failed).catch(failed);
     }
@@ -134,7 +144,8 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     }
     const node = { name: config.nodeId as NodeName, region: config.region };
     const checkpoint = encodeCheckpoint({ node, groups: [...reached.values()] });
-    if (reached.size > 0) await putVerified(target, checkpointKey(clusterId, node.name), checkpoint);
+    const key = checkpointKey(clusterId, shardName(node.name, this.shards.own));
+    if (reached.size > 0) await putVerified(target, key, checkpoint);
     this.reached = reached;
   }
 

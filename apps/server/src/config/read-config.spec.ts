@@ -42,7 +42,7 @@ describe('readConfig', () => {
       raftHeartbeatMs: 100,
       raftElectionTimeoutMs: 1000,
       maxClockOffsetMs: 5000,
-      apiWorkers: 0,
+      shards: 1,
       logLevel: 'info',
       peerPort: 7400,
       defaultReplicas: 3,
@@ -201,9 +201,7 @@ describe('readConfig', () => {
 
   it('rejects variables of features that this version does not support', () => {
     for (const [name, value] of [['API_WORKERS', '2']] as const) {
-      expect(startErrorOf({ ...DEV, [name]: value })).toBe(
-        `${name} is not supported by this version. Unset it.`,
-      );
+      expect(startErrorOf({ ...DEV, [name]: value })).toBe(`${name} is not supported. Use SHARDS instead.`);
     }
     expect(readConfig({ ...DEV, TLS_CERT_PATH: '/a', TLS_KEY_PATH: '/b' }).tls).toEqual({
       certPath: '/a',

@@ -7,9 +7,9 @@ import { StartError } from './start-error';
 import { availableBytes } from './memory-budget';
 import { natsConfig } from './nats-config';
 import { refuseUnknownVariables } from './unknown-variables';
-import { refuseUnsupportedVariables } from './unsupported-variables';
 import {
   FILE_VARIABLES,
+  MAX_HOME_GROUPS,
   SECRET_VARIABLES,
   VARIABLES,
   type Read,
@@ -31,6 +31,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
   const clusterNodes = read('CLUSTER_NODES') ?? [];
   const maxWatchers = read('MAX_WATCHERS') ?? 10_000;
   const self = clusterNodes.find(({ name }) => name === nodeId);
+  const shards = read('SHARDS') ?? 1;
   const config: ServerConfig = {
     dataDir: read('DATA_DIR') ?? './data',
     region: read('REGION') ?? self?.region ?? 'local',
@@ -51,6 +52,10 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     clusterNodes,
     clusterJoin: read('CLUSTER_JOIN') ?? [],
     defaultReplicas: read('DEFAULT_REPLICAS') ?? defaultReplicasFor(clusterNodes.length),
+    homeGroups: read('RAFT_GROUPS') ?? Math.min(MAX_HOME_GROUPS, Math.max(1, clusterNodes.length) * shards),
+    balancer: read('BALANCER') ?? 'all',
+    shards,
+    shardPort: read('SHARD_PORT') ?? 0,
     nats: natsConfig(read),
     tls: tlsFiles(read, ''),
     peerTls: tlsFiles(read, 'PEER_'),
@@ -84,13 +89,12 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     raftElectionTimeoutMs: read('RAFT_ELECTION_TIMEOUT_MS') ?? 1_000,
     raftSkipEntries: read('RAFT_SKIP_ENTRIES') ?? [],
     maxClockOffsetMs: read('MAX_CLOCK_OFFSET_MS') ?? 5_000,
-    apiWorkers: read('API_WORKERS') ?? 0,
     logLevel: read('LOG_LEVEL') ?? 'info',
     otlpSignals: otlpSignals(environment),
     traceSpansPerSecond: read('TRACE_SPANS_PER_SECOND') ?? 500,
   };
   checkTogether(config);
-  refuseUnsupportedVariables(config);
+  if (read('API_WORKERS')) throw new StartError('API_WORKERS is not supported. Use SHARDS instead.');
   return config;
 }
 
@@ -217,12 +221,19 @@ function tlsFiles(read: Read, prefix: '' | 'PEER_'): TlsFiles | undefined {
   return { certPath, keyPath, clientCaPath };
 }
 
+const MIN_SHARD_BYTES = 384 * 1_048_576;
+
 function checkTogether(config: ServerConfig): void {
   const isOpen = config.capabilityKeys.length === 0;
   if (isOpen && !isLoopback(config.httpHost) && config.devHosts.length === 0) {
     throw new StartError(
       `HTTP_HOST=${config.httpHost} would expose a server without a signing key to the network. Set CAP_KEY_ACTIVE. ` +
         'If only trusted clients can reach it, list the host names that they use in DEV_HOSTS. Example: DEV_HOSTS=localhost',
+    );
+  }
+  if (config.shards > 1 && config.memoryLimitBytes < config.shards * MIN_SHARD_BYTES) {
+    throw new StartError(
+      `SHARDS=${config.shards} needs at least 384 MiB of memory for each shard. Lower it, or raise the memory limit.`,
     );
   }
   if (config.raftElectionTimeoutMs < 3 * config.raftHeartbeatMs) {

@@ -1,6 +1,6 @@
 import type { Location } from '#backup';
 import type { NatsCredentials } from '#nats';
-import type { AuditLevel, EntryName, Quota } from '#replication';
+import type { AuditLevel, BalancerMode, EntryName, Quota } from '#replication';
 
 /** An initial member of a cluster, as listed in `CLUSTER_NODES`. */
 export interface ClusterNode {
@@ -62,6 +62,12 @@ export interface ServerConfig {
   readonly clusterNodes: readonly ClusterNode[];
   readonly clusterJoin: readonly HostAndPort[];
   readonly defaultReplicas: number;
+  /** Number of groups of a new cluster. */
+  readonly homeGroups: number;
+  readonly balancer: BalancerMode;
+  readonly shards: number;
+  /** The direct port of the first shard; the others use the following ones. 0 picks free ports. */
+  readonly shardPort: number;
   readonly nats?: NatsConfig;
   readonly tls?: TlsFiles;
   readonly peerTls?: TlsFiles;
@@ -110,7 +116,6 @@ export interface ServerConfig {
   /** Log entries that every node skips, because applying them fails. */
   readonly raftSkipEntries: readonly EntryName[];
   readonly maxClockOffsetMs: number;
-  readonly apiWorkers: number;
   readonly logLevel: LogLevel;
   /** The signals to export. The OpenTelemetry SDK reads its other variables itself. */
   readonly otlpSignals: readonly ('traces' | 'metrics')[];

@@ -1,5 +1,5 @@
 import { parseLocation, type Location } from '#backup';
-import { parseEntryName, type EntryName } from '#replication';
+import { parseEntryName, type EntryName, type BalancerMode } from '#replication';
 import { NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX } from '#contracts';
 import type { ClusterNode, HostAndPort, LogLevel } from './server-config';
 
@@ -68,6 +68,12 @@ export const logLevel: ValueForm<LogLevel> = {
   form: `one of ${LOG_LEVELS.join(', ')}`,
   example: 'info',
   parse: (text) => (LOG_LEVELS.includes(text) ? (text as LogLevel) : undefined),
+};
+
+export const balancerMode: ValueForm<BalancerMode> = {
+  form: 'one of all, leaders, off',
+  example: 'leaders',
+  parse: (text) => (['all', 'leaders', 'off'] as const).find((mode) => mode === text),
 };
 
 /** Standard or URL-safe base64 of at least 32 bytes. */

@@ -7,6 +7,9 @@ const MEGABYTE = 1_048_576;
 /** A command travels between nodes in one frame. Half of the frame is reserved for its other fields. */
 const BODY_BYTES_MAX = DEFAULT_LIMITS.frameBytes / 2;
 
+/** Each initial member opens all home groups at its first start. */
+export const MAX_HOME_GROUPS = 64;
+
 /** All environment variables of the server with their formats. The defaults are in `read-config.ts`. */
 export const VARIABLES = {
   DATA_DIR: forms.path,
@@ -31,6 +34,10 @@ export const VARIABLES = {
   CLUSTER_NODES: forms.list(forms.clusterNode),
   CLUSTER_JOIN: forms.list(forms.hostAndPort),
   DEFAULT_REPLICAS: forms.wholeNumber(1, 9, 3),
+  RAFT_GROUPS: forms.wholeNumber(1, MAX_HOME_GROUPS, 12),
+  SHARDS: forms.wholeNumber(1, 16, 4),
+  SHARD_PORT: forms.wholeNumber(0, 65_500, 8100),
+  BALANCER: forms.balancerMode,
   NATS_URL: forms.list(forms.url(['nats:', 'tls:'], 'nats://127.0.0.1:4222')),
   NATS_USER: forms.natsText('a user'),
   NATS_PASSWORD: forms.natsText('a password'),

@@ -1,5 +1,4 @@
 import { type DynamicModule, Global, Module, type OnApplicationShutdown } from '@nestjs/common';
-import { MetricsController } from './metrics.controller';
 import { ServerMetrics } from './server-metrics';
 
 @Global()
@@ -10,7 +9,6 @@ export class MetricsModule implements OnApplicationShutdown {
   static register(metrics: ServerMetrics): DynamicModule {
     return {
       module: MetricsModule,
-      controllers: [MetricsController],
       providers: [{ provide: ServerMetrics, useValue: metrics }],
       exports: [ServerMetrics],
     };

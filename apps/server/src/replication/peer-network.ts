@@ -9,6 +9,7 @@ import {
   PeerKind,
   StateCorruption,
   join,
+  shardName,
   type Introductions,
   type Network,
   type Node,
@@ -27,15 +28,14 @@ import { type ServerConfig, StartError } from '../config';
 import { type Storage, type StorageContext, isClustered, isSingleNode } from '../storage';
 import type { Tracing } from '../telemetry/tracing';
 import { ReloadingTls } from '../http/tls';
+import type { SharedPeerPort } from '../shards/shard-settings';
 
 /** The links of a node to its peers, and its identity on them. */
-export interface PeerNetwork {
+export interface PeerNetwork extends SharedPeerPort {
   readonly network: Network;
   /** Undefined on a single node. */
   readonly introductions: Introductions | undefined;
   readonly identity: NodeIdentity;
-  /** Address at which other nodes reach this one. */
-  readonly address: { readonly host: string; readonly port: number };
   /** Passes the running node, which decides from then on which peers are admitted. */
   serve(node: Node): void;
 }
@@ -53,10 +53,10 @@ const DEVELOPMENT_SECRET = 'agentstate-development';
  * indefinitely and reports the pending step.
  */
 export async function connectPeers(context: NodeContext): Promise<PeerNetwork> {
-  const { config, storage, lifecycle } = context;
+  const { config, storage, lifecycle, shards } = context;
   const { identities, quarantine } = storage;
   const known = await identities.load();
-  if (known !== undefined && known.name !== config.nodeId) {
+  if (known !== undefined && known.name !== shardName(config.nodeId, shards.own)) {
     throw new StartError(
       `NODE_ID=${config.nodeId}, but DATA_DIR=${config.dataDir} belongs to node ${known.name}. Set NODE_ID=${known.name}, or choose another folder.`,
     );
@@ -66,37 +66,62 @@ export async function connectPeers(context: NodeContext): Promise<PeerNetwork> {
   }
   const clustered =
     isClustered(config) || quarantine.peers !== undefined || (known !== undefined && !isSingleNode(known));
-  const peers = clustered ? await openLinks(context, known) : await singleNodeNetwork(context, known);
+  const peers =
+    clustered || shards.own > 0
+      ? await openLinks(context, known, shards.start?.peers.ownSecret)
+      : await singleNodeNetwork(context, known);
   lifecycle.startingOn = 'loading the data';
   return peers;
 }
 
-/** The network of a single node, which has no links. */
+/** The network of a single node, which has links only between its shards. */
 async function singleNodeNetwork(
-  { config, storage }: NodeContext,
+  context: NodeContext,
   known: NodeIdentity | undefined,
 ): Promise<PeerNetwork> {
+  const { config, storage, shards } = context;
   const identity = known ?? singleNodeIdentity(config);
   if (known === undefined) await storage.identities.save(identity);
+  if (shards.areSeveral) return openLinks(context, identity, randomBytes(32).toString('hex'));
   const address = { host: '127.0.0.1', port: config.peerPort };
-  return { network: NO_PEERS, introductions: undefined, identity, address, serve: () => undefined };
+  return {
+    network: NO_PEERS,
+    introductions: undefined,
+    identity,
+    address,
+    local: address,
+    ownSecret: undefined,
+    serve: () => undefined,
+  };
 }
 
-function singleNodeIdentity({ nodeId, region, peerPort: port }: ServerConfig): NodeIdentity {
+function singleNodeIdentity({ nodeId, region, peerPort: port, homeGroups }: ServerConfig): NodeIdentity {
   const name = nodeId as NodeName;
   const incarnation = randomBytes(16).toString('hex');
   const member = memberId(1);
   return {
     ...{ clusterId: randomBytes(16).toString('hex'), member, name, incarnation },
     founders: [{ member, name, region, host: '127.0.0.1', port, incarnation, commandLevel: COMMAND_LEVEL }],
-    ...{ founder: true, begun: false },
+    ...{ founder: true, begun: false, homeGroups },
   };
 }
 
-async function openLinks(context: NodeContext, known: NodeIdentity | undefined): Promise<PeerNetwork> {
-  const introduction = new PeerIntroduction(context);
+async function openLinks(
+  context: NodeContext,
+  known: NodeIdentity | undefined,
+  ownSecret: string | undefined,
+): Promise<PeerNetwork> {
+  const onLoopback = {
+    peerHost: '127.0.0.1',
+    peerPort: 0,
+    peerTls: undefined,
+    clusterSecret: ownSecret,
+    clusterNodes: [],
+  };
+  const config = { ...context.config, ...(ownSecret !== undefined && onLoopback) };
+  const introduction = new PeerIntroduction({ ...context, config });
   try {
-    return await introduction.open(known);
+    return { ...(await introduction.open(known)), ownSecret };
   } catch (error) {
     await introduction.close();
     throw error;
@@ -113,14 +138,16 @@ class PeerIntroduction {
 
   constructor(private readonly context: NodeContext) {}
 
-  async open(known: NodeIdentity | undefined): Promise<PeerNetwork> {
-    const { config, logger } = this.context;
+  async open(known: NodeIdentity | undefined): Promise<Omit<PeerNetwork, 'ownSecret'>> {
+    const { config, logger, shards } = this.context;
     const incarnation = known?.incarnation ?? (await this.context.storage.identities.incarnation());
     this.identity = known;
     this.formation = this.newFormation(incarnation);
     const listenHost = config.peerHost ?? (config.devMode ? '127.0.0.1' : '0.0.0.0');
     const transport = await openTransport({
-      listen: { host: listenHost, port: config.peerPort },
+      listen: shards.own === 0 ? { host: listenHost, port: config.peerPort } : undefined,
+      passToShard:
+        shards.own === 0 && shards.areSeveral ? (shard, socket) => shards.passPeer(shard, socket) : undefined,
       identity: this.transportIdentity(incarnation),
       credentials: this.credentials(),
       admit: (hello) => this.admit(hello),
@@ -146,6 +173,7 @@ class PeerIntroduction {
       );
     });
     this.transport = transport;
+    shards.acceptors.peer = (socket) => transport.adopt(socket);
     this.tls?.follow(
       { logger, certificateLoaded: (use, seconds) => this.context.metrics.certificateLoaded(use, seconds) },
       () => transport.reloadCredentials(),
@@ -160,7 +188,7 @@ class PeerIntroduction {
       network: transport,
       introductions: this.joinContext(transport).introductions,
       identity: this.identity,
-      address: { host: this.advertisedHost(), port: transport.address.port },
+      ...this.addresses(transport),
       serve: (node) => {
         this.node = node;
       },
@@ -175,7 +203,7 @@ class PeerIntroduction {
 
   private async acquireIdentity(incarnation: string, transport: Transport): Promise<NodeIdentity> {
     const { formation } = this;
-    const { config } = this.context;
+    const { config, shards } = this.context;
     if (formation !== undefined) {
       try {
         return await formation.run();
@@ -185,12 +213,14 @@ class PeerIntroduction {
       }
     }
     this.context.lifecycle.startingOn = 'waiting to join the cluster';
-    const name = config.nodeId as NodeName;
+    const name = shardName(config.nodeId, shards.own);
     const others = config.clusterNodes.filter((node) => node.name !== name);
-    const { host, port } = { host: this.advertisedHost(), port: transport.address.port };
+    const { address, local } = this.addresses(transport);
     return join(
-      { name, incarnation, region: config.region, host, port, httpUrl: '' },
-      [...config.clusterJoin, ...others, ...(this.context.storage.quarantine.peers ?? [])],
+      { name, incarnation, region: config.region, ...address, httpUrl: '', shards: announcedShards(config) },
+      shards.own > 0
+        ? [local]
+        : [...config.clusterJoin, ...others, ...(this.context.storage.quarantine.peers ?? [])],
       this.joinContext(transport),
     );
   }
@@ -211,8 +241,8 @@ class PeerIntroduction {
   }
 
   private newFormation(incarnation: string): Formation | undefined {
-    const { clusterNodes, nodeId, clusterJoin } = this.context.config;
-    if (clusterNodes.length === 0 || clusterJoin.length > 0) return undefined;
+    const { clusterNodes, nodeId, clusterJoin, homeGroups } = this.context.config;
+    if (clusterNodes.length === 0 || clusterJoin.length > 0 || this.context.shards.own > 0) return undefined;
     // A node whose data was quarantined belonged to a cluster. It must not form a new one with other empty nodes.
     if (this.context.storage.quarantine.peers !== undefined) return undefined;
     if (!clusterNodes.some(({ name }) => name === nodeId)) {
@@ -229,6 +259,7 @@ class PeerIntroduction {
       },
       name: nodeId as NodeName,
       incarnation,
+      homeGroups,
       nodes: clusterNodes.map((node) => ({ ...node, name: node.name as NodeName })),
       digest: (bytes) => createHash('sha256').update(bytes).digest('hex'),
     });
@@ -240,7 +271,7 @@ class PeerIntroduction {
       clusterId: this.identity?.clusterId,
       memberId: this.identity?.member ?? NO_MEMBER,
       incarnation,
-      name: nodeId as NodeName,
+      name: shardName(nodeId, this.context.shards.own),
       region,
     };
   }
@@ -290,11 +321,20 @@ class PeerIntroduction {
     return credentials(this.context.config, this.tls);
   }
 
-  private advertisedHost(): string {
-    const { peerHost, clusterNodes, nodeId } = this.context.config;
-    return peerHost ?? clusterNodes.find(({ name }) => name === nodeId)?.host ?? '127.0.0.1';
+  private addresses(transport: Transport): Pick<SharedPeerPort, 'address' | 'local'> {
+    const { config, shards } = this.context;
+    if (shards.start !== undefined) return shards.start.peers;
+    const { peerHost, clusterNodes, nodeId } = config;
+    const host = peerHost ?? clusterNodes.find(({ name }) => name === nodeId)?.host ?? '127.0.0.1';
+    const { port } = transport.address;
+    // A certificate is only valid for the advertised name.
+    const localHost = peerHost === undefined && this.tls === undefined ? '127.0.0.1' : host;
+    return { address: { host, port }, local: { host: localHost, port } };
   }
 }
+
+export const announcedShards = ({ shards }: ServerConfig): number | undefined =>
+  shards > 1 ? shards : undefined;
 
 function peerTls({ peerTls: files }: ServerConfig): ReloadingTls | undefined {
   if (files === undefined) return undefined;

@@ -1,8 +1,5 @@
 import { Global, Inject, Module, type OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
-import { SERVER_CONFIG, type ServerConfig } from '../config';
-import { Lifecycle } from '../lifecycle';
-import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { Storage, StorageModule, whenDiskHasSpace } from '../storage';
 import { startNode } from './start-node';
@@ -17,15 +14,9 @@ export const ENGINE = Symbol('Engine');
   providers: [
     {
       provide: ENGINE,
-      inject: [SERVER_CONFIG, ServerMetrics, LOGGER, Lifecycle, Storage],
-      useFactory: async (
-        config: ServerConfig,
-        { engine: metrics, tracing }: ServerMetrics,
-        logger: Logger,
-        lifecycle: Lifecycle,
-        storage: Storage,
-      ) => {
-        const context = { config, metrics, tracing, logger, lifecycle, storage };
+      inject: [Storage, ServerMetrics],
+      useFactory: async (storage: Storage, { tracing }: ServerMetrics) => {
+        const context = { ...storage.context, storage, tracing };
         try {
           return await whenDiskHasSpace(context, () => startNode(context));
         } catch (error) {

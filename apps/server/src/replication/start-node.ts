@@ -1,23 +1,22 @@
 import { hash, randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
-import { NO_MEMBER } from '#contracts';
+import { META_GROUP, NO_MEMBER } from '#contracts';
 import { NatsBus } from '#nats';
-import {
-  Node,
-  type Engine,
-  type NodeIdentity,
-  type NodeObserver,
-  type NodeOptions,
-  type WatchBus,
-} from '#replication';
+import { Node, type Engine, type NodeObserver, type NodeOptions, type WatchBus } from '#replication';
 import { SYSTEM_CLOCK, SYSTEM_RANDOM } from '#transport';
 import { monotonicFactory } from 'ulid';
 import { backupEraser } from '../backup/backup-eraser';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import type { EngineGauges } from '../metrics';
-import { type NodeData, isSingleNode } from '../storage';
-import { clusterSecret, connectPeers, type NodeContext, type PeerNetwork } from './peer-network';
+import { type NodeData, groupsPerShard, isSingleNode } from '../storage';
+import {
+  announcedShards,
+  clusterSecret,
+  connectPeers,
+  type NodeContext,
+  type PeerNetwork,
+} from './peer-network';
 
 /**
  * Starts the node with its stored data, and returns its engine. Corrupt data of a cluster member is moved aside, and
@@ -33,39 +32,52 @@ export async function startNode(context: NodeContext): Promise<Engine> {
 }
 
 async function openNode(context: NodeContext): Promise<Engine> {
-  const { config, metrics, storage, logger } = context;
+  const { config, metrics, storage, shards, lifecycle } = context;
   let peers: PeerNetwork | undefined;
   let bus: WatchBus | undefined;
   try {
     peers = await connectPeers(context);
-    const { identity, network, introductions, address } = peers;
+    const { identity, network, introductions, address, local, ownSecret } = peers;
     const data = await storage.openData(identity);
     const ulid = monotonicFactory();
-    bus = openBus(identity, context);
+    bus = openBus(peers, context);
     const node = await Node.open({
       ...{ identity, identities: storage.identities },
       ...data,
       newSnapshotId: (prefix) => `${prefix}-${ulid()}`,
       ...{ network, introductions, bus },
-      address: { ...address, region: config.region, httpUrl: httpUrl(context, address.host) },
-      addressOverrides: new Map(config.clusterNodes.map((node) => [node.name, node])),
+      address: {
+        ...address,
+        region: config.region,
+        shards: announcedShards(config),
+        ...urls(context, address.host),
+      },
+      addressOverrides: new Map(
+        [...config.clusterNodes, { ...local, name: config.nodeId }].map((node) => [node.name, node]),
+      ),
       defaultReplicas: config.defaultReplicas,
       defaultQuota: config.defaultQuota,
+      balancer: config.balancer,
       clock: SYSTEM_CLOCK,
       random: SYSTEM_RANDOM,
       forgetBackups: backupEraser(config, identity.clusterId),
       digest: (bytes) => hash('sha256', bytes, 'hex'),
-      ...engineSettings(config),
       watchObserver: watchObserver(context),
       tracer: context.tracing,
+      ...engineSettings(config, groupsPerShard(identity, config)),
       observer: nodeObserver(context),
       onFatal: storage.fail,
       // A second SIGTERM would interrupt the shutdown that the first one started.
-      onRemoved: once(() => stopRemovedNode(logger)),
+      onRemoved: once(() => stopRemovedNode(context)),
     });
     peers.serve(node);
     metrics.readGauges(() => gauges(node, data, bus));
     metrics.readQuotas(() => node.quotas.report());
+    await shards.startOthers({
+      httpPort: lifecycle.httpPort,
+      peers: { address, local, ownSecret },
+      isOnlyCopy: isSingleNode(identity),
+    });
     return node.engine;
   } catch (error) {
     await storage.closeLog();
@@ -76,9 +88,12 @@ async function openNode(context: NodeContext): Promise<Engine> {
 }
 
 function nodeObserver(context: NodeContext): NodeObserver {
-  const { metrics, logger } = context;
+  const { metrics, logger, shards } = context;
   return {
-    leaderChanged: (group) => metrics.raftLeaderChanged(group),
+    leaderChanged: (group) => {
+      // All shards follow the meta group, but the node counts each change once.
+      if (group !== META_GROUP || shards.own === 0) metrics.raftLeaderChanged(group);
+    },
     proposalFailed: (_, reason) => metrics.raftProposalFailed(reason),
     snapshotTaken: (result, seconds) => metrics.snapshotTaken(result, seconds),
     statesDiffer: (what) => {
@@ -133,12 +148,17 @@ function logHungDisk(isHung: boolean, logger: Logger): void {
 }
 
 /** Connects to NATS, which carries watch events between nodes. The start does not wait for the connection. */
-function openBus(identity: NodeIdentity, { config, metrics, logger }: NodeContext): WatchBus | undefined {
+function openBus(
+  { identity, ownSecret }: PeerNetwork,
+  { config, metrics, logger }: NodeContext,
+): WatchBus | undefined {
   const { nats, nodeId } = config;
   if (nats === undefined) return undefined;
   // A single node has no shared secret. A random one keeps it from accepting events of others.
   const secret =
-    clusterSecret(config) ?? (isSingleNode(identity) ? randomBytes(32).toString('hex') : undefined);
+    clusterSecret(config) ??
+    ownSecret ??
+    (isSingleNode(identity) ? randomBytes(32).toString('hex') : undefined);
   if (secret === undefined) {
     logger.warn('CLUSTER_SECRET is not set, so NATS_URL is ignored; watch events use the peer links');
     return undefined;
@@ -148,10 +168,16 @@ function openBus(identity: NodeIdentity, { config, metrics, logger }: NodeContex
   return NatsBus.open({ ...nats, name: `agentstate ${nodeId}`, clusterId, secret, onForged, logger });
 }
 
-/** URL of this node for clients; empty if it advertises none. */
-function httpUrl({ config, lifecycle }: NodeContext, host: string): string {
+/** The URLs of this node and of this shard for clients. The first is empty if the node advertises none. */
+function urls(
+  { config, lifecycle }: NodeContext,
+  host: string,
+): Pick<NodeOptions['address'], 'httpUrl' | 'directUrl'> {
+  const { httpPort, directPort } = lifecycle;
   const scheme = config.tls ? 'https' : 'http';
-  return config.advertiseUrl ?? `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${lifecycle.httpPort}`;
+  const httpUrl = config.advertiseUrl ?? `${scheme}://${isIPv6(host) ? `[${host}]` : host}:${httpPort}`;
+  if (httpUrl === '' || directPort === undefined) return { httpUrl };
+  return { httpUrl, directUrl: `${scheme}://${new URL(httpUrl).hostname}:${directPort}` };
 }
 
 type Settings = Pick<
@@ -167,7 +193,7 @@ type Settings = Pick<
   | 'skippedEntries'
 >;
 
-function engineSettings(config: ServerConfig): Settings {
+function engineSettings(config: ServerConfig, groups: number): Settings {
   const { uncommittedBytes, rowCacheBytes } = memoryBudget(config.memoryLimitBytes);
   return {
     tickMs: config.raftHeartbeatMs,
@@ -183,7 +209,11 @@ function engineSettings(config: ServerConfig): Settings {
       checkQuorum: true,
       leaseReads: false,
     },
-    replicaLimits: { maxPendingProposals: 50_000, maxPendingReads: 50_000, rowCacheBytes },
+    replicaLimits: {
+      maxPendingProposals: 50_000,
+      maxPendingReads: 50_000,
+      rowCacheBytes: Math.floor(rowCacheBytes / groups),
+    },
     watchLimits: {
       maxWatchers: config.maxWatchers,
       maxWatchersPerOwner: config.maxWatchersPerToken,
@@ -233,7 +263,8 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
 }
 
 /** Stops a node that was removed from its cluster; its data is no longer used. */
-function stopRemovedNode(logger: Logger): void {
+function stopRemovedNode({ logger, shards }: NodeContext): void {
+  if (shards.own > 0) return void shards.call(0, 'report', shards.own, 'removed');
   logger.warn(
     'this node was removed from its cluster; shutting down (to rejoin as a new node, empty its data folder)',
   );

@@ -2,6 +2,7 @@ export type { Quarantine } from './quarantine';
 export {
   type NodeData,
   Storage,
+  groupsPerShard,
   isClustered,
   isSingleNode,
   type StorageContext,

@@ -3,6 +3,7 @@ import { SERVER_CONFIG, type ServerConfig } from '../config';
 import { Lifecycle } from '../lifecycle';
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
+import { Shards } from '../shards/shards';
 import { Storage, whenDiskHasSpace } from './storage';
 
 /** Owns the data folder, from locking it until the process no longer uses it. */
@@ -10,9 +11,15 @@ import { Storage, whenDiskHasSpace } from './storage';
   providers: [
     {
       provide: Storage,
-      inject: [SERVER_CONFIG, ServerMetrics, LOGGER, Lifecycle],
-      useFactory: (config: ServerConfig, { engine }: ServerMetrics, logger: Logger, lifecycle: Lifecycle) => {
-        const context = { config, metrics: engine, logger, lifecycle };
+      inject: [SERVER_CONFIG, ServerMetrics, LOGGER, Lifecycle, Shards],
+      useFactory: (
+        config: ServerConfig,
+        { engine }: ServerMetrics,
+        logger: Logger,
+        lifecycle: Lifecycle,
+        shards: Shards,
+      ) => {
+        const context = { config, metrics: engine, logger, lifecycle, shards };
         return whenDiskHasSpace(context, () => Storage.open(context));
       },
     },

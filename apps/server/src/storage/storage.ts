@@ -28,6 +28,7 @@ import type { Logger } from '../logging';
 import type { EngineObserver } from '../metrics';
 import { prepareDataFolder } from './data-folder';
 import { Quarantine } from './quarantine';
+import type { Shards } from '../shards/shards';
 
 /** The open files of a node. A running node closes its log and states itself, after it has flushed them. */
 export interface NodeData {
@@ -41,6 +42,7 @@ export interface StorageContext {
   readonly metrics: EngineObserver;
   readonly logger: Logger;
   readonly lifecycle: Lifecycle;
+  readonly shards: Shards;
 }
 
 /** The data folder: its lock, the identity of the node, the log, the groups' states and the snapshots. */
@@ -61,6 +63,7 @@ export class Storage {
       if (kept !== undefined) logger.info({ folder: kept }, 'completed an interrupted restore');
       const resumed = await storage.quarantine.resume();
       if (resumed !== undefined) logger.error({ folder: resumed }, quarantineMessage(resumed));
+      await context.shards.prepareFolders();
     } catch (error) {
       await lock.release();
       throw error;
@@ -69,7 +72,7 @@ export class Storage {
   }
 
   private constructor(
-    private readonly context: StorageContext,
+    readonly context: StorageContext,
     private readonly lock: FolderLock,
   ) {
     const { dataDir } = context.config;
@@ -78,19 +81,20 @@ export class Storage {
   }
 
   async openData(identity: NodeIdentity): Promise<NodeData> {
-    const { config, metrics, logger } = this.context;
+    const { config, metrics, logger, shards } = this.context;
     this.identity = identity;
     await this.identities.claimFolders(identity);
     // In a cluster, other nodes have an intact copy. A single node continues with the data that it can still read.
     const onCorruption = (error: Error): void => {
-      if (!isSingleNode(identity)) return this.fail(error);
+      if (!this.isOnlyCopy(identity)) return this.fail(error);
       const fields = { alarm: 'state_damaged', err: error };
       logger.error(fields, 'a read found corrupt data on disk; restore this node');
     };
     const { blockCacheBytes, writeBufferBytes } = memoryBudget(config.memoryLimitBytes);
+    const shares = Math.max(DEFAULT_STATE_MEMORY.shares, groupsPerShard(identity, config));
     const stores = new RocksStateStores({
       folder: join(config.dataDir, 'groups'),
-      memory: { ...DEFAULT_STATE_MEMORY, cacheBytes: blockCacheBytes, writeBufferBytes },
+      memory: { cacheBytes: blockCacheBytes, writeBufferBytes, shares },
       onCorruption,
     });
     this.log = await openLog({
@@ -100,7 +104,16 @@ export class Storage {
       onFatal: this.fail,
       observer: { synced: (seconds, bytes) => metrics.walSynced(seconds, bytes) },
     });
-    const snapshots = await openArchive({ dir: join(config.dataDir, 'snapshots'), disk: nodeDisk });
+    const snapshots = await openArchive({
+      dir: join(config.dataDir, 'snapshots'),
+      disk: nodeDisk,
+      // Without these parts, those of the other shards are useless. A restore rejects any that remain.
+      onDeleted: (ids) =>
+        void shards.each((shard) => shards.call(shard, 'deleteSnapshots', ids)).catch(() => undefined),
+    });
+    shards.handle({
+      deleteSnapshots: (ids) => snapshots.retain(({ snapshotId }) => !ids.includes(snapshotId)),
+    });
     return { log: this.log, stores, snapshots };
   }
 
@@ -110,7 +123,7 @@ export class Storage {
    */
   readonly fail = (error: Error): void => {
     const { identity, log } = this;
-    if (isCorruption(error) && identity !== undefined && !isSingleNode(identity)) {
+    if (isCorruption(error) && identity !== undefined && !this.isOnlyCopy(identity)) {
       this.quarantine.plan(identity, Date.now());
     }
     this.context.logger.fatal({ err: error }, 'fatal error; shutting down');
@@ -126,10 +139,17 @@ export class Storage {
   async setCorruptDataAside(error: unknown): Promise<boolean> {
     if (!isCorruption(error)) return false;
     const identity = await this.identities.load().catch(() => undefined);
-    if (identity === undefined ? !isClustered(this.context.config) : isSingleNode(identity)) return false;
+    if (this.isOnlyCopy(identity)) return false;
     const folder = await this.quarantine.begin(identity, Date.now());
     this.context.logger.error({ err: error, folder }, quarantineMessage(folder));
     return true;
+  }
+
+  /** Whether no other node has the data. */
+  private isOnlyCopy(identity: NodeIdentity | undefined): boolean {
+    const { shards, config } = this.context;
+    if (shards.start !== undefined) return shards.start.isOnlyCopy;
+    return identity === undefined ? !isClustered(config) : isSingleNode(identity);
   }
 
   /** Closes the log if no node has done so, and releases the lock. */
@@ -172,6 +192,11 @@ function isCorruption(error: unknown): boolean {
 
 function quarantineMessage(folder: string): string {
   return `corrupt data was moved aside; this node rejoins its cluster as a new member (for details run: agentstate wal verify --data-dir ${folder})`;
+}
+
+/** The number of home groups that divide the memory of a shard. */
+export function groupsPerShard({ homeGroups = 1 }: NodeIdentity, { shards }: ServerConfig): number {
+  return Math.ceil(homeGroups / shards);
 }
 
 export function isClustered({ clusterNodes, clusterJoin }: ServerConfig): boolean {

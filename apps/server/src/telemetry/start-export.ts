@@ -1,8 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { FastifyInstance } from 'fastify';
+import { shardName } from '#replication';
 import type { ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import type { ServerMetrics } from '../metrics';
+import type { Shards } from '../shards/shards';
 import { Tracing } from './tracing';
 
 /** Time for the last export, so that an unreachable collector doesn't delay a shutdown. */
@@ -12,6 +14,7 @@ const WARNINGS_PER_MINUTE = 5;
 interface ExportHost {
   readonly config: ServerConfig;
   readonly logger: Logger;
+  readonly shards: Pick<Shards, 'own'>;
   readonly metrics: ServerMetrics;
 }
 
@@ -20,13 +23,17 @@ interface ExportHost {
  * into every container, so an unusable value only causes a warning. Must be called before routes are registered.
  */
 export async function startExport(
-  { config, logger, metrics }: ExportHost,
+  { config, logger, metrics, shards }: ExportHost,
   fastify: FastifyInstance,
 ): Promise<() => Promise<void>> {
   const { OtlpExport } = await import('#telemetry');
   const warn = limitedWarnings(logger);
   const otlp = new OtlpExport(
-    { 'service.name': 'agentstate', 'service.instance.id': config.nodeId, 'cloud.region': config.region },
+    {
+      'service.name': 'agentstate',
+      'service.instance.id': shardName(config.nodeId, shards.own),
+      'cloud.region': config.region,
+    },
     warn,
   );
   const start = {

@@ -49,7 +49,7 @@ function metaState(): MemoryStateStore {
     ];
   };
   const placed = (ns: string, at: number): readonly [string, string] => {
-    return [ns, namespaceBody({ ...neverPlaced(ns), group: at as GroupId, generation: 7 })];
+    return [ns, namespaceBody({ ...neverPlaced(ns, at as GroupId), generation: 7 })];
   };
   const documents = {
     [META_NAMESPACES.nodes]: [node(1, HERE), node(2, ELSEWHERE), node(3, HERE)],

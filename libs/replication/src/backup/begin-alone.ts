@@ -74,7 +74,7 @@ export function takeOverMeta(
 export interface LostGroup {
   readonly group: GroupId;
   readonly namespaces: readonly string[];
-  /** Whether it also contained all namespaces without settings. */
+  /** Whether it also contained namespaces without settings. */
   readonly isDefault: boolean;
   /** Whether a node of the region may hold it. If not, its namespaces stay unavailable. */
   readonly isAllowed: boolean;
@@ -94,7 +94,7 @@ export function lostGroups(
     namespaces: [...directory.namespaces.values()]
       .filter(({ group }) => group === document.group)
       .map(({ ns }) => ns),
-    isDefault: document.group === DEFAULT_GROUP,
+    isDefault: document.isHome ?? document.group === DEFAULT_GROUP,
     isAllowed: isAllowed(document, region),
   }));
 }

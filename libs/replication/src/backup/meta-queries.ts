@@ -2,6 +2,7 @@ import type { GroupId, MemberId } from '#contracts';
 import type { StateReader } from '#state-machine';
 import { Directory } from '../cluster/directory';
 import type { NodeDocument } from '../cluster/documents';
+import { nodeOf } from '../cluster/shards';
 
 /** Returns the groups in a state of the meta group, including those that have ended. */
 export function groupsOf(meta: StateReader): readonly GroupId[] {
@@ -18,6 +19,22 @@ export function isOnlyNode(meta: StateReader, member: MemberId): boolean {
 /** Returns the current node with this name. */
 export function nodeNamed(meta: StateReader, name: string): NodeDocument | undefined {
   return directoryOf(meta).activeByName(name);
+}
+
+/** Returns the number of home groups; `undefined` in the first moments of a cluster, when all its groups are. */
+export function homeGroupsIn(meta: StateReader): number | undefined {
+  const groups = [...directoryOf(meta).groups.values()];
+  return groups.length === 0 ? undefined : Math.max(1, groups.filter(({ isHome }) => isHome).length);
+}
+
+/** Returns the groups that a node with several shards votes in; none for any other node. */
+export function groupsInShards(meta: StateReader, node: string): readonly GroupId[] {
+  const directory = directoryOf(meta);
+  if (directory.activeByName(node)?.shards === undefined) return [];
+  const isHere = (member: MemberId): boolean => nodeOf(directory.nodes.get(member)?.name ?? '') === node;
+  return [...directory.groups.values()]
+    .filter(({ voters, forming }) => !forming && voters.some(isHere))
+    .map(({ group }) => group);
 }
 
 function directoryOf(meta: StateReader): Directory {

@@ -40,6 +40,8 @@ export interface NodeSnapshotsOptions {
   readonly holders: (group: GroupId) => readonly MemberId[];
   readonly nameOf: (member: MemberId) => string;
   readonly leadsMeta: () => boolean;
+  /** Whether any shard of this node should hold the group. Its snapshots change shards before its replica does. */
+  readonly isPlannedHere: (group: GroupId) => boolean;
   readonly isAwaited: () => Promise<boolean>;
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
   readonly observer: SnapshotObserver;
@@ -101,11 +103,14 @@ export class NodeSnapshots {
 
   /** Deletes old snapshots, and leftovers of groups that this node no longer holds, once all replicas are open. */
   async begin(): Promise<void> {
-    const { archive, driver, identity } = this.options;
+    const { archive, driver, identity, isPlannedHere } = this.options;
     const { clusterId, member } = identity;
     await archive.retain(
       (record, { group }) =>
-        record.clusterId !== clusterId || record.node.member !== member || driver.get(group) !== undefined,
+        record.clusterId !== clusterId ||
+        record.node.member !== member ||
+        driver.get(group) !== undefined ||
+        isPlannedHere(group),
     );
     await this.removeOld();
   }

@@ -48,9 +48,9 @@ export interface SnapshotOperations {
   manifest(): Promise<NodeManifest>;
   /**
    * Streams the live objects of a namespace, or of all that this node holds, as of one linearizable point in each
-   * group. Rejects with `not_ready` if this node does not hold the namespace, with `no_leader` or with `timeout`.
+   * group. Resolves with `undefined` if this node holds none. Rejects with `no_leader` or `timeout`.
    */
-  dump(ns?: string): Promise<DumpStream>;
+  dump(ns?: string): Promise<DumpStream | undefined>;
   /**
    * Returns the log index up to which this node has applied a group's log, at least up to everything acknowledged
    * before the call. Rejects with `not_ready` if this node does not hold the group, with `no_leader` or with `timeout`.

@@ -24,6 +24,7 @@ import type {
   SnapshotOperations,
   SnapshotPrefix,
 } from './snapshot-operations';
+import { whileLeaderless } from '../replica/leader-patience';
 
 export interface SnapshotServiceOptions {
   readonly clusterId: string;
@@ -41,6 +42,8 @@ export interface SnapshotServiceOptions {
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
 }
 
+/** The balancer may be transferring a group. */
+const LEADER_PATIENCE_MS = 2_000;
 const PROPOSAL_TIMEOUT_MS = 10_000;
 const TAKING_TIMEOUT_MS = 300_000;
 const READ_TIMEOUT_MS = 10_000;
@@ -60,7 +63,9 @@ export class SnapshotService implements SnapshotOperations {
     const published = snapshots.published(snapshotId, TAKING_TIMEOUT_MS);
     // Awaited below. If naming the snapshot fails before that, this rejection must not stay unhandled.
     published.catch(() => undefined);
-    await Promise.all(groups.map((group) => this.name(group, command)));
+    await Promise.all(
+      groups.map((group) => whileLeaderless(clock, LEADER_PATIENCE_MS, () => this.name(group, command))),
+    );
     const away = groups.filter((group) => driver.get(group) === undefined);
     const others = await Promise.all(
       away.map((group) => exchange.fetch(snapshotId, group, TAKING_TIMEOUT_MS)),
@@ -103,7 +108,7 @@ export class SnapshotService implements SnapshotOperations {
     });
   }
 
-  async dump(ns?: string): Promise<DumpStream> {
+  async dump(ns?: string): Promise<DumpStream | undefined> {
     const { driver, routing, clock } = this.options;
     if (ns !== undefined) routing.refuseOutside(ns);
     const replicas =
@@ -111,11 +116,7 @@ export class SnapshotService implements SnapshotOperations {
         ? [...driver.all()].filter(({ group }) => group !== META_GROUP)
         : [driver.get(routing.groupOf(ns))];
     const held = replicas.filter((replica) => replica !== undefined);
-    if (held.length === 0) {
-      throw new StateError('not_ready', 'This node does not hold the namespace; use one that does.', {
-        retry_after: 1,
-      });
-    }
+    if (held.length === 0) return undefined;
     const deadlineMs = clock.monotonicMs() + READ_TIMEOUT_MS;
     await Promise.all(held.map((replica) => replica.readLinearizable(() => undefined, deadlineMs)));
     if (ns !== undefined && held[0]?.ownership.mayRead(ns) !== true) throw moved();

@@ -27,6 +27,8 @@ function leader(connected: readonly number[]): { admission: Admission; written: 
     member: memberId(1),
     driver: { get: () => undefined },
     directory: {
+      commandLevel: 5,
+      homeGroups: 1,
       nodes,
       activeByName: (name) =>
         [...nodes.values()].find((node) => node.name === name && node.state !== 'removed'),

@@ -8,6 +8,7 @@ import type { Network } from '../ports';
 import type { Directory } from './directory';
 import type { NodeDocument } from './documents';
 import type { MetaWriter } from './meta-writer';
+import { SCALING_LEVEL, isSurplus, shardOf } from './shards';
 
 const JOIN_FIELDS = {
   name: 'string',
@@ -24,7 +25,7 @@ export interface AdmissionOptions {
   /** This node. */
   readonly member: MemberId;
   readonly driver: Pick<Driver, 'get'>;
-  readonly directory: Pick<Directory, 'nodes' | 'activeByName'>;
+  readonly directory: Pick<Directory, 'nodes' | 'activeByName' | 'homeGroups' | 'commandLevel'>;
   readonly writer: Pick<MetaWriter, 'leads' | 'writeNodes'>;
   readonly network: Pick<Network, 'connected' | 'request'>;
 }
@@ -48,6 +49,7 @@ export class Admission {
     const question = decodeBody<JoinRequest>(body, JOIN_FIELDS);
     const known = directory.activeByName(question.name);
     if (known?.incarnation === question.incarnation) return this.answer(known.member);
+    this.refuseUnsupported(question);
     // This node itself is alive, although it has no link to itself.
     if (known !== undefined && (known.member === member || network.connected(known.member))) {
       throw new StateError(
@@ -73,13 +75,32 @@ export class Admission {
     return this.answer(joining.member);
   }
 
+  private refuseUnsupported({ name, commandLevel = 1 }: JoinRequest): void {
+    const { directory } = this.options;
+    const members = [...directory.nodes.values()].filter(({ state }) => state !== 'removed');
+    const isScaled = directory.homeGroups > 1 || members.some((one) => shardOf(one.name) > 0);
+    if (isScaled && commandLevel < SCALING_LEVEL) {
+      throw new StateError('conflict', `This cluster uses several groups or shards. Upgrade ${name} first.`);
+    }
+    if (shardOf(name) > 0 && directory.commandLevel < SCALING_LEVEL) {
+      throw new StateError(
+        'not_ready',
+        'Shards start once every node runs this release. Finish the upgrade.',
+      );
+    }
+    if (isSurplus(name, members)) {
+      throw new StateError('not_ready', `The node of ${name} has not announced this shard; retrying.`);
+    }
+  }
+
   private answer(member: NodeDocument['member']): Uint8Array {
     const peers: FoundingMember[] = [...this.options.directory.nodes.values()]
       .filter((node) => node.state !== 'removed' && node.member !== member)
       .map(({ member: peer, name, region, host, port, incarnation }) => {
         return { member: peer, name, region, host, port, incarnation };
       });
-    const answer: JoinResponse = { clusterId: this.options.clusterId, member, peers };
+    const { clusterId, directory } = this.options;
+    const answer: JoinResponse = { clusterId, member, peers, homeGroups: directory.homeGroups };
     return encodeBody(answer);
   }
 }

@@ -7,7 +7,9 @@ import { foundingNode } from './cluster-reconciler';
 import type { Directory, Versioned } from './directory';
 import type { NodeDocument } from './documents';
 import { isServing, hasEnded } from './groups-in-use';
-import type { Handover } from './leader-balance';
+import type { Handover } from '../balance/leader-balance';
+import type { BalanceStatus } from '../balance/reports';
+import { nodeOf, shardOf } from './shards';
 import type { MetaWriter } from './meta-writer';
 import { allowedNodes } from './placement';
 import type { NodeStatus } from '../node/node-status';
@@ -28,22 +30,30 @@ export interface ClusterAdminOptions {
   readonly network: Network;
   readonly writer: MetaWriter;
   readonly erasure: () => Pick<NodeStatus, 'forgetting' | 'awaitsSnapshot'>;
+  readonly balance: () => Omit<BalanceStatus, 'chosen'>;
 }
 
 const STATUS_FIELDS = { member: 'number', replicas: 'object', space: 'string' } as const;
 const STATUS_TIMEOUT_MS = 1_000;
 const TRANSFER_TIMEOUT_MS = 5_000;
+/** The balancer keeps a leader that an operator has chosen for this long. */
+const CHOSEN_MS = 600_000;
 
 /** Operators' requests about the cluster. They work on every node, because changes go through the meta group. */
 export class ClusterAdmin implements ClusterOperations {
+  private readonly chosenUntilMs = new Map<GroupId, number>();
+
   constructor(private readonly options: ClusterAdminOptions) {}
 
   /** This node's replicas. */
   status(): NodeStatus {
-    const { member, region, driver, log, erasure } = this.options;
+    const { member, region, driver, log, clock, erasure, balance } = this.options;
     const replicas = [...driver.all()].map((replica) => replica.report());
     const space = driver.isDiskHung ? 'low' : log.space();
-    return { member, region, replicas, ...erasure(), space };
+    const chosen = [...this.chosenUntilMs].flatMap(([group, ms]) =>
+      clock.monotonicMs() < ms ? [group] : [],
+    );
+    return { member, region, replicas, ...erasure(), space, ...balance(), chosen };
   }
 
   async view(): Promise<ClusterView> {
@@ -61,6 +71,7 @@ export class ClusterAdmin implements ClusterOperations {
       clusterId,
       member,
       nodes: this.nodes().map((node) => ({ ...node, alive: alive.has(node.member) })),
+      balancer: statuses.find(({ balancer }) => balancer !== undefined)?.balancer,
       groups: groups
         .sort((left, right) => left - right)
         .map((group) => {
@@ -69,7 +80,9 @@ export class ClusterAdmin implements ClusterOperations {
           const leader = leaders.sort((left, right) => right.term - left.term)[0];
           const wanted = directory.groups.get(group);
           const namespaces = placed.filter((document) => document.group === group).length;
-          return { group, regions: wanted?.regions, leader, replicas: held, wanted, namespaces };
+          const { loads } = statuses.find((status) => status.member === leader?.member) ?? {};
+          const load = loads?.find((one) => one.group === group);
+          return { group, regions: wanted?.regions, leader, replicas: held, wanted, namespaces, load };
         }),
     };
   }
@@ -153,7 +166,7 @@ export class ClusterAdmin implements ClusterOperations {
   private removalConflict(node: NodeDocument): StateError | undefined {
     const { directory } = this.options;
     const remaining = [...directory.nodes.values()].filter(
-      ({ state, member }) => state === 'active' && member !== node.member,
+      ({ state, name }) => state === 'active' && shardOf(name) === 0 && name !== node.name,
     );
     if (remaining.length === 0)
       return new StateError('conflict', 'The last node of a cluster cannot be removed.');
@@ -176,8 +189,10 @@ export class ClusterAdmin implements ClusterOperations {
    */
   async transferLeader(group: GroupId, name: string): Promise<void> {
     await this.options.writer.refreshed();
-    const { driver } = this.options;
-    const to = this.nodeNamed(name).member;
+    const { driver, directory, clock } = this.options;
+    const first = this.nodeNamed(name).member;
+    const isThere = (voter: MemberId): boolean => nodeOf(directory.nodes.get(voter)?.name ?? '') === name;
+    const to = directory.groups.get(group)?.voters.find(isThere) ?? first;
     const replica = driver.get(group);
     const known =
       replica?.leader ?? (await this.view()).groups.find((one) => one.group === group)?.leader?.leader;
@@ -185,6 +200,7 @@ export class ClusterAdmin implements ClusterOperations {
     if (known === 0)
       throw new StateError('no_leader', 'The group has no leader right now.', { retry_after: 1 });
     await this.askToHandOver({ group, from: known, to });
+    this.chosenUntilMs.set(group, clock.monotonicMs() + CHOSEN_MS);
   }
 
   /** Requests a leadership transfer from a leader, here or on another node. */
@@ -217,7 +233,8 @@ export class ClusterAdmin implements ClusterOperations {
     const { directory } = this.options;
     if (directory.nodes.size === 0) throw noLeader();
     const node = directory.activeByName(name);
-    if (node === undefined) throw new StateError('not_found', `There is no node named ${name}.`);
+    if (node === undefined || shardOf(name) > 0)
+      throw new StateError('not_found', `There is no node named ${name}.`);
     return node;
   }
 }

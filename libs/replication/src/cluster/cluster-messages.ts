@@ -1,6 +1,6 @@
 import { CodecError, decodeUtf8 } from '#codec';
 import type { GroupId, MemberId, NodeName } from '#contracts';
-import type { FoundingMember } from './identity';
+import type { FoundingMember, NodeIdentity } from './identity';
 import type { NodeDocument } from './documents';
 import type { SnapshotPart } from '../backup/archive';
 import type { NodeStatus } from '../node/node-status';
@@ -23,9 +23,11 @@ export interface FormResponse {
   readonly incarnation: string;
   /** As in the node's document; nodes of older versions send none. */
   readonly commandLevel?: number;
+  /** The number of home groups that the node is configured with; nodes of older versions send none. */
+  readonly homeGroups?: number;
   readonly nodes: readonly string[];
   /** Present if the responding node already belongs to a cluster. */
-  readonly formed?: { readonly clusterId: string; readonly founders: readonly FoundingMember[] };
+  readonly formed?: Pick<NodeIdentity, 'clusterId' | 'founders' | 'homeGroups'>;
 }
 
 /** A node requests membership (`PeerKind.join`). */
@@ -36,6 +38,7 @@ export interface JoinRequest {
   readonly host: string;
   readonly port: number;
   readonly httpUrl: string;
+  readonly shards?: number | undefined;
   /** As in the node's document; nodes of the previous version send none. */
   readonly commandLevel?: number;
 }
@@ -45,6 +48,7 @@ export interface JoinResponse {
   readonly member: MemberId;
   /** Members to connect to until the joining node has read all documents of the meta group. */
   readonly peers: readonly FoundingMember[];
+  readonly homeGroups?: number;
 }
 
 /** Requests a leadership transfer from the leader of a group (`PeerKind.transfer`). */

@@ -1,17 +1,18 @@
-import { META_GROUP, StateError, type GroupId, type MemberId } from '#contracts';
+import { META_GROUP, StateError, type MemberId } from '#contracts';
 import type { NodeStatus } from '../node/node-status';
-import type { Clock } from '../ports';
 import type { Driver } from '../replica/driver';
 import type { FoundingMember } from './identity';
 import type { Directory } from './directory';
-import { type GroupDocument, type NodeDocument } from './documents';
+import { placementOf } from '../namespaces/namespace-placement';
+import { NO_SETTINGS, type GroupDocument, type NodeDocument } from './documents';
 import { ENDED, cannotBegin, hasEnded, isServing, wasEnded } from './groups-in-use';
 import { reconcileMembership } from './reconcile-membership';
 import type { MetaWriter } from './meta-writer';
-import { nextHandover, type Handover } from './leader-balance';
+import { DEFAULT_GROUP, homeGroupIds } from './default-group';
+import { isSurplus, onePerNode, shardOf } from './shards';
 import type { LostNodes } from './lost-nodes';
 import { JoinGuard } from './join-guard';
-import { allowedNodes, planAround, planMeta, planReadReplicas } from './placement';
+import { allowedNodes, planAround, planMeta, planReadReplicas, planVoters } from './placement';
 import { hasQuorum, isRemovalKept } from './removal';
 
 export interface ClusterReconcilerOptions {
@@ -19,18 +20,12 @@ export interface ClusterReconcilerOptions {
   readonly directory: Directory;
   readonly writer: MetaWriter;
   readonly founders: readonly FoundingMember[];
-  /** The group of all namespaces without a placement of their own. */
-  readonly defaultGroup: GroupId;
   readonly defaultReplicas: number;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
   /** Returns the status of one node, if it responds. */
   readonly ask: (member: MemberId) => Promise<NodeStatus | undefined>;
   readonly lost: LostNodes;
-  readonly clock: Clock;
-  readonly balanceMs: number;
-  /** Asks a group's leader to transfer leadership. */
-  readonly handOver: (handover: Handover) => Promise<void>;
   /** Assigns another group to a namespace whose target group will never start. */
   readonly placeAgain: (ns: string) => Promise<void>;
   readonly onError: (error: Error) => void;
@@ -44,7 +39,6 @@ export interface ClusterReconcilerOptions {
  */
 export class ClusterReconciler {
   private busy = false;
-  private balancedMs = 0;
   private readonly joinGuard: JoinGuard;
 
   constructor(private readonly options: ClusterReconcilerOptions) {
@@ -94,24 +88,14 @@ export class ClusterReconciler {
       return;
     }
     const nodes = [...directory.nodes.values()];
-    if (!directory.groups.has(this.options.defaultGroup)) {
-      await writer.writeGroup({
-        group: this.options.defaultGroup,
-        regions: undefined,
-        replicas: this.options.defaultReplicas,
-        readReplicas: {},
-        retention: { seconds: undefined, commits: undefined },
-        voters: this.options.founders.map(({ member }) => member),
-        learners: [],
-        founders: this.options.founders.map(({ member }) => member),
-        forming: false,
-      });
-      return;
-    }
+    if (!directory.groups.has(DEFAULT_GROUP)) return writer.writeGroup(...this.homeGroups());
+    const surplus = nodes.find(({ name, state }) => state === 'active' && isSurplus(name, nodes));
+    if (surplus !== undefined) return writer.writeNodes([{ ...surplus, state: 'leaving' }]);
     for (const group of directory.groups.values()) {
       if (hasEnded(group, directory)) continue;
-      const voters = planAround(this.options.lost.all(), group, nodes);
-      const learners = planReadReplicas(group, voters, nodes);
+      const { group: current, candidates } = onePerNode(group, nodes);
+      const voters = planAround(this.options.lost.all(), current, candidates);
+      const learners = planReadReplicas(current, voters, candidates);
       const isPlanned = sameMembers(voters, group.voters) && sameMembers(learners, group.learners);
       if (voters.length === 0 || isPlanned) continue;
       await writer.writeGroup({ ...group, voters, learners });
@@ -123,25 +107,31 @@ export class ClusterReconciler {
       // A group may have ended while the namespace was being placed there.
       if (cannotBegin(target, directory.nodes) || wasEnded(target)) return this.options.placeAgain(ns);
     }
-    const leaving = nodes.find(({ state }) => state === 'leaving');
+    // The first shard of a node leaves last: its process runs the others.
+    const [leaving] = nodes
+      .filter(({ state }) => state === 'leaving')
+      .sort((left, right) => shardOf(right.name) - shardOf(left.name));
     if (leaving !== undefined && (await this.holdsNothing(leaving.member))) {
       // Another node may have read that this one is active and be about to place a group on it. The mark prevents that.
       await writer.markRemoval();
       if (await this.holdsNothing(leaving.member))
         await writer.writeNodes([{ ...leaving, state: 'removed' }]);
-      return;
     }
-    await this.balance();
   }
 
-  /** Spreads leaders over the nodes, with at most one transfer in each interval. */
-  private async balance(): Promise<void> {
-    const { clock, balanceMs, directory, gather, handOver } = this.options;
-    const nowMs = clock.monotonicMs();
-    if (directory.groups.size < 2 || nowMs - this.balancedMs < balanceMs) return;
-    this.balancedMs = nowMs;
-    const handover = nextHandover(await gather());
-    if (handover !== undefined) await handOver(handover);
+  /** Plans the groups that all initial members have started. Several of them are spread over these nodes. */
+  private homeGroups(): readonly GroupDocument[] {
+    const { directory, defaultReplicas: replicas } = this.options;
+    const nodes = this.options.founders.map(foundingNode);
+    const founders = nodes.map(({ member }) => member);
+    const placement = placementOf(NO_SETTINGS, { replicas });
+    const planned: GroupDocument[] = [];
+    for (const group of homeGroupIds(directory.homeGroups)) {
+      const voters =
+        directory.homeGroups === 1 ? founders : planVoters({ ...placement, voters: [] }, nodes, planned);
+      planned.push({ ...placement, group, voters, learners: [], founders, forming: false, isHome: true });
+    }
+    return planned;
   }
 
   /**

@@ -1,6 +1,6 @@
 import { commitSeq, type ChangeBatch, type CommitSeq, type GroupId, type MemberId } from '#contracts';
 import { evaluateRead, type StateReader } from '#state-machine';
-import { DEFAULT_GROUP } from './default-group';
+import { DEFAULT_GROUP, homeOf } from './default-group';
 import type { FoundingMember } from './identity';
 import {
   META_NAMESPACES,
@@ -13,6 +13,7 @@ import {
   type NamespaceDocument,
   type NodeDocument,
 } from './documents';
+import { nodeOf } from './shards';
 
 /** A document with its version, for a compare-and-set write. */
 export type Versioned<Document> = Document & { readonly version: CommitSeq };
@@ -24,6 +25,7 @@ export type Versioned<Document> = Document & { readonly version: CommitSeq };
 export class Directory {
   private nodesByMember = new Map<MemberId, Versioned<NodeDocument>>();
   private groupsById = new Map<GroupId, Versioned<GroupDocument>>();
+  private readonly holdersByGroup = new Map<GroupId, readonly MemberId[]>();
   private readonly namespacesByName = new Map<string, Versioned<NamespaceDocument>>();
   private readonly unsettledNames = new Set<string>();
   private readonly indexedNames = new Set<string>();
@@ -32,8 +34,22 @@ export class Directory {
   private changes = 0;
 
   /** `founders` are the members of a new cluster until it has documents. */
-  constructor(private readonly founders: readonly FoundingMember[] = []) {
+  constructor(
+    private readonly founders: readonly FoundingMember[] = [],
+    readonly homeGroups = 1,
+    private readonly ownName = '',
+  ) {
     this.level = lowestLevel(founders);
+  }
+
+  /** Returns the group of a namespace without a document. */
+  homeOf(ns: string): GroupId {
+    return homeOf(ns, this.homeGroups);
+  }
+
+  /** Home groups exist before their documents do. */
+  isHome(group: GroupId): boolean {
+    return group >= DEFAULT_GROUP && group <= this.homeGroups;
   }
 
   get nodes(): ReadonlyMap<MemberId, Versioned<NodeDocument>> {
@@ -77,9 +93,9 @@ export class Directory {
     return this.indexedNames;
   }
 
-  /** Returns the nodes that hold a replica of a group, as far as this node knows; at first, the initial members. */
+  /** Returns the voters of a group, a shard of this node first. Until it has a document, these are the initial members. */
   holdersOf(group: GroupId, founders: readonly FoundingMember[]): readonly MemberId[] {
-    return this.groupsById.get(group)?.voters ?? founders.map(({ member }) => member);
+    return this.holdersByGroup.get(group) ?? founders.map(({ member }) => member);
   }
 
   /**
@@ -88,8 +104,13 @@ export class Directory {
    */
   placementOf(group: GroupId): string | undefined {
     const document = this.groupsById.get(group);
-    if (document === undefined && group !== DEFAULT_GROUP) return undefined;
+    if (document === undefined && !this.isHome(group)) return undefined;
     return placementName(document?.regions);
+  }
+
+  isOnThisNode(member: MemberId): boolean {
+    const known = this.nodesByMember.get(member);
+    return known !== undefined && known.state !== 'removed' && nodeOf(known.name) === nodeOf(this.ownName);
   }
 
   activeByName(name: string): Versioned<NodeDocument> | undefined {
@@ -120,7 +141,7 @@ export class Directory {
       if (ns !== META_NAMESPACES.namespaces) continue;
       for (const { id, object } of events) {
         if (object === undefined) continue;
-        const before = this.namespacesByName.get(id)?.group ?? DEFAULT_GROUP;
+        const before = this.namespacesByName.get(id)?.group ?? this.homeOf(id);
         if (this.takeNamespace(parseStored(object)).group !== before) moved.add(id);
       }
     }
@@ -158,6 +179,12 @@ export class Directory {
         return [group.group, group];
       }),
     );
+    const distance = (member: MemberId): number => (this.isOnThisNode(member) ? 0 : 1);
+    for (const { group, voters } of this.groupsById.values())
+      this.holdersByGroup.set(
+        group,
+        [...voters].sort((left, right) => distance(left) - distance(right)),
+      );
   }
 }
 

@@ -7,7 +7,6 @@ import {
   type NodeName,
   type SearchSettings,
 } from '#contracts';
-import { DEFAULT_GROUP } from './default-group';
 import type { PeerAddress } from '../ports';
 import type { Quota } from '../quotas/quota';
 
@@ -51,6 +50,10 @@ export interface NodeDocument extends PeerAddress {
   readonly state: 'active' | 'leaving' | 'removed';
   /** The node's {@link COMMAND_LEVEL}. */
   readonly commandLevel?: number | undefined;
+  /** Number of shards of the node, if it has several. */
+  readonly shards?: number | undefined;
+  /** URL of this shard alone, if the node has several. */
+  readonly directUrl?: string | undefined;
 }
 
 /** A replication group and its planned members. Its leader works towards this plan, one safe step at a time. */
@@ -71,6 +74,8 @@ export interface GroupDocument {
    */
   readonly founders: readonly MemberId[];
   readonly forming: boolean;
+  /** Whether namespaces without a document live here, so that a restore can count the home groups. */
+  readonly isHome?: boolean | undefined;
 }
 
 export interface Retention {
@@ -112,6 +117,11 @@ export interface NamespaceDocument {
   readonly erasing: readonly GroupId[];
   /** Groups that hold no rows of it any more, while files of their members may still hold bytes of it. */
   readonly scrubbing: readonly Scrubbing[];
+  /**
+   * Groups of the same placement that served it before. They hold no rows of it, but their files and snapshots may. These
+   * are only rewritten when the namespace leaves the placement.
+   */
+  readonly visited: readonly GroupId[];
 }
 
 /** Requires the members of a group to erase from their disks everything that its log has removed up to this entry. */
@@ -131,31 +141,26 @@ export const NO_SETTINGS: NamespaceSettings = {
 };
 
 /** Returns the document of a namespace that was never configured. */
-export function neverPlaced(ns: string): NamespaceDocument {
+export function neverPlaced(ns: string, home: GroupId): NamespaceDocument {
   return {
     ns,
     settings: NO_SETTINGS,
     dropped: false,
-    group: DEFAULT_GROUP,
+    group: home,
     generation: 0,
     movingTo: undefined,
     erasing: [],
     scrubbing: [],
+    visited: [],
   };
 }
 
 export function nodeBody(node: NodeDocument): string {
-  const {
-    name,
-    region,
-    host,
-    port,
-    httpUrl: http_url,
-    incarnation,
-    state,
-    commandLevel: command_level,
-  } = node;
-  return JSON.stringify({ name, region, host, port, http_url, incarnation, state, command_level });
+  const { name, region, host, port, httpUrl, incarnation, state, commandLevel, shards, directUrl } = node;
+  return JSON.stringify({
+    ...{ name, region, host, port, http_url: httpUrl, incarnation, state },
+    ...{ command_level: commandLevel, shards, direct_url: directUrl },
+  });
 }
 
 export function groupBody(group: GroupDocument): string {
@@ -169,13 +174,14 @@ export function groupBody(group: GroupDocument): string {
     learners,
     founders,
     forming,
+    home: group.isHome,
   });
 }
 
 export function namespaceBody(document: NamespaceDocument): string {
-  const { settings, dropped, group, generation, movingTo, erasing, scrubbing } = document;
+  const { settings, dropped, group, generation, movingTo, erasing, scrubbing, visited } = document;
   const moving_to = movingTo ?? null;
-  return JSON.stringify({ settings, dropped, group, generation, moving_to, erasing, scrubbing });
+  return JSON.stringify({ settings, dropped, group, generation, moving_to, erasing, scrubbing, visited });
 }
 
 interface StoredObject {
@@ -199,6 +205,8 @@ export function nodeDocument({ id, body }: StoredObject): NodeDocument {
     incarnation: body['incarnation'] as string,
     state: body['state'] as NodeDocument['state'],
     commandLevel: body['command_level'] as number | undefined,
+    shards: body['shards'] as number | undefined,
+    directUrl: body['direct_url'] as string | undefined,
   };
 }
 
@@ -213,6 +221,7 @@ export function groupDocument({ id, body }: StoredObject): GroupDocument {
     learners: body['learners'] as MemberId[],
     founders: body['founders'] as MemberId[],
     forming: body['forming'] as boolean,
+    isHome: body['home'] as boolean | undefined,
   };
 }
 
@@ -227,6 +236,7 @@ export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument
     movingTo: body['moving_to'] === null ? undefined : groupId(body['moving_to'] as number),
     erasing: body['erasing'] as GroupId[],
     scrubbing: (body['scrubbing'] as Scrubbing[] | undefined) ?? [],
+    visited: (body['visited'] as GroupId[] | undefined) ?? [],
   };
 }
 

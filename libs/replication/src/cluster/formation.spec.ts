@@ -36,6 +36,7 @@ class Boot {
     nodes: readonly ConfiguredNode[],
   ) {
     this.formation = new Formation({
+      homeGroups: 1,
       name: name as NodeName,
       incarnation,
       nodes,

@@ -35,6 +35,8 @@ export interface FormationOptions {
   readonly name: NodeName;
   readonly incarnation: string;
   readonly nodes: readonly ConfiguredNode[];
+  /** The cluster gets the smallest number of home groups that any initial member is configured with. */
+  readonly homeGroups: number;
   readonly introductions: Introductions;
   readonly clock: Clock;
   readonly digest: Digest;
@@ -61,10 +63,14 @@ export class KnownUnderAnotherDisk extends Error {
  * its old id: the others have recorded its old incarnation, and the votes and entries that it acknowledged are lost.
  */
 export class Formation {
-  private readonly met = new Map<NodeName, Pick<FoundingMember, 'incarnation' | 'commandLevel'>>();
+  private readonly met = new Map<
+    NodeName,
+    Pick<FormResponse, 'incarnation' | 'commandLevel' | 'homeGroups'>
+  >();
 
   constructor(private readonly options: FormationOptions) {
-    this.met.set(options.name, { incarnation: options.incarnation, commandLevel: COMMAND_LEVEL });
+    const { name, incarnation, homeGroups } = options;
+    this.met.set(name, { incarnation, homeGroups, commandLevel: COMMAND_LEVEL });
   }
 
   /** Returns this node's response to another initial member; `formed` is set once this node has an identity. */
@@ -75,8 +81,13 @@ export class Formation {
       name: this.options.name,
       incarnation: this.options.incarnation,
       commandLevel: COMMAND_LEVEL,
+      homeGroups: this.options.homeGroups,
       nodes: nodeList(this.options.nodes),
-      formed: identity && { clusterId: identity.clusterId, founders: identity.founders },
+      formed: identity && {
+        clusterId: identity.clusterId,
+        founders: identity.founders,
+        homeGroups: identity.homeGroups,
+      },
     });
   }
 
@@ -91,7 +102,8 @@ export class Formation {
         const formed = await this.meet(node);
         if (formed !== undefined) return formed;
       }
-      if (this.met.size === nodes.length) return this.identity(this.founders());
+      const homeGroups = Math.min(...[...this.met.values()].map((one) => one.homeGroups ?? 1));
+      if (this.met.size === nodes.length) return this.identity(this.founders(), homeGroups);
       const missing = nodes.filter(({ name }) => !this.met.has(name)).map(({ name }) => name);
       if (missing.join(', ') !== waitingFor)
         onProgress(`waiting for initial members: ${(waitingFor = missing.join(', '))}`);
@@ -122,7 +134,7 @@ export class Formation {
     }
     const self = answer.formed.founders.find((founder) => founder.name === name);
     if (self?.incarnation !== incarnation) throw new KnownUnderAnotherDisk(name);
-    return this.identity(this.withOwnAddresses(answer.formed.founders));
+    return this.identity(this.withOwnAddresses(answer.formed.founders), answer.formed.homeGroups);
   }
 
   private withOwnAddresses(founders: readonly FoundingMember[]): readonly FoundingMember[] {
@@ -139,15 +151,25 @@ export class Formation {
     });
   }
 
-  private identity(founders: readonly FoundingMember[]): NodeIdentity {
+  private identity(founders: readonly FoundingMember[], homeGroups = 1): NodeIdentity {
     const { name, incarnation, digest } = this.options;
     const self = founders.find((founder) => founder.name === name);
     if (self === undefined)
       throw new StateError('conflict', `CLUSTER_NODES does not contain this node, ${name}; add it.`);
-    const clusterId = digest(
-      new TextEncoder().encode(founders.map((one) => `${one.name} ${one.incarnation}`).join('\n')),
-    ).slice(0, 32);
-    return { clusterId, member: self.member, name, incarnation, founders, founder: true, begun: false };
+    const lines = founders.map((one) => `${one.name} ${one.incarnation}`);
+    // Nodes that disagree about this number would route differently, so they must not accept each other.
+    if (homeGroups > 1) lines.push(`${homeGroups} groups`);
+    const clusterId = digest(new TextEncoder().encode(lines.join('\n'))).slice(0, 32);
+    return {
+      clusterId,
+      member: self.member,
+      name,
+      incarnation,
+      founders,
+      founder: true,
+      begun: false,
+      homeGroups,
+    };
   }
 }
 
@@ -166,7 +188,7 @@ export async function join(
         const body = await on.introductions.ask(address, PeerKind.join, request, {
           timeoutMs: ASK_TIMEOUT_MS * 5,
         });
-        const { clusterId, member, peers } = decodeBody<JoinResponse>(body, JOIN_FIELDS);
+        const { clusterId, member, peers, homeGroups } = decodeBody<JoinResponse>(body, JOIN_FIELDS);
         const { name, incarnation } = question;
         return {
           clusterId,
@@ -176,6 +198,7 @@ export async function join(
           founders: peers,
           founder: false,
           begun: false,
+          homeGroups,
         };
       } catch (error) {
         const failure = `${address.host}:${address.port} rejected the join request: ${error instanceof Error ? error.message : String(error)}`;

@@ -2,7 +2,7 @@ import { groupId, memberId, type GroupId, type LogIndex, type MemberId, type Nod
 import type { Versioned } from './directory';
 import { NO_SETTINGS, type GroupDocument, type NamespaceDocument, type NodeDocument } from './documents';
 import { ENDED, cannotBegin, hasEnded, hasLostQuorum, isAbandoned, isServing } from './groups-in-use';
-import { groupOfPlacement } from '../namespaces/namespace-placement';
+import { groupsOfPlacement } from '../namespaces/namespace-placement';
 
 /**
  * Goal: a group that no namespace needs and no node may hold does not prevent a node from leaving; a group that is
@@ -28,7 +28,7 @@ const namespaceIn = (group: GroupId, changes: Partial<NamespaceDocument> = {}) =
       'agent://a',
       {
         ...{ ns: 'agent://a', settings: NO_SETTINGS, dropped: false, group, generation: 1 },
-        ...{ movingTo: undefined, erasing: [], scrubbing: [], ...changes, ...VERSION },
+        ...{ movingTo: undefined, erasing: [], scrubbing: [], visited: [], ...changes, ...VERSION },
       },
     ],
   ]);
@@ -72,7 +72,7 @@ test('it stays ended when nodes join its region later, and its placement gets an
   const later = nodesOf([3, 'ap', 'removed'], [4, 'ap', 'active']);
   const groups = new Map([[GROUP, pinned(3)]]);
   expect(hasEnded(pinned(3), { nodes: later, namespaces: NO_NAMESPACES })).toBe(true);
-  expect(groupOfPlacement(pinned(3), { groups, nodes: later, namespaces: NO_NAMESPACES })).toBeUndefined();
+  expect(groupsOfPlacement(pinned(3), { groups, nodes: later, namespaces: NO_NAMESPACES })).toEqual([]);
   const half = nodesOf([3, 'ap', 'removed'], [4, 'ap', 'active'], [5, 'ap', 'active']);
   expect(hasEnded(pinned(3, 4), { nodes: half, namespaces: NO_NAMESPACES })).toBe(true);
   expect(hasEnded(pinned(3, 4, 5), { nodes: half, namespaces: NO_NAMESPACES })).toBe(false);
@@ -96,7 +96,7 @@ test('a group that lost a majority of its initial members before it started is n
   const moving = namespaceIn(ELSEWHERE, { movingTo: GROUP });
   expect(hasEnded(replanned, { nodes, namespaces: NO_NAMESPACES })).toBe(true);
   expect(hasEnded(replanned, { nodes, namespaces: moving })).toBe(false);
-  expect(groupOfPlacement(replanned, { groups, nodes, namespaces: moving })).toBeUndefined();
+  expect(groupsOfPlacement(replanned, { groups, nodes, namespaces: moving })).toEqual([]);
 });
 
 test('a group that was ended gets no namespace again, even if one was placed there at that moment', () => {
@@ -105,7 +105,7 @@ test('a group that was ended gets no namespace again, even if one was placed the
   const groups = new Map([[GROUP, ended]]);
   const placed = namespaceIn(ELSEWHERE, { movingTo: GROUP });
   expect(hasEnded(ended, { nodes, namespaces: NO_NAMESPACES })).toBe(true);
-  expect(groupOfPlacement(ended, { groups, nodes, namespaces: placed })).toBeUndefined();
+  expect(groupsOfPlacement(ended, { groups, nodes, namespaces: placed })).toEqual([]);
 
   // While the namespace is placed there, voters are planned for the group, but no node starts it again.
   const replanned = { ...ended, voters: [memberId(3)] };

@@ -1,14 +1,13 @@
 import { META_GROUP, type GroupId } from '#contracts';
-import { DEFAULT_GROUP } from './default-group';
 import type { Directory } from './directory';
 import type { GroupDocument } from './documents';
 import { allowedNodes } from './placement';
 
-type Documents = Pick<Directory, 'nodes' | 'namespaces'>;
+type Documents = Pick<Directory, 'nodes' | 'namespaces'> & Partial<Pick<Directory, 'homeGroups'>>;
 
 /** Whether a group serves a namespace, or one is moving to it: losing the group would then lose data. */
-export function isServing(group: GroupId, { namespaces }: Pick<Documents, 'namespaces'>): boolean {
-  if (group === META_GROUP || group === DEFAULT_GROUP) return true;
+export function isServing(group: GroupId, { namespaces, homeGroups = 1 }: Omit<Documents, 'nodes'>): boolean {
+  if (group === META_GROUP || group <= homeGroups) return true;
   for (const one of namespaces.values()) if (one.group === group || one.movingTo === group) return true;
   return false;
 }

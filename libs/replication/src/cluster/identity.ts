@@ -23,6 +23,8 @@ export interface NodeIdentity {
   readonly founder: boolean;
   /** Whether the log contains the first groups. From then on, a log without any group means that the log was lost. */
   readonly begun: boolean;
+  /** Number of groups that the cluster was formed with; 1 if absent. It never changes. */
+  readonly homeGroups?: number | undefined;
 }
 
 export interface IdentityStore {

@@ -17,6 +17,7 @@ import {
   type NodeDocument,
 } from './documents';
 import type { Versioned } from './directory';
+import { DEFAULT_GROUP } from './default-group';
 
 const TIMEOUT_MS = 5_000;
 
@@ -56,11 +57,11 @@ export class MetaWriter {
     });
   }
 
-  async writeGroup(group: GroupDocument | Versioned<GroupDocument>): Promise<void> {
+  async writeGroup(...groups: readonly (GroupDocument | Versioned<GroupDocument>)[]): Promise<void> {
     await this.write({
       kind: 'write',
       ns: META_NAMESPACES.groups,
-      operations: [document(String(group.group), groupBody(group), versionOf(group))],
+      operations: groups.map((group) => document(String(group.group), groupBody(group), versionOf(group))),
     });
   }
 
@@ -94,7 +95,7 @@ export class MetaWriter {
 
   /** A node is about to be removed: rejects placements that were decided before this and are not written yet. */
   async markRemoval(): Promise<void> {
-    const bodyJson = namespaceBody({ ...neverPlaced(REMOVALS_MARK), dropped: true });
+    const bodyJson = namespaceBody({ ...neverPlaced(REMOVALS_MARK, DEFAULT_GROUP), dropped: true });
     await this.write({
       kind: 'write',
       ns: META_NAMESPACES.namespaces,

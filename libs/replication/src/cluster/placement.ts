@@ -1,24 +1,32 @@
 import type { MemberId } from '#contracts';
 import type { GroupDocument, NodeDocument } from './documents';
+import { shardOf } from './shards';
 
 /** Maximum number of voters in the meta group; all other nodes follow it as learners. */
 export const META_VOTERS = 5;
 
 /**
  * Chooses the voters of a group: its current voters if they are still allowed, then nodes in the regions with the
- * fewest voters. Ties are decided by the member id, so that all nodes with the same documents get the same result.
+ * fewest voters. Ties go to the node that votes in the fewest of the `siblings`, the other groups of the placement, and
+ * then to the lowest member id. So all nodes with the same documents get the same result.
  */
 export function planVoters(
   group: Pick<GroupDocument, 'regions' | 'replicas' | 'voters'>,
   nodes: Iterable<NodeDocument>,
+  siblings: readonly Pick<GroupDocument, 'voters'>[] = [],
 ): readonly MemberId[] {
   const allowed = allowedNodes(group, nodes);
+  const votes = ({ member }: NodeDocument): number =>
+    siblings.filter(({ voters }) => voters.includes(member)).length;
   const chosen = allowed.filter(({ member }) => group.voters.includes(member)).slice(0, group.replicas);
   while (chosen.length < group.replicas) {
     const rest = allowed.filter((node) => !chosen.includes(node));
     const heldIn = (region: string): number => chosen.filter((node) => node.region === region).length;
     const [next] = rest.sort(
-      (left, right) => heldIn(left.region) - heldIn(right.region) || left.member - right.member,
+      (left, right) =>
+        heldIn(left.region) - heldIn(right.region) ||
+        votes(left) - votes(right) ||
+        left.member - right.member,
     );
     if (next === undefined) break;
     chosen.push(next);
@@ -80,7 +88,12 @@ export function planMeta(
   nodes: readonly NodeDocument[],
   lost: ReadonlySet<MemberId> = new Set(),
 ): Pick<GroupDocument, 'voters' | 'learners'> {
-  const voters = planAround(lost, { regions: undefined, replicas: META_VOTERS, voters: current }, nodes);
+  const firstShards = nodes.filter(({ name }) => shardOf(name) === 0);
+  const voters = planAround(
+    lost,
+    { regions: undefined, replicas: META_VOTERS, voters: current },
+    firstShards,
+  );
   const learners = nodes
     .filter(({ state, member }) => state !== 'removed' && !voters.includes(member))
     .map(({ member }) => member);

@@ -20,13 +20,14 @@ import {
 } from '../cluster/documents';
 import { cannotBegin } from '../cluster/groups-in-use';
 import type { MetaWriter } from '../cluster/meta-writer';
-import { groupOfPlacement, nextGroup, placementOf, type Placement } from './namespace-placement';
+import { groupsOfPlacement, nextGroup, placementOf, type Placement } from './namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../cluster/placement';
 import type { NodeStatus } from '../node/node-status';
 import { noLeader } from '../replica/pending-requests';
 import type { NamespaceMover } from './moves/namespace-mover';
 import type { Clock, Network } from '../ports';
-import { DEFAULT_GROUP } from '../cluster/default-group';
+import { DEFAULT_GROUP, hashOf } from '../cluster/default-group';
+import { SCALING_LEVEL, onePerNode } from '../cluster/shards';
 
 export interface NamespaceAdminOptions {
   readonly member: MemberId;
@@ -89,6 +90,39 @@ export class NamespaceAdmin implements NamespaceOperations {
     return true;
   }
 
+  async move(ns: string, to: GroupId): Promise<void> {
+    const { directory, writer } = this.options;
+    refuseReserved(ns);
+    await writer.refreshed();
+    const defaults = await this.defaults();
+    const { removals } = directory;
+    const { settings, dropped } = this.documentOf(ns);
+    const groups = groupsOfPlacement(placementOf(settings, defaults), directory).map(({ group }) => group);
+    if (!groups.includes(to)) {
+      const detail = `Group ${to} is not in the placement of the namespace. Choose one of: ${groups.join(', ')}.`;
+      throw new StateError('invalid_request', detail);
+    }
+    if (directory.commandLevel < SCALING_LEVEL) {
+      throw new StateError(
+        'not_ready',
+        'Every node must run this release. Finish the upgrade, then try again.',
+      );
+    }
+    await writer.placeNamespace(await this.next(ns, settings, { group: to, dropped }), removals);
+  }
+
+  /** Adds another group to the placement of a group, and returns its id. */
+  async addSibling({ regions, replicas, readReplicas, retention }: GroupDocument): Promise<GroupId> {
+    const document = this.newGroup({ regions, replicas, readReplicas, retention });
+    await this.options.writer.writeGroup(document);
+    return document.group;
+  }
+
+  private documentOf(ns: string): NamespaceDocument {
+    const { directory } = this.options;
+    return directory.namespaces.get(ns) ?? { ...neverPlaced(ns, directory.homeOf(ns)), dropped: true };
+  }
+
   /** Assigns another group to a namespace whose target group will never start. */
   async placeAgain(ns: string): Promise<void> {
     const document = this.options.directory.namespaces.get(ns);
@@ -106,9 +140,7 @@ export class NamespaceAdmin implements NamespaceOperations {
 
   /** Writes the settings of a namespace, and its group. Each attempt calls `wanted` with the newest documents. */
   private async decide(ns: string, wanted: () => NamespaceSettings, dropped: boolean): Promise<void> {
-    if (ns.startsWith(RESERVED_NAMESPACE_PREFIX)) {
-      throw new StateError('namespace_denied', `Namespaces under ${RESERVED_NAMESPACE_PREFIX} are reserved.`);
-    }
+    refuseReserved(ns);
     for (let attempt = 1; ; attempt++) {
       await this.options.writer.refreshed();
       const defaults = await this.defaults();
@@ -116,7 +148,7 @@ export class NamespaceAdmin implements NamespaceOperations {
       const settings = wanted();
       this.refuseUnknownRegions(settings);
       try {
-        const group = await this.groupFor(settings, defaults);
+        const group = await this.groupFor(ns, settings, defaults);
         if (group !== undefined) {
           const document = await this.next(ns, settings, { group, dropped });
           return await this.options.writer.placeNamespace(document, removals);
@@ -138,7 +170,7 @@ export class NamespaceAdmin implements NamespaceOperations {
   ): Promise<NamespaceDocument | Versioned<NamespaceDocument>> {
     const { namespaces, groups, nodes } = this.options.directory;
     const known = namespaces.get(ns);
-    let document: NamespaceDocument = known ?? neverPlaced(ns);
+    let document: NamespaceDocument = this.documentOf(ns);
     if (document.group !== group && document.erasing.includes(group)) {
       throw new StateError(
         'conflict',
@@ -152,18 +184,24 @@ export class NamespaceAdmin implements NamespaceOperations {
     return { ...document, settings, dropped, movingTo: document.group === group ? undefined : group };
   }
 
-  /** Returns the group of the requested placement; `undefined` if it has only just been created. */
-  private async groupFor(settings: NamespaceSettings, defaults: GroupDocument): Promise<GroupId | undefined> {
+  /** Chooses a group of the requested placement; `undefined` if the first one has only just been created. */
+  private async groupFor(
+    ns: string,
+    settings: NamespaceSettings,
+    defaults: GroupDocument,
+  ): Promise<GroupId | undefined> {
     const { directory, writer } = this.options;
     const placement = placementOf(settings, defaults);
-    const known = groupOfPlacement(placement, directory);
-    if (known !== undefined) return known.group;
+    const groups = groupsOfPlacement(placement, directory).map(({ group }) => group);
+    const { group, movingTo = group } = this.documentOf(ns);
+    const preferred = [movingTo, group, directory.homeOf(ns)].find((one) => groups.includes(one));
+    if (groups.length > 0) return preferred ?? groups[hashOf(ns) % groups.length];
     await writer.writeGroup(this.newGroup(placement));
     return undefined;
   }
 
   /**
-   * Returns the group of all namespaces without a region pin. A new cluster serves requests before its first leader has
+   * Returns the first group of the default placement. A new cluster serves requests before its first leader has
    * written this document, and those of the nodes before it; so this waits for it.
    */
   private async defaults(): Promise<GroupDocument> {
@@ -181,10 +219,16 @@ export class NamespaceAdmin implements NamespaceOperations {
   /** Plans a group. The connected nodes among its first voters start it; the others join later. */
   private newGroup(placement: Placement): GroupDocument {
     const { directory, network, member } = this.options;
-    const nodes = allowedNodes(placement, directory.nodes.values());
+    const group = nextGroup(directory.groups);
+    const { candidates } = onePerNode({ group, voters: [], learners: [] }, [...directory.nodes.values()]);
+    const nodes = allowedNodes(placement, candidates);
     const isThere = (one: MemberId): boolean => one === member || network.connected(one);
     const present = nodes.filter((node) => isThere(node.member));
-    const founders = planVoters({ ...placement, voters: [] }, present);
+    const founders = planVoters(
+      { ...placement, voters: [] },
+      present,
+      groupsOfPlacement(placement, directory),
+    );
     if (founders.length === 0) {
       throw new StateError('not_ready', 'No node in these regions is connected; try again.', {
         retry_after: 1,
@@ -192,7 +236,7 @@ export class NamespaceAdmin implements NamespaceOperations {
     }
     const voters = planVoters({ ...placement, voters: founders }, nodes);
     const learners = planReadReplicas({ ...placement, learners: [] }, voters, nodes);
-    return { ...placement, group: nextGroup(directory.groups), voters, learners, founders, forming: true };
+    return { ...placement, group, voters, learners, founders, forming: true };
   }
 
   private refuseUnknownRegions({ regions, readReplicas }: NamespaceSettings): void {
@@ -258,4 +302,9 @@ export class NamespaceAdmin implements NamespaceOperations {
   private pause(): Promise<void> {
     return new Promise((resolve) => this.options.clock.after(LOOK_AGAIN_MS, resolve));
   }
+}
+
+function refuseReserved(ns: string): void {
+  if (!ns.startsWith(RESERVED_NAMESPACE_PREFIX)) return;
+  throw new StateError('namespace_denied', `Namespaces under ${RESERVED_NAMESPACE_PREFIX} are reserved.`);
 }

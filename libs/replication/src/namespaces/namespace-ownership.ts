@@ -1,12 +1,12 @@
 import { META_GROUP, type GroupId, type OwnershipCommand, type OwnershipState } from '#contracts';
 import { readNamespace, type StateReader, type Ownership } from '#state-machine';
-import { DEFAULT_GROUP } from '../cluster/default-group';
+import { homeOf } from '../cluster/default-group';
 
 /**
  * The namespaces that a replica's group serves. The applied entries decide that. A leader already refuses writes from
  * the moment that it proposes a change, so that no write of a namespace follows its freeze in the log.
  *
- * The default group serves every namespace without an entry here; other groups serve only those that were moved in.
+ * A namespace without an entry here is served by its home group only.
  */
 export class NamespaceOwnership {
   /** By namespace, the generation of the last freeze or handover that this leader has proposed. */
@@ -16,6 +16,7 @@ export class NamespaceOwnership {
   constructor(
     private readonly group: GroupId,
     private applied: ReadonlyMap<string, Ownership>,
+    private readonly homeGroups = 1,
   ) {
     this.unserved = unservedOf(applied);
   }
@@ -73,7 +74,7 @@ export class NamespaceOwnership {
   private stateOf(ns: string): OwnershipState {
     const known = this.applied.get(ns);
     if (known !== undefined) return known.state;
-    return this.group === DEFAULT_GROUP || this.group === META_GROUP ? 'owned' : 'released';
+    return this.group === homeOf(ns, this.homeGroups) || this.group === META_GROUP ? 'owned' : 'released';
   }
 }
 

@@ -4,7 +4,7 @@ import type { Directory, Versioned } from '../cluster/directory';
 import type { GroupDocument, NamespaceSettings } from '../cluster/documents';
 import { cannotBegin, hasEnded, wasEnded } from '../cluster/groups-in-use';
 
-/** Determines the group of a namespace: namespaces with the same placement share one. */
+/** Determines the groups that may serve a namespace. */
 export type Placement = Pick<GroupDocument, 'regions' | 'replicas' | 'readReplicas' | 'retention'>;
 
 /** Returns the placement that settings ask for. Missing settings are taken from the default placement. */
@@ -21,18 +21,19 @@ export function placementOf(
   };
 }
 
-/** Returns the group of a placement, unless it does not exist, can't start or has ended. */
-export function groupOfPlacement(
+/** Returns the groups of a placement, except those that can't start or have ended. */
+export function groupsOfPlacement(
   placement: Placement,
   directory: Pick<Directory, 'groups' | 'nodes' | 'namespaces'>,
-): Versioned<GroupDocument> | undefined {
-  const wanted = keyOf(placement);
-  for (const group of directory.groups.values()) {
-    if (group.group === META_GROUP || keyOf(group) !== wanted) continue;
-    const isUsable = !cannotBegin(group, directory.nodes) && !wasEnded(group);
-    if (isUsable && !hasEnded(group, directory)) return group;
-  }
-  return undefined;
+): readonly Versioned<GroupDocument>[] {
+  return [...directory.groups.values()].filter((group) => {
+    if (group.group === META_GROUP || !isSamePlacement(group, placement)) return false;
+    return !cannotBegin(group, directory.nodes) && !wasEnded(group) && !hasEnded(group, directory);
+  });
+}
+
+export function isSamePlacement(one: Placement | undefined, other: Placement | undefined): boolean {
+  return one !== undefined && other !== undefined && keyOf(one) === keyOf(other);
 }
 
 export function nextGroup(groups: Directory['groups']): GroupId {

@@ -1,5 +1,4 @@
 import { META_GROUP, type GroupId, type MemberId } from '#contracts';
-import { DEFAULT_GROUP } from '../cluster/default-group';
 import type { Directory } from '../cluster/directory';
 
 /**
@@ -8,7 +7,7 @@ import type { Directory } from '../cluster/directory';
  */
 export class RegionPolicy {
   constructor(
-    private readonly directory: Pick<Directory, 'groups' | 'nodes'>,
+    private readonly directory: Pick<Directory, 'groups' | 'nodes' | 'isHome'>,
     private readonly self: { readonly member: MemberId; readonly region: string },
   ) {}
 
@@ -19,7 +18,7 @@ export class RegionPolicy {
   allows(group: GroupId, member: MemberId): boolean {
     const document = this.directory.groups.get(group);
     // Without a document, the regions of the group are unknown, so nothing of it may be sent.
-    if (document === undefined) return group === DEFAULT_GROUP || group === META_GROUP;
+    if (document === undefined) return this.directory.isHome(group) || group === META_GROUP;
     const { regions } = document;
     if (regions === undefined) return true;
     const region = this.regionOf(member);

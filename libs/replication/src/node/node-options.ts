@@ -14,6 +14,7 @@ import type { EntryName } from '../replica/entry-name';
 import type { ReplicaLimits } from '../replica/replica';
 import type { WriteTracer } from '../requests/write-tracer';
 import type { WatchBus } from '../watch-source/watch-bus';
+import type { BalancerMode } from '../balance/reports';
 
 export interface NodeOptions {
   readonly identity: NodeIdentity;
@@ -43,6 +44,8 @@ export interface NodeOptions {
   readonly addressOverrides: ReadonlyMap<string, { readonly host: string; readonly port: number }>;
   /** Number of voters in the default placement, if this node creates it. */
   readonly defaultReplicas: number;
+  /** Applies while this node leads the meta group; `all` if absent. */
+  readonly balancer?: BalancerMode;
   readonly tickMs: number;
   readonly raft: Omit<RaftConfig, 'id' | 'random' | 'mayLead'>;
   readonly replicaLimits: ReplicaLimits;
@@ -121,8 +124,10 @@ export interface NodeTuning {
   readonly stopGraceMs: number;
   /** A node that is unreachable for this long loses its replicas to other nodes, if there are any. */
   readonly nodeLostMs: number;
-  /** Interval between checks of the distribution of leaders. Each check moves at most one of them. */
+  /** Interval between two checks of the balancer. */
   readonly balanceMs: number;
+  /** The balancer moves no namespace out of a group with fewer writes. */
+  readonly busyWritesPerSecond: number;
   readonly snapshotChunkBytes: number;
   /** A snapshot transfer is closed if its receiver sends no request for this long. */
   readonly snapshotIdleMs: number;
@@ -139,6 +144,7 @@ export const NODE_TUNING: NodeTuning = {
   stopGraceMs: 4_000,
   nodeLostMs: 120_000,
   balanceMs: 5_000,
+  busyWritesPerSecond: 1_000,
   snapshotChunkBytes: 262_144,
   snapshotIdleMs: 10_000,
   snapshotChunkTimeoutMs: 5_000,

@@ -1,6 +1,6 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { ClusterAdmin } from '../cluster/cluster-admin';
-import { DEFAULT_GROUP } from '../cluster/default-group';
+import { Balancer } from '../balance/balancer';
 import type { Driver } from '../replica/driver';
 import { DataEraser } from '../namespaces/data-eraser';
 import type { Forwarding } from '../requests/forwarding';
@@ -28,7 +28,7 @@ export interface NodeParts {
 
 export function reconcilerOf(
   { identity, network, clock, defaultReplicas, observer }: NodeOptions,
-  { nodeLostMs, balanceMs }: NodeTuning,
+  { nodeLostMs }: NodeTuning,
   { driver, directory, writer, admin, placements }: NodeParts,
 ): ClusterReconciler {
   return new ClusterReconciler({
@@ -36,16 +36,25 @@ export function reconcilerOf(
     directory,
     writer,
     founders: identity.founders,
-    defaultGroup: DEFAULT_GROUP,
     defaultReplicas,
     gather: () => admin.gather(),
     ask: (member) => admin.ask(member),
     lost: new LostNodes({ member: identity.member, directory, network, clock, graceMs: nodeLostMs }),
-    clock,
-    balanceMs,
-    handOver: (handover) => admin.askToHandOver(handover),
     placeAgain: (ns) => placements.admin(writer, () => admin.gather()).placeAgain(ns),
     onError: (error) => observer.warning('cluster maintenance failed; retrying', error),
+  });
+}
+
+export function balancerOf(
+  { balancer: mode = 'all', clock, observer }: NodeOptions,
+  tuning: NodeTuning,
+  { directory, writer, admin, placements }: NodeParts,
+  { operations: snapshots }: NodeSnapshots,
+): Balancer {
+  return new Balancer({
+    ...{ ...tuning, mode, clock, directory, writer, admin, snapshots },
+    namespaces: placements.admin(writer, () => admin.gather()),
+    onError: (error) => observer.warning('balancing the load failed; retrying', error),
   });
 }
 
@@ -69,6 +78,10 @@ export function snapshotsOf(
     groups: () => directory.groups.keys(),
     holders,
     nameOf: (member) => directory.nodes.get(member)?.name ?? `member ${member}`,
+    isPlannedHere: (group) => {
+      const { voters = [], learners = [] } = directory.groups.get(group) ?? {};
+      return [...voters, ...learners].some((member) => directory.isOnThisNode(member));
+    },
     leadsMeta: () => writer.leads,
     isAwaited: async () => {
       const isErasing = [...directory.unsettled()].some(({ scrubbing }) => scrubbing.length > 0);

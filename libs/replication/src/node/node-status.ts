@@ -1,5 +1,6 @@
 import type { CommitSeq, GroupId, LogIndex, MemberId, Term } from '#contracts';
 import type { ConfState, Role } from '#raft';
+import type { BalanceStatus } from '../balance/reports';
 
 export interface ReplicaStatus {
   readonly group: GroupId;
@@ -19,7 +20,7 @@ export interface ReplicaStatus {
 }
 
 /** A node's own status report (`PeerKind.status`). */
-export interface NodeStatus {
+export interface NodeStatus extends Partial<BalanceStatus> {
   readonly member: MemberId;
   /** The region that the node was started with. */
   readonly region: string;

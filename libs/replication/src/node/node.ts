@@ -28,7 +28,16 @@ import { refuseOutsideRegions } from '../namespaces/region-change';
 import { MetaWriter } from '../cluster/meta-writer';
 import { Placements } from '../namespaces/placements';
 import type { NodeSnapshots } from '../backup/node-snapshots';
-import { housekeepingOf, reconcilerOf, receiverOf, dataEraserOf, snapshotsOf } from './node-parts';
+import type { Balancer } from '../balance/balancer';
+import { LoadMeter } from '../balance/load-meter';
+import {
+  balancerOf,
+  housekeepingOf,
+  reconcilerOf,
+  receiverOf,
+  dataEraserOf,
+  snapshotsOf,
+} from './node-parts';
 import {
   electionTimeoutMs,
   leaderPatienceMs,
@@ -47,7 +56,7 @@ import type { Replica } from '../replica/replica';
 import { ReplicaHost } from '../replica/replica-host';
 import { ReplicatedEngine } from '../requests/replicated-engine';
 import { StateCorruption } from '../replica/state-corruption';
-import { DEFAULT_GROUP } from '../cluster/default-group';
+import { homeGroupIds } from '../cluster/default-group';
 import type { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
 import { CombinedStreams } from '../streams/combined-streams';
 import { SnapshotSender } from '../replica/snapshots/snapshot-sender';
@@ -70,6 +79,8 @@ export class Node {
   private readonly admission: Admission;
   private readonly writer: MetaWriter;
   private readonly reconciler: ClusterReconciler;
+  private readonly balancer: Balancer;
+  private readonly meter: LoadMeter;
   private readonly relief: DiskRelief;
   private readonly snapshots: NodeSnapshots;
   private readonly housekeeping: Housekeeping;
@@ -81,6 +92,7 @@ export class Node {
   private readonly tuning: NodeTuning;
   private isReleased = false;
   private isOpened = false;
+  private isStopping = false;
 
   static async open(options: NodeOptions): Promise<Node> {
     const { clock, network, identity, maxClockOffsetMs, observer } = options;
@@ -100,7 +112,7 @@ export class Node {
 
   private constructor(private readonly options: NodeOptions & { readonly clock: ComparedClock }) {
     const { clock, log, network, identity, digest } = options;
-    const directory = (this.directory = new Directory(identity.founders));
+    const directory = (this.directory = new Directory(identity.founders, identity.homeGroups, identity.name));
     this.tuning = { ...NODE_TUNING, ...options.tuning };
     const outbox = new Outbox(network);
     const driver = (this.driver = new Driver({
@@ -153,6 +165,11 @@ export class Node {
     const shared = { clusterId, member, driver, directory, network, writer };
     this.admin = new ClusterAdmin({
       ...{ ...shared, region: options.address.region, founders, clock, log },
+      balance: () => ({
+        loads: this.meter.loads,
+        isStopping: this.isStopping,
+        balancer: this.balancer.report,
+      }),
       erasure: () => ({
         forgetting: this.host.isGivingUp || log.holdsForgotten || log.holdsAside,
         awaitsSnapshot: this.dataEraser.awaitsSnapshot && !this.snapshots.isWriting,
@@ -164,6 +181,8 @@ export class Node {
     this.reconciler = reconcilerOf(options, this.tuning, parts);
     this.placements.start(writer, peers, () => this.admin.gather());
     this.snapshots = snapshotsOf(options, { ...parts, forwarding: peers, holders });
+    this.meter = new LoadMeter(clock, this.tuning.balanceMs);
+    this.balancer = balancerOf(options, this.tuning, parts, this.snapshots);
     this.dataEraser = dataEraserOf(options, {
       ...parts,
       host: this.host,
@@ -217,7 +236,8 @@ export class Node {
     this.book.connect();
     if (identity.founder && !identity.begun) {
       const voters = identity.founders.map(({ member }) => member);
-      for (const group of [META_GROUP, DEFAULT_GROUP]) await this.host.open(group, voters);
+      for (const group of [META_GROUP, ...homeGroupIds(this.directory.homeGroups)])
+        await this.host.open(group, voters);
     } else {
       await this.host.removeLeftovers();
       const meta = await this.host.open(META_GROUP);
@@ -244,13 +264,14 @@ export class Node {
       log,
       stores,
       replica: {
-        ...{ random, raft, limits, digest },
         tracer: options.tracer,
+        ...{ random, raft, limits, digest, homeGroups: this.directory.homeGroups },
         isSkipped: (group, entry) => this.isSkipped(group, entry),
         mayLead: (member, voters) => options.clock.mayLead(member, voters),
       },
       onChanges: (replica, changes) => {
         if (replica.group === META_GROUP) this.directoryChanged(replica, changes);
+        else this.meter.count(replica.group, changes);
         this.history.applied(replica, changes);
       },
       onLeader: (group, leader, term) => {
@@ -297,6 +318,7 @@ export class Node {
       snapshots: this.snapshots.operations,
       mismatches: () => this.snapshots.mismatches,
       bus: this.options.bus,
+      onStopping: () => (this.isStopping = true),
       release: () => this.release(),
       stopGraceMs: this.tuning.stopGraceMs,
       leaderPatienceMs: leaderPatienceMs(this.options),
@@ -443,6 +465,8 @@ export class Node {
     this.options.clock.look([...this.driver.all()]);
     this.placements.step();
     this.reconciler.step();
+    this.meter.step();
+    this.balancer.step();
     this.history.look();
     this.claims.look();
     this.dataEraser.step();

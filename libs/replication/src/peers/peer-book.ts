@@ -7,15 +7,16 @@ import {
   type StandingResponse,
 } from '../cluster/cluster-messages';
 import type { Directory } from '../cluster/directory';
-import { COMMAND_LEVEL, type NodeDocument } from '../cluster/documents';
+import { COMMAND_LEVEL, nodeBody, type NodeDocument } from '../cluster/documents';
 import type { Introductions } from '../cluster/formation';
 import type { NodeIdentity } from '../cluster/identity';
 import type { MetaWriter } from '../cluster/meta-writer';
 import type { Clock, Network } from '../ports';
 import { PeerKind } from './peer-kinds';
+import { nodeOf } from '../cluster/shards';
 
 /** The region and the addresses of this node. */
-export interface NodeAddress {
+export interface NodeAddress extends Pick<NodeDocument, 'shards' | 'directUrl'> {
   readonly region: string;
   readonly host: string;
   readonly port: number;
@@ -68,7 +69,7 @@ export class PeerBook {
       peers
         .filter(({ member }) => member !== identity.member)
         .map(({ member, name, region, host, port }) => {
-          const reach = addressOverrides.get(name) ?? { host, port };
+          const reach = addressOverrides.get(nodeOf(name)) ?? { host, port };
           return { member, name, region, host: reach.host, port: reach.port };
         }),
     );
@@ -111,15 +112,9 @@ export class PeerBook {
     const { directory, identity, address } = this.options;
     const self = directory.nodes.get(identity.member);
     if (self === undefined || self.state !== 'active') return;
-    const { host, port, region, httpUrl } = address;
-    const same =
-      self.host === host &&
-      self.port === port &&
-      self.region === region &&
-      self.httpUrl === httpUrl &&
-      self.commandLevel === COMMAND_LEVEL;
-    if (same) return;
-    await writer.writeNodes([{ ...self, host, port, region, httpUrl, commandLevel: COMMAND_LEVEL }]);
+    const { shards, directUrl } = address;
+    const current = { ...self, ...address, shards, directUrl, commandLevel: COMMAND_LEVEL };
+    if (nodeBody(current) !== nodeBody(self)) await writer.writeNodes([current]);
   }
 }
 
@@ -195,7 +190,7 @@ export class Standing {
       .filter(({ member }) => member !== identity.member)
       .map(({ member, name, host, port }) => ({
         member,
-        ...(addressOverrides.get(name) ?? { host, port }),
+        ...(addressOverrides.get(nodeOf(name)) ?? { host, port }),
       }));
   }
 }

@@ -23,7 +23,7 @@ export interface ReplicaHostOptions {
   readonly stores: StateStores;
   readonly replica: Pick<
     ReplicaOptions,
-    'random' | 'raft' | 'mayLead' | 'limits' | 'digest' | 'isSkipped' | 'tracer'
+    'random' | 'raft' | 'mayLead' | 'limits' | 'digest' | 'isSkipped' | 'tracer' | 'homeGroups'
   >;
   readonly onChanges: (replica: Replica, changes: readonly ChangeBatch[]) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;

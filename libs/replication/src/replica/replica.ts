@@ -51,6 +51,7 @@ export interface ReplicaLimits {
 export interface ReplicaOptions {
   readonly group: GroupId;
   readonly member: MemberId;
+  readonly homeGroups: number;
   readonly log: LogStore;
   readonly store: StateStore;
   readonly random: Random;
@@ -127,7 +128,7 @@ export class Replica {
   constructor(private readonly options: ReplicaOptions) {
     this.group = options.group;
     this.proposals = new PendingProposals((error) => options.onProposalFailed(options.group, error.code));
-    this.ownership = new NamespaceOwnership(options.group, readOwnerships(options.store));
+    this.ownership = new NamespaceOwnership(options.group, readOwnerships(options.store), options.homeGroups);
     this.state = new AppliedState(options.store, {
       group: options.group,
       isSkipped: (entry) => options.isSkipped(options.group, entry),

@@ -15,6 +15,7 @@ import type { GroupDocument, NamespaceSettings, NodeDocument } from '../cluster/
 import type { ReplicaStatus } from '../node/node-status';
 import type { SnapshotOperations } from '../backup/snapshot-operations';
 import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch';
+import type { BalancerReport, GroupLoad } from '../balance/reports';
 
 /** The freshness that a read requires. */
 export type Consistency =
@@ -40,6 +41,8 @@ export interface ClusterView {
   readonly member: MemberId;
   readonly nodes: readonly (NodeDocument & { readonly alive: boolean })[];
   readonly groups: readonly GroupView[];
+  /** `undefined` while the meta group has no reachable leader. */
+  readonly balancer?: BalancerReport | undefined;
 }
 
 export interface GroupView {
@@ -53,6 +56,8 @@ export interface GroupView {
   readonly wanted: Pick<GroupDocument, 'replicas' | 'voters' | 'learners' | 'forming'> | undefined;
   /** Number of configured namespaces that the group serves. */
   readonly namespaces: number;
+  /** Recent writes, as counted by the leader. */
+  readonly load?: GroupLoad | undefined;
 }
 
 /** Operators' requests about the cluster, available on every node. */
@@ -104,6 +109,8 @@ export interface NamespaceOperations {
   setSearch(ns: string, search: SearchSettings): Promise<NamespaceView>;
   /** Removes the settings of a namespace; resolves with `false` if it has none. Rejects as {@link set} does. */
   remove(ns: string): Promise<boolean>;
+  /** Starts to move a namespace to another group of its placement. Rejects as {@link set} does. */
+  move(ns: string, to: GroupId): Promise<void>;
 }
 
 /** Selects namespaces that match any of the patterns, behind the name `after`. */

@@ -64,6 +64,8 @@ export interface ReplicatedEngineOptions {
   readonly streams: CombinedStreams;
   readonly quotas: Quotas;
   readonly tracer?: WriteTracer | undefined;
+  /** The node hands its groups over, and must not get them back. */
+  readonly onStopping: () => void;
   /** Closes the stores, the log and the links, which the creator of the engine has opened. */
   readonly release: () => Promise<void>;
   /** Maximum time that a stop waits for pending requests, in milliseconds. */
@@ -104,7 +106,9 @@ export class ReplicatedEngine implements Engine {
     const { routing, forwarding, directory, identity } = this.options;
     const member = forwarding.leaderOf(routing.groupOf(ns));
     const leader = member === identity.member ? undefined : directory.nodes.get(member);
-    return leader?.httpUrl ? { url: leader.httpUrl, instance: instanceOf(leader) } : undefined;
+    return leader?.httpUrl
+      ? { url: leader.directUrl ?? leader.httpUrl, instance: instanceOf(leader) }
+      : undefined;
   }
 
   async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
@@ -370,6 +374,7 @@ export class ReplicatedEngine implements Engine {
    * may have been active recently, or the chosen one may not have taken over.
    */
   private giveLeadershipAway(): boolean {
+    this.options.onStopping();
     const led = [...this.options.driver.all()].filter(({ leadsOthers }) => leadsOthers);
     for (const replica of led) replica.handLeadershipOver();
     return led.length > 0;

@@ -6,7 +6,7 @@ import {
   type GroupId,
   type NamespacePattern,
 } from '#contracts';
-import { DEFAULT_GROUP } from '../cluster/default-group';
+import { homeGroupIds, nameInHome } from '../cluster/default-group';
 import type { Directory } from '../cluster/directory';
 
 /** Maps namespaces to groups, and decides whether this node may serve them. */
@@ -35,7 +35,10 @@ export interface Routing {
 /** Routes according to the documents of the meta group. */
 export class RouteTable implements Routing {
   constructor(
-    private readonly directory: Pick<Directory, 'namespaces' | 'namespaceChanges' | 'unsettled'>,
+    private readonly directory: Pick<
+      Directory,
+      'namespaces' | 'namespaceChanges' | 'unsettled' | 'homeOf' | 'homeGroups'
+    >,
     private readonly region: string,
     private readonly documents: {
       /** Whether this node has had all documents at some time since it started. */
@@ -48,12 +51,11 @@ export class RouteTable implements Routing {
   groupOf(ns: string): GroupId {
     const document = this.directory.namespaces.get(ns);
     if (document !== undefined) return document.group;
-    return ns.startsWith(RESERVED_NAMESPACE_PREFIX) ? META_GROUP : DEFAULT_GROUP;
+    return ns.startsWith(RESERVED_NAMESPACE_PREFIX) ? META_GROUP : this.directory.homeOf(ns);
   }
 
   groupsWith(patterns: readonly NamespacePattern[]): ReadonlyMap<GroupId, string> {
-    // No namespace is called like this, so the default group serves it.
-    const groups = new Map<GroupId, string>([[DEFAULT_GROUP, '']]);
+    const groups = new Map(homeGroupIds(this.directory.homeGroups).map((home) => [home, nameInHome(home)]));
     for (const [ns, { group }] of this.directory.namespaces) {
       if (!groups.has(group) && matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
     }

@@ -1,5 +1,5 @@
 import type { CommandOutcome, CommitSeq, Operation } from '#contracts';
-import { DEFAULT_GROUP, type ReadResponse } from '#replication';
+import { type ReadResponse } from '#replication';
 import type { HistoryRecorder } from '../linearizability/history';
 import type { ObjectInput, ObjectOutput } from '../linearizability/models/object-model';
 import { bodyJsonOf, someTtl } from './bodies';
@@ -186,11 +186,13 @@ export class Client {
       return { op: 'put', id, type: random.pick(['thing', 'other']), bodyJson, tags: {}, parents: [] };
     });
     const command = { kind: 'write' as const, ns: BATCHES, operations };
-    const request = { ns: BATCHES, operations, knownBefore: tally.highestSeen };
+    // Each group counts its own positions.
+    const sharesPositions = world.homeOf(BATCHES) === world.homeOf(OBJECTS);
+    const request = { ns: BATCHES, operations, knownBefore: sharesPositions ? tally.highestSeen : 0 };
     this.ask(host, 'batch', (timeoutMs) => host.node!.engine.write(command, { timeoutMs }), {
       onResponse: (outcome) => {
         if (outcome.kind !== 'done') throw new SimulationFailure(`a batch was rejected with ${outcome.code}`);
-        tally.observe(outcome.commitSeq);
+        if (sharesPositions) tally.observe(outcome.commitSeq);
         world.afterStep(() => {
           const fault = faultOfDone(world.decided, request, outcome);
           if (fault !== undefined) throw new SimulationFailure(`batch of ${name}: ${fault}`);
@@ -224,7 +226,7 @@ export class Client {
     const got = outcome.kind === 'object' ? decoder.decode(outcome.json) : undefined;
     if (!expected.includes(got)) {
       throw new SimulationFailure(
-        `${name} read ${id} at ${commitSeq} of group ${DEFAULT_GROUP} as ${String(got)} instead of ${String(expected[0])}`,
+        `${name} read ${id} at ${commitSeq} as ${String(got)} instead of ${String(expected[0])}`,
       );
     }
   }

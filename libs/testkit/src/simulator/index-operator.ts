@@ -1,5 +1,5 @@
 import { StateError } from '#contracts';
-import { DEFAULT_GROUP, NO_SETTINGS } from '#replication';
+import { NO_SETTINGS } from '#replication';
 import { allFieldIndexes } from '#state-machine';
 import { checkIndexes, type IndexSights } from './index-rule';
 import type { SeededStream } from './random';
@@ -43,12 +43,11 @@ export class IndexOperator {
   /** Whether each of these nodes has exactly the configured indexes of every namespace, all of them complete. */
   isSettled(members: readonly SimHost[]): boolean {
     return members.every((host) => {
-      const store = host.openStores.get(DEFAULT_GROUP);
-      if (!host.isUp || store === undefined) return true;
-      const known = allFieldIndexes(store);
       return NAMESPACES.every((ns) => {
+        const store = host.openStores.get(this.world.homeOf(ns));
+        if (!host.isUp || store === undefined) return true;
         const set = host.node!.directory.namespaces.get(ns)?.settings.indexes ?? [];
-        const indexes = known.get(ns) ?? [];
+        const indexes = allFieldIndexes(store).get(ns) ?? [];
         return indexes.length === set.length && indexes.every(({ state }) => state === 'ready');
       });
     });

@@ -1,5 +1,14 @@
 import { META_GROUP, StateError, type GroupId, type MemberId, type NodeName } from '#contracts';
-import { join, type Introductions, type NodeIdentity } from '#replication';
+import {
+  isSurplus,
+  join,
+  nodeOf,
+  shardName,
+  shardOf,
+  type Introductions,
+  type NodeDocument,
+  type NodeIdentity,
+} from '#replication';
 import { HostClock } from './host-clock';
 import type { SeededStream } from './random';
 import type { SafetyRules } from './safety-rules';
@@ -24,6 +33,7 @@ interface Introduction {
   readonly timeoutMs: number;
 }
 
+const START_SHARDS_MS = 200;
 const MOST_HOSTS = 9;
 /** Downtime of a node that is removed while it is stopped. */
 const AWAY_MS = [200, 3_000] as const;
@@ -36,8 +46,8 @@ const REJOIN_WITHIN_MS = 1_000;
  */
 export class Membership {
   private joins = 0;
-  /** Number of nodes that have started to join and are not admitted yet. */
-  private joining = 0;
+  /** Names of the nodes that have started to join and are not admitted yet. */
+  private readonly joining: string[] = [];
 
   constructor(private readonly options: MembershipOptions) {}
 
@@ -60,7 +70,7 @@ export class Membership {
       return host !== undefined && host.quarantined === undefined && this.hasKnownMember(host);
     };
     return (
-      this.joining === 0 &&
+      this.joining.length === 0 &&
       !nodes.some(([member, { state }]) => state === 'leaving' || (state === 'removed' && isThere(member)))
     );
   }
@@ -76,10 +86,44 @@ export class Membership {
     this.admit(`newcomer-${this.joins + 1}`);
   }
 
+  /**
+   * Starts the shards that nodes have announced, now and later. Each gets a machine of its own, so they fail in more ways
+   * than the processes of one node can.
+   */
+  startShards(): void {
+    const { scheduler } = this.options.world;
+    for (const first of this.members().filter(({ name }) => shardOf(name) === 0)) {
+      const name = shardName(first.name, 1);
+      const hasMachine = [...this.options.world.hosts.values()].some(
+        (host) => host.name === name && !this.isRemoved(host),
+      );
+      if (!this.isSurplus(name) && !hasMachine && !this.joining.includes(name)) this.admit(name);
+    }
+    scheduler.after(START_SHARDS_MS, 'nodes start their shards', () => this.startShards());
+  }
+
+  private members(): readonly NodeDocument[] {
+    return [...(this.newestDirectory()?.values() ?? [])].filter(({ state }) => state !== 'removed');
+  }
+
+  private isMember(name: string): boolean {
+    return this.members().some((one) => one.name === name);
+  }
+
+  private isRemoved({ member }: SimHost): boolean {
+    return this.newestDirectory()?.get(member)?.state === 'removed';
+  }
+
+  private isSurplus(name: string): boolean {
+    return this.members().length > 0 && isSurplus(name, this.members());
+  }
+
   removeOne(): void {
     const { world, random } = this.options;
     const directory = this.newestDirectory();
-    const active = [...(directory?.entries() ?? [])].filter(([, { state }]) => state === 'active');
+    const active = [...(directory?.entries() ?? [])].filter(
+      ([, { state, name }]) => state === 'active' && shardOf(name) === 0,
+    );
     if (active.length < 4 || !this.isSound() || !this.isSettled()) return;
     const [member, { name }] = random.pick(active);
     world.note(`operator removes ${name}`);
@@ -111,7 +155,7 @@ export class Membership {
   replace(host: SimHost): void {
     const { world, random } = this.options;
     world.scheduler.after(random.between(1, REJOIN_WITHIN_MS), `${host.name} requests to join`, () => {
-      this.admit(host.name);
+      if (shardOf(host.name) === 0 || !this.isRemoved(host)) this.admit(host.name);
     });
   }
 
@@ -134,12 +178,13 @@ export class Membership {
     const life = new Life(`${name} (joining)`, 0);
     const clock = new HostClock(world.scheduler, life, { wallOffsetMs: 0, secondLength: 1 });
     const incarnation = `${name}-${++this.joins}`;
-    const known = [...world.hosts.values()].find((host) => host.name === name);
+    const known = [...world.hosts.values()].find((host) => host.name === nodeOf(name));
     const region = known?.region ?? this.options.random.pick(this.options.regions);
     const address = { region, host: name, port: 1 };
     const node = { ...address, name: name as NodeName, incarnation, httpUrl: `http://${name}` };
     const addresses = [...world.hosts.keys()].map((member) => ({ host: String(member), port: 1 }));
-    this.joining++;
+    this.joining.push(name);
+    const end = (): void => void this.joining.splice(this.joining.indexOf(name), 1);
     join(node, addresses, {
       clock,
       introductions: {
@@ -147,16 +192,17 @@ export class Membership {
           this.ask(world.hosts.get(Number(host) as MemberId), { kind, body, timeoutMs }, life),
       },
       onProgress: (what) => world.note(`${name}: ${what}`),
-      stopped: () => false,
+      stopped: () => shardOf(name) > 0 && this.isSurplus(name) && !this.isMember(name),
     }).then(
       (identity) => {
-        this.joining--;
+        end();
         if (world.hosts.has(identity.member))
           return world.broken(new Error(`member ${identity.member} was assigned twice`));
         world.note(`${name} joined as node ${identity.member}`);
         this.options.addHost(identity, region).boot();
       },
       (error: unknown) => {
+        end();
         if (!(error instanceof StateError)) world.broken(error);
       },
     );
@@ -199,8 +245,7 @@ export class Membership {
     });
   }
 
-  private newestDirectory():
-    ReadonlyMap<MemberId, { readonly name: string; readonly state: string }> | undefined {
+  private newestDirectory(): ReadonlyMap<MemberId, NodeDocument> | undefined {
     const { hosts } = this.options.world;
     let newest: { applied: number; host: SimHost } | undefined;
     for (const host of hosts.values()) {

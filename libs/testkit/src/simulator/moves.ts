@@ -1,5 +1,5 @@
 import { StateError, type CommandOutcome, type GroupId, type Operation } from '#contracts';
-import { DEFAULT_GROUP, NO_SETTINGS, type ReadResponse } from '#replication';
+import { NO_SETTINGS, homeGroupIds, type ReadResponse } from '#replication';
 import { HistoryRecorder } from '../linearizability/history';
 import type { ObjectInput, ObjectOutput } from '../linearizability/models/object-model';
 import { bodyJsonOf, someTtl } from './bodies';
@@ -84,8 +84,8 @@ export class Moves {
     const { world, random } = this.options;
     if (!this.active || node === undefined || !world.traits.has('abandonedRows')) return;
     for (const ns of ROAMING) {
-      const { group = DEFAULT_GROUP, generation = 0 } = node.directory.namespaces.get(ns) ?? {};
-      const before = this.places.get(ns) ?? { group: DEFAULT_GROUP, generation: 0 };
+      const { group = world.homeOf(ns), generation = 0 } = node.directory.namespaces.get(ns) ?? {};
+      const before = this.places.get(ns) ?? { group: world.homeOf(ns), generation: 0 };
       if (generation <= before.generation) continue;
       this.places.set(ns, { group, generation });
       const leader = [...world.hosts.values()].find((host) => host.leads(before.group));
@@ -169,7 +169,18 @@ export class Moves {
       const mobile = random.pick(this.mobiles.filter(({ fixed }) => fixed === undefined));
       const chosen = regions.filter(() => random.chance(0.5));
       if (host === undefined) return;
+      if (host.node!.directory.homeGroups > 1 && random.chance(0.6)) return this.moveWithin(host, mobile);
       void this.set(host, mobile, chosen.length === 0 ? undefined : chosen, 1 + random.below(3));
+    });
+  }
+
+  /** Moves a namespace to another home group, as the balancer does. That is rejected while it is pinned. */
+  private moveWithin({ node, life }: SimHost, { ns }: Mobile): void {
+    const { world, random } = this.options;
+    const to = random.pick(homeGroupIds(node!.directory.homeGroups));
+    world.note(`operator moves ${ns} to group ${to}`);
+    node!.engine.namespaces.move(ns, to).catch((error: unknown) => {
+      if (!(error instanceof StateError) && life?.alive === true) world.broken(error);
     });
   }
 

@@ -1,7 +1,7 @@
 import type { WriteCommand } from '#contracts';
 import { DEFAULT_GROUP, type ReplicaStatus } from '#replication';
 import type { SimHost } from './sim-host';
-import { Simulation } from './simulation';
+import { Simulation, type SimulationOptions } from './simulation';
 
 const PATIENCE_MS = 60_000;
 
@@ -19,8 +19,14 @@ interface Driven {
 export class QuietCluster {
   readonly run: Driven;
 
-  constructor(seed: number) {
-    this.run = new Simulation({ seed, steps: 1, regional: false }) as unknown as Driven;
+  constructor(seed: number, tuning?: SimulationOptions['tuning']) {
+    this.run = new Simulation({
+      seed,
+      steps: 1,
+      regional: false,
+      sharded: false,
+      tuning,
+    }) as unknown as Driven;
     Object.assign(this.run.clients, { elected: () => undefined, resumed: () => undefined });
     for (const host of this.run.hosts.values()) host.boot();
   }
@@ -57,17 +63,18 @@ export class QuietCluster {
     return leaders.sort((left, right) => term(right) - term(left))[0];
   }
 
-  write(host: SimHost, id: string, length = 1): Promise<unknown> {
+  write(host: SimHost, id: string, length = 1, ns = 'agent://load'): Promise<unknown> {
     const bodyJson = JSON.stringify('x'.repeat(length));
     const operations: WriteCommand['operations'] = [
       { op: 'put', id, type: 't', bodyJson, tags: {}, parents: [] },
     ];
-    return host.node!.engine.write({ kind: 'write', ns: 'agent://load', operations }, { timeoutMs: 5_000 });
+    return host.node!.engine.write({ kind: 'write', ns, operations }, { timeoutMs: 5_000 });
   }
 
   /** Writes one object repeatedly through the leader, with a pause after each response. */
-  writeOn(id: string, pauseMs: number): void {
-    const again = (): void => this.run.scheduler.after(pauseMs, 'client', () => this.writeOn(id, pauseMs));
-    this.write(this.leader ?? this.up[0]!, id).then(again, again);
+  writeOn(id: string, pauseMs: number, ns?: string): void {
+    const again = (): void =>
+      this.run.scheduler.after(pauseMs, 'client', () => this.writeOn(id, pauseMs, ns));
+    this.write(this.leader ?? this.up[0]!, id, 1, ns).then(again, again);
   }
 }

@@ -1,5 +1,5 @@
 import { META_GROUP, type GroupId, type MemberId } from '#contracts';
-import { DEFAULT_GROUP, PeerKind, readRaftFrame, type LogWrite } from '#replication';
+import { DEFAULT_GROUP, PeerKind, nodeOf, readRaftFrame, type LogWrite } from '#replication';
 import { SimulationFailure } from './failure';
 import type { SimHost } from './sim-host';
 
@@ -55,8 +55,10 @@ export class RegionRule {
 
   /** Called after each event on a node. */
   afterEvent(host: SimHost): void {
-    for (const { group, regions } of host.node?.directory.groups.values() ?? []) {
+    for (const { group, regions, voters } of host.node?.directory.groups.values() ?? []) {
       if (!this.regions.has(group)) this.regions.set(group, regions);
+      const nodes = voters.map((member) => nodeOf(host.node?.directory.nodes.get(member)?.name ?? ''));
+      if (new Set(nodes).size < nodes.length) fail(`group ${group} is planned with two voters on one node`);
     }
     for (const { group, applied } of host.statuses()) {
       if (applied > 0 && !this.mayHold(group, host.member))

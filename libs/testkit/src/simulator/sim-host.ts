@@ -35,6 +35,8 @@ import { WatchedLog } from './watched-log';
 export interface SimHostOptions {
   readonly identity: NodeIdentity;
   readonly region: string;
+  /** Returns the number of shards that the node announces at a start. */
+  readonly shards: () => number | undefined;
   readonly tuning: Partial<NodeTuning>;
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
@@ -354,7 +356,13 @@ export class SimHost {
 
   private address(): NodeOptions['address'] {
     const { name } = this.identity;
-    return { region: this.region, host: name, port: 1, httpUrl: `http://${name}` };
+    return {
+      region: this.region,
+      host: name,
+      port: 1,
+      httpUrl: `http://${name}`,
+      shards: this.options.shards(),
+    };
   }
 
   /** Names of all nodes in the process's directory, members or not. */

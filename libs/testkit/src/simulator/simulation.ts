@@ -1,6 +1,13 @@
-import { memberId, type MemberId, type NodeName, type WhereCondition } from '#contracts';
+import { memberId, type GroupId, type MemberId, type NodeName, type WhereCondition } from '#contracts';
 import { readApplied } from '#state-machine';
-import { DEFAULT_GROUP, PeerKind, type FoundingMember, type NodeIdentity } from '#replication';
+import {
+  DEFAULT_GROUP,
+  PeerKind,
+  homeOf,
+  type NodeTuning,
+  type FoundingMember,
+  type NodeIdentity,
+} from '#replication';
 import { LogCorruption } from '#wal';
 import { RegionRule } from './region-rule';
 import { Clients } from './clients';
@@ -24,7 +31,7 @@ import { Scheduler, drained, type Occurrence } from './scheduler';
 import { ProcessKilled, SimHost } from './sim-host';
 import { SimBus } from './sim-bus';
 import { SimNetwork } from './sim-network';
-import { TaskWorkers } from './task-workers';
+import { TASKS, TaskWorkers } from './task-workers';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
 import { WatchingClient } from './watching-client';
@@ -40,6 +47,9 @@ export interface SimulationOptions {
   readonly bug?: SimulatedBug;
   /** Whether the nodes are in several regions and namespaces move between them; by default in every fourth seed. */
   readonly regional?: boolean;
+  /** Whether the cluster has two home groups, and its nodes one or two shards; by default in every seventh seed. */
+  readonly sharded?: boolean;
+  readonly tuning?: Partial<NodeTuning>;
   /** Overrides the traits that the seed selects. */
   readonly traits?: readonly Trait[];
   readonly faults?: readonly Fault[];
@@ -113,6 +123,7 @@ export class Simulation implements World {
   private readonly membership: Membership;
   private readonly regionRule = new RegionRule(this.hosts);
   private readonly freeze = new FreezeRule();
+  private readonly homeGroups: number;
   private readonly regions: readonly string[];
   private readonly moves: Moves | undefined;
   private readonly indexing: IndexOperator;
@@ -125,6 +136,7 @@ export class Simulation implements World {
   constructor(private readonly options: SimulationOptions) {
     const { seed, bug } = options;
     this.bug = bug;
+    this.homeGroups = (options.sharded ?? (seed % 7 === 0 && bug === undefined)) ? 2 : 1;
     this.forgets = seed % 3 === 0 || bug === 'tendFrozen';
     this.random = new SeededStream(seed).fork('simulation');
     const traits = drawTraits(this.random.fork('traits'));
@@ -181,6 +193,7 @@ export class Simulation implements World {
 
   async run(): Promise<SimulationReport> {
     for (const host of this.hosts.values()) host.boot();
+    if (this.homeGroups > 1) this.membership.startShards();
     this.clients.start();
     for (const watcher of this.watchers) watcher.start();
     this.moves?.start();
@@ -216,6 +229,10 @@ export class Simulation implements World {
       moves: this.moves?.completed ?? 0,
       quarantined: [...this.hosts.values()].filter(({ quarantined }) => quarantined !== undefined).length,
     };
+  }
+
+  homeOf(ns: string): GroupId {
+    return homeOf(ns, this.homeGroups);
   }
 
   note(what: string): void {
@@ -300,11 +317,11 @@ export class Simulation implements World {
     await this.until(hasProgressed, deadlineMs);
     if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
     if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
-    if (this.traits.has('lostRegion')) await this.loseRegion();
+    if (this.traits.has('lostRegion') && this.homeGroups === 1) await this.loseRegion();
   }
 
   private logTimeMs(): number {
-    const stores = this.living().flatMap(({ openStores }) => openStores.get(DEFAULT_GROUP) ?? []);
+    const stores = this.living().flatMap(({ openStores }) => openStores.get(this.homeOf(TASKS)) ?? []);
     return Math.max(...stores.map((store) => readApplied(store).lastTsMs));
   }
 
@@ -440,7 +457,7 @@ export class Simulation implements World {
       return { member: memberId(at + 1), name, region, host: name, port: 1, incarnation: name };
     });
     for (const { member, name, incarnation, region } of founders) {
-      const first = { founders, founder: true, begun: false };
+      const first = { founders, founder: true, begun: false, homeGroups: this.homeGroups };
       this.addHost({ clusterId: 'simulated', member, name, incarnation, ...first }, region);
     }
   }
@@ -451,9 +468,11 @@ export class Simulation implements World {
     const host = new SimHost({
       identity,
       region,
+      shards: () => (this.homeGroups > 1 && random.chance(0.8) ? 2 : undefined),
       tuning: {
         ...(this.regions.length > 1 ? REPAIRS : {}),
         ...(this.traits.has('slowSnapshots') ? SMALL_CHUNKS : {}),
+        ...this.options.tuning,
       },
       regionRule: this.regionRule,
       ...{ scheduler: this.scheduler, network: this.network, bus: this.bus, rules: this.rules, random },

@@ -1,11 +1,11 @@
 import type { CommandOutcome, Lease, Operation } from '#contracts';
-import { DEFAULT_GROUP, type Engine } from '#replication';
+import { type Engine } from '#replication';
 import { evaluateRead } from '#state-machine';
 import { Caller, type CallerOptions } from './caller';
 import { SimulationFailure } from './failure';
 import type { SimHost } from './sim-host';
 
-const TASKS = 'agent://tasks';
+export const TASKS = 'agent://tasks';
 const TASK_COUNT = 8;
 const WORKERS = 3;
 /** Short enough to expire while a worker is busy or a node is down. */
@@ -54,7 +54,7 @@ export class TaskWorkers {
   /** Whether all tasks are completed in the state of every node. Throws if one was completed twice. */
   areDone(hosts: readonly SimHost[]): boolean {
     return hosts.every(({ openStores }) => {
-      const store = openStores.get(DEFAULT_GROUP);
+      const store = openStores.get(this.options.world.homeOf(TASKS));
       if (store === undefined) return true;
       return Array.from({ length: TASK_COUNT }, (_, at) => at).every((at) => {
         const read = evaluateRead(store, { kind: 'get', ns: TASKS, id: `receipt-${at}` });

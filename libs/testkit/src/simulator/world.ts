@@ -1,4 +1,4 @@
-import type { MemberId } from '#contracts';
+import type { GroupId, MemberId } from '#contracts';
 import type { DecidedHistory } from './decided-history';
 import type { SeededStream } from './random';
 import type { Scheduler } from './scheduler';
@@ -19,6 +19,8 @@ export interface World {
   /** Whether nodes compact old history, so that a watcher may resume too late. */
   readonly forgets: boolean;
   readonly traits: ReadonlySet<Trait>;
+  /** Returns the group of a namespace that never moves. */
+  homeOf(ns: string): GroupId;
   note(what: string): void;
   /** Ends the run with an error that can't be thrown in the current step. */
   broken(error: unknown): void;

@@ -126,6 +126,7 @@ def cluster_of(count: int) -> Iterator[Cluster]:
             environment = {setting: str(port) for setting, port in ports_of[name].items()}
             if count > 1:
                 environment |= {"CLUSTER_NODES": members, "CLUSTER_SECRET": secret, "PEER_HOST": "127.0.0.1"}
+                environment["RAFT_GROUPS"] = "1"
             nodes.append(Node(name, folder / name, {"NODE_ID": name, **environment}))
             stack.callback(nodes[-1].kill)
         cluster = Cluster(nodes)

@@ -1,5 +1,6 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { IsOptional } from 'class-validator';
+import { NAMESPACE_PATTERN } from '#contracts';
 import { Valid, wholeNumber } from '../validation';
 import { nameError } from './node-name';
 
@@ -15,6 +16,21 @@ export class TransferLeaderDto {
   @ApiProperty({ example: 'node-2', description: 'The new leader; must be a voter of the group' })
   @Valid(nameError)
   node_id!: string;
+}
+
+/** Moves a namespace within its placement. */
+export class MoveNamespaceDto {
+  @ApiProperty({ example: 'agent://demo' })
+  @Valid((value) =>
+    typeof value === 'string' && NAMESPACE_PATTERN.test(value)
+      ? undefined
+      : 'must be the name of a namespace',
+  )
+  ns!: string;
+
+  @ApiProperty({ type: 'integer', minimum: 1, maximum: GROUP_ID_MAX, example: 2 })
+  @Valid(wholeNumber(1, GROUP_ID_MAX))
+  group_id!: number;
 }
 
 /** Request for the settings of a new node. */

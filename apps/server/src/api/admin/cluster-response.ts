@@ -1,5 +1,11 @@
-import type { MemberId } from '#contracts';
-import type { ClusterView as EngineView, GroupView, ReplicaStatus } from '#replication';
+import { META_GROUP, type MemberId } from '#contracts';
+import {
+  nodeOf,
+  shardOf,
+  type ClusterView as EngineView,
+  type GroupView,
+  type ReplicaStatus,
+} from '#replication';
 import type { ClusterGroupView, ClusterView, GroupMemberView } from './cluster.view';
 
 type Role = ReplicaStatus['role'];
@@ -19,7 +25,7 @@ export function clusterResponse(
   self: { readonly nodeId: string; readonly region: string },
 ): ClusterView {
   const names = new Map<MemberId, string>(view.nodes.map(({ member, name }) => [member, name]));
-  names.set(view.member, self.nodeId);
+  if (!names.has(view.member)) names.set(view.member, self.nodeId);
   // A group's configuration can list a member before this node has applied the member's name.
   const nameOf = (member: MemberId): string => names.get(member) ?? `member-${member}`;
   const alive = new Set(view.nodes.filter((node) => node.alive).map(({ member }) => member));
@@ -28,9 +34,25 @@ export function clusterResponse(
     node_id: self.nodeId,
     region: self.region,
     nodes: view.nodes
-      .filter(({ state }) => state !== 'removed')
-      .map(({ name, region, httpUrl, alive }) => ({ node_id: name, region, http_url: httpUrl, alive })),
+      .filter(({ state, name }) => state !== 'removed' && shardOf(name) === 0)
+      .map(({ name, region, httpUrl, alive, shards = 1 }) => ({
+        node_id: name,
+        region,
+        http_url: httpUrl,
+        alive,
+        shards,
+      })),
     groups: view.groups.map((group) => groupResponse(group, nameOf, alive)),
+    balancer:
+      view.balancer === undefined
+        ? null
+        : {
+            ...view.balancer,
+            steps: view.balancer.steps.map(({ timeMs, ...step }) => ({
+              ts: new Date(timeMs).toISOString(),
+              ...step,
+            })),
+          },
   };
 }
 
@@ -46,7 +68,7 @@ function groupResponse(
   return {
     group_id: group.group,
     regions: group.regions ?? null,
-    leader: leading === undefined ? null : nameOf(leading.member),
+    leader: leading === undefined ? null : nodeOf(nameOf(leading.member)),
     term: highest(({ term }) => term),
     commit_index: highest(({ commit }) => commit),
     applied_index: highest(({ applied }) => applied),
@@ -54,7 +76,11 @@ function groupResponse(
     under_replicated: group.wanted !== undefined && liveVoters(group, alive).length < group.wanted.replicas,
     repair: repairsOf(group, nameOf),
     namespaces: group.namespaces,
-    members: membersOf(group).map((member) => memberResponse(group, member, nameOf)),
+    writes_per_second: group.load?.perSecond ?? 0,
+    // All shards follow group 0; one line for each node is enough.
+    members: membersOf(group)
+      .filter((member) => group.group !== META_GROUP || shardOf(nameOf(member)) === 0)
+      .map((member) => memberResponse(group, member, nameOf)),
   };
 }
 
@@ -111,7 +137,8 @@ function memberResponse(
   // A new replica does not have its group's configuration yet, so its own status cannot say that it is a learner.
   const isLearner = newestOf(group)?.configuration.learners.includes(member) === true;
   return {
-    node_id: nameOf(member),
+    node_id: nodeOf(nameOf(member)),
+    shard: shardOf(nameOf(member)),
     role: isLearner ? 'learner' : replica === undefined ? 'follower' : ROLES[replica.role],
     match_index: leader?.matches.find((one) => one.member === member)?.match ?? null,
   };

@@ -5,7 +5,7 @@ import type { FastifyRequest } from 'fastify';
 import { pathParameter } from '../../http/identifiers';
 import { BODY_ERRORS } from '../parameters';
 import { Describe } from '../openapi';
-import { NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
+import { MoveNamespaceDto, NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
 import { ClusterService } from './cluster.service';
 import { ClusterView, NewNodeView, RemovedNodeView, TransferView } from './cluster.view';
 
@@ -52,6 +52,20 @@ export class ClusterController {
   })
   removeNode(@Req() request: FastifyRequest): Promise<RemovedNodeView> {
     return this.cluster.removeNode(pathParameter(request.params, 'node_id'));
+  }
+
+  @Post('move-namespace')
+  @HttpCode(200)
+  @RouteConfig({ capability: 'ADMIN' })
+  @Describe({
+    summary: 'Start moving a namespace to another group of its placement; returns before the move completes',
+    path: [],
+    status: 200,
+    response: MoveNamespaceDto,
+    errors: ['conflict', ...BODY_ERRORS],
+  })
+  moveNamespace(@Body() move: MoveNamespaceDto): Promise<MoveNamespaceDto> {
+    return this.cluster.moveNamespace(move);
   }
 
   @Post('transfer-leader')

@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { StateError, groupId } from '#contracts';
-import type { Engine } from '#replication';
+import { shardOf, type Engine } from '#replication';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { ENGINE } from '../../replication';
-import type { NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
+import type { MoveNamespaceDto, NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
 import { clusterResponse } from './cluster-response';
 import type { ClusterView, NewNodeView, RemovedNodeView, TransferView } from './cluster.view';
 
@@ -29,7 +29,7 @@ export class ClusterService {
 
   /** Returns the environment variables for a new node. Nodes join on their own with the cluster secret. */
   async newNode({ node_id: node, region }: NewNodeDto): Promise<NewNodeView> {
-    const { nodes } = await this.engine.cluster.view();
+    const nodes = (await this.engine.cluster.view()).nodes.filter(({ name }) => shardOf(name) === 0);
     const { clusterNodes, clusterJoin, peerTls } = this.config;
     if (nodes.length <= 1 && clusterNodes.length <= 1 && clusterJoin.length === 0) {
       throw new StateError('conflict', HOW_TO_GROW);
@@ -56,6 +56,11 @@ export class ClusterService {
   async removeNode(name: string): Promise<RemovedNodeView> {
     const { state } = await this.engine.cluster.removeNode(name);
     return { node_id: name, state };
+  }
+
+  async moveNamespace(move: MoveNamespaceDto): Promise<MoveNamespaceDto> {
+    await this.engine.namespaces.move(move.ns, groupId(move.group_id));
+    return move;
   }
 
   async transferLeader({ group_id: group, node_id: node }: TransferLeaderDto): Promise<TransferView> {

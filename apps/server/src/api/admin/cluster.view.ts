@@ -16,6 +16,33 @@ export class ClusterNodeView {
 
   @ApiProperty({ example: true, description: 'Whether it responded to this node within a second' })
   alive!: boolean;
+
+  @ApiProperty({ type: 'integer', example: 1, description: 'Number of its engine processes' })
+  shards!: number;
+}
+
+/** A step of the balancer. */
+export class BalancerStepView {
+  @ApiProperty({ format: 'date-time', example: '2026-11-23T09:00:00.000Z' })
+  ts!: string;
+
+  @ApiProperty({ example: 'move agent://demo from group 1 to group 2' })
+  action!: string;
+
+  @ApiProperty({ example: 'the leader of group 1 handles 4000 writes/s, that of group 2 only 10' })
+  reason!: string;
+}
+
+/** The state of the balancer. */
+export class BalancerView {
+  @ApiProperty({ enum: ['all', 'leaders', 'off'], example: 'all' })
+  mode!: string;
+
+  @ApiProperty({ example: 'spreading leaders', description: 'The result of its last check' })
+  state!: string;
+
+  @ApiProperty({ type: [BalancerStepView], description: 'Its last ten steps, newest first' })
+  steps!: readonly BalancerStepView[];
 }
 
 /** A member of a replication group. */
@@ -30,6 +57,9 @@ export class GroupMemberView {
       'As reported by the member; if it does not respond, follower or learner according to the configuration',
   })
   role!: string;
+
+  @ApiProperty({ type: 'integer', example: 0, description: 'The shard of the node that holds the replica' })
+  shard!: number;
 
   @ApiProperty({
     type: 'integer',
@@ -103,6 +133,13 @@ export class ClusterGroupView {
   @ApiProperty({ type: 'integer', example: 0, description: 'Number of configured namespaces that it serves' })
   namespaces!: number;
 
+  @ApiProperty({
+    type: 'integer',
+    example: 120,
+    description: 'Commits per second, over the last five seconds',
+  })
+  writes_per_second!: number;
+
   @ApiProperty({ type: [GroupMemberView] })
   members!: readonly GroupMemberView[];
 }
@@ -123,6 +160,9 @@ export class ClusterView {
 
   @ApiProperty({ type: [ClusterGroupView] })
   groups!: readonly ClusterGroupView[];
+
+  @ApiProperty({ type: BalancerView, nullable: true, description: 'null while group 0 has no leader' })
+  balancer!: BalancerView | null;
 }
 
 /** Environment variables for a new node. */

@@ -1,14 +1,14 @@
-import { Inject, Injectable } from '@nestjs/common';
+import { Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
 import { META_GROUP } from '#contracts';
-import type { Engine, LogSegment, NodeManifest, SnapshotRecord, DumpStream } from '#replication';
+import type { LogSegment, NodeManifest, SnapshotRecord } from '#replication';
 import { PART_FORMAT_VERSION } from '#snapshots';
 import { STATE_FORMAT_VERSION } from '#state-machine';
 import { FORMAT_VERSION } from '#wal';
 import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { writableOf } from '../../http/http2';
-import { ENGINE } from '../../replication';
+import { type NodeDump, WholeNode } from '../../shards/whole-node';
 import type {
   ManifestView,
   SnapshotListView,
@@ -21,31 +21,31 @@ import type {
 @Injectable()
 export class SnapshotsService {
   constructor(
-    @Inject(ENGINE) private readonly engine: Engine,
+    private readonly node: WholeNode,
     private readonly authorizer: Authorizer,
   ) {}
 
   async take(): Promise<SnapshotView> {
-    return snapshotResponse(await this.engine.snapshots.take());
+    return snapshotResponse(await this.node.takeSnapshot());
   }
 
   async list(): Promise<SnapshotListView> {
-    return { snapshots: heldSnapshots(await this.engine.snapshots.manifest()) };
+    return { snapshots: heldSnapshots(await this.node.manifest()) };
   }
 
   async manifest(): Promise<ManifestView> {
-    return manifestResponse(await this.engine.snapshots.manifest());
+    return manifestResponse(await this.node.manifest());
   }
 
   async trim(snapshotId: string | undefined): Promise<TrimmedView> {
     if (!snapshotId) throw invalidField('snapshot_id', 'is required; GET /admin/snapshots lists the ids');
-    return trimmedResponse(await this.engine.snapshots.trim(snapshotId));
+    return trimmedResponse(await this.node.trim(snapshotId));
   }
 
   /** Starts streaming a dump and resolves once it has begun. */
   async dump(ns: string | undefined, reply: FastifyReply): Promise<void> {
     if (ns !== undefined) this.authorizer.checkRegionPin(ns, 'ADMIN');
-    new NdjsonStream(reply, await this.engine.snapshots.dump(ns)).start();
+    new NdjsonStream(reply, await this.node.dump(ns)).start();
   }
 }
 
@@ -118,7 +118,7 @@ const LINE_END = Buffer.from('\n');
 class NdjsonStream {
   constructor(
     private readonly reply: FastifyReply,
-    private readonly dump: DumpStream,
+    private readonly dump: NodeDump,
   ) {}
 
   start(): void {
@@ -131,24 +131,25 @@ class NdjsonStream {
     }
     response.setHeader('content-type', 'application/x-ndjson; charset=utf-8');
     response.writeHead(200);
-    response.on('drain', () => this.more());
+    response.on('drain', () => void this.more());
     response.on('close', () => this.dump.close());
     response.on('error', () => this.dump.close());
-    this.more();
+    void this.more();
   }
 
-  private more(): void {
+  private async more(): Promise<void> {
     const response = this.reply.raw;
     if (writableOf(response).destroyed || response.writableEnded) return;
     try {
-      const objects = this.dump.next(PIECE_BYTES);
+      const objects = await this.dump.next(PIECE_BYTES);
+      if (writableOf(response).destroyed) return;
       if (objects.length === 0) {
         response.end();
         return;
       }
       const hasRoom = response.write(Buffer.concat(objects.flatMap((object) => [object, LINE_END])));
       // Yield between chunks, so that a fast client does not block other requests.
-      if (hasRoom) setImmediate(() => this.more());
+      if (hasRoom) setImmediate(() => void this.more());
     } catch (error) {
       response.destroy(error as Error);
     }

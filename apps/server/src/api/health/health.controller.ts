@@ -5,6 +5,7 @@ import type { Engine } from '#replication';
 import { Lifecycle } from '../../lifecycle';
 import { ENGINE } from '../../replication';
 import { ALIVE, type ProbeResponse, readinessResponse } from './probe-responses';
+import { WholeNode } from '../../shards/whole-node';
 
 @ApiExcludeController()
 @Controller()
@@ -12,6 +13,7 @@ export class HealthController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     private readonly lifecycle: Lifecycle,
+    private readonly node: WholeNode,
   ) {}
 
   @Get('health')
@@ -21,7 +23,7 @@ export class HealthController {
 
   @Get('ready')
   async ready(@Res() reply: FastifyReply): Promise<void> {
-    await send(readinessResponse(this.engine.readiness(), this.lifecycle), reply);
+    await send(readinessResponse(await this.node.readiness(), this.lifecycle), reply);
   }
 }
 

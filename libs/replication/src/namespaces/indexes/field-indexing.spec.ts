@@ -43,7 +43,7 @@ function run(to: MemoryStateStore, command: Command): void {
 function set(indexes: readonly string[], more: Partial<NamespaceDocument> = {}): void {
   const served = { ns: NS, dropped: false, group: DEFAULT_GROUP, generation: 0 };
   const document = {
-    ...{ ...served, movingTo: undefined, erasing: [], scrubbing: [] },
+    ...{ ...served, movingTo: undefined, erasing: [], scrubbing: [], visited: [] },
     ...more,
     settings: { ...NO_SETTINGS, indexes },
   };

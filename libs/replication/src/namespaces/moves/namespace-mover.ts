@@ -24,6 +24,7 @@ import { proposeOwnership } from '../../replica/propose-command';
 import type { Replica } from '../../replica/replica';
 import { NamespaceCopy } from './namespace-copy';
 import type { RowServer } from './row-server';
+import { isSamePlacement } from '../namespace-placement';
 
 export interface NamespaceMoverOptions {
   readonly member: MemberId;
@@ -161,13 +162,16 @@ export class NamespaceMover {
       const last = await this.decide(group, { ns, generation, state: 'released', seqFloor: NO_FLOOR });
       await copy.propose({ kind: 'ownership', ns, generation, state: 'owned', seqFloor: last.commitSeq });
     }
-    const erasing = [...document.erasing.filter((one) => one !== target.group), group];
+    const visited = document.visited.filter((one) => one !== target.group);
+    const outside = visited.filter((one) => !this.areSiblings(one, target.group));
+    const erasing = [...document.erasing.filter((one) => one !== target.group), group, ...outside];
     await this.options.writer.writeNamespace({
       ...document,
       group: target.group,
       generation: cancelledAt(document),
       movingTo: undefined,
       erasing: [...new Set(erasing)],
+      visited: visited.filter((one) => !outside.includes(one)),
       scrubbing: document.scrubbing.filter((one) => one.group !== target.group),
     });
   }
@@ -204,9 +208,19 @@ export class NamespaceMover {
     if (replica.ownership.get(document.ns) !== undefined)
       await eraseRows({ store: replica.store, propose }, document.ns);
     const erasing = document.erasing.filter((one) => one !== group);
+    // Within a placement, the old bytes violate no region pin. Erasing them would rewrite the group and its snapshots.
+    if (document.erasing.includes(group) && this.areSiblings(group, document.group)) {
+      const visited = [...new Set([...document.visited, group])];
+      return this.options.writer.writeNamespace({ ...document, erasing, visited });
+    }
     const others = document.scrubbing.filter((one) => one.group !== group);
     const scrubbing = [...others, { group, index: replica.applied }];
     await this.options.writer.writeNamespace({ ...document, erasing, scrubbing });
+  }
+
+  private areSiblings(one: GroupId, other: GroupId): boolean {
+    const { groups } = this.options.directory;
+    return isSamePlacement(groups.get(one), groups.get(other));
   }
 
   /** Records that nothing of a namespace is left in a group, once all nodes have reported that. */

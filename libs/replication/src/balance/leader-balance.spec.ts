@@ -59,3 +59,26 @@ test('a node gets no group if its disk is nearly full, if it is behind, or if it
   expect(steps([status('1: *1 *2', 'ok', slow), status('2: 1 2'), status('3: 1 2')])).toEqual(['1: 1 > 3']);
   expect(steps([status('1: *1 *2'), status('4: 1 2')])).toEqual([]);
 });
+
+function loaded(line: string, writes: Record<number, number>): NodeStatus {
+  const loads = Object.entries(writes).map(([group, perSecond]) => ({
+    group: groupId(Number(group)),
+    perSecond,
+    busiest: [],
+  }));
+  return { ...status(line), loads };
+}
+
+test('two busy groups get different leaders, although the numbers of groups are even', () => {
+  const writes = { 1: 2_000, 2: 2_000 };
+  expect(steps([loaded('1: *1 *2 3 4', writes), loaded('2: 1 2 *3 *4', writes)])).toEqual(['1: 1 > 2']);
+});
+
+test('a single busy group stays where it is', () => {
+  expect(steps([loaded('1: *1 2', { 1: 9_000 }), loaded('2: 1 *2', { 1: 9_000 })])).toEqual([]);
+});
+
+test('a stopping node gets no group, and a leader that an operator has chosen stays', () => {
+  expect(steps([status('1: *1 *2'), { ...status('2: 1 2'), isStopping: true }])).toEqual([]);
+  expect(nextHandover([status('1: *1 *2'), status('2: 1 2')], [groupId(1)])?.group).toBe(2);
+});

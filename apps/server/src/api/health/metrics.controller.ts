@@ -1,15 +1,17 @@
 import { Controller, Get, Res } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
-import { ServerMetrics } from './server-metrics';
+import { prometheusContentType } from 'prom-client';
+import { WholeNode } from '../../shards/whole-node';
 
 @ApiExcludeController()
 @Controller('metrics')
 export class MetricsController {
-  constructor(private readonly metrics: ServerMetrics) {}
+  constructor(private readonly node: WholeNode) {}
 
   @Get()
   async scrape(@Res() reply: FastifyReply): Promise<void> {
-    await reply.type(this.metrics.registry.contentType).send(await this.metrics.render());
+    const text = await this.node.metrics();
+    await reply.type(prometheusContentType).send(text);
   }
 }

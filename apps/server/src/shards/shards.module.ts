@@ -1,0 +1,16 @@
+import { type DynamicModule, Global, Module } from '@nestjs/common';
+import { Resharding } from './resharding';
+import { Shards } from './shards';
+import { WholeNode } from './whole-node';
+
+@Global()
+@Module({})
+export class ShardsModule {
+  static register(shards: Shards): DynamicModule {
+    return {
+      module: ShardsModule,
+      providers: [{ provide: Shards, useValue: shards }, Resharding, WholeNode],
+      exports: [Shards, WholeNode],
+    };
+  }
+}

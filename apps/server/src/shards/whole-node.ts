@@ -1,0 +1,195 @@
+import { setTimeout } from 'node:timers/promises';
+import { Inject, Injectable } from '@nestjs/common';
+import { AggregatorRegistry } from 'prom-client';
+import { META_GROUP, StateError } from '#contracts';
+import type {
+  DumpStream,
+  Engine,
+  LogSegment,
+  NodeManifest,
+  ReadinessCheck,
+  SnapshotRecord,
+} from '#replication';
+import { SHARDS_FOLDER, joinRecords } from '#snapshots';
+import { ServerMetrics } from '../metrics';
+import { ENGINE } from '../replication';
+import { Resharding } from './resharding';
+import { Shards } from './shards';
+import type { ShardMetric } from './shard-calls';
+
+/** Like a {@link DumpStream}, for all shards. */
+export interface NodeDump {
+  next(maxBytes: number): Promise<readonly Uint8Array[]>;
+  close(): void;
+}
+
+const SNAPSHOT_TIMEOUT_MS = 300_000;
+const LOOK_AGAIN_MS = 50;
+
+/** Joins the shards of a node for operators: one readiness, one set of metrics, one list of snapshots, one dump. */
+@Injectable()
+export class WholeNode {
+  private readonly dumps = new Map<number, DumpStream>();
+  private lastDump = 0;
+
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    private readonly shards: Shards,
+    private readonly ownMetrics: ServerMetrics,
+    resharding: Resharding,
+  ) {
+    shards.handle({
+      readiness: () => [...engine.readiness(), ...resharding.checks],
+      // Drops the functions, which can't be copied.
+      metrics: async () =>
+        (await ownMetrics.registry.getMetricsAsJSON()).map(({ name, help, type, values, aggregator }) => ({
+          name,
+          help,
+          type,
+          values,
+          aggregator,
+        })),
+      manifest: () => engine.snapshots.manifest(),
+      trim: (snapshotId) => engine.snapshots.trim(snapshotId),
+      openDump: (ns) => this.openDump(ns),
+      readDump: (dump, maxBytes) => this.dumps.get(dump)?.next(maxBytes) ?? [],
+      closeDump: (dump) => {
+        this.dumps.get(dump)?.close();
+        this.dumps.delete(dump);
+      },
+    });
+  }
+
+  /** A check fails if it fails in any shard. */
+  async readiness(): Promise<readonly ReadinessCheck[]> {
+    const silent = (shard: number): ReadinessCheck[] => [
+      { name: `shard_${shard}`, ok: false, detail: 'no response' },
+    ];
+    const all = await this.shards.each((shard) =>
+      this.shards.call(shard, 'readiness').catch(() => silent(shard)),
+    );
+    const byName = new Map<string, ReadinessCheck>();
+    for (const check of all.flat()) if (!check.ok || !byName.has(check.name)) byName.set(check.name, check);
+    return [...byName.values()];
+  }
+
+  /** Fails if a shard doesn't respond: without it, counters would seem to have been reset. */
+  async metrics(): Promise<string> {
+    if (!this.shards.areSeveral) return this.ownMetrics.render();
+    const all = await this.shards.each((shard) => this.shards.call(shard, 'metrics'));
+    const joinable = all.map((metrics) =>
+      metrics.map((metric) => ({ ...metric, aggregator: aggregatorOf(metric) })),
+    );
+    return AggregatorRegistry.aggregate(joinable).metrics();
+  }
+
+  /** Resolves once every shard has stored its parts. */
+  async takeSnapshot(): Promise<SnapshotRecord> {
+    const record = await this.engine.snapshots.take();
+    const deadlineMs = performance.now() + SNAPSHOT_TIMEOUT_MS;
+    await this.shards.each(async (shard) => {
+      while (shard !== this.shards.own && !(await this.hasSnapshot(shard, record.snapshotId))) {
+        if (performance.now() > deadlineMs)
+          throw new StateError(
+            'timeout',
+            `Shard ${shard} has not completed the snapshot. Check the node's log.`,
+          );
+        await setTimeout(LOOK_AGAIN_MS);
+      }
+    });
+    return record;
+  }
+
+  async manifest(): Promise<NodeManifest> {
+    const all = await this.shards.each(async (shard) => {
+      const manifest = await this.shards.call(shard, 'manifest');
+      const groups = manifest.groups.filter(({ group }) => shard === 0 || group !== META_GROUP);
+      return { ...manifest, groups, segments: inShard(shard, manifest.segments) };
+    });
+    const total = (kind: keyof NodeManifest['bytes']): number =>
+      all.reduce((sum, { bytes }) => sum + bytes[kind], 0);
+    return {
+      clusterId: all[0]?.clusterId ?? '',
+      segments: all.flatMap(({ segments }) => segments),
+      groups: all.flatMap(({ groups }) => groups),
+      snapshots: joinRecords(all.map(({ snapshots }) => snapshots)),
+      bytes: { wal: total('wal'), state: total('state'), snapshots: total('snapshots') },
+    };
+  }
+
+  async trim(snapshotId: string): Promise<readonly LogSegment[]> {
+    const trimmed = await this.shards.each(async (shard) => {
+      // A shard may be younger than the snapshot.
+      if (shard > 0 && !(await this.hasSnapshot(shard, snapshotId))) return [];
+      return inShard(shard, await this.shards.call(shard, 'trim', snapshotId));
+    });
+    return trimmed.flat();
+  }
+
+  /** Rejects like the engine's `dump`. */
+  async dump(ns: string | undefined): Promise<NodeDump> {
+    const { shards } = this;
+    await this.refuseDuplicates();
+    const open: { readonly shard: number; readonly dump: number }[] = [];
+    const close = (count = open.length): void => {
+      for (const { shard, dump } of open.splice(0, count))
+        shards.call(shard, 'closeDump', dump).catch(() => undefined);
+    };
+    try {
+      for (const shard of await shards.call(0, 'running')) {
+        const dump = await shards.call(shard, 'openDump', ns);
+        if (dump !== undefined) open.push({ shard, dump });
+      }
+    } catch (error) {
+      close();
+      throw error;
+    }
+    if (open.length === 0)
+      throw new StateError('not_ready', 'This node does not hold the namespace; use one that does.', {
+        retry_after: 1,
+      });
+    const next = async (maxBytes: number): Promise<readonly Uint8Array[]> => {
+      for (let [first] = open; first !== undefined; [first] = open) {
+        const objects = await shards.call(first.shard, 'readDump', first.dump, maxBytes);
+        if (objects.length > 0) return objects;
+        close(1);
+      }
+      return [];
+    };
+    return { next, close };
+  }
+
+  private async refuseDuplicates(): Promise<void> {
+    const groups = this.shards.areSeveral ? (await this.manifest()).groups : [];
+    if (new Set(groups.map(({ group }) => group)).size === groups.length) return;
+    throw new StateError('not_ready', 'Groups are moving between shards; try again when the node is ready.', {
+      retry_after: 1,
+    });
+  }
+
+  private async openDump(ns: string | undefined): Promise<number | undefined> {
+    const stream = await this.engine.snapshots.dump(ns);
+    if (stream === undefined) return undefined;
+    this.dumps.set(++this.lastDump, stream);
+    return this.lastDump;
+  }
+
+  private async hasSnapshot(shard: number, snapshotId: string): Promise<boolean> {
+    const { snapshots } = await this.shards.call(shard, 'manifest');
+    return snapshots.some((one) => one.snapshotId === snapshotId);
+  }
+}
+
+function inShard(shard: number, segments: readonly LogSegment[]): readonly LogSegment[] {
+  if (shard === 0) return segments;
+  return segments.map((segment) => ({ ...segment, name: `${SHARDS_FOLDER}/${shard}/wal/${segment.name}` }));
+}
+
+/** Counters, histograms and amounts add up. Of other gauges, the node reports the value that an alert looks for. */
+function aggregatorOf({ name, type, aggregator }: ShardMetric): ShardMetric['aggregator'] {
+  if (aggregator === 'omit') return 'first';
+  if (String(type) !== 'gauge' || aggregator !== 'sum') return aggregator;
+  if (/_connected$|_has_leader$|^tls_/.test(name)) return 'min';
+  if (name === 'clock_offset_seconds') return 'first';
+  return /^raft_|_seconds$|_held$/.test(name) ? 'max' : 'sum';
+}

@@ -1,0 +1,75 @@
+import { existsSync, readdirSync } from 'node:fs';
+import { link } from 'node:fs/promises';
+import { join } from 'node:path';
+import { META_GROUP, type GroupId } from '#contracts';
+import { shardFor, type SnapshotRecord } from '#replication';
+import { UNFINISHED, openArchive, partName, withParts, type Archive } from './archive';
+import type { SnapshotDisk } from './snapshot-disk';
+
+// The first shard of a node stores its data in the data folder itself, the others in `shards/<number>/`. Each has the
+// parts of a snapshot for its own groups, and one for the meta group.
+
+export const SHARDS_FOLDER = 'shards';
+
+export const shardFolder = (dataDir: string, shard: number): string =>
+  shard === 0 ? dataDir : join(dataDir, SHARDS_FOLDER, String(shard));
+
+const snapshotsOf = (dataDir: string, shard: number): string =>
+  join(shardFolder(dataDir, shard), 'snapshots');
+
+/** Returns the shards that have a folder, in order. */
+export function shardsIn(dataDir: string): readonly number[] {
+  const folder = join(dataDir, SHARDS_FOLDER);
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => /^[1-9]\d?$/.test(name)) : [];
+  return [0, ...names.map(Number).sort((left, right) => left - right)];
+}
+
+/** Returns the file of a part in the first shard that has it. */
+export function partFile(dataDir: string, snapshotId: string, group: GroupId): string {
+  const fileIn = (shard: number): string => join(snapshotsOf(dataDir, shard), partName(snapshotId, group));
+  return fileIn(shardsIn(dataDir).find((shard) => existsSync(fileIn(shard))) ?? 0);
+}
+
+/** Joins the snapshots of all shards into those of their node. The first shard must come first. */
+export function joinRecords([
+  first = [],
+  ...others
+]: readonly (readonly SnapshotRecord[])[]): readonly SnapshotRecord[] {
+  return first.map((record) =>
+    withParts(
+      record,
+      others.flat().filter((one) => one.snapshotId === record.snapshotId),
+    ),
+  );
+}
+
+/**
+ * Moves each part to the shard that holds its group among this number of shards, so that snapshots survive a change of
+ * that number. All shards must be stopped. A part is removed after its copy is durable, so a crash loses none.
+ */
+export async function spreadSnapshots(disk: SnapshotDisk, dataDir: string, shards: number): Promise<void> {
+  const archives = new Map<number, Archive>();
+  for (const shard of shardsIn(dataDir))
+    archives.set(shard, await openArchive({ dir: snapshotsOf(dataDir, shard), disk }));
+  for (const [from, source] of archives) {
+    for (const [to, target] of archives) {
+      if (to === from) continue;
+      const moves = (group: GroupId): boolean => group !== META_GROUP && shardFor(group, shards) === to;
+      for (const record of source.records()) {
+        const known = target.records().find(({ snapshotId }) => snapshotId === record.snapshotId);
+        const parts = record.parts.filter(
+          ({ group }) => moves(group) && !known?.parts.some((one) => one.group === group),
+        );
+        for (const { group } of parts) {
+          const name = partName(record.snapshotId, group);
+          await link(
+            join(snapshotsOf(dataDir, from), name),
+            join(snapshotsOf(dataDir, to), name + UNFINISHED),
+          );
+        }
+        if (parts.length > 0) await target.publish({ ...record, parts });
+      }
+      await source.retain((_, { group }) => !moves(group));
+    }
+  }
+}
