@@ -23,6 +23,7 @@ import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
 import { GroupBackup } from './group-backup';
+import { Resharding } from '../shards/resharding';
 import { Shards } from '../shards/shards';
 
 /**
@@ -46,6 +47,7 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     @Inject(LOGGER) private readonly logger: Logger,
     private readonly metrics: ServerMetrics,
     private readonly shards: Shards,
+    private readonly resharding: Resharding,
   ) {}
 
   onApplicationBootstrap(): void {
@@ -152,7 +154,8 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
   /** The meta group comes last, because a restore begins with it. */
   private async uploadSnapshot(newest: SnapshotRecord | undefined): Promise<void> {
     if (newest === undefined) {
-      if (this.groups.has(META_GROUP)) await this.engine.snapshots.take('auto');
+      // A group that changes shards would lose its part.
+      if (this.groups.has(META_GROUP) && !this.resharding.isRunning) await this.engine.snapshots.take('auto');
       return;
     }
     for (const part of [...newest.parts].sort((left, right) => right.group - left.group)) {

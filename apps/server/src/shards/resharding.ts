@@ -27,6 +27,10 @@ export class Resharding implements OnApplicationBootstrap {
     private readonly lifecycle: Lifecycle,
   ) {}
 
+  get isRunning(): boolean {
+    return this.checks.some(({ ok }) => !ok);
+  }
+
   async onApplicationBootstrap(): Promise<void> {
     if (!this.shards.areSeveral || this.shards.own > 0) return;
     this.show(false, 'starting');

@@ -10,7 +10,7 @@ export class ShardsModule {
     return {
       module: ShardsModule,
       providers: [{ provide: Shards, useValue: shards }, Resharding, WholeNode],
-      exports: [Shards, WholeNode],
+      exports: [Shards, Resharding, WholeNode],
     };
   }
 }
