@@ -8,6 +8,7 @@ import { clusterBench } from './cluster/cluster-bench';
 import { moveBench } from './cluster/move-bench';
 import { placementsBench } from './cluster/placements-bench';
 import { connectionLoad } from './connection-load';
+import { historyBench } from './history';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
@@ -66,6 +67,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   claims: {
     about: 'CPU time of claims compared with puts',
     run: claimsBench,
+  },
+  history: {
+    about: 'reads of current objects with and without the history of one day at 100 puts/s',
+    run: historyBench,
   },
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',

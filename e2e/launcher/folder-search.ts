@@ -1,7 +1,8 @@
 import { readFile, readdir } from 'node:fs/promises';
 import path from 'node:path';
+import { inflateRawSync } from 'node:zlib';
 
-/** Returns all files under a folder that contain these bytes or have them in their names. */
+/** Returns all files under a folder that contain these bytes or have them in their names. Decompresses snapshots. */
 export async function filesWith(folder: string, wanted: Buffer): Promise<readonly string[]> {
   const found: string[] = [];
   for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {
@@ -10,7 +11,20 @@ export async function filesWith(folder: string, wanted: Buffer): Promise<readonl
     if (!entry.isFile()) continue;
     // The store may have removed an old file in the meantime.
     const bytes = await readFile(file).catch(() => Buffer.alloc(0));
-    if (bytes.includes(wanted)) found.push(file);
+    if (bytes.includes(wanted) || snapshotBlocks(bytes).some((block) => block.includes(wanted)))
+      found.push(file);
   }
   return found;
+}
+
+/** See libs/snapshots/FORMAT.md. Also reads the complete blocks of an unfinished part. */
+function snapshotBlocks(file: Buffer): readonly Buffer[] {
+  const blocks: Buffer[] = [];
+  if (file.toString('latin1', 0, 6) !== 'ASSNAP') return blocks;
+  for (let at = 16; at + 20 <= file.length && file.readUInt32BE(at) === 1;) {
+    const end = at + 20 + file.readUInt32BE(at + 12);
+    if (end <= file.length) blocks.push(inflateRawSync(file.subarray(at + 20, end)));
+    at = end;
+  }
+  return blocks;
 }

@@ -168,3 +168,32 @@
         - ns: agent://team-1
           objects: 3
           bytes: 900
+
+- name: an erasure is polled until it has a receipt
+  steps:
+    - request: POST /v1/a/erase
+      answer:
+        status: 202
+        json: &queued { id: '7', ns: a, started_at: t1, objects: 1, versions: 2, state: queued }
+    - request: GET /v1/a/erasures/7
+      answer:
+        json: *queued
+    - request: GET /v1/a/erasures/7
+      answer:
+        json:
+          &done {
+            id: '7',
+            ns: a,
+            started_at: t1,
+            objects: 1,
+            versions: 2,
+            state: done,
+            receipt:
+              { completed_at: t3, nodes: [{ node: n, region: r, erased_at: t2 }], not_covered: [backups] },
+          }
+  calls:
+    - call: erase
+      ns: a
+      filter: { prefix: ada/ }
+      options: { wait: true }
+      result: *done

@@ -1,5 +1,6 @@
 import { Command, CommanderError } from 'commander';
 import { leaseCommand } from './client/lease-command';
+import { eraseCommand, erasureCommand } from './client/erase-commands';
 import { historyCommand, listCommand, prefixesCommand, queryCommand } from './client/list-commands';
 import { mcpCommand } from './client/mcp-command';
 import { deleteCommand, getCommand, patchCommand, putCommand } from './client/object-commands';
@@ -42,6 +43,8 @@ const COMMANDS = [
   queryCommand,
   searchCommand,
   historyCommand,
+  eraseCommand,
+  erasureCommand,
   prefixesCommand,
   watchCommand,
   leaseCommand,

@@ -158,7 +158,9 @@ describe('the list of namespaces', () => {
     const listed = await test.send('GET', '/v1/namespaces?prefix=paged-1', { token: ALL });
     const stored = (await test.send('GET', '/v1/paged-1/objects', { token: ALL })).json<object[]>();
     const bytes = stored.reduce((sum, object) => sum + Buffer.byteLength(JSON.stringify(object)), 0);
-    expect(listed.json()).toEqual([{ ns: 'paged-1', objects: 2, bytes }]);
+    expect(listed.json()).toMatchObject([
+      { ns: 'paged-1', objects: 2, bytes, history_retention_seconds: 604_800 },
+    ]);
     const first = await test.send('GET', '/v1/namespaces?prefix=paged-&limit=2', { token: ALL });
     const cursor = first.headers['x-next-cursor'] as string;
     expect(first.json()).toHaveLength(2);

@@ -90,6 +90,10 @@ export class MemoryEngine implements Engine {
   read(request: ReadRequest): Promise<ReadResponse> {
     if (this.failure) return Promise.reject(this.failure);
     this.expire();
+    // There is no leader that continues erasures.
+    if (request.kind === 'erasure')
+      for (let step = 0; step < 4; step++)
+        this.run({ ...request, kind: 'erasureStep', limit: 1e3, limitBytes: 1e6 });
     const outcome = evaluateRead(this.store, request);
     return Promise.resolve({ outcome, commitSeq: this.position() });
   }

@@ -11,6 +11,7 @@ const PINNED = {
   max_bytes: 64,
   history_retention_seconds: 60,
   history_retention_commits: 0,
+  history_retention_bytes: 4096,
   indexes: ['$.status', "$['owner'].id"],
 };
 
@@ -55,6 +56,7 @@ describe('/admin/namespaces', () => {
       max_bytes: null,
       history_retention_seconds: null,
       history_retention_commits: null,
+      history_retention_bytes: null,
       indexes: [],
       indexes_building: [],
       under_replicated: true,

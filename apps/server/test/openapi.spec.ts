@@ -111,6 +111,7 @@ const OPERATIONS = [
   ['delete', '/v1/{ns}/objects/{id}'],
   ['post', '/v1/{ns}/delete'],
   ['delete', '/v1/{ns}'],
+  ['post', '/v1/{ns}/erase'],
   ['post', '/v1/{ns}/lease/acquire'],
   ['get', '/v1/{ns}/lease/{key}'],
   ['post', '/v1/{ns}/lease/renew'],
@@ -144,6 +145,7 @@ describe('the OpenAPI document', () => {
     const called = OPERATIONS.map(([method, path]) => `${method.toUpperCase()} ${path}`);
     const others = [
       'GET /admin/dump',
+      'GET /v1/{ns}/erasures/{id}',
       'GET /v1/{ns}/feed',
       'GET /v1/{ns}/watch',
       'POST /v1/{ns}/watch',

@@ -35,6 +35,7 @@ import {
 } from './command-format';
 import { readStreams } from './streams-format';
 import { decodeUtf8 } from './utf8';
+import { type HistoryCommand, readHistoryCommand } from './history-commands';
 
 /** Bytes `start` (inclusive) to `end` (exclusive) of a command. */
 export interface Span {
@@ -102,6 +103,7 @@ export type CommandView =
   | (RemoveCommand & { readonly tsMs: number })
   | (ClaimCommand & { readonly tsMs: number })
   | (StreamsCommand & { readonly tsMs: number })
+  | (HistoryCommand & { readonly tsMs: number })
   | (ExpireCommand & { readonly tsMs: number })
   | (CompactCommand & { readonly tsMs: number })
   | {
@@ -131,7 +133,9 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
     CommandFlag.fence |
     CommandFlag.budget |
     CommandFlag.createdAt |
+    CommandFlag.countsHistory |
     CommandFlag.provenance,
+  [CommandKind.erasure]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.lease]: CommandFlag.idempotency,
   [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.claim]: CommandFlag.idempotency | CommandFlag.provenance,
@@ -196,7 +200,7 @@ export function viewCommand(bytes: Uint8Array): CommandView {
     const limit = reader.varint();
     view = { kind: 'build', tsMs, ns, limit, limitBytes: reader.varint() };
   } else {
-    throw new CodecError(`unknown command kind ${kind}`);
+    view = { tsMs, ...presentGuards(guards), ...readHistoryCommand(kind, reader) };
   }
   reader.expectEnd('a command');
   return view;
@@ -211,6 +215,7 @@ const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.lease,
   CommandKind.remove,
   CommandKind.claim,
+  CommandKind.erasure,
   CommandKind.streams,
 ]);
 
@@ -219,6 +224,7 @@ const GROUP_WIDE: ReadonlySet<number | undefined> = new Set([
   CommandKind.expireServed,
   CommandKind.compact,
   CommandKind.compactServed,
+  CommandKind.erasureRound,
   CommandKind.snapshot,
 ]);
 
@@ -295,6 +301,13 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       const { ns, limit, from } = view;
       return { command: { kind: 'erase', ns, limit, ...(from === undefined ? {} : { from }) }, tsMs };
     }
+    case 'trim':
+    case 'erasure':
+    case 'erasureStep':
+    case 'erasureRound': {
+      const { tsMs: time, ...command } = view;
+      return { command, tsMs: time };
+    }
     case 'snapshot':
       return { command: view.command, tsMs };
     case 'indexes':
@@ -306,8 +319,22 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
   }
 }
 
-function presentGuards({ idempotency, fence, budgetBytes, withCreatedAt, provenance }: Guards): Guards {
-  const guards = Object.entries({ idempotency, fence, budgetBytes, withCreatedAt, provenance });
+function presentGuards({
+  idempotency,
+  fence,
+  budgetBytes,
+  withCreatedAt,
+  countsHistory,
+  provenance,
+}: Guards): Guards {
+  const guards = Object.entries({
+    idempotency,
+    fence,
+    budgetBytes,
+    withCreatedAt,
+    countsHistory,
+    provenance,
+  });
   return Object.fromEntries(guards.filter(([, value]) => value !== undefined));
 }
 

@@ -29,6 +29,7 @@ import {
 } from './command-format';
 import { streamsLength, writeStreams } from './streams-format';
 import { compareUtf8, utf8Length } from './utf8';
+import { writeHistoryCommand } from './history-commands';
 
 /**
  * Encodes a command once for the log, the peers and the state machine. FORMAT.md describes the layout. Strings must
@@ -97,6 +98,19 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
         writer.u8(from.table);
         writer.sized(from.rest);
       }
+      return writer.finish();
+    }
+    case 'trim':
+    case 'erasure':
+    case 'erasureStep':
+    case 'erasureRound': {
+      const writer = begin(
+        CommandKind[command.kind],
+        tsMs,
+        1,
+        command.kind === 'erasure' ? command : NO_GUARDS,
+      );
+      writeHistoryCommand(writer, command);
       return writer.finish();
     }
     case 'snapshot':

@@ -28,6 +28,10 @@ export const CommandKind = {
   eraseFrom: 27,
   indexes: 32,
   build: 33,
+  trim: 40,
+  erasure: 41,
+  erasureStep: 42,
+  erasureRound: 43,
 } as const;
 export const OperationKind = { put: 1, delete: 2, patch: 3, check: 4 } as const;
 
@@ -46,6 +50,7 @@ export const CommandFlag = {
   budget: 0x04,
   createdAt: 0x08,
   provenance: 0x10,
+  countsHistory: 0x20,
   extensions: 0x80,
 } as const;
 export const PatchFormat = { merge: 1, json: 2 } as const;
@@ -57,16 +62,25 @@ export interface Guards {
   readonly fence?: Fence;
   readonly budgetBytes?: number;
   readonly withCreatedAt?: true;
+  readonly countsHistory?: true;
   readonly provenance?: Provenance | undefined;
 }
 
 /** Flags for the guards that are present. */
-export function guardFlags({ idempotency, fence, budgetBytes, withCreatedAt, provenance }: Guards): number {
+export function guardFlags({
+  idempotency,
+  fence,
+  budgetBytes,
+  withCreatedAt,
+  countsHistory,
+  provenance,
+}: Guards): number {
   return (
     (idempotency ? CommandFlag.idempotency : 0) |
     (fence ? CommandFlag.fence : 0) |
     (budgetBytes === undefined ? 0 : CommandFlag.budget) |
     (withCreatedAt ? CommandFlag.createdAt : 0) |
+    (countsHistory ? CommandFlag.countsHistory : 0) |
     (provenance ? CommandFlag.provenance : 0)
   );
 }
@@ -106,6 +120,7 @@ export function readGuards(flags: number, reader: ByteReader): Guards {
     fence: flags & CommandFlag.fence ? { key: reader.string(), token: reader.varint() } : undefined,
     budgetBytes: flags & CommandFlag.budget ? reader.varint() : undefined,
     withCreatedAt: flags & CommandFlag.createdAt ? true : undefined,
+    countsHistory: flags & CommandFlag.countsHistory ? true : undefined,
     provenance:
       flags & CommandFlag.provenance
         ? { by: reader.string() || undefined, trace: reader.string() || undefined }

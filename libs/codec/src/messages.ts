@@ -84,6 +84,7 @@ export function encodeReadOutcome(outcome: ReadOutcome): Uint8Array {
       return pack(MessageKind.readOutcome, { ...outcome, data: undefined }, outcome.data);
     case 'absent':
     case 'count':
+    case 'erasure':
     case 'indexes':
     case 'lease':
     case 'matches':

@@ -2,6 +2,7 @@ import type { CommitSeq, GroupId } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { ChangeBatch, Provenance, Tags } from './changes';
 import type { StreamResult, StreamsCommand } from './streams';
+import type { ErasureFilter, ErasureRoundCommand, ErasureStepCommand } from './erasures';
 
 /**
  * A command in a group's log. The state machine turns it into an outcome and a list of changes. A command carries
@@ -15,6 +16,10 @@ export type Command =
   | StreamsCommand
   | ExpireCommand
   | CompactCommand
+  | TrimCommand
+  | ErasureCommand
+  | ErasureStepCommand
+  | ErasureRoundCommand
   | SnapshotCommand
   | OwnershipCommand
   | ImportCommand
@@ -101,6 +106,8 @@ export interface WriteCommand {
    * reason.
    */
   readonly withCreatedAt?: true;
+  /** From this write on, the namespace counts the bytes of its history. Set only once every node supports it. */
+  readonly countsHistory?: true;
 }
 
 /** Acquires, renews or releases a lease of a namespace. */
@@ -152,8 +159,17 @@ export interface ClaimCommand {
   readonly idempotency?: IdempotencyKey;
 }
 
+/** Starts to erase the matching versions of objects. Its commit position is the id of the erasure. */
+export interface ErasureCommand {
+  readonly kind: 'erasure';
+  readonly ns: string;
+  readonly filter: ErasureFilter;
+  readonly idempotency?: IdempotencyKey;
+  readonly provenance?: Provenance | undefined;
+}
+
 /** A command that a client sends. */
-export type ClientCommand = WriteCommand | LeaseCommand | RemoveCommand | StreamsCommand;
+export type ClientCommand = WriteCommand | LeaseCommand | RemoveCommand | StreamsCommand | ErasureCommand;
 
 /** An active lease. */
 export interface Lease {
@@ -188,6 +204,18 @@ export interface CompactCommand extends MaintenanceScope {
   readonly retentionCommits: number;
   /** Maximum rows that one command removes, so that applying it doesn't stall the event loop. */
   readonly limit: number;
+}
+
+/**
+ * Removes the oldest history of one namespace while it exceeds `retentionBytes`: about `limit` changes or `limitBytes`.
+ * Starts to count the bytes if no write has done so.
+ */
+export interface TrimCommand {
+  readonly kind: 'trim';
+  readonly ns: string;
+  readonly retentionBytes: number;
+  readonly limit: number;
+  readonly limitBytes: number;
 }
 
 /**

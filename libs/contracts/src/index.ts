@@ -8,3 +8,5 @@ export * from './claims';
 export * from './log-entry';
 export * from './streams';
 export * from './search';
+export * from './erasures';
+export * from './conditions';

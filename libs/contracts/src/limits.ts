@@ -54,6 +54,9 @@ export const LIMITS = {
   objectsByIds: 1_000,
   /** Objects that one command may delete by a query. */
   deletedObjects: 10_000,
+  /** Erasures of a namespace without a receipt, and the size of the filter of each as JSON. */
+  pendingErasures: 100,
+  erasureFilterBytes: 16_384,
   /** Length of the delimiter that separates the segments of ids, in characters. */
   delimiterCharacters: 16,
   /** Indexed JSON paths per namespace, and the length of each path in characters. */

@@ -3,11 +3,14 @@ import type { ErrorCode, ErrorExtras } from './errors';
 import type { Tags } from './changes';
 import type { Lease, ObjectVersion } from './commands';
 import type { StreamPage } from './streams';
+import type { ErasureStatus } from './erasures';
+import type { IdRange, WhereCondition } from './conditions';
 
 /** A read of a replica's state. Plain data, so that it can be sent to other threads and nodes. */
 export type ReadRequest =
   | { readonly kind: 'get'; readonly ns: string; readonly id: string; readonly at?: PastMoment }
   | { readonly kind: 'lease'; readonly ns: string; readonly key: string }
+  | { readonly kind: 'erasure'; readonly ns: string; readonly id: number }
   /** The indexes on JSON paths that a namespace has. */
   | { readonly kind: 'indexes'; readonly ns: string }
   | {
@@ -122,17 +125,9 @@ export interface NamespaceTotals {
   readonly ns: string;
   readonly objects: number;
   readonly bytes: number;
-}
-
-export type WhereOperator = 'eq' | 'ne' | 'gt' | 'gte' | 'lt' | 'lte' | 'in' | 'exists';
-
-/** A condition on one field of a body. */
-export interface WhereCondition {
-  /** The JSONPath as the client wrote it, and its parsed steps. */
-  readonly text: string;
-  readonly path: readonly (string | number)[];
-  readonly operator: WhereOperator;
-  readonly value: unknown;
+  /** The size of the history, and its first commit position. Absent from older nodes. */
+  readonly historyBytes?: number;
+  readonly historyFrom?: CommitSeq;
 }
 
 /** The plan of a query, and the cost of its first page. */
@@ -151,9 +146,6 @@ export interface QueryPlan {
   readonly rowsRead: number;
   readonly rowsReturned: number;
 }
-
-/** Bounds of object ids, which are ordered by the bytes of their UTF-8. */
-export type IdRange = Readonly<Partial<Record<'gt' | 'gte' | 'lt' | 'lte', string>>>;
 
 export const QUERY_ORDERS = ['id', '-id', 'commit_seq', '-commit_seq'] as const;
 export type QueryOrder = (typeof QUERY_ORDERS)[number];
@@ -179,6 +171,7 @@ export interface QueryRequest {
 export type ReadOutcome =
   | { readonly kind: 'object'; readonly json: Uint8Array; readonly commitSeq: CommitSeq }
   | { readonly kind: 'absent' }
+  | { readonly kind: 'erasure'; readonly erasure: ErasureStatus }
   | { readonly kind: 'lease'; readonly lease: Lease }
   /** Paths as they were configured. Indexes in `building` are updated by writes, but not used by queries yet. */
   | { readonly kind: 'indexes'; readonly ready: readonly string[]; readonly building: readonly string[] }

@@ -108,6 +108,8 @@ export interface StreamPage {
   readonly isAtEnd: boolean;
   /** Whether it will never have more. */
   readonly isLast: boolean;
+  /** Feeds only: the commit position of the namespace's newest change that an erasure has affected. */
+  readonly erasedThrough?: number | undefined;
 }
 
 /**

@@ -44,6 +44,10 @@ export class Indexes {
     return index?.isComplete === true ? index.search(query, nowMs) : undefined;
   }
 
+  purge(number: number): void {
+    this.indexes.get(number)?.purge();
+  }
+
   drop(number: number): void {
     this.indexes.delete(number);
   }

@@ -104,7 +104,11 @@ export class SearchIndex {
     this.documentBytes -= bytes;
     this.removedBytes += bytes;
     // A purge reads all postings. This threshold keeps its cost per removal constant.
-    if (this.removedBytes < this.documentBytes / 4) return;
+    if (this.removedBytes >= this.documentBytes / 4) this.purge();
+  }
+
+  /** Drops the words and values that only removed objects had. */
+  purge(): void {
     for (const { index } of this.texts) index.purge();
     this.filters.forget();
     this.freeSlots = this.freeSlots.concat(this.removedSlots);

@@ -55,6 +55,8 @@ interface Index {
   searchedMs: number;
   nextPage?: Promise<void> | undefined;
   isFollowing?: boolean;
+  /** The `erasedThrough` of the feed at the last purge. */
+  purgedThrough?: number | undefined;
   /** Searches of one namespace run one after another, so that namespaces take turns in the thread. */
   lastSearch: Promise<unknown>;
   waitingSearches: number;
@@ -166,6 +168,9 @@ export class Search {
         const { page } = await this.readFeed(index.ns, STREAM_END, staleRead(index));
         const target = feedPosition(page.next);
         while (this.isOpen(index) && !hasReached(index, target)) await this.advance(index);
+        if (this.isOpen(index) && page.erasedThrough !== index.purgedThrough)
+          await this.thread.call('purge', index.number);
+        index.purgedThrough = page.erasedThrough;
         if (target === reached || isIdle(index)) return;
         reached = target;
         await delay(FOLLOW_MS);

@@ -51,6 +51,8 @@ export class VectorIndex {
     const block = this.blocks.get(number);
     if (block === undefined) return;
     block.scales[slot % ROWS] = NaN;
+    // The object may have been erased.
+    for (const rows of [block.exact, block.quantized]) this.rowOf(rows, slot % ROWS).fill(0);
     if (block.scales.every(Number.isNaN)) this.blocks.delete(number);
   }
 

@@ -1,6 +1,6 @@
 import { CodecError, type CommandView, viewCommand } from '#codec';
 import type { Applied, CommitSeq, LogIndex, Term } from '#contracts';
-import { applyCompact } from './apply-compact';
+import { applyCompact, applyTrim } from './apply-compact';
 import { applyErase } from './apply-erase';
 import { applyExpire } from './apply-expire';
 import { applyImport } from './apply-import';
@@ -17,6 +17,7 @@ import { COUNTERS_KEY } from './keys';
 import { type Digest, ObjectRowBuilder } from './object-row';
 import type { StateReader, WriteSet } from './state-reader';
 import { applyStreams } from './streams/apply-streams';
+import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
 
 /**
  * Applies a batch of log entries to a state. Each entry sees the changes of the entries before it. All changes, and
@@ -32,7 +33,7 @@ export class ApplyBatch {
 
   /** Throws `UnknownStateFormat` if a newer program wrote the state. */
   constructor(reader: StateReader, digest: Digest) {
-    this.state = new BatchState(reader);
+    this.state = new BatchState(reader, digest);
     this.builder = new ObjectRowBuilder(digest);
   }
 
@@ -87,6 +88,14 @@ export class ApplyBatch {
         return applyExpire(state, view, tsMs);
       case 'compact':
         return applyCompact(state, view, tsMs);
+      case 'trim':
+        return applyTrim(state, view);
+      case 'erasure':
+        return applyErasure(state, view, tsMs);
+      case 'erasureStep':
+        return applyErasureStep(state, view, tsMs);
+      case 'erasureRound':
+        return applyErasureRound(state, view, tsMs);
       case 'ownership':
         return applyOwnership(state, view);
       case 'import':

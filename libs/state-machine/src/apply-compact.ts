@@ -1,6 +1,6 @@
-import type { Applied, CommitSeq, CompactCommand } from '#contracts';
+import type { Applied, CommitSeq, CompactCommand, TrimCommand } from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
-import { ChangeRow, decodeCommit } from './change-row';
+import { ChangeRow, type CommitRow, decodeCommit } from './change-row';
 import { changeKey, commitKey, readCommitKey, readPosition, versionKey } from './keys';
 import { UnservedRows } from './unserved-rows';
 
@@ -15,7 +15,7 @@ export function applyCompact(state: BatchState, retention: CompactCommand, tsMs:
   const keepFromMs = tsMs - retention.retentionMs;
   const keepFromSeq = counters.commitSeq - retention.retentionCommits + 1;
   const range = { gte: commitKey(counters.historyFrom, 0), lt: commitKey(counters.commitSeq + 1, 0) };
-  const removable = new Map<number, Map<number, number>>();
+  const removable = new Map<number, Map<number, CommitRow>>();
   let removed = 0;
   let historyFrom = (counters.commitSeq + 1) as CommitSeq;
   const unserved = new UnservedRows(rows, retention.servedOnly === true);
@@ -30,8 +30,8 @@ export function applyCompact(state: BatchState, retention: CompactCommand, tsMs:
     }
     lastSeq = seq;
     if (unserved.skip(ns, { commitSeq: seq as CommitSeq })) continue;
-    const commits = removable.get(ns) ?? new Map<number, number>();
-    removable.set(ns, commits.set(seq, commit.changes));
+    const commits = removable.get(ns) ?? new Map<number, CommitRow>();
+    removable.set(ns, commits.set(seq, commit));
     removed += commit.changes;
   }
   for (const [ns, commits] of removable) removeCommits(state, state.namespaceByNumber(ns), commits);
@@ -39,10 +39,55 @@ export function applyCompact(state: BatchState, retention: CompactCommand, tsMs:
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
 }
 
-/** Removes commits of one namespace, oldest first. `commits` maps each commit position to its number of changes. */
-function removeCommits(state: BatchState, ns: OpenNamespace, commits: ReadonlyMap<number, number>): void {
+/** Removes the oldest commits of one namespace, by the same rules, while its history exceeds its bytes. */
+export function applyTrim(state: BatchState, command: TrimCommand): Applied {
+  const { counters, rows } = state;
+  const ns = state.namespace(command.ns);
+  if (ns) trim(state, ns, command);
+  // Otherwise every search for the oldest commit would pass all removed rows again.
+  const [oldest] = rows.scan({
+    gte: commitKey(counters.historyFrom, 0),
+    lt: commitKey(counters.commitSeq + 1, 0),
+  });
+  counters.historyFrom = (oldest ? readCommitKey(oldest[0]).seq : counters.commitSeq + 1) as CommitSeq;
+  return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
+}
+
+function trim(
+  state: BatchState,
+  ns: OpenNamespace,
+  { retentionBytes, limit, limitBytes }: TrimCommand,
+): void {
+  const commits = new Map<number, CommitRow>();
+  let excess = (ns.historyBytes ??= 0) - retentionBytes;
+  const read = { changes: 0, bytes: 0, through: 0 as CommitSeq };
+  const range = {
+    gte: changeKey(ns.number, (ns.trimmedThrough ?? 0) + 1, 0),
+    lt: changeKey(ns.number, ns.commitSeq + 1, 0),
+  };
+  for (const [key, value] of state.rows.scan(range)) {
+    const { seq } = readPosition(key);
+    if (seq !== read.through) {
+      if (excess <= 0 || read.changes >= limit || read.bytes >= limitBytes) break;
+      read.through = seq as CommitSeq;
+      const row = state.rows.get(commitKey(seq, ns.number));
+      if (row) commits.set(seq, decodeCommit(row));
+      excess -= commits.get(seq)?.bytes ?? 0;
+    }
+    read.changes += 1;
+    read.bytes += value.length;
+  }
+  state.workBytes += read.bytes;
+  const { compactedThrough } = ns;
+  removeCommits(state, ns, commits);
+  ns.compactedThrough = Math.max(ns.compactedThrough, compactedThrough) as CommitSeq;
+  ns.trimmedThrough = Math.max(ns.trimmedThrough ?? 0, read.through) as CommitSeq;
+}
+
+/** Removes commits of one namespace, oldest first. `commits` maps each commit position to its row. */
+function removeCommits(state: BatchState, ns: OpenNamespace, commits: ReadonlyMap<number, CommitRow>): void {
   const { rows } = state;
-  const left = new Map(commits);
+  const left = new Map(Array.from(commits, ([seq, { changes }]) => [seq, changes]));
   const seqs = [...commits.keys()];
   const [first, last] = [seqs[0] ?? 0, seqs.at(-1) ?? 0];
   // Reads all rows in one scan before removing any: a command removes hundreds of commits, and separate reads would
@@ -57,14 +102,14 @@ function removeCommits(state: BatchState, ns: OpenNamespace, commits: ReadonlyMa
     left.set(seq, expected - 1);
     removeChange(state, ns, seq, key, new ChangeRow(value));
   }
-  for (const [seq, missing] of left) {
+  for (const [seq, { changes, bytes }] of commits) {
+    const missing = left.get(seq) ?? 0;
     if (missing !== 0) {
-      throw new Error(
-        `commit ${seq} has ${(commits.get(seq) ?? 0) - missing} changes instead of ${commits.get(seq)}`,
-      );
+      throw new Error(`commit ${seq} has ${changes - missing} changes instead of ${changes}`);
     }
     rows.delete(commitKey(seq, ns.number));
     ns.compactedThrough = seq as CommitSeq;
+    if (ns.historyBytes !== undefined) ns.historyBytes -= bytes;
   }
 }
 

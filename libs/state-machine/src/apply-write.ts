@@ -75,6 +75,7 @@ export function applyWrite(
       results: targets.map(checked),
     });
   const ns = existing ?? state.createNamespace(view.ns);
+  if (view.countsHistory) ns.historyBytes ??= 0;
   const prevCommitSeq = ns.commitSeq;
   const seq = (state.counters.commitSeq + 1) as CommitSeq;
   const { provenance } = view;

@@ -28,6 +28,10 @@ import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } 
 import { Overlay } from './overlay';
 import type { StateReader } from './state-reader';
 import { encodeVersionEntry } from './version-index';
+import type { Digest } from './object-row';
+
+/** Approximate size of the keys and small rows that each change adds to the history. */
+const CHANGE_BYTES = 128;
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
@@ -36,6 +40,8 @@ export interface OpenNamespace extends Mutable<NamespaceRow> {
   readonly name: string;
   /** Set once they have been read. */
   fieldIndexes?: readonly FieldIndex[];
+  /** Bytes of the versions that the current command has ended. */
+  endedBytes?: number;
 }
 
 /** The location of a change: namespace, commit position, index of the operation in its command, and time. */
@@ -64,7 +70,10 @@ export class BatchState {
   workBytes = 0;
   private readonly namespaces = new Map<string, OpenNamespace>();
 
-  constructor(reader: StateReader) {
+  constructor(
+    reader: StateReader,
+    readonly digest: Digest,
+  ) {
     this.rows = new Overlay(reader);
     this.counters = { ...readApplied(reader) };
   }
@@ -199,7 +208,10 @@ export class BatchState {
     ns.commitSeq = seq;
     ns.changes += changes;
     this.counters.commitSeq = seq;
-    this.rows.put(commitKey(seq, ns.number), encodeCommit({ tsMs, changes }));
+    const bytes = ns.historyBytes === undefined ? 0 : (ns.endedBytes ?? 0) + changes * CHANGE_BYTES;
+    if (ns.historyBytes !== undefined) ns.historyBytes += bytes;
+    ns.endedBytes = 0;
+    this.rows.put(commitKey(seq, ns.number), encodeCommit({ tsMs, changes, bytes }));
   }
 
   /** Writes the rows of the namespaces that the batch has opened. */
@@ -220,6 +232,7 @@ export class BatchState {
       this.rows.delete(expiryKey(previous.notBeforeMs, ExpiryKind.notBefore, ns.number, id));
     ns.objects -= 1;
     ns.bytes -= previous.jsonBytes;
+    ns.endedBytes = (ns.endedBytes ?? 0) + previous.jsonBytes;
   }
 
   /**

@@ -6,6 +6,8 @@ import { readLabels } from './head-row';
 /** Lengths of the fixed part of every change row, and of a put's; see FORMAT.md, "Change rows". */
 const FIXED_BYTES = 31;
 const PUT_FIXED_BYTES = 53;
+/** The fields that refer to the ended version. */
+const ENDED = { start: 15, end: 25 } as const;
 
 /**
  * One change of one object. Fields are decoded on access. The row of a put contains the version that it created, and
@@ -79,6 +81,11 @@ export class ChangeRow {
     const start = reader.u32();
     return { start, end: start + reader.u32() };
   }
+}
+
+/** Returns a copy of a row that no longer refers to the version that it ended. */
+export function withoutEnded({ row }: ChangeRow): Uint8Array {
+  return new Uint8Array(row).fill(0, ENDED.start, ENDED.end);
 }
 
 export interface ChangeFields {
@@ -169,18 +176,23 @@ function writeFields(writer: ByteWriter, kind: ChangeRow['kind'], fields: Omit<C
 export interface CommitRow {
   readonly tsMs: number;
   readonly changes: number;
+  /** The history that is freed with this commit; 0 if the namespace didn't count it. */
+  readonly bytes: number;
 }
 
 export function encodeCommit(commit: CommitRow): Uint8Array {
-  const writer = new ByteWriter(6 + varintLength(commit.changes));
+  const writer = new ByteWriter(
+    6 + varintLength(commit.changes) + (commit.bytes > 0 ? varintLength(commit.bytes) : 0),
+  );
   writer.u48(commit.tsMs);
   writer.varint(commit.changes);
+  if (commit.bytes > 0) writer.varint(commit.bytes);
   return writer.finish();
 }
 
 export function decodeCommit(row: Uint8Array): CommitRow {
   const reader = new ByteReader(row);
-  return { tsMs: reader.u48(), changes: reader.varint() };
+  return { tsMs: reader.u48(), changes: reader.varint(), bytes: reader.remaining > 0 ? reader.varint() : 0 };
 }
 
 /**

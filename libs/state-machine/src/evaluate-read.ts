@@ -34,6 +34,7 @@ import { readSegments } from './read-segments';
 import type { StateReader } from './state-reader';
 import { readFeed } from './streams/read-feed';
 import { listStreams, readStream } from './streams/read-stream';
+import { readErasure } from './erasure/erasure-rows';
 
 const COMMA = 0x2c;
 
@@ -62,6 +63,8 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readFeed(reader, request);
     case 'streams':
       return listStreams(reader, request);
+    case 'erasure':
+      return readErasure(reader, request.ns, request.id);
     case 'lease':
       return readLease(reader, request.ns, request.key);
     case 'list':

@@ -3,7 +3,7 @@
  * one example per rule.
  */
 import type { Applied, Command, CommitSeq, Operation } from '#contracts';
-import { applyNext, MemoryStateStore } from '#testkit';
+import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import { BatchState } from './batch-state';
 import { evaluateRead } from './evaluate-read';
 import { Table } from './format';
@@ -93,7 +93,7 @@ describe('idempotency records', () => {
   });
 
   it('are limited in number and in bytes: the oldest are removed first', () => {
-    const state = new BatchState(store);
+    const state = new BatchState(store, sha256);
     const ns = state.createNamespace(NS);
     const outcome = { kind: 'done', commitSeq: 1 as CommitSeq, results: [] } as const;
     const keep = (key: string, records: number, bytes: number): void =>

@@ -7,7 +7,7 @@ import {
   sizedLength,
   utf8Length,
 } from '#codec';
-import { type Applied, type CommandOutcome, type IdempotencyKey, LIMITS } from '#contracts';
+import { type Applied, type CommandOutcome, type CommitSeq, type IdempotencyKey, LIMITS } from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
 import { readApplied } from './counters';
 import { ExpiryKind, NO_VALUE } from './format';
@@ -80,9 +80,12 @@ function findOutcome(
   { key, fingerprint }: IdempotencyKey,
   tsMs: number,
 ): Applied | undefined {
-  const number = state.namespace(ns)?.number;
-  const row =
-    number === undefined ? undefined : state.rows.get(idempotencyRecordKey(number, encodeUtf8(key)));
+  const namespace = state.namespace(ns);
+  if (!namespace) return undefined;
+  const keyBytes = encodeUtf8(key);
+  let row = state.rows.get(idempotencyRecordKey(namespace.number, keyBytes));
+  if (namespace.erasedThrough !== undefined)
+    row ??= state.rows.get(idempotencyRecordKey(namespace.number, erasedKey(state, keyBytes)));
   const record = row && decodeRecord(row);
   if (!record || record.expiresAtMs <= tsMs) return undefined;
   if (record.fingerprint !== fingerprint) {
@@ -148,6 +151,40 @@ export function expireRecords(
   if (nextMs !== undefined) totals = setTimer(state, ns, totals, nextMs);
   state.rows.put(recordTotalsKey(ns), encodeTotals(totals));
   return { dropped, nextMs };
+}
+
+export function outcomeOfRecord(row: Uint8Array): CommandOutcome {
+  return decodeOutcome(decodeRecord(row).outcome);
+}
+
+/**
+ * Removes a record that refers to erased data. With a `replacement` for its outcome, the record stays under the digest of
+ * its key, so that a late retry doesn't write the data again.
+ */
+export function eraseRecord(
+  state: BatchState,
+  ns: OpenNamespace,
+  [keyBytes, row]: readonly [key: Uint8Array, row: Uint8Array],
+  replacement: CommandOutcome | undefined,
+): void {
+  let totals = dropRecord(state, ns.number, keyBytes, row, readTotals(state.rows, ns.number));
+  if (replacement) {
+    const key = erasedKey(state, keyBytes);
+    const expired = state.rows.get(idempotencyRecordKey(ns.number, key));
+    if (expired) totals = dropRecord(state, ns.number, key, expired, totals);
+    const record = { ...decodeRecord(row), outcome: encodeOutcome(replacement) };
+    const replaced = encodeRecord(record);
+    state.rows.put(idempotencyRecordKey(ns.number, key), replaced);
+    state.rows.put(recordOrderKey(ns.number, record.number), key);
+    totals = { ...totals, records: totals.records + 1, bytes: totals.bytes + sizeOf(key, replaced) };
+    ns.erasedThrough ??= 0 as CommitSeq;
+  }
+  state.rows.put(recordTotalsKey(ns.number), encodeTotals(totals));
+}
+
+/** Begins with a zero byte, which no client can send. */
+function erasedKey({ digest }: BatchState, key: Uint8Array): Uint8Array {
+  return key[0] === 0 ? key : encodeUtf8(`\0${digest(key)}`);
 }
 
 function setTimer(state: BatchState, ns: number, totals: RecordTotals, timerMs: number): RecordTotals {

@@ -4,9 +4,16 @@ export { type Counters, readApplied } from './counters';
 export { firstRowFrom } from './apply-erase';
 export { evaluateRead, isUnfiltered } from './evaluate-read';
 export { claimSignals, type FreeObject, FreeObjects, type FreePage } from './claims/free-objects';
+export {
+  dueErasure,
+  type ErasureRound,
+  isRoundOpen,
+  nextErasingNamespace,
+  readErasureRound,
+} from './erasure/erasure-rows';
 export { hasIdempotencyRecord } from './idempotency';
 export { STATE_FORMAT_VERSION, UnknownStateFormat } from './format';
-export { type NamespaceRow, readNamespace } from './namespaces';
+export { type NamespaceRow, namespacesAfter, readNamespace } from './namespaces';
 export { exportRows, type PagePlace, type PortablePage } from './portable-rows';
 export { TouchedRows, exportPlaces, readBack } from './touched-rows';
 export { readOwnerships, type Ownership } from './ownerships';
@@ -20,14 +27,20 @@ export { allFieldIndexes } from './fields/all-field-indexes';
 export { fieldsOf, hasSameContent, idOfObject, NO_OBJECT } from './past/object-content';
 export { parseJsonPatch } from './patch/json-patch';
 export type { ObjectConditions } from './object-filter';
-export { type Digest, formatTime } from './object-row';
+export { type Digest, formatTime, readProvenance } from './object-row';
 export { Overlay, keyString, RowCache } from './overlay';
 export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { skipPositions } from './skip-positions';
 export { type ObjectScan, openScan } from './object-scan';
-export { type ChangesPage, firstAvailable, newestChange, oldestCommit, readChanges } from './read-changes';
+export {
+  type ChangesPage,
+  firstAvailable,
+  firstWatchable,
+  newestChange,
+  oldestCommit,
+  readChanges,
+} from './read-changes';
 export { digestOfPiece, rowsOfPiece, stateDigest, type StatePiece, StatePieces } from './state-digest';
 export { toMessages } from './streams/json-messages';
 export { feedPosition } from './streams/read-feed';
 export { findValue } from './json-spans';
-export { readProvenance } from './object-row';

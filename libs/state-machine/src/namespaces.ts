@@ -1,7 +1,8 @@
 import { ByteReader, ByteWriter, decodeUtf8 } from '#codec';
 import type { CommitSeq } from '#contracts';
-import { namespaceKey, namespaceNameKey } from './keys';
+import { keyAfter, namespaceKey, namespaceNameKey, tableRange } from './keys';
 import type { StateReader } from './state-reader';
+import { NO_VALUE, Table } from './format';
 
 export interface NamespaceRow {
   /** Represents the name in keys. Never reused. */
@@ -15,11 +16,27 @@ export interface NamespaceRow {
   readonly bytes: number;
   /** The number of change rows: those of live objects and of the retained history. */
   readonly changes: number;
+  /** The sum of the bytes in its commit rows. Absent until every node supports counting them. */
+  readonly historyBytes?: number | undefined;
+  /** Where trimming continues. A restore and a move can raise `compactedThrough` above commits that still exist. */
+  readonly trimmedThrough?: CommitSeq | undefined;
+  /** The commit position of the newest change that an erasure has removed or altered. */
+  readonly erasedThrough?: CommitSeq | undefined;
 }
 
 export function readNamespace(reader: StateReader, name: string): NamespaceRow | undefined {
   const row = reader.get(namespaceKey(name));
   return row && decodeNamespace(row);
+}
+
+/** Returns the next namespaces of the group, ordered by name. */
+export function namespacesAfter(
+  reader: StateReader,
+  after: string,
+  limit: number,
+): readonly (readonly [name: string, row: NamespaceRow])[] {
+  const range = { ...tableRange(Table.namespaces), gte: keyAfter(namespaceKey(after), NO_VALUE), limit };
+  return Array.from(reader.scan(range), ([key, row]) => [decodeUtf8(key, 1), decodeNamespace(row)]);
 }
 
 export function decodeNamespace(row: Uint8Array): NamespaceRow {
@@ -31,6 +48,9 @@ export function decodeNamespace(row: Uint8Array): NamespaceRow {
     objects: bytes.u64(),
     bytes: bytes.u64(),
     changes: bytes.u64(),
+    historyBytes: bytes.remaining > 0 ? bytes.u64() : undefined,
+    trimmedThrough: bytes.remaining > 0 ? (bytes.u64() as CommitSeq) : undefined,
+    erasedThrough: bytes.remaining > 0 ? (bytes.u64() as CommitSeq) : undefined,
   };
   bytes.expectEnd('a namespace row');
   return namespace;
@@ -43,12 +63,19 @@ export function readNamespaceName(reader: StateReader, number: number): string {
 }
 
 export function encodeNamespace(row: NamespaceRow): Uint8Array {
-  const writer = new ByteWriter(4 + 5 * 8);
+  const { historyBytes, erasedThrough } = row;
+  const optional = erasedThrough !== undefined ? 3 : historyBytes !== undefined ? 2 : 0;
+  const writer = new ByteWriter(4 + (5 + optional) * 8);
   writer.u32(row.number);
   writer.u64(row.commitSeq);
   writer.u64(row.compactedThrough);
   writer.u64(row.objects);
   writer.u64(row.bytes);
   writer.u64(row.changes);
+  if (optional > 0) {
+    writer.u64(historyBytes ?? 0);
+    writer.u64(row.trimmedThrough ?? 0);
+  }
+  if (erasedThrough !== undefined) writer.u64(erasedThrough);
   return writer.finish();
 }

@@ -93,9 +93,13 @@ export function* decodeRows(rows: Uint8Array): Generator<PortableRow> {
   while (reader.remaining > 0) {
     const table = reader.u8();
     const rest = reader.sized();
-    const from = (table & CONTINUED) === 0 ? undefined : reader.varint();
+    // The numbers of the tables of streams contain this bit. Their values are never split.
+    const continued = (NAMESPACE_TABLES as readonly number[]).includes(table & ~NO_ROW)
+      ? 0
+      : table & CONTINUED;
+    const from = continued === 0 ? undefined : reader.varint();
     const value = (table & NO_ROW) === 0 ? reader.sized() : undefined;
-    yield { table: table & ~(NO_ROW | CONTINUED), rest, value, from };
+    yield { table: table & ~(NO_ROW | continued), rest, value, from };
   }
 }
 

@@ -107,6 +107,12 @@ export function firstAvailable(reader: StateReader, ns: string): CommitSeq {
   return Math.max(historyFloor, compactedThrough + 1) as CommitSeq;
 }
 
+/** The first commit position from which watchers receive every change. Before it, they could miss an erased deletion. */
+export function firstWatchable(reader: StateReader, ns: string): CommitSeq {
+  const { compactedThrough = 0, erasedThrough = 0 } = readNamespace(reader, ns) ?? {};
+  return Math.max(readApplied(reader).historyFloor, compactedThrough + 1, erasedThrough + 1) as CommitSeq;
+}
+
 /** The oldest retained commit. The leader uses it to decide when to propose compaction. */
 export function oldestCommit(
   reader: StateReader,

@@ -5,6 +5,7 @@ import { decodeNamespace } from './namespaces';
 import { readOwnership } from './ownerships';
 import { PAGE_SCAN_ROWS } from './query/matches';
 import type { KeyRange, StateReader } from './state-reader';
+import { firstAvailable } from './read-changes';
 
 /**
  * Lists the namespaces with objects that this group serves, ordered by name. Reads only rows whose names match a
@@ -23,8 +24,15 @@ export function readNamespaces(
         return { kind: 'namespaces', namespaces, next: last };
       last = decodeUtf8(key, 1);
       rows++;
-      const { objects, bytes } = decodeNamespace(value);
-      if (objects > 0 && isServed(reader, last)) namespaces.push({ ns: last, objects, bytes });
+      const { objects, bytes, historyBytes = 0 } = decodeNamespace(value);
+      if (objects > 0 && isServed(reader, last))
+        namespaces.push({
+          ns: last,
+          objects,
+          bytes,
+          historyBytes,
+          historyFrom: firstAvailable(reader, last),
+        });
     }
   }
   return { kind: 'namespaces', namespaces };

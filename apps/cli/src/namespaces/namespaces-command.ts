@@ -77,8 +77,14 @@ function usageCommand(terminal: Terminal): Command {
       );
       if (!forPeople(options, terminal)) for (const one of all) printJson(terminal, one);
       else {
-        const rows = all.map(({ ns, objects, bytes }) => [ns, `${objects}`, `${bytes}`]);
-        terminal.out(table([['NAMESPACE', 'OBJECTS', 'BYTES'], ...rows]));
+        const rows = all.map((one) => [
+          one.ns,
+          `${one.objects}`,
+          `${one.bytes}`,
+          `${one.history_bytes}`,
+          `${one.history_retention_seconds}s, ${one.history_retention_bytes} bytes`,
+        ]);
+        terminal.out(table([['NAMESPACE', 'OBJECTS', 'BYTES', 'HISTORY', 'RETENTION'], ...rows]));
       }
     });
 }
@@ -107,6 +113,7 @@ function setCommand(terminal: Terminal): Command {
     .option('--quota-streams <number>', 'maximum number of streams (default: QUOTA_STREAMS)')
     .option('--audit <level>', 'requests to log: none, writes or all (default: AUDIT_DATA_ACCESS)')
     .option('--history-retention-seconds <number>', 'retention time of the history')
+    .option('--history-retention-bytes <number>', 'maximum size of the history')
     .option('--history-retention-commits <number>', 'retention of the history in commits')
     .option('--index <path>', 'JSON path in the body to index; repeatable', collected)
     .option(
@@ -150,6 +157,7 @@ interface SettingOptions {
   readonly quotaStreams?: string;
   readonly audit?: string;
   readonly historyRetentionSeconds?: string;
+  readonly historyRetentionBytes?: string;
   readonly historyRetentionCommits?: string;
   /** One path per option, because a path may contain commas. */
   readonly index?: readonly string[];
@@ -170,6 +178,7 @@ function settingsOf(options: SettingOptions): object {
     quota: quotaOf(options),
     audit: options.audit,
     ...number('history_retention_seconds', options.historyRetentionSeconds),
+    ...number('history_retention_bytes', options.historyRetentionBytes),
     ...number('history_retention_commits', options.historyRetentionCommits),
     ...(options.index !== undefined && { indexes: options.index }),
     search: searchOf(options),
@@ -233,6 +242,7 @@ interface Namespace {
   readonly quota?: Readonly<Record<string, number>>;
   readonly audit?: string;
   readonly history_retention_seconds: number | null;
+  readonly history_retention_bytes?: number | null;
   readonly history_retention_commits: number | null;
   /** Absent in responses of servers without index support. */
   readonly indexes?: readonly string[];
@@ -280,6 +290,7 @@ function limitsOf(one: Namespace): string {
     ...Object.entries(one.quota ?? {}).map(([resource, limit]) => [`quota-${resource}`, limit] as const),
     ['audit', one.audit ?? null],
     ['history', one.history_retention_seconds === null ? null : `${one.history_retention_seconds}s`],
+    ['history-bytes', one.history_retention_bytes ?? null],
     ['commits', one.history_retention_commits],
   ] as const;
   return limits

@@ -5,6 +5,7 @@ import { DeletionsService } from './deletions/deletions.service';
 import { ClaimsController } from './claims/claims.controller';
 import { ClaimsService } from './claims/claims.service';
 import { EngineWrites } from './engine-writes';
+import { ErasuresController } from './erasures/erasures.controller';
 import { ExplainController } from './query/explain.controller';
 import { LeasesController } from './leases/leases.controller';
 import { LeasesService } from './leases/leases.service';
@@ -27,6 +28,7 @@ import { WatchService } from './watch/watch.service';
     ObjectsController,
     BatchController,
     DeletionsController,
+    ErasuresController,
     QueryController,
     ExplainController,
     TimeController,

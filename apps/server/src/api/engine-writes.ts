@@ -10,6 +10,7 @@ import {
   type CommandOutcome,
   type CommitSeq,
   commitSeq,
+  type ErasureFilter,
   type Fence,
   type IdempotencyKey,
   type LeaseCommand,
@@ -112,6 +113,27 @@ export class EngineWrites {
     const [result] = outcome.results;
     if (result?.kind !== 'removed') throw new Error('the engine returned no result for a deletion');
     return { deleted: result.count, commitSeq: outcome.commitSeq, more: result.hasMore };
+  }
+
+  /** Starts an erasure, and returns its id. */
+  async erase(
+    { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
+    filter: ErasureFilter,
+  ): Promise<CommitSeq> {
+    refuseParameters(request);
+    const given = idempotencyKeyOf(request.headers, () => Buffer.from(JSON.stringify(filter)));
+    // The record outlives the erasure, and its key may name the erased person.
+    const idempotency = given && { ...given, key: `\n${hash('sha256', given.key)}` };
+    const { ns } = accessOf(request);
+    const outcome = await this.run(reply, {
+      kind: 'erasure',
+      ns,
+      filter,
+      idempotency,
+      provenance: provenanceOf(request),
+    });
+    if (outcome.kind === 'rejected') throw rejection(outcome);
+    return outcome.commitSeq;
   }
 
   /** Claims objects; the results are empty if there was none. `signal` ends a wait for objects. */

@@ -99,6 +99,9 @@ export interface ServerConfig {
   readonly watchBufferBytes: number;
   readonly historyRetentionSeconds: number;
   readonly historyRetentionCommits: number;
+  readonly historyRetentionBytes: number;
+  /** 0 disables erasures. */
+  readonly erasureRoundsPerDay: number;
   readonly walSegmentBytes: number;
   /** Maximum size of the log segments kept for rolling snapshots forward. */
   readonly walRetentionBytes: number;

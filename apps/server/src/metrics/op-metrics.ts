@@ -9,6 +9,8 @@ export const API_OPERATIONS = [
   'get_many',
   'delete',
   'delete_matching',
+  'erase',
+  'erasure',
   'delete_namespace',
   'batch',
   'history',

@@ -189,6 +189,8 @@ type Settings = Pick<
   | 'maxClockOffsetMs'
   | 'historyRetentionMs'
   | 'historyRetentionCommits'
+  | 'historyRetentionBytes'
+  | 'erasureRoundsPerDay'
   | 'snapshotPolicy'
   | 'skippedEntries'
 >;
@@ -232,6 +234,8 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
     historyRetentionMs: config.historyRetentionSeconds * 1_000,
     skippedEntries: config.raftSkipEntries,
     historyRetentionCommits: config.historyRetentionCommits,
+    historyRetentionBytes: config.historyRetentionBytes,
+    erasureRoundsPerDay: config.erasureRoundsPerDay,
   };
 }
 

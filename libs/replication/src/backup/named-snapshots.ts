@@ -135,9 +135,10 @@ export class NamedSnapshots {
 
   /**
    * Deletes snapshots that hold the group as it was before an entry, if there is a newer one. Resolves with whether all
-   * of them are gone from the disk, including failed and unfinished ones.
+   * of them are gone from the disk, including failed and unfinished ones. Snapshots from before the commit position
+   * `since` stay: they don't contain the data.
    */
-  async forgetBefore(group: GroupId, before: LogIndex): Promise<boolean> {
+  async forgetBefore(group: GroupId, before: LogIndex, since: number): Promise<boolean> {
     const { identity, archive } = this.options;
     const isOlder = ({ clusterId, parts }: SnapshotRecord): boolean =>
       parts.some((part) => part.group === group && (clusterId !== identity.clusterId || part.index < before));
@@ -147,7 +148,9 @@ export class NamedSnapshots {
       !isOlder(record) && record.parts.some((part) => part.group === group);
     if ((coming.length > 0 || records.some(isOlder)) && !records.some(isNewer)) return false;
     for (const gathering of coming) this.fail(gathering, new Error('it contains data that must be erased'));
-    await archive.retain((record) => !isOlder(record));
+    const predatesData = ({ parts }: SnapshotRecord): boolean =>
+      parts.some((part) => part.group === group && part.commitSeq < since);
+    await archive.retain((record) => !isOlder(record) || predatesData(record));
     return true;
   }
 

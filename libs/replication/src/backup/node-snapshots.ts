@@ -133,8 +133,8 @@ export class NodeSnapshots {
   }
 
   /** See {@link NamedSnapshots.forgetBefore}. */
-  forgetBefore(group: GroupId, before: LogIndex): Promise<boolean> {
-    return this.named.forgetBefore(group, before);
+  forgetBefore(group: GroupId, before: LogIndex, since: number): Promise<boolean> {
+    return this.named.forgetBefore(group, before, since);
   }
 
   /** Periodic work between requests. */

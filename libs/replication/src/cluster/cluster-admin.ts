@@ -34,6 +34,9 @@ export interface ClusterAdminOptions {
 }
 
 const STATUS_FIELDS = { member: 'number', replicas: 'object', space: 'string' } as const;
+const NO_BODY: Uint8Array = new Uint8Array(0);
+/** The body of a status request for an erasure: the receiver deletes torn log records that it keeps for inspection. */
+export const FOR_ERASURE = Uint8Array.of(1);
 const STATUS_TIMEOUT_MS = 1_000;
 const TRANSFER_TIMEOUT_MS = 5_000;
 /** The balancer keeps a leader that an operator has chosen for this long. */
@@ -118,8 +121,8 @@ export class ClusterAdmin implements ClusterOperations {
   }
 
   /** Returns the status of this node and of every other node that responds. */
-  async gather(): Promise<readonly NodeStatus[]> {
-    const answers = await Promise.all(this.others().map((node) => this.ask(node.member)));
+  async gather(body = NO_BODY): Promise<readonly NodeStatus[]> {
+    const answers = await Promise.all(this.others().map((node) => this.ask(node.member, body)));
     return [this.status(), ...answers.filter((answer) => answer !== undefined)];
   }
 
@@ -129,9 +132,9 @@ export class ClusterAdmin implements ClusterOperations {
   }
 
   /** Returns the status of another node; `undefined` if it does not respond. */
-  ask(member: MemberId): Promise<NodeStatus | undefined> {
+  ask(member: MemberId, request = NO_BODY): Promise<NodeStatus | undefined> {
     return this.options.network
-      .request(member, PeerKind.status, new Uint8Array(0), { timeoutMs: STATUS_TIMEOUT_MS })
+      .request(member, PeerKind.status, request, { timeoutMs: STATUS_TIMEOUT_MS })
       .then((body) => decodeBody<NodeStatus>(body, STATUS_FIELDS))
       .catch(() => undefined);
   }

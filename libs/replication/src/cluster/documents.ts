@@ -37,7 +37,8 @@ export const REMOVALS_MARK = 'admin://nodes';
  *   attempts.
  * - 4: streams.
  * - 5: lists and queries in the past; forks and merges;
- *   provenance.
+ *   provenance;
+ *   erasures; history that is counted and trimmed by bytes.
  */
 export const COMMAND_LEVEL = 5;
 
@@ -97,6 +98,8 @@ export interface NamespaceSettings {
   readonly quota?: Quota | undefined;
   readonly audit?: AuditLevel | undefined;
   readonly retention: Retention;
+  /** Maximum size of its history. Unlike `retention`, it doesn't affect the placement. */
+  readonly historyBytes?: number | undefined;
   /** Indexed fields of its objects, as singular JSONPaths. */
   readonly indexes: readonly string[];
   readonly search?: SearchSettings | undefined;

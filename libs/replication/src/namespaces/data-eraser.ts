@@ -1,4 +1,5 @@
 import type { GroupId, LogIndex } from '#contracts';
+import { type ErasureRound, isRoundOpen, readErasureRound } from '#state-machine';
 import type { Driver } from '../replica/driver';
 import type { Directory } from '../cluster/directory';
 import type { Clock, LogStore, NextGeneration, StateStore, StateStores } from '../ports';
@@ -18,9 +19,11 @@ export interface DataEraserOptions {
   readonly isGivingUp: () => boolean;
   /**
    * Deletes named snapshots that hold the group as it was before an entry, if there is a newer one. Resolves with
-   * whether none is left.
+   * whether none is left. Keeps those from before the commit position `since`.
    */
-  readonly forgetSnapshots: (group: GroupId, before: LogIndex) => Promise<boolean>;
+  readonly forgetSnapshots: (group: GroupId, before: LogIndex, since: number) => Promise<boolean>;
+  /** The same for backups. */
+  readonly forgetBackups: (group: GroupId, before: LogIndex) => Promise<boolean>;
   readonly onWarning: (what: string, error: Error) => void;
   /** Called when the process must end. */
   readonly onFatal: (error: Error) => void;
@@ -28,6 +31,7 @@ export interface DataEraserOptions {
 
 /** Rows that are copied without a break, so that nothing waits for long. */
 const PIECE_ROWS = 512;
+const PIECE_BYTES = 1_048_576;
 const FIRST_KEY = new Uint8Array([0]);
 const AFTER_LAST_KEY = new Uint8Array([0xff]);
 /** Maximum time that open reads of a replaced state get to complete. */
@@ -42,11 +46,13 @@ const LOOK_AGAIN_MS = 50;
  * deleted once there is a newer one. The records of removed replicas are erased from the log, too.
  *
  * The progress is only kept in memory, as {@link Replica.scrubbedTo}. After a restart the node repeats the work if a
- * namespace still waits for it.
+ * namespace or an erasure still waits for it.
  */
 export class DataEraser {
   /** Whether old named snapshots have to stay because there is no newer one. */
   awaitsSnapshot = false;
+  /** Set when a leader waits for this node to confirm an erasure, perhaps of a group without a replica here. */
+  isConfirming = false;
   private readonly rewritten = new WeakMap<Replica, LogIndex>();
   private run: Promise<void> | undefined;
   private stopped = false;
@@ -83,33 +89,54 @@ export class DataEraser {
           return () => this.scrub(replica, index);
       }
     }
+    for (const replica of driver.all()) {
+      const round = readErasureRound(replica.store);
+      if (!isRoundOpen(round) || building.has(replica.group)) continue;
+      if (replica.erasedTo < round.index && replica.releasable >= round.index)
+        return () => this.erase(replica, round);
+    }
     this.awaitsSnapshot = false;
-    const isWaitedFor = directory.unsettled().next().done !== true;
+    const isWaitedFor = directory.unsettled().next().done !== true || this.isConfirming;
+    this.isConfirming = false;
     const isDue = log.holdsForgotten || (log.holdsAside && isWaitedFor);
     return isDue && !isGivingUp() ? () => log.purge() : undefined;
   }
 
   private async scrub(replica: Replica, to: LogIndex): Promise<void> {
-    const { log, forgetSnapshots } = this.options;
+    const { forgetSnapshots, forgetBackups } = this.options;
     const { group } = replica;
-    this.awaitsSnapshot = !(await forgetSnapshots(group, to));
-    if (this.awaitsSnapshot) return;
+    this.awaitsSnapshot = !((await forgetSnapshots(group, to, 0)) && (await forgetBackups(group, to)));
+    if (!this.awaitsSnapshot && (await this.replaceFiles(replica, to))) replica.scrubbedTo = to;
+  }
+
+  /** Backups stay: any client can start an erasure, and must not destroy the backups of all others. */
+  private async erase(replica: Replica, { index, since }: ErasureRound): Promise<void> {
+    this.awaitsSnapshot = !(await this.options.forgetSnapshots(replica.group, index, since));
+    if (!this.awaitsSnapshot && (await this.replaceFiles(replica, index))) replica.erasedTo = index;
+  }
+
+  /** Returns whether the state and the log no longer contain anything that was removed by this entry. */
+  private async replaceFiles(replica: Replica, to: LogIndex): Promise<boolean> {
+    const { log } = this.options;
+    const { group } = replica;
     if ((this.rewritten.get(replica) ?? 0) < to) {
       const at = replica.applied;
-      if (!(await this.rewrite(replica))) return;
+      if (!(await this.rewrite(replica))) return false;
       this.rewritten.set(replica, at);
     }
-    if (!this.isHeld(replica)) return;
+    if (!this.isHeld(replica)) return false;
     const floor = log.state(group)?.floorIndex ?? 0;
     // The new state contains these entries and became durable when it was installed.
     if (to > floor && log.term(group, to) !== undefined) log.compact(group, to);
-    if (await log.purge()) replica.scrubbedTo = to;
+    return log.purge();
   }
 
   /** Copies a state into a new folder and installs the copy; returns whether that was completed. */
   private async rewrite(replica: Replica): Promise<boolean> {
     const { stores, building } = this.options;
     const { group } = replica;
+    // A snapshot from the leader may have arrived while old named snapshots were deleted.
+    if (building.has(group) || !this.isHeld(replica)) return false;
     building.add(group);
     try {
       const next = await stores.begin(group);
@@ -158,10 +185,14 @@ export class DataEraser {
   private copyPiece(rows: Iterator<readonly [Uint8Array, Uint8Array]>, into: DoubledStore): boolean {
     const piece: (readonly [Uint8Array, Uint8Array])[] = [];
     let isMore = true;
-    while (isMore && piece.length < PIECE_ROWS) {
+    let bytes = 0;
+    while (isMore && piece.length < PIECE_ROWS && bytes < PIECE_BYTES) {
       const row = rows.next();
       if (row.done === true) isMore = false;
-      else piece.push(row.value);
+      else {
+        piece.push(row.value);
+        bytes += row.value[1].length;
+      }
     }
     into.copyRows(piece);
     return isMore;

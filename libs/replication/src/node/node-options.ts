@@ -57,6 +57,10 @@ export interface NodeOptions {
   readonly maxClockOffsetMs: number;
   readonly historyRetentionMs: number;
   readonly historyRetentionCommits: number;
+  /** Maximum size of the history of each namespace without a setting of its own. */
+  readonly historyRetentionBytes: number;
+  /** How often erasures may rewrite a group's files. */
+  readonly erasureRoundsPerDay: number;
   /** An optional fast transport for watch events between nodes; closed with the node. */
   readonly bus?: WatchBus;
   /** Limits that operators can't set. Tests lower them, so that short runs reach them. */

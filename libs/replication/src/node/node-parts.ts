@@ -1,5 +1,5 @@
 import type { GroupId, MemberId } from '#contracts';
-import type { ClusterAdmin } from '../cluster/cluster-admin';
+import { type ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
 import { Balancer } from '../balance/balancer';
 import type { Driver } from '../replica/driver';
 import { DataEraser } from '../namespaces/data-eraser';
@@ -16,6 +16,8 @@ import type { ReplicaHost } from '../replica/replica-host';
 import type { Replica } from '../replica/replica';
 import { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
 import type { Placements } from '../namespaces/placements';
+import { HistoryTrimming } from '../namespaces/history-trimming';
+import { Erasures } from '../erasure/erasures';
 
 /** The parts of a node that the functions below connect. */
 export interface NodeParts {
@@ -116,6 +118,7 @@ export function housekeepingOf(
   return new Housekeeping({
     ...tuning,
     ...{ driver, directory, log },
+    trimming: new HistoryTrimming(directory, options.historyRetentionBytes, () => writer.refreshed()),
     indexing: new FieldIndexing({
       directory,
       rowsPerStep: tuning.indexRowsPerStep,
@@ -146,10 +149,24 @@ export function dataEraserOf(
   return new DataEraser({
     ...{ driver, directory, stores, log, clock, building },
     isGivingUp: () => host.isGivingUp,
-    forgetSnapshots: async (group, before) =>
-      (await snapshots.forgetBefore(group, before)) && ((await forgetBackups?.(group, before)) ?? true),
+    forgetSnapshots: (group, before, since) => snapshots.forgetBefore(group, before, since),
+    forgetBackups: async (group, before) => (await forgetBackups?.(group, before)) ?? true,
     onWarning: (what, error) => observer.warning(what, error),
     onFatal,
+  });
+}
+
+export function erasuresOf(
+  { clock, observer, erasureRoundsPerDay: roundsPerDay }: NodeOptions,
+  { driver, directory, writer, admin }: NodeParts,
+  snapshots: NodeSnapshots,
+): Erasures {
+  return new Erasures({
+    ...{ driver, directory, clock, roundsPerDay },
+    refreshed: () => writer.refreshed(),
+    gather: () => admin.gather(FOR_ERASURE),
+    takeSnapshot: () => snapshots.operations.take('auto'),
+    onWarning: (what, error) => observer.warning(what, error),
   });
 }
 

@@ -15,6 +15,8 @@ export interface ReplicaStatus {
   readonly configurationKept: boolean;
   /** No file of the node contains anything that the group had removed by this entry. */
   readonly scrubbedTo: LogIndex;
+  /** The entry that opened the last round of erasures that the node has completed. Absent from older nodes. */
+  readonly erasedTo?: LogIndex;
   /** The highest log index known to match on each member; on the leader only. */
   readonly matches: readonly { readonly member: MemberId; readonly match: LogIndex }[];
 }
@@ -27,7 +29,7 @@ export interface NodeStatus extends Partial<BalanceStatus> {
   readonly replicas: readonly ReplicaStatus[];
   /** Whether its files may still contain bytes of removed replicas, or records that a crash has torn. */
   readonly forgetting: boolean;
-  /** Whether it can't erase a namespace that has moved away until a newer named snapshot has completed. */
+  /** Whether it can't erase data until a newer named snapshot has completed. */
   readonly awaitsSnapshot?: boolean;
   /** Whether its disk has room for writes that grow the data. */
   readonly space: 'ok' | 'low';

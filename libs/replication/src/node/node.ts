@@ -10,7 +10,7 @@ import type { Message } from '#raft';
 import { WatchHub, type WatchStats } from '#watch';
 import { Claims } from '../claims/claims';
 import { ClaimService } from '../claims/claim-service';
-import { ClusterAdmin } from '../cluster/cluster-admin';
+import { ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
 import { ComparedClock } from '../cluster/compared-clock';
 import { encodeBody } from '../cluster/cluster-messages';
 import { WatchedHistory } from '../watch-source/watched-history';
@@ -36,6 +36,7 @@ import {
   reconcilerOf,
   receiverOf,
   dataEraserOf,
+erasuresOf,
   snapshotsOf,
 } from './node-parts';
 import {
@@ -60,6 +61,7 @@ import { homeGroupIds } from '../cluster/default-group';
 import type { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
 import { CombinedStreams } from '../streams/combined-streams';
 import { SnapshotSender } from '../replica/snapshots/snapshot-sender';
+import type { Erasures } from '../erasure/erasures';
 
 /** One node: its replicas over one shared log, the event loop that drives them, its watchers, and its peer links. */
 export class Node {
@@ -86,6 +88,7 @@ export class Node {
   private readonly housekeeping: Housekeeping;
   private readonly building = new Set<GroupId>();
   private readonly dataEraser: DataEraser;
+  private readonly erasures: Erasures;
   private readonly claims: Claims;
   private readonly streams: CombinedStreams;
   private readonly claimService: ClaimService;
@@ -183,12 +186,9 @@ export class Node {
     this.snapshots = snapshotsOf(options, { ...parts, forwarding: peers, holders });
     this.meter = new LoadMeter(clock, this.tuning.balanceMs);
     this.balancer = balancerOf(options, this.tuning, parts, this.snapshots);
-    this.dataEraser = dataEraserOf(options, {
-      ...parts,
-      host: this.host,
-      snapshots: this.snapshots,
-      building: this.building,
-    });
+    const { host, snapshots, building } = this;
+    this.dataEraser = dataEraserOf(options, { ...parts, host, snapshots, building });
+    this.erasures = erasuresOf(options, parts, snapshots);
     this.housekeeping = housekeepingOf(options, this.tuning, {
       ...parts,
       snapshots: this.snapshots,
@@ -385,7 +385,7 @@ export class Node {
     const nothing = new Uint8Array(0);
     type Answer = (from: MemberId, body: Uint8Array) => Promise<Uint8Array>;
     const others = new Map<number, Answer>([
-      [PeerKind.status, () => Promise.resolve(encodeBody(this.admin.status()))],
+      [PeerKind.status, (_, body) => Promise.resolve(this.answerStatus(body))],
       [PeerKind.nodes, () => Promise.resolve(this.book.answer())],
       [PeerKind.join, (_, body) => this.admission.admit(body)],
       [PeerKind.snapshotChunk, (from, body) => this.sender.serve(from, body)],
@@ -417,6 +417,11 @@ export class Node {
       onSnapshotOffer: (replica, message) => this.receiver.offer(replica, message),
       others,
     });
+  }
+
+  private answerStatus(request: Uint8Array): Uint8Array {
+    if (request[0] === FOR_ERASURE[0]) this.dataEraser.isConfirming = true;
+    return encodeBody(this.admin.status());
   }
 
   private send(outbox: Outbox, replica: Replica, messages: readonly Message[]): void {
@@ -469,6 +474,7 @@ export class Node {
     this.balancer.step();
     this.history.look();
     this.claims.look();
+    this.erasures.step();
     this.dataEraser.step();
     this.snapshots.maintain();
     void this.book.announce(this.writer).catch(() => undefined);
@@ -499,6 +505,7 @@ export class Node {
     this.driver.stop();
     this.history.stop();
     this.housekeeping.stop();
+    this.erasures.stop();
     this.sender.stop();
     this.receiver.stop();
     await this.snapshots.stop();

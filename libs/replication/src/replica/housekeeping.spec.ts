@@ -63,6 +63,7 @@ async function startHousekeeping(
     driver: { all: () => [led as unknown as Replica].values() },
     log: { state: () => undefined, stats: () => ({ bytes: 0 }) } as unknown as HousekeepingOptions['log'],
     indexing: { due: () => Promise.resolve(undefined) },
+    trimming: { check: () => Promise.resolve(), due: () => undefined },
     directory: { commandLevel },
     clock,
     intervalMs: ROUND_MS,

@@ -7,11 +7,13 @@ import type { FieldIndexing } from '../namespaces/indexes/field-indexing';
 import type { Directory } from '../cluster/directory';
 import { StateDiskFull, type Clock, type LogStore } from '../ports';
 import type { Replica } from './replica';
+import type { HistoryTrimming } from '../namespaces/history-trimming';
 
 export interface HousekeepingOptions {
   readonly driver: Pick<Driver, 'all'>;
   readonly log: LogStore;
   readonly indexing: Pick<FieldIndexing, 'due'>;
+  readonly trimming: Pick<HistoryTrimming, 'check' | 'due'>;
   readonly directory: Pick<Directory, 'commandLevel'>;
   readonly clock: Omit<Clock, 'soon'>;
   readonly intervalMs: number;
@@ -65,7 +67,12 @@ export class Housekeeping {
   private schedule(): void {
     if (!this.running) return;
     this.cancel = this.options.clock.after(this.options.intervalMs, () => {
-      for (const replica of this.options.driver.all()) this.visit(replica);
+      for (const replica of this.options.driver.all()) {
+        this.options.trimming.check(replica).catch((error: unknown) => {
+          if (!(error instanceof StateError)) this.options.onError(error as Error);
+        });
+        this.visit(replica);
+      }
       this.options.onRound();
       this.schedule();
     });
@@ -109,7 +116,8 @@ export class Housekeeping {
   private async maintain(replica: Replica): Promise<void> {
     // A leader that has not applied all earlier entries may have a freeze ahead of it in its log.
     for (let proposed = 1; this.running && replica.isReadyLeader; proposed++) {
-      const command = this.due(replica) ?? (await this.options.indexing.due(replica));
+      const command =
+        this.due(replica) ?? this.options.trimming.due(replica) ?? (await this.options.indexing.due(replica));
       if (command === undefined) break;
       const { clock } = this.options;
       const bytes = encodeCommand(command, clock.wallMs());

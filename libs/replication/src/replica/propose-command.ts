@@ -42,7 +42,12 @@ function proposeDecoded(
   if ((decoded.kind === 'write' || decoded.kind === 'streams') && quotas.restricts(decoded))
     return quotas.propose(replica, { command: decoded, bytes: command, deadlineMs });
   if (decoded.kind === 'streams') return streams.propose(replica, decoded, deadlineMs);
-  if (decoded.kind === 'write' || decoded.kind === 'lease' || decoded.kind === 'remove') {
+  if (
+    decoded.kind === 'write' ||
+    decoded.kind === 'lease' ||
+    decoded.kind === 'remove' ||
+    decoded.kind === 'erasure'
+  ) {
     if (!replica.mayWrite(decoded.ns)) throw moved();
   } else if (decoded.kind !== 'snapshot') {
     throw new StateError('invalid_request', 'Only the leader itself can propose this command.');

@@ -424,6 +424,8 @@ const ROUTE_WAITERS = 10_000;
 /** The command level from which on nodes support a request, without ignoring a part of it. */
 function levelOf(request: ReadRequest): number {
   switch (request.kind) {
+    case 'erasure':
+      return HISTORY_LEVEL;
     case 'feed':
     case 'stream':
     case 'streams':
@@ -457,11 +459,13 @@ function upgradePending(): StateError {
 
 /** Gives a write exactly the options that every node supports. */
 function supported(command: ClientCommand, level: number): ClientCommand {
+  if (command.kind === 'erasure' && level < HISTORY_LEVEL) throw upgradePending();
   if (command.kind === 'remove' && level < 3) throw upgradePending();
   if (level < PROVENANCE_LEVEL && 'provenance' in command && command.provenance)
     return supported({ ...command, provenance: undefined }, level);
   if (command.kind !== 'write' || level < 2) return command;
   const { kind, ns, operations, idempotency, fence, provenance } = command;
+  const countsHistory = level < HISTORY_LEVEL ? undefined : true;
   const withCreatedAt = level < 3 ? undefined : true;
   return {
     kind,
@@ -472,9 +476,12 @@ function supported(command: ClientCommand, level: number): ClientCommand {
     provenance,
     budgetBytes: LIMITS.writeBytes,
     withCreatedAt,
+    countsHistory,
   };
 }
 
+/** The level from which on history is counted in bytes and can be erased. */
+const HISTORY_LEVEL = 5;
 const PROVENANCE_LEVEL = 5;
 const STREAMS_LEVEL = 4;
 /** The level from which on whole namespaces can be read in the past, forked and merged. */

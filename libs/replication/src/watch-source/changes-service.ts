@@ -1,5 +1,5 @@
 import type { ChangeBatch, CommitSeq, MemberId } from '#contracts';
-import { firstAvailable, newestChange, readChanges } from '#state-machine';
+import { firstWatchable, newestChange, readChanges } from '#state-machine';
 import type { Clock } from '../ports';
 import { decodeChangesRequest, encodeChangesResponse, type ChangesRequest } from './history-messages';
 import { HISTORY_LIMITS } from './history-limits';
@@ -43,14 +43,14 @@ export class ChangesService {
 
   private hasChanges(asker: MemberId, { group, ns, from }: ChangesRequest): boolean {
     const { store } = this.options.replica(asker, group, ns);
-    return newestChange(store, ns) >= from || firstAvailable(store, ns) > from;
+    return newestChange(store, ns) >= from || firstWatchable(store, ns) > from;
   }
 
   private read(asker: MemberId, { group, ns, from, maxBytes, detail }: ChangesRequest): Uint8Array {
     const { store, commitSeq } = this.options.replica(asker, group, ns);
     const bytes = Math.min(maxBytes, HISTORY_LIMITS.pageBytes);
     const page = readChanges(store, ns, from as CommitSeq, bytes, detail);
-    return encodeChangesResponse({ position: commitSeq, firstAvailable: firstAvailable(store, ns), ...page });
+    return encodeChangesResponse({ position: commitSeq, firstAvailable: firstWatchable(store, ns), ...page });
   }
 
   private change(ns: string, waitMs: number): Promise<void> {

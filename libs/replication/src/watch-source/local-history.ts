@@ -1,5 +1,5 @@
 import type { CommitSeq, GroupId, MemberId } from '#contracts';
-import { firstAvailable, openScan, readChanges } from '#state-machine';
+import { firstWatchable, openScan, readChanges } from '#state-machine';
 import type { ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
 import type { Clock } from '../ports';
 import type { Replica } from '../replica/replica';
@@ -22,7 +22,7 @@ export class LocalHistory implements ChangeSource {
   }
 
   firstAvailable(ns: string): CommitSeq {
-    return firstAvailable(this.replica.store, ns);
+    return firstWatchable(this.replica.store, ns);
   }
 
   changes({ ns, from, maxBytes, detail }: PageRequest): ChangePage {

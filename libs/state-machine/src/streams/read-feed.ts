@@ -54,6 +54,7 @@ export function readFeed(reader: StateReader, { ns, from, maxBytes }: FeedReques
     ...{ kind: 'stream', incarnation: 'feed', contentType: 'application/json' },
     ...{ start: encodeOffset(place), next: encodeOffset(next), data: messages.parts },
     ...{ isAtEnd: next.after === undefined && next.seq >= newest, isLast: false },
+    erasedThrough: readNamespace(reader, ns)?.erasedThrough,
   };
   return page;
 }
@@ -79,6 +80,7 @@ function addChanges(
 ): Place | undefined {
   const newest = newestChange(reader, ns);
   if (seq === newest) return { seq };
+  if (seq < (readNamespace(reader, ns)?.erasedThrough ?? 0)) return undefined;
   const { batches } = readChanges(reader, ns, (seq + 1) as CommitSeq, maxBytes, ReplacedDetail.labels);
   const [first] = batches;
   if (first === undefined || first.prevCommitSeq > seq) return undefined;

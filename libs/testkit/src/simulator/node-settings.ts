@@ -34,6 +34,8 @@ export const LIMITS_OF_A_RUN = {
     maxClockOffsetMs: 5_000,
     historyRetentionMs: 24 * 3_600_000,
     historyRetentionCommits: 1_000_000,
+    historyRetentionBytes: 1_073_741_824,
+    erasureRoundsPerDay: 24,
   },
 } as const;
 

@@ -90,6 +90,7 @@ class Caller:
             "count": lambda: client.count(ns, call["filter"], **options),
             "prefixes": lambda: client.prefixes(ns, **options).all(),
             "delete_matching": lambda: client.delete_matching(ns, call["filter"], **options),
+            "erase": lambda: client.erase(ns, call["filter"], **options),
             "delete_all": lambda: client.delete_all(ns, **options),
             "namespaces": lambda: client.namespaces(**options).all(),
             "at": lambda: client.at(ns, call["moment"], id_),

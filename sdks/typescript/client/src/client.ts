@@ -41,6 +41,7 @@ import { CONNECTION_DEFAULTS } from './watch/connection.js';
 import type { WatchOptions } from './watch/options.js';
 import { SharedConnection } from './watch/shared.js';
 import type { Claimed, ClaimOptions, WorkHandler, WorkOptions } from './work.js';
+import type { Erasure, ErasureOptions } from './erasure.js';
 
 /**
  * A client of AgentState. It needs no closing.
@@ -156,6 +157,16 @@ export class Client {
   /** Deletes the objects that match a filter, at most 10,000: see {@link Namespace.deleteMatching}. */
   deleteMatching(ns: string, filter: Filter, options?: BatchOptions): Promise<Deletion> {
     return this.namespace(ns).deleteMatching(filter, options);
+  }
+
+  /** Erases every matching version, and all earlier versions of the same object, from the files of every node. */
+  erase(ns: string, filter: Filter, options?: ErasureOptions): Promise<Erasure> {
+    return this.namespace(ns).erase(filter, options);
+  }
+
+  /** Returns the progress of an erasure and, once it is done, its receipt. */
+  erasure(ns: string, id: string, options?: ErasureOptions): Promise<Erasure> {
+    return this.namespace(ns).erasure(id, options);
   }
 
   /** Deletes all objects of a namespace. Their history stays readable until its retention ends. */

@@ -1,4 +1,10 @@
-import { CHECK_ENDPOINT, LeaseHeldError, PayloadTooLargeError, ProtocolError } from './errors.js';
+import {
+  CHECK_ENDPOINT,
+  ConfigurationError,
+  LeaseHeldError,
+  PayloadTooLargeError,
+  ProtocolError,
+} from './errors.js';
 import { encodedId, randomId } from './ids.js';
 import type { Fence } from './lease/fence.js';
 import { Lease, type LeaseRecord, RENEWALS_PER_TTL } from './lease/lease.js';
@@ -47,9 +53,12 @@ import type { WatchOptions } from './watch/options.js';
 import type { SharedConnection } from './watch/shared.js';
 import { Watch } from './watch/watch.js';
 import { type Claimed, type ClaimOptions, work, type WorkHandler, type WorkOptions } from './work.js';
+import type { Erasure, ErasureOptions } from './erasure.js';
 
 /** Longest delay between two attempts to acquire a held lease, whose holder may release it early. */
 const LEASE_POLL_MS = 1_000;
+
+const ERASURE_POLL_MS = 500;
 
 /** The most ids that the server accepts in one request. */
 const IDS_PER_REQUEST = 1_000;
@@ -152,6 +161,34 @@ export class Namespace<Body = unknown> {
    */
   deleteMatching(filter: Filter<Body>, options?: BatchOptions): Promise<Deletion> {
     return this.write('POST', '/delete', filter, this.fenced(options));
+  }
+
+  /** Erases every matching version, and all earlier versions of the same object, from the files of every node. */
+  async erase(filter: Filter<Body>, options: ErasureOptions = {}): Promise<Erasure> {
+    // JSON omits such a condition, and the remaining ones would match far more.
+    JSON.stringify(filter, (name, value: unknown) => {
+      if (value === undefined)
+        throw new ConfigurationError(`the filter of an erasure has no value for "${name}"; set or omit it`);
+      return value;
+    });
+    const started = await this.write<Erasure>('POST', '/erase', filter, options);
+    return options.wait ? this.erasure(started.id, options) : started;
+  }
+
+  /** Returns the progress of an erasure and, once it is done, its receipt. */
+  async erasure(id: string, options: ErasureOptions = {}): Promise<Erasure> {
+    for (;;) {
+      const { json } = await this.send(
+        'GET',
+        `/erasures/${encodedId(id)}`,
+        undefined,
+        callHeaders(options),
+        options,
+      );
+      const erasure = objectOf<Erasure>(json);
+      if (!options.wait || erasure.state === 'done') return erasure;
+      await wait(ERASURE_POLL_MS, options.signal);
+    }
   }
 
   /** Deletes all objects of the namespace. Their history stays readable until its retention ends. */

@@ -104,6 +104,14 @@ export interface NamespaceTotals {
   readonly objects: number;
   /** The size of all objects as JSON, in bytes. */
   readonly bytes: number;
+  /** The size of the history in bytes. */
+  readonly history_bytes: number;
+  /** The commit position from which the history is retained. */
+  readonly history_from_seq: number;
+  /** The age at which history is removed. */
+  readonly history_retention_seconds: number;
+  /** The size above which the oldest history is removed. */
+  readonly history_retention_bytes: number;
 }
 
 /** One step of a JSON patch (RFC 6902) over `{type, body, tags, ttl_seconds, not_before, attempts}`. */

@@ -124,6 +124,8 @@ export class Caller {
         return client.prefixes(ns, options).all();
       case 'delete_matching':
         return client.deleteMatching(ns, call['filter'] as object, options);
+      case 'erase':
+        return client.erase(ns, call['filter'] as object, options);
       case 'delete_all':
         return client.deleteAll(ns, options);
       case 'namespaces':

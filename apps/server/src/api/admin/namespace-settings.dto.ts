@@ -145,6 +145,19 @@ export class NamespaceSettingsDto {
 
   @ApiProperty({
     required: false,
+    type: 'integer',
+    nullable: true,
+    minimum: 0,
+    maximum: SETTING_MAX,
+    example: 1_073_741_824,
+    description: 'Maximum size of the history; null: HISTORY_RETENTION_BYTES',
+  })
+  @IsOptional()
+  @Valid(wholeNumber(0, SETTING_MAX))
+  history_retention_bytes?: number | null;
+
+  @ApiProperty({
+    required: false,
     type: [String],
     nullable: true,
     maxItems: LIMITS.fieldIndexes,

@@ -49,6 +49,9 @@ export class NamespaceView {
   @ApiProperty({ type: 'integer', nullable: true, example: null })
   history_retention_commits!: number | null;
 
+  @ApiProperty({ type: 'integer', nullable: true, example: null })
+  history_retention_bytes!: number | null;
+
   @ApiProperty({
     type: [String],
     example: ['$.status', '$.owner.id'],

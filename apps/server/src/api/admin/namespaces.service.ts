@@ -96,6 +96,7 @@ function settingsOf(fields: NamespaceSettingsDto): NamespaceSettings {
       seconds: fields.history_retention_seconds ?? undefined,
       commits: fields.history_retention_commits ?? undefined,
     },
+    historyBytes: fields.history_retention_bytes ?? undefined,
     indexes: fields.indexes ?? [],
     search: fields.search ? searchSettingsOf(fields.search) : undefined,
   };
@@ -128,6 +129,7 @@ function viewOf(
     quota: settings.quota,
     audit: settings.audit,
     history_retention_seconds: settings.retention.seconds ?? null,
+    history_retention_bytes: settings.historyBytes ?? null,
     history_retention_commits: settings.retention.commits ?? null,
     indexes: settings.indexes,
     indexes_building: building,

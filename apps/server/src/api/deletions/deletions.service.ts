@@ -31,14 +31,7 @@ export class DeletionsService {
   ) {}
 
   async deleteMatching(filter: FilterDto, exchange: Exchange): Promise<void> {
-    const { ns, capability } = accessOf(exchange.request);
-    const query = queryRequest(ns, filter);
-    // A missing value in the client's program must not delete everything.
-    const hasConditions = Object.values(filter).some((value) => value !== undefined);
-    if (hasConditions && isUnfiltered(query))
-      throw invalidField('body', 'its conditions are empty; send {} to delete all objects');
-    // The number of deleted objects reveals values in their bodies.
-    if (filter.where && capability && !capability.operations.has('GET')) throw denied('GET');
+    const query = deletionQuery(filter, exchange.request);
     send(exchange.reply, await this.deletePart(query, exchange, 0));
   }
 
@@ -85,6 +78,19 @@ export class DeletionsService {
     const hasMore = outcome.nextCursor !== undefined || outcome.matches.length > limit;
     return this.writes.remove(exchange, { ns, objects, hasMore }, { query, part });
   }
+}
+
+/** Checks the filter of a request that deletes or erases objects. */
+export function deletionQuery(filter: FilterDto, request: FastifyRequest): QueryRequest {
+  const { ns, capability } = accessOf(request);
+  const query = queryRequest(ns, filter);
+  // A missing value in the client's program must not delete everything.
+  const hasConditions = Object.values(filter).some((value) => value !== undefined);
+  if (hasConditions && isUnfiltered(query))
+    throw invalidField('body', 'its conditions are empty; send {} to delete all objects');
+  // The number of deleted objects reveals values in their bodies.
+  if (filter.where && capability && !capability.operations.has('GET')) throw denied('GET');
+  return query;
 }
 
 function send(reply: FastifyReply, { deleted, commitSeq, more }: Removed): void {

@@ -2,15 +2,16 @@ import { Controller, Get, Inject, Query, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern } from '#contracts';
+import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, type NamespaceTotals } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
 import { IdPageParameters, readOptions } from '../parameters';
+import { SERVER_CONFIG, type ServerConfig } from '../../config';
 
-/** A namespace in a list; used only for the documentation. */
+/** A namespace in a list. */
 class NamespaceTotalsView {
   @ApiProperty({ example: 'agent://demo' })
   ns!: string;
@@ -20,12 +21,35 @@ class NamespaceTotalsView {
 
   @ApiProperty({ type: 'integer', example: 4096, description: 'Size of the objects as JSON' })
   bytes!: number;
+
+  @ApiProperty({ type: 'integer', example: 2048, description: 'The size of the history in bytes' })
+  history_bytes!: number;
+
+  @ApiProperty({
+    type: 'integer',
+    example: 1,
+    description: 'The commit position from which the history is retained',
+  })
+  history_from_seq!: number;
+
+  @ApiProperty({ type: 'integer', example: 604800, description: 'The age at which history is removed' })
+  history_retention_seconds!: number;
+
+  @ApiProperty({
+    type: 'integer',
+    example: 1073741824,
+    description: 'The size above which the oldest history is removed',
+  })
+  history_retention_bytes!: number;
 }
 
 @ApiTags('objects')
 @Controller('v1/namespaces')
 export class NamespaceListController {
-  constructor(@Inject(ENGINE) private readonly engine: Engine) {}
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+  ) {}
 
   @Get()
   @RouteConfig({ capability: 'GET', operation: 'namespaces' })
@@ -47,7 +71,20 @@ export class NamespaceListController {
     const after = cursor === undefined ? undefined : nameOf(cursor);
     const page = await this.engine.listNamespaces({ patterns, after, limit }, readOptions(parameters));
     if (page.next !== undefined) reply.header('x-next-cursor', Buffer.from(page.next).toString('base64url'));
-    reply.code(200).send(page.namespaces);
+    reply.code(200).send(page.namespaces.map((totals) => this.viewOf(totals)));
+  }
+
+  private viewOf({ ns, objects, bytes, historyBytes, historyFrom }: NamespaceTotals): NamespaceTotalsView {
+    const settings = this.engine.namespaces.settings(ns);
+    return {
+      ns,
+      objects,
+      bytes,
+      history_bytes: historyBytes ?? 0,
+      history_from_seq: historyFrom ?? 1,
+      history_retention_seconds: settings?.retention.seconds ?? this.config.historyRetentionSeconds,
+      history_retention_bytes: settings?.historyBytes ?? this.config.historyRetentionBytes,
+    };
   }
 }
 

@@ -31,7 +31,7 @@ const ID: Parameter = { name: 'id', description: 'Id of the object, percent-enco
 
 export interface RouteDescription {
   readonly summary: string;
-  readonly status: 200 | 201 | 204;
+  readonly status: 200 | 201 | 202 | 204;
   /** Class of the object in a `200` response, or of its items with `isArray`. Text if absent. */
   readonly response?: Type<unknown>;
   readonly isArray?: boolean;

@@ -13,6 +13,7 @@ from ._files import FileSource
 from .async_client import AsyncClient, AsyncNamespace
 from .checkpoint import Checkpoint, FileCheckpoint
 from .client import Client, Namespace
+from .erasure import ErasedNode, Erasure, ErasureReceipt
 from .errors import (
     AgentStateError,
     ApiError,
@@ -136,6 +137,9 @@ __all__ = [
     "Embed",
     "Endpoint",
     "Endpoints",
+    "ErasedNode",
+    "Erasure",
+    "ErasureReceipt",
     "Fence",
     "FenceStaleError",
     "FileCheckpoint",

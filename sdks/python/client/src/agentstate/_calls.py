@@ -14,6 +14,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_core import to_json
 
 from ._answers import Answer, Request
+from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
 from .models import (
     BatchResult,
@@ -45,6 +46,7 @@ _VERSIONS: TypeAdapter[list[Version]] = TypeAdapter(list[Version])
 _HITS: TypeAdapter[list[SearchHit]] = TypeAdapter(list[SearchHit])
 _CLAIMS: TypeAdapter[list[ClaimRecord]] = TypeAdapter(list[ClaimRecord])
 DEFAULT_TTL_SECONDS = 30.0
+ERASURE_POLL_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -141,6 +143,16 @@ def delete(ns: str, id: str, options: WriteOptions) -> Call[Deleted]:
 def delete_matching(ns: str, filter: Filter, options: BatchOptions) -> Call[Deletion]:
     """Deletes the objects that match a filter, at one commit position."""
     return _write(ns, "POST", "/delete", filter, cast(WriteOptions, options), _model(Deletion))
+
+
+def erase(ns: str, filter: Filter, options: CallOptions) -> Call[Erasure]:
+    """Starts an erasure."""
+    return _write(ns, "POST", "/erase", filter, cast(WriteOptions, options), _model(Erasure))
+
+
+def erasure(ns: str, id: str, options: CallOptions) -> Call[Erasure]:
+    """Reads the progress of an erasure."""
+    return _read(ns, "GET", f"/erasures/{quote(id, safe='')}", {}, cast(ReadOptions, options), None, _model(Erasure))
 
 
 def delete_all(ns: str, options: BatchOptions, number: int) -> Call[Deletion]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import builtins
 from collections.abc import Awaitable, Mapping, Sequence
 from datetime import datetime
@@ -15,6 +16,7 @@ from . import _calls
 from ._answers import Answer, Request
 from ._async_transport import AsyncTransport
 from ._calls import Page, Positions
+from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .lease import AsyncClaimed, AsyncLease, acquire_async, claim_async
 from .mirror import AsyncMirror
@@ -115,6 +117,25 @@ class AsyncNamespace:
         If more match, the result says so.
         """
         return await self._transport.run(_calls.delete_matching(self.name, filter, self._fenced(options)))
+
+    async def erase(self, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Erases every matching version, and all earlier versions of the same object, from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        started = await self._transport.run(_calls.erase(self.name, filter, options))
+        return await self.erasure(started.id, wait=True, **options) if wait else started
+
+    async def erasure(self, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Returns the progress of an erasure and, once it is done, its receipt.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        while True:
+            erasure = await self._transport.run(_calls.erasure(self.name, id, options))
+            if not wait or erasure.state == "done":
+                return erasure
+            await asyncio.sleep(_calls.ERASURE_POLL_SECONDS)
 
     async def delete_all(self, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes all objects of the namespace. Their history stays readable until its retention ends."""
@@ -341,6 +362,14 @@ class AsyncClient:
     async def delete_matching(self, ns: str, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position."""
         return await self.namespace(ns).delete_matching(filter, **options)
+
+    async def erase(self, ns: str, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Erases every matching version, and all earlier versions of the same object, from the files of every node."""
+        return await self.namespace(ns).erase(filter, wait=wait, **options)
+
+    async def erasure(self, ns: str, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Returns the progress of an erasure and, once it is done, its receipt."""
+        return await self.namespace(ns).erasure(id, wait=wait, **options)
 
     async def delete_all(self, ns: str, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes all objects of a namespace. Their history stays readable until its retention ends."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import builtins
 import threading
+import time
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from types import TracebackType
@@ -16,6 +17,7 @@ from . import _calls
 from ._answers import Answer, Request
 from ._transport import Transport
 from ._calls import Page, Positions
+from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .lease import Claimed, Lease, acquire, claim
 from .mirror import Mirror
@@ -116,6 +118,25 @@ class Namespace:
         If more match, the result says so.
         """
         return self._transport.run(_calls.delete_matching(self.name, filter, self._fenced(options)))
+
+    def erase(self, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Erases every matching version, and all earlier versions of the same object, from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        started = self._transport.run(_calls.erase(self.name, filter, options))
+        return self.erasure(started.id, wait=True, **options) if wait else started
+
+    def erasure(self, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Returns the progress of an erasure and, once it is done, its receipt.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        while True:
+            erasure = self._transport.run(_calls.erasure(self.name, id, options))
+            if not wait or erasure.state == "done":
+                return erasure
+            time.sleep(_calls.ERASURE_POLL_SECONDS)
 
     def delete_all(self, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes all objects of the namespace. Their history stays readable until its retention ends."""
@@ -337,6 +358,14 @@ class Client:
     def delete_matching(self, ns: str, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position."""
         return self.namespace(ns).delete_matching(filter, **options)
+
+    def erase(self, ns: str, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Erases every matching version, and all earlier versions of the same object, from the files of every node."""
+        return self.namespace(ns).erase(filter, wait=wait, **options)
+
+    def erasure(self, ns: str, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Returns the progress of an erasure and, once it is done, its receipt."""
+        return self.namespace(ns).erasure(id, wait=wait, **options)
 
     def delete_all(self, ns: str, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes all objects of a namespace. Their history stays readable until its retention ends."""

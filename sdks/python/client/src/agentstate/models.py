@@ -111,6 +111,14 @@ class NamespaceTotals(WireModel):
     """The number of objects."""
     bytes: int
     """The size of all objects as JSON, in bytes."""
+    history_bytes: int = 0
+    """The size of the history in bytes."""
+    history_from_seq: int = 0
+    """The commit position from which the history is retained."""
+    history_retention_seconds: int = 0
+    """The age at which history is removed."""
+    history_retention_bytes: int = 0
+    """The size above which the oldest history is removed."""
 
 
 class BatchResult(WireModel):

@@ -1,0 +1,94 @@
+import { ApiProperty, ApiPropertyOptional } from '@nestjs/swagger';
+import type { ErasureStatus } from '#contracts';
+import { formatTime } from '#state-machine';
+
+/** Places that an erasure doesn't reach; docs/how-to/erase-data.md has the remedy for each. */
+const NOT_COVERED = [
+  'forks',
+  'streams',
+  'exported_snapshots',
+  'backups',
+  'quarantined_folders',
+  'removed_nodes',
+  'server_logs',
+];
+
+class ErasedNodeView {
+  @ApiProperty({ example: 'node-1' })
+  node!: string;
+
+  @ApiProperty({ example: 'eu-west-1' })
+  region!: string;
+
+  @ApiProperty({ format: 'date-time', description: 'Time at which the node confirmed the erasure' })
+  erased_at!: string;
+}
+
+class ReceiptView {
+  @ApiProperty({ format: 'date-time' })
+  completed_at!: string;
+
+  @ApiProperty({ type: [ErasedNodeView] })
+  nodes!: readonly ErasedNodeView[];
+
+  @ApiProperty({ type: [String], example: NOT_COVERED, description: 'Places that may still have the data' })
+  not_covered!: readonly string[];
+}
+
+export class ErasureView {
+  @ApiProperty({ example: '12' })
+  id!: string;
+
+  @ApiProperty({ example: 'agent://demo' })
+  ns!: string;
+
+  @ApiProperty({ type: String, enum: ['removing', 'queued', 'rewriting', 'done'] })
+  state!: ErasureStatus['state'];
+
+  @ApiPropertyOptional({ description: 'Author of the request' })
+  by?: string;
+
+  @ApiPropertyOptional({ description: 'The traceparent header of the request' })
+  trace?: string;
+
+  @ApiProperty({ format: 'date-time' })
+  started_at!: string;
+
+  @ApiProperty({ type: 'integer', description: 'Objects that were erased with all their versions' })
+  objects!: number;
+
+  @ApiProperty({ type: 'integer', description: 'All erased versions' })
+  versions!: number;
+
+  @ApiProperty({ type: [String], description: 'While rewriting: the nodes that have not confirmed yet' })
+  waiting_for!: readonly string[];
+
+  @ApiPropertyOptional({ type: ReceiptView, description: 'Present once the erasure is done' })
+  receipt?: ReceiptView;
+}
+
+export function viewOf(ns: string, erasure: ErasureStatus): ErasureView {
+  const { id, state, provenance, startedMs, completedMs, objects, versions, nodes } = erasure;
+  const waiting_for = nodes.filter(({ erasedMs }) => erasedMs === undefined).map(({ name }) => name);
+  const view = {
+    id: `${id}`,
+    ns,
+    state,
+    ...provenance,
+    started_at: formatTime(startedMs),
+    objects,
+    versions,
+    waiting_for,
+  };
+  if (completedMs === undefined) return view;
+  const receipt = {
+    completed_at: formatTime(completedMs),
+    nodes: nodes.map(({ name, region, erasedMs = completedMs }) => ({
+      node: name,
+      region,
+      erased_at: formatTime(erasedMs),
+    })),
+    not_covered: NOT_COVERED,
+  };
+  return { ...view, receipt };
+}

@@ -1,0 +1,113 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { Body, Controller, Get, Inject, Param, Post, Req, Res } from '@nestjs/common';
+import { RouteConfig } from '@nestjs/platform-fastify';
+import { ApiTags } from '@nestjs/swagger';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { LIMITS, StateError } from '#contracts';
+import type { Engine } from '#replication';
+import { accessOf } from '../../auth';
+import { SERVER_CONFIG, type ServerConfig } from '../../config';
+import { invalidField } from '../../http/errors';
+import { ENGINE } from '../../replication';
+import { deletionQuery } from '../deletions/deletions.service';
+import { EngineWrites, refuseConditions } from '../engine-writes';
+import { Describe, NAMESPACE } from '../openapi';
+import { BODY_ERRORS, IDEMPOTENCY_HEADERS, readOptions } from '../parameters';
+import { FilterDto } from '../query/query.dto';
+import { ErasureView, viewOf } from './erasure.view';
+
+/** A request waits this long for the removal of the rows, so that the client's next read usually finds none. */
+const REMOVAL_MS = 5_000;
+const POLL_MS = 100;
+const EMPTY = ['null', '""', '{}'];
+
+@ApiTags('objects')
+@Controller('v1/:ns')
+export class ErasuresController {
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+    private readonly writes: EngineWrites,
+  ) {}
+
+  @Post('erase')
+  @RouteConfig({ capability: 'DELETE', operation: 'erase' })
+  @Describe({
+    summary: 'Start to erase matching objects and their history from the files of every node',
+    status: 202,
+    response: ErasureView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: [...BODY_ERRORS, 'idempotency_key_reused', 'overloaded', 'not_ready'],
+  })
+  async erase(
+    @Body() body: FilterDto,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ): Promise<void> {
+    if (this.config.erasureRoundsPerDay === 0)
+      throw new StateError(
+        'operation_denied',
+        'Erasures are disabled. An operator can enable them with ERASURE_ROUNDS_PER_DAY.',
+      );
+    refuseConditions(
+      request.headers,
+      ['if-match', 'if-none-match', 'if-resource', 'if-fence'],
+      'does not apply to an erasure',
+    );
+    // A missing value in the client's program must not widen the filter.
+    for (const [name, value] of Object.entries(body))
+      if (EMPTY.includes(JSON.stringify(value)))
+        throw invalidField(name, 'must not be empty; set or omit it');
+    const { ns, tags, type, prefix, ids, where } = deletionQuery(body, request);
+    const filter = { tags, type, prefix, ids, where };
+    if (Buffer.byteLength(JSON.stringify(filter)) > LIMITS.erasureFilterBytes)
+      throw invalidField(
+        'body',
+        `the filter exceeds ${LIMITS.erasureFilterBytes} bytes; split it into several erasures`,
+      );
+    const id = await this.writes.erase({ request, reply }, filter);
+    const endMs = performance.now() + REMOVAL_MS;
+    let erasure = await this.read(ns, id, reply);
+    while (erasure.state === 'removing' && performance.now() < endMs && !request.socket.destroyed) {
+      await delay(POLL_MS);
+      erasure = await this.read(ns, id, reply);
+    }
+    reply
+      .code(202)
+      .header('location', `/v1/${encodeURIComponent(ns)}/erasures/${id}`)
+      .send(erasure);
+  }
+
+  @Get('erasures/:id')
+  @RouteConfig({ capability: 'GET', operation: 'erasure' })
+  @Describe({
+    summary: 'Get the progress of an erasure and, once it is done, its receipt',
+    path: [NAMESPACE, { name: 'id', description: 'Id of the erasure', example: '12' }],
+    status: 200,
+    response: ErasureView,
+    errors: ['not_found'],
+  })
+  async erasure(
+    @Param('id') id: string,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ): Promise<void> {
+    const position = /^\d+$/.test(id) ? Number(id) : NaN;
+    if (!Number.isSafeInteger(position)) throw unknownErasure();
+    reply.send(await this.read(accessOf(request).ns, position, reply));
+  }
+
+  private async read(ns: string, id: number, reply: FastifyReply): Promise<ErasureView> {
+    const { outcome, commitSeq } = await this.engine.read({ kind: 'erasure', ns, id }, readOptions({}));
+    if (outcome.kind !== 'erasure') throw unknownErasure();
+    reply.header('x-commit-seq', String(commitSeq));
+    return viewOf(ns, outcome.erasure);
+  }
+}
+
+function unknownErasure(): StateError {
+  return new StateError(
+    'not_found',
+    'This namespace has no such erasure. Use the id from the response of POST /v1/{ns}/erase.',
+  );
+}

@@ -1,0 +1,37 @@
+import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
+
+/** Goal: only a deliberate, permitted request erases data. Method: a real server with the real state machine. */
+const NS = '/v1/agent%3A%2F%2Fdemo';
+const token = mint(claims({ sub: 'officer', ns: '*' }));
+
+let test: TestServer;
+beforeAll(async () => {
+  test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
+});
+afterAll(() => test.server.stop());
+
+it.each<[number, string[], object | undefined]>([
+  [403, ['PUT', 'GET'], { prefix: 'a' }],
+  [403, ['DELETE'], { where: { '$.user': 'ada' } }],
+  [400, ['DELETE'], undefined],
+  [400, ['DELETE'], { tag: { user: 'ada' } }],
+  [400, ['DELETE'], { type: 'memory', prefix: null }],
+  [400, ['DELETE'], { type: 'memory', tags: {} }],
+  [400, ['DELETE'], { prefix: 'a'.repeat(20_000) }],
+])('responds with %d to case %#', async (status, ops, json) => {
+  const response = await test.send('POST', `${NS}/erase`, { json, token: mint(claims({ ops })) });
+  expect(response.status).toBe(status);
+});
+
+it('starts one erasure for a repeated request, which only its namespace shows', async () => {
+  await test.send('PUT', `${NS}/objects/a`, { json: {}, token });
+  const erase = () =>
+    test.send('POST', `${NS}/erase`, { json: { prefix: 'a' }, token, headers: { 'idempotency-key': 'k' } });
+  const first = await erase();
+  expect([first.status, first.json()]).toMatchObject([202, { state: 'queued', by: 'officer', objects: 1 }]);
+  expect((await erase()).text).toBe(first.text);
+  const { location = '' } = first.headers;
+  expect((await test.send('GET', location, { token })).text).toBe(first.text);
+  for (const path of [location.replace('demo', 'other'), `${location}x`])
+    expect((await test.send('GET', path, { token })).status).toBe(404);
+});

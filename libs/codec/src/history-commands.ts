@@ -1,0 +1,84 @@
+import type {
+  ErasureCommand,
+  ErasureFilter,
+  ErasureRoundCommand,
+  ErasureStepCommand,
+  MemberId,
+  NodeConfirmation,
+  TrimCommand,
+} from '#contracts';
+import type { ByteReader } from './byte-reader';
+import type { ByteWriter } from './byte-writer';
+import { CodecError } from './codec-error';
+import { CommandKind } from './command-format';
+
+/** The commands that remove history of single namespaces; see FORMAT.md, "Commands". */
+export type HistoryCommand = TrimCommand | ErasureCommand | ErasureStepCommand | ErasureRoundCommand;
+
+export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand): void {
+  if (command.kind === 'erasureRound') return writeRound(writer, command);
+  writer.string(command.ns);
+  if (command.kind === 'erasure') return writer.string(JSON.stringify(command.filter));
+  writer.varint(command.kind === 'trim' ? command.retentionBytes : command.id);
+  writer.varint(command.limit);
+  writer.varint(command.limitBytes);
+}
+
+/** Throws {@link CodecError} for any other kind. */
+export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCommand {
+  switch (kind) {
+    case CommandKind.trim:
+      return { kind: 'trim', ns: reader.string(), retentionBytes: reader.varint(), ...readLimits(reader) };
+    case CommandKind.erasure:
+      return { kind: 'erasure', ns: reader.string(), filter: parseFilter(reader.string()) };
+    case CommandKind.erasureStep:
+      return { kind: 'erasureStep', ns: reader.string(), id: reader.varint(), ...readLimits(reader) };
+    case CommandKind.erasureRound:
+      return {
+        kind: 'erasureRound',
+        round: reader.varint(),
+        costMs: reader.varint(),
+        nodes: readNodes(reader),
+      };
+    default:
+      throw new CodecError(`unknown command kind ${kind}`);
+  }
+}
+
+function readLimits(reader: ByteReader): Pick<TrimCommand, 'limit' | 'limitBytes'> {
+  return { limit: reader.varint(), limitBytes: reader.varint() };
+}
+
+function parseFilter(json: string): ErasureFilter {
+  try {
+    return JSON.parse(json) as ErasureFilter;
+  } catch {
+    throw new CodecError('the filter of an erasure is not JSON');
+  }
+}
+
+function writeRound(writer: ByteWriter, { round, costMs, nodes }: ErasureRoundCommand): void {
+  writer.varint(round);
+  writer.varint(costMs);
+  writer.varint(nodes.length);
+  for (const { member, name, region, erasedMs = 0 } of nodes) {
+    writer.varint(member);
+    writer.string(name);
+    writer.string(region);
+    writer.varint(erasedMs);
+  }
+}
+
+function readNodes(reader: ByteReader): readonly NodeConfirmation[] {
+  const nodes: NodeConfirmation[] = [];
+  for (let count = reader.varint(); count > 0; count--) {
+    const member = reader.varint() as MemberId;
+    nodes.push({
+      member,
+      name: reader.string(),
+      region: reader.string(),
+      erasedMs: reader.varint() || undefined,
+    });
+  }
+  return nodes;
+}

@@ -1,0 +1,55 @@
+import type { Provenance, Tags } from './changes';
+import type { MemberId } from './identifiers';
+import type { IdRange, WhereCondition } from './conditions';
+
+/** The conditions of a query. */
+export interface ErasureFilter {
+  readonly tags?: Tags;
+  readonly type?: string;
+  readonly prefix?: string;
+  readonly ids?: IdRange;
+  readonly where?: readonly WhereCondition[];
+}
+
+/** Continues an erasure. Reads at most `limit` rows and about `limitBytes`, but at least one row. */
+export interface ErasureStepCommand {
+  readonly kind: 'erasureStep';
+  readonly ns: string;
+  readonly id: number;
+  readonly limit: number;
+  readonly limitBytes: number;
+}
+
+/** A node, and the time at which it confirmed that its files are free of the erased data. */
+export interface NodeConfirmation {
+  readonly member: MemberId;
+  readonly name: string;
+  readonly region: string;
+  readonly erasedMs?: number | undefined;
+}
+
+/**
+ * Opens the next round in which all nodes rewrite their files of the group, or updates the confirmations of the open one.
+ * A round ends when every node has confirmed it.
+ */
+export interface ErasureRoundCommand {
+  readonly kind: 'erasureRound';
+  readonly round: number;
+  readonly nodes: readonly NodeConfirmation[];
+  /** The part of a day's allowance that a new round uses. */
+  readonly costMs: number;
+}
+
+/** The progress of an erasure. It contains neither the filter nor any id of an object. */
+export interface ErasureStatus {
+  readonly id: number;
+  /** `removing` rows from the state, `queued` for the next round, `rewriting` files, or `done`. */
+  readonly state: 'removing' | 'queued' | 'rewriting' | 'done';
+  readonly provenance?: Provenance | undefined;
+  readonly startedMs: number;
+  readonly completedMs?: number | undefined;
+  /** Objects of which no version is left, and all erased versions. */
+  readonly objects: number;
+  readonly versions: number;
+  readonly nodes: readonly NodeConfirmation[];
+}

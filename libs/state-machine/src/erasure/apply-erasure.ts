@@ -1,0 +1,113 @@
+import {
+  type Applied,
+  type ChangeBatch,
+  type CommitSeq,
+  type ErasureCommand,
+  type ErasureRoundCommand,
+  type ErasureStepCommand,
+  LIMITS,
+} from '#contracts';
+import type { BatchState, OpenNamespace } from '../batch-state';
+import { Table } from '../format';
+import { applyOnce } from '../idempotency';
+import { namespacePrefix, prefixRange } from '../keys';
+import { rejected, unchanged } from '../rejection';
+import {
+  encodeRow,
+  type Erasure,
+  erasureKey,
+  generationOf,
+  isRoundOpen,
+  readErasureRound,
+  readRow,
+  ROUND_KEY,
+  statusOf,
+} from './erasure-rows';
+import { RemovalStep } from './removal-step';
+
+/** Stores a new erasure. The leader carries it out in steps, so it survives crashes and changes of the leader. */
+export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: number): Applied {
+  const { rows, counters } = state;
+  const ns = state.namespace(command.ns) ?? state.createNamespace(command.ns);
+  const pending = [...rows.scan(prefixRange(namespacePrefix(Table.erasures, ns.number)))];
+  for (const [, row] of pending) state.workBytes += row.length;
+  // No idempotency record stores this rejection, so that a retry can succeed.
+  if (pending.length >= LIMITS.pendingErasures) {
+    const detail = `the namespace has ${LIMITS.pendingErasures} erasures in progress; wait for their receipts, and combine filters with "in"`;
+    return rejected('rate_limited', detail, { retry_after: 60 });
+  }
+  return applyOnce(state, command, tsMs, () => {
+    const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
+    const { filter, provenance } = command;
+    ns.historyBytes ??= 0;
+    const erasure: Erasure = {
+      ...{ id, filter, provenance, startedMs: tsMs, phase: 'objects', from: '', since: id },
+      ...{ objects: 0, versions: 0, deletedMs: 0, round: 0, generation: 0 },
+    };
+    rows.put(erasureKey(Table.erasures, ns.number, id), encodeRow(erasure));
+    return unchanged({ kind: 'done', commitSeq: id, results: [{ kind: 'checked', commitSeq: id }] });
+  });
+}
+
+/** Removes more rows of an erasure. After its round was confirmed, replaces it with its receipt. */
+export function applyErasureStep(state: BatchState, command: ErasureStepCommand, tsMs: number): Applied {
+  const { rows } = state;
+  const ns = state.namespace(command.ns);
+  if (!ns) return done(state);
+  const key = erasureKey(Table.erasures, ns.number, command.id);
+  const erasure = readRow<Erasure>(rows, key);
+  if (!erasure) return done(state);
+  if (erasure.phase === 'files' && erasure.generation === generationOf(rows, ns.name)) {
+    if (erasure.round > readErasureRound(rows).confirmed.number) return done(state);
+    const receipt = encodeRow({ ...statusOf(rows, ns.name, erasure), state: 'done', completedMs: tsMs });
+    rows.put(erasureKey(Table.erasureReceipts, ns.number, erasure.id), receipt);
+    rows.delete(key);
+    return done(state);
+  }
+  const changes = new RemovalStep(state, ns, erasure, { ...command, tsMs }).run();
+  if (erasure.phase === 'files') joinNextRound(state, ns, erasure);
+  rows.put(key, encodeRow(erasure));
+  return done(state, changes);
+}
+
+/** Also called after a move: the log of the new group has the rows that were copied before their removal. */
+function joinNextRound({ rows, counters }: BatchState, ns: OpenNamespace, erasure: Erasure): void {
+  const round = readErasureRound(rows);
+  erasure.filter = undefined;
+  erasure.round = round.number + 1;
+  erasure.generation = generationOf(rows, ns.name);
+  // Without the whole history in this group, any snapshot may have a matching version that the state no longer has.
+  const isComplete = ns.compactedThrough === 0 && counters.historyFloor <= 1 && erasure.generation === 0;
+  const nextSince = Math.min(isComplete ? erasure.since : 0, round.nextSince ?? Infinity);
+  rows.put(ROUND_KEY, encodeRow({ ...round, nextSince }));
+}
+
+export function applyErasureRound(
+  state: BatchState,
+  { round: number, nodes, costMs }: ErasureRoundCommand,
+  tsMs: number,
+): Applied {
+  const { rows, counters } = state;
+  const round = readErasureRound(rows);
+  const { confirmed, nextSince: since } = round;
+  // A proposal that timed out can arrive after its repetition.
+  if (number !== confirmed.number + 1) return done(state);
+  if (isRoundOpen(round)) {
+    const isConfirmed = nodes.every(({ erasedMs }) => erasedMs !== undefined);
+    rows.put(
+      ROUND_KEY,
+      encodeRow({ ...round, nodes, confirmed: isConfirmed ? { number, nodes } : confirmed }),
+    );
+  } else if (since !== undefined) {
+    const spentUntilMs = Math.max(round.spentUntilMs, tsMs) + costMs;
+    rows.put(
+      ROUND_KEY,
+      encodeRow({ number, index: counters.appliedIndex, since, spentUntilMs, nodes, confirmed }),
+    );
+  }
+  return done(state);
+}
+
+function done({ counters }: BatchState, changes: readonly ChangeBatch[] = []): Applied {
+  return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes };
+}

@@ -1,0 +1,303 @@
+import { ByteReader, decodeUtf8, encodeUtf8 } from '#codec';
+import type {
+  ChangeBatch,
+  ChangeEvent,
+  CommandOutcome,
+  CommitSeq,
+  ErasureStepCommand,
+  OperationResult,
+  WhereCondition,
+} from '#contracts';
+import { dropLease } from '../apply-lease';
+import type { BatchState, OpenNamespace } from '../batch-state';
+import { ChangeRow, decodeCommit, encodeCommit, withoutEnded } from '../change-row';
+import { Table } from '../format';
+import { HeadRow } from '../head-row';
+import { eraseRecord, outcomeOfRecord } from '../idempotency';
+import { findValue } from '../json-spans';
+import { changeKey, commitKey, headKey, joinKey, namespacePrefix, prefixRange, versionKey } from '../keys';
+import { ObjectFilter } from '../object-filter';
+import { keyString } from '../overlay';
+import { PREFIX_BYTES } from '../portable-rows';
+import { readVersion } from '../query/matches';
+import { costOf, meets } from '../query/where';
+import { decodeVersionEntry } from '../version-index';
+import { type Erasure, PHASES } from './erasure-rows';
+
+type Row = readonly [key: Uint8Array, value: Uint8Array];
+
+/** A put or a deletion, and the key of its change row. */
+interface Version {
+  readonly key: Uint8Array;
+  readonly seq: CommitSeq;
+  readonly change: ChangeRow;
+}
+
+const SEQUENCE_BYTES = 8;
+const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
+
+/**
+ * One bounded step of removing an erasure's rows. A matching version is erased with all earlier versions of its id, oldest
+ * first. After every step the history is therefore consistent, as if the oldest remaining version had created the object.
+ *
+ * Marks record the erased ids and deletions until the idempotency records that refer to them are found.
+ */
+export class RemovalStep {
+  private readonly filter: ObjectFilter;
+  private readonly where: readonly WhereCondition[];
+  private spentBytes = 0;
+
+  constructor(
+    private readonly state: BatchState,
+    private readonly ns: OpenNamespace,
+    private readonly erasure: Erasure,
+    private readonly step: ErasureStepCommand & { readonly tsMs: number },
+  ) {
+    this.filter = new ObjectFilter(erasure.filter ?? {});
+    this.where = erasure.filter?.where ?? [];
+  }
+
+  /** Updates the erasure, and returns the deletions for watchers. */
+  run(): readonly ChangeBatch[] {
+    const { phase } = this.erasure;
+    if (phase === 'objects') return this.deleteObjects();
+    if (phase === 'versions') this.eraseVersions();
+    if (phase === 'records') for (const [row] of this.scan(Table.idempotencyRecords)) this.checkRecord(row);
+    if (phase === 'marks') for (const [[key]] of this.scan(Table.erasureMarks)) this.state.rows.delete(key);
+    return [];
+  }
+
+  /** Yields the next rows of a table, each with the one behind it. Starts the next phase at the end of the table. */
+  private *scan(table: number): Generator<readonly [row: Row, next: Row | undefined]> {
+    const { erasure, step } = this;
+    const prefix = namespacePrefix(table, this.ns.number);
+    const gte = joinKey(
+      prefix,
+      Uint8Array.from(erasure.from, (character) => character.charCodeAt(0)),
+    );
+    const found: Row[] = [];
+    let bytes = 0;
+    for (const row of this.state.rows.scan({ ...prefixRange(prefix), gte, limit: step.limit + 1 })) {
+      found.push(row);
+      if (bytes >= step.limitBytes) break;
+      bytes += row[1].length;
+    }
+    for (const [at, row] of found.entries()) {
+      erasure.from = placeOf(row);
+      if (at >= step.limit || this.spentBytes >= step.limitBytes) return;
+      this.spend(row[1].length);
+      yield [row, found[at + 1]];
+    }
+    erasure.phase = PHASES[PHASES.indexOf(erasure.phase) + 1] ?? 'files';
+    erasure.from = '';
+    erasure.passed = erasure.matched = undefined;
+  }
+
+  /** Deletes the matching live objects in the usual way, so that indexes and watchers follow. */
+  private deleteObjects(): readonly ChangeBatch[] {
+    const { state, ns, erasure } = this;
+    const seq = (state.counters.commitSeq + 1) as CommitSeq;
+    const commit = { tsMs: this.step.tsMs, prevCommitSeq: ns.commitSeq, provenance: erasure.provenance };
+    const events: ChangeEvent[] = [];
+    for (const [[key, value]] of this.scan(Table.heads)) {
+      const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
+      if (!this.filter.matchesId(id) || !this.filter.matchesLabels(head.labels)) continue;
+      this.spend(head.jsonBytes);
+      if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
+      events.push(
+        state.deleteObject({ ns, seq, operation: events.length, ...commit }, key, id, head, 'delete'),
+      );
+      // With a short retention, compaction can remove the versions before the next phase finds them.
+      this.forgetId(id, seq);
+    }
+    if (events.length === 0) return [];
+    erasure.deletedMs = commit.tsMs;
+    state.commit(ns, seq, commit.tsMs, events.length);
+    return [{ ns: ns.name, commitSeq: seq, events, ...commit }];
+  }
+
+  private eraseVersions(): void {
+    const { erasure } = this;
+    /** The versions of the current object that this step has passed. */
+    let older: Version[] = [];
+    let passedEarlier = erasure.passed;
+    for (const [row, next] of this.scan(Table.versions)) {
+      const place = placeOf(row);
+      const version = this.versionOf(row);
+      // A deletion is erased together with the version that it ended.
+      if (!version) continue;
+      if (!isSameObject(place, erasure.passed)) {
+        older = [];
+        passedEarlier = undefined;
+        erasure.passed = place;
+      }
+      older.push(version);
+      if (place > (erasure.matched ?? '') && !this.matches(version.change)) continue;
+      erasure.passed = undefined;
+      if (passedEarlier !== undefined) {
+        erasure.from = passedEarlier;
+        erasure.matched = place;
+        return;
+      }
+      this.eraseOldest(
+        older,
+        next && isSameObject(place, placeOf(next))
+          ? this.versionOf(next)
+          : this.liveVersion(version.change.id),
+      );
+    }
+  }
+
+  /** Erases the oldest versions of an object. `following` is the version behind them. */
+  private eraseOldest(oldest: readonly Version[], following: Version | undefined): void {
+    const { state, ns, erasure } = this;
+    const isDeleted = following?.change.isPut === false;
+    const erased = isDeleted ? [...oldest, following] : oldest;
+    for (const [at, { key, seq, change }] of erased.entries()) {
+      state.rows.delete(key);
+      state.rows.delete(versionKey(ns.number, change.id, seq));
+      ns.changes -= 1;
+      this.reduceCommit(seq, { changes: 1, bytes: 0 });
+      erasure.since = Math.min(erasure.since, seq);
+      this.forgetId(change.id, seq);
+      if (change.isPut) {
+        erasure.versions += 1;
+        this.reduceCommit((erased[at + 1] ?? following)?.seq ?? 0, { changes: 0, bytes: change.jsonBytes });
+      } else {
+        erasure.objects += 1;
+        this.mark(`${seq}`, seq);
+      }
+    }
+    if (following && !isDeleted) state.rows.put(following.key, withoutEnded(following.change));
+    ns.erasedThrough = Math.max(ns.erasedThrough ?? 0, (following ?? oldest.at(-1))?.seq ?? 0) as CommitSeq;
+  }
+
+  private reduceCommit(seq: number, by: { readonly changes: number; readonly bytes: number }): void {
+    const { state, ns } = this;
+    const key = commitKey(seq, ns.number);
+    const row = state.rows.get(key);
+    if (!row) return;
+    const before = decodeCommit(row);
+    const changes = before.changes - by.changes;
+    const bytes = changes === 0 ? 0 : Math.max(0, before.bytes - by.bytes);
+    if (ns.historyBytes !== undefined) ns.historyBytes -= before.bytes - bytes;
+    if (changes === 0) state.rows.delete(key);
+    else state.rows.put(key, encodeCommit({ tsMs: before.tsMs, changes, bytes }));
+  }
+
+  /** A claim's lease has the id of its object as its key. */
+  private forgetId(id: Uint8Array, through: number): void {
+    this.mark(JSON.stringify(decodeUtf8(id)), through);
+    if (!this.headOf(id)) dropLease(this.state, this.ns.number, id);
+  }
+
+  /** Rejections name objects in quotes. The key of a deletion's record may name one, too. */
+  private checkRecord([key, value]: Row): void {
+    const outcome = outcomeOfRecord(value);
+    const erase = (replacement?: CommandOutcome): void =>
+      eraseRecord(this.state, this.ns, [key.subarray(PREFIX_BYTES), value], replacement);
+    if (outcome.kind === 'rejected') {
+      if (outcome.detail.match(QUOTED)?.some((name) => this.markOf(name) > 0)) erase();
+    } else if (outcome.results.some((result) => this.isErased(result, outcome.commitSeq))) {
+      this.erasure.since = Math.min(this.erasure.since, outcome.commitSeq);
+      const detail =
+        'the request with this idempotency key was applied, and its result has been erased since';
+      erase({ kind: 'rejected', code: 'gone', detail });
+    } else if (this.markOf(`${outcome.commitSeq}`) > 0) {
+      erase(outcome);
+    }
+  }
+
+  private isErased(result: OperationResult, seq: CommitSeq): boolean {
+    if (result.kind === 'lease') {
+      const { key } = result.lease;
+      return this.markOf(JSON.stringify(key)) > 0 && !this.headOf(encodeUtf8(key));
+    }
+    if (result.kind !== 'object') return false;
+    const { json } = result;
+    const field = (...path: string[]): unknown => {
+      const span = findValue(json, 0, path);
+      return span && JSON.parse(decodeUtf8(json, span.start, span.end));
+    };
+    const id = field('id') as string;
+    if (seq <= this.markOf(JSON.stringify(id))) return true;
+    // A record can outlive the retention of its version.
+    if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
+    const { type, tags = {} } = this.erasure.filter ?? {};
+    const stored = field('tags') as Record<string, unknown>;
+    return (
+      this.filter.matchesId(encodeUtf8(id)) &&
+      (type === undefined || type === field('type')) &&
+      Object.entries(tags).every(([name, wanted]) => stored[name] === wanted) &&
+      this.matchesBody(json, findValue(json, 0, ['body'])?.start ?? 0)
+    );
+  }
+
+  /** Objects that were created after the request never match. */
+  private matches(change: ChangeRow): boolean {
+    const { filter } = this;
+    if (!change.isPut || change.createdSeq > this.erasure.id) return false;
+    return (
+      filter.matchesId(change.id) &&
+      filter.matchesLabels(change.labels) &&
+      this.matchesBody(change.json, change.body.start)
+    );
+  }
+
+  private matchesBody(json: Uint8Array, start: number): boolean {
+    this.spend(costOf(this.where) * json.length);
+    return meets(json, start, this.where);
+  }
+
+  /** `name` is an id as JSON, or the commit position of a deletion. */
+  private mark(name: string, through: number): void {
+    this.state.rows.put(this.markKey(name), encodeUtf8(`${Math.max(through, this.markOf(name))}`));
+  }
+
+  private markOf(name: string): number {
+    const row = this.state.rows.get(this.markKey(name));
+    return row ? Number(decodeUtf8(row)) : 0;
+  }
+
+  private markKey(name: string): Uint8Array {
+    return joinKey(
+      namespacePrefix(Table.erasureMarks, this.ns.number),
+      encodeUtf8(this.state.digest(encodeUtf8(name))),
+    );
+  }
+
+  private headOf(id: Uint8Array): HeadRow | undefined {
+    const row = this.state.rows.get(headKey(this.ns.number, id, 0, id.length));
+    return row && new HeadRow(row);
+  }
+
+  private liveVersion(id: Uint8Array): Version | undefined {
+    const head = this.headOf(id);
+    return head && this.versionAt(head.commitSeq, head.operation);
+  }
+
+  private versionOf([key, value]: Row): Version | undefined {
+    const seq = new ByteReader(key, key.length - SEQUENCE_BYTES).u64() as CommitSeq;
+    return this.versionAt(seq, decodeVersionEntry(value).operation);
+  }
+
+  private versionAt(seq: CommitSeq, operation: number): Version | undefined {
+    const key = changeKey(this.ns.number, seq, operation);
+    const row = this.state.rows.get(key);
+    this.spend(row?.length ?? 0);
+    return row && { key, seq, change: new ChangeRow(row) };
+  }
+
+  private spend(bytes: number): void {
+    this.spentBytes += bytes;
+    this.state.workBytes += bytes;
+  }
+}
+
+function placeOf([key]: Row): string {
+  return keyString(key.subarray(PREFIX_BYTES));
+}
+
+function isSameObject(place: string, other: string | undefined): boolean {
+  return place.slice(0, -SEQUENCE_BYTES) === other?.slice(0, -SEQUENCE_BYTES);
+}

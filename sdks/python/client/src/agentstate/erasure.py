@@ -1,0 +1,48 @@
+"""Erasures and their receipts."""
+
+from __future__ import annotations
+
+from .models import WireModel, _Change
+
+
+class ErasedNode(WireModel):
+    """A node's confirmation that its files are free of the erased data."""
+
+    node: str
+    """The name of the node."""
+    region: str
+    """Its region."""
+    erased_at: str
+    """The time of the confirmation."""
+
+
+class ErasureReceipt(WireModel):
+    """The record of a completed erasure."""
+
+    completed_at: str
+    """The time of the completion."""
+    nodes: list[ErasedNode]
+    """Every node of the cluster."""
+    not_covered: list[str]
+    """Kinds of places that may still have the data, such as ``backups``."""
+
+
+class Erasure(_Change):
+    """The progress of an erasure."""
+
+    id: str
+    """Identifies the erasure within its namespace."""
+    ns: str
+    """Its namespace."""
+    state: str
+    """``removing``, ``queued``, ``rewriting`` or ``done``. After ``removing``, no request returns the data."""
+    started_at: str
+    """The time of the request."""
+    objects: int
+    """The number of objects that were erased with all their versions."""
+    versions: int
+    """The number of all erased versions."""
+    waiting_for: list[str] = []
+    """While ``rewriting``: the nodes that have not confirmed yet."""
+    receipt: ErasureReceipt | None = None
+    """Present once the erasure is done."""

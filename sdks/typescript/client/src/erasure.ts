@@ -1,0 +1,48 @@
+import type { Provenance } from './objects.js';
+import type { CallOptions } from './request-options.js';
+
+/** The progress of an erasure. */
+export interface Erasure extends Provenance {
+  /** Identifies the erasure within its namespace. */
+  readonly id: string;
+  /** Its namespace. */
+  readonly ns: string;
+  /** After `removing`, no request returns the data. With `done`, no node has it in its files. */
+  readonly state: 'removing' | 'queued' | 'rewriting' | 'done';
+  /** The time of the request, RFC 3339. */
+  readonly started_at: string;
+  /** The number of objects that were erased with all their versions. */
+  readonly objects: number;
+  /** The number of all erased versions. */
+  readonly versions: number;
+  /** While `rewriting`: the nodes that have not confirmed yet. */
+  readonly waiting_for: readonly string[];
+  /** Present once the erasure is done. */
+  readonly receipt?: ErasureReceipt;
+}
+
+/** The record of a completed erasure. */
+export interface ErasureReceipt {
+  /** The time of the completion, RFC 3339. */
+  readonly completed_at: string;
+  /** Every node of the cluster. */
+  readonly nodes: readonly ErasedNode[];
+  /** Kinds of places that may still have the data, such as `backups`. */
+  readonly not_covered: readonly string[];
+}
+
+/** A node's confirmation that its files are free of the erased data. */
+export interface ErasedNode {
+  /** The name of the node. */
+  readonly node: string;
+  /** Its region. */
+  readonly region: string;
+  /** The time of the confirmation, RFC 3339. */
+  readonly erased_at: string;
+}
+
+/** Options of `erase` and `erasure`. */
+export interface ErasureOptions extends CallOptions {
+  /** Waits for the receipt, which needs every node to be up. Default false. */
+  readonly wait?: boolean;
+}
