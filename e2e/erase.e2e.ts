@@ -4,13 +4,13 @@ import { Client } from '../sdks/typescript/client/src';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { filesWith } from './launcher/folder-search';
-import { place } from './launcher/namespace-admin';
-import { listSnapshots, takeSnapshot } from './launcher/snapshots';
+import { type NamespaceResponse, place } from './launcher/namespace-admin';
+import { admin, listSnapshots, takeSnapshot } from './launcher/snapshots';
 import { until } from './launcher/until';
 
 const NS = 'agent://people';
 const TEST_TIMEOUT_MS = 300_000;
-const ENVIRONMENT = { WAL_SEGMENT_BYTES: '1048576' };
+const ENVIRONMENT = { WAL_SEGMENT_BYTES: '1048576', RAFT_GROUPS: '3' };
 
 const clientOf = (...nodes: readonly ClusterNode[]): Client =>
   new Client({ endpoints: nodes.map(({ url }) => url), token: null, retry: { maxRetries: 30 } });
@@ -57,7 +57,7 @@ test(
       const [erased, kept] = [newMarker(), newMarker()];
       const client = clientOf(...cluster.nodes);
       const people = client.namespace(NS);
-      await place(cluster.nodes[0]!, NS, { indexes: ['$.note'] });
+      const { group_id: group } = await place(cluster.nodes[0]!, NS, { indexes: ['$.note'] });
       const snapshot = async (): Promise<string> => {
         const { snapshot_id: id } = await takeSnapshot((await cluster.leader()).url);
         for (const { url } of cluster.nodes)
@@ -71,14 +71,16 @@ test(
       await store(client, erased);
       await store(client, kept);
       await snapshot();
-      const follower = (await cluster.followers())[0]!;
+      const follower = cluster.others(await cluster.leader(group))[0]!;
       // A restart writes the rows into table files.
       await follower.terminate();
       await follower.start();
       await follower.kill();
-      expect(await kindsWith(follower, erased)).toEqual(expect.arrayContaining(['.wal', '.sst', '.group-1']));
+      expect(await kindsWith(follower, erased)).toEqual(
+        expect.arrayContaining(['.wal', '.sst', `.group-${group}`]),
+      );
 
-      const leader = await cluster.leader();
+      const leader = await cluster.leader(group);
       const erasing = people.erase({ tags: { user: erased } });
       await until('the first deletions', async () => (await people.count({ type: erased })) < 301);
       await leader.restart();
@@ -97,7 +99,7 @@ test(
       expect(await people.erasure(id)).toMatchObject({ state: 'done', objects: 302, versions: 305 });
       for (const node of cluster.nodes) {
         expect(await kindsWith(node, kept)).toEqual(
-          expect.arrayContaining([expect.stringMatching(/^.(sst|log)$/), '.group-1']),
+          expect.arrayContaining([expect.stringMatching(/^\.(sst|log)$/), `.group-${group}`]),
         );
         expect((await listSnapshots(node.url)).map((one) => one.snapshot_id)).toContain(earlier);
         expect(await clientOf(node).count(NS, { where: { '$.note': kept } })).toBe(301);
@@ -157,6 +159,38 @@ test(
       ]);
       expect((await people.erasure(id)).state).toBe('queued');
       expect(await listSnapshots(url)).toMatchObject([{ snapshot_id: taken.snapshot_id }]);
+    });
+  },
+  TEST_TIMEOUT_MS,
+);
+
+test(
+  'an erasure covers all shards and the earlier groups of a namespace, and survives a move',
+  async () => {
+    await Cluster.with({ nodes: 1, environment: { ...ENVIRONMENT, SHARDS: '2' } }, async ({ nodes }) => {
+      const [node, marker] = [nodes[0]!, newMarker()];
+      const client = clientOf(node);
+      const { group_id: home } = await place(node, NS, {});
+      const move = async (steps: number): Promise<void> => {
+        const group = ((home - 1 + steps) % 3) + 1;
+        await client.request('POST', '/admin/cluster/move-namespace', { body: { ns: NS, group_id: group } });
+        await until('the move', async () => {
+          const { group_id: now, state } = await admin<NamespaceResponse>(
+            node.url,
+            'GET',
+            `namespaces/${encodeURIComponent(NS)}`,
+          );
+          return now === group && state === 'active';
+        });
+      };
+      await store(client, marker);
+      await takeSnapshot(node.url);
+      await move(1);
+      const erasing = client.erase(NS, { tags: { user: marker } }, { wait: true });
+      await until('the first deletions', async () => (await client.count(NS, { type: marker })) < 301);
+      await move(2);
+      expect(await erasing).toMatchObject({ objects: 302, receipt: { nodes: [{ node: node.name }] } });
+      expect(await kindsWith(node, marker)).toEqual([]);
     });
   },
   TEST_TIMEOUT_MS,

@@ -122,15 +122,20 @@ export interface NamespaceDocument {
   readonly scrubbing: readonly Scrubbing[];
   /**
    * Groups of the same placement that served it before. They hold no rows of it, but their files and snapshots may. These
-   * are only rewritten when the namespace leaves the placement.
+   * are only rewritten when the namespace leaves the placement, or for an erasure.
    */
   readonly visited: readonly GroupId[];
+  /** The generation at which an erasure last had the files of `visited` rewritten. Their backups still exist. */
+  readonly cleared?: number | undefined;
 }
 
 /** Requires the members of a group to erase from their disks everything that its log has removed up to this entry. */
 export interface Scrubbing {
   readonly group: GroupId;
+  /** 0 until the group's leader has chosen the entry. */
   readonly index: LogIndex;
+  /** Set for an erasure, which any client can request. */
+  readonly keepsBackups?: true;
 }
 
 export const NO_SETTINGS: NamespaceSettings = {
@@ -182,9 +187,19 @@ export function groupBody(group: GroupDocument): string {
 }
 
 export function namespaceBody(document: NamespaceDocument): string {
-  const { settings, dropped, group, generation, movingTo, erasing, scrubbing, visited } = document;
+  const { settings, dropped, group, generation, movingTo, erasing, scrubbing, visited, cleared } = document;
   const moving_to = movingTo ?? null;
-  return JSON.stringify({ settings, dropped, group, generation, moving_to, erasing, scrubbing, visited });
+  return JSON.stringify({
+    settings,
+    dropped,
+    group,
+    generation,
+    moving_to,
+    erasing,
+    scrubbing,
+    visited,
+    cleared,
+  });
 }
 
 interface StoredObject {
@@ -239,6 +254,7 @@ export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument
     movingTo: body['moving_to'] === null ? undefined : groupId(body['moving_to'] as number),
     erasing: body['erasing'] as GroupId[],
     scrubbing: (body['scrubbing'] as Scrubbing[] | undefined) ?? [],
+    cleared: body['cleared'] as number | undefined,
     visited: (body['visited'] as GroupId[] | undefined) ?? [],
   };
 }

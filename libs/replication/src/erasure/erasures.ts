@@ -1,5 +1,5 @@
 import { encodeCommand } from '#codec';
-import { type Command, type NodeConfirmation, StateError } from '#contracts';
+import { type Command, logIndex, type NodeConfirmation, StateError } from '#contracts';
 import {
   dueErasure,
   type ErasureRound,
@@ -13,6 +13,7 @@ import type { NodeStatus } from '../node/node-status';
 import type { Clock } from '../ports';
 import type { Driver } from '../replica/driver';
 import type { Replica } from '../replica/replica';
+import type { MetaWriter } from '../cluster/meta-writer';
 
 export interface ErasuresOptions {
   readonly driver: Driver;
@@ -20,8 +21,7 @@ export interface ErasuresOptions {
   readonly clock: Clock;
   /** Rounds that a group may use at once. It regains this many in a day. */
   readonly roundsPerDay: number;
-  /** Resolves once the directory is current. */
-  readonly refreshed: () => Promise<void>;
+  readonly writer: Pick<MetaWriter, 'refreshed' | 'writeNamespace'>;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
   readonly takeSnapshot: () => Promise<unknown>;
@@ -95,7 +95,7 @@ export class Erasures {
     const { clock } = this.options;
     const startMs = clock.monotonicMs();
     const due = dueErasure(replica.store, { ns, number }, clock.wallMs());
-    if (!due || (due.phase === 'files' && !(await this.isOnlyHere(replica, ns)))) return false;
+    if (!due || (due.phase === 'files' && !(await this.clearOtherGroups(replica, ns)))) return false;
     // No step may follow the freeze of a namespace in the log.
     if (!replica.mayWrite(ns)) return false;
     await this.propose(replica, { kind: 'erasureStep', ns, id: due.id, ...STEP });
@@ -105,17 +105,25 @@ export class Erasures {
     return true;
   }
 
-  /** Whether no other group has bytes of the namespace from a move. */
-  private async isOnlyHere({ group }: Replica, ns: string): Promise<boolean> {
-    await this.options.refreshed();
+  /** Has the earlier groups of a namespace rewrite their files. Returns whether none has bytes of it any more. */
+  private async clearOtherGroups({ group }: Replica, ns: string): Promise<boolean> {
+    await this.options.writer.refreshed();
     const document = this.options.directory.namespaces.get(ns);
     if (document === undefined) return true;
-    const { movingTo, erasing, scrubbing } = document;
-    return document.group === group && movingTo === undefined && erasing.length + scrubbing.length === 0;
+    const { movingTo, erasing, scrubbing, visited, cleared, generation } = document;
+    if (document.group !== group || movingTo !== undefined || erasing.length + scrubbing.length > 0)
+      return false;
+    if (visited.length === 0 || cleared === generation) return true;
+    await this.options.writer.writeNamespace({
+      ...document,
+      cleared: generation,
+      scrubbing: visited.map((one) => ({ group: one, index: logIndex(0), keepsBackups: true })),
+    });
+    return false;
   }
 
   private async advanceRound(replica: Replica): Promise<void> {
-    const { clock, roundsPerDay, refreshed, gather } = this.options;
+    const { clock, roundsPerDay, writer, gather } = this.options;
     const round = readErasureRound(replica.store);
     // Erasures that were accepted before an operator disabled them still complete.
     const costMs = Math.floor(DAY_MS / Math.max(1, roundsPerDay));
@@ -127,7 +135,7 @@ export class Erasures {
         await this.propose(replica, { ...command, nodes: this.nodes() });
       return;
     }
-    await refreshed();
+    await writer.refreshed();
     const statuses = await gather();
     const nodes = this.confirmations(replica, round, statuses);
     // A new cluster has no documents of its nodes yet.

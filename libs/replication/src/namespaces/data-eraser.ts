@@ -82,11 +82,11 @@ export class DataEraser {
   private nextWork(): (() => Promise<unknown>) | undefined {
     const { directory, driver, building, log, isGivingUp } = this.options;
     for (const { scrubbing } of directory.unsettled()) {
-      for (const { group, index } of scrubbing) {
+      for (const { group, index, keepsBackups = false } of scrubbing) {
         const replica = driver.get(group);
         if (replica === undefined || building.has(group)) continue;
-        if (replica.scrubbedTo < index && replica.releasable >= index)
-          return () => this.scrub(replica, index);
+        if ((keepsBackups ? replica.clearedTo : replica.scrubbedTo) < index && replica.releasable >= index)
+          return () => this.scrub(replica, index, keepsBackups);
       }
     }
     for (const replica of driver.all()) {
@@ -102,11 +102,16 @@ export class DataEraser {
     return isDue && !isGivingUp() ? () => log.purge() : undefined;
   }
 
-  private async scrub(replica: Replica, to: LogIndex): Promise<void> {
+  private async scrub(replica: Replica, to: LogIndex, keepsBackups: boolean): Promise<void> {
     const { forgetSnapshots, forgetBackups } = this.options;
     const { group } = replica;
-    this.awaitsSnapshot = !((await forgetSnapshots(group, to, 0)) && (await forgetBackups(group, to)));
-    if (!this.awaitsSnapshot && (await this.replaceFiles(replica, to))) replica.scrubbedTo = to;
+    this.awaitsSnapshot = !(
+      (await forgetSnapshots(group, to, 0)) &&
+      (keepsBackups || (await forgetBackups(group, to)))
+    );
+    if (this.awaitsSnapshot || !(await this.replaceFiles(replica, to))) return;
+    if (keepsBackups) replica.clearedTo = to;
+    else replica.scrubbedTo = to;
   }
 
   /** Backups stay: any client can start an erasure, and must not destroy the backups of all others. */

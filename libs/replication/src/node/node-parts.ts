@@ -162,8 +162,7 @@ export function erasuresOf(
   snapshots: NodeSnapshots,
 ): Erasures {
   return new Erasures({
-    ...{ driver, directory, clock, roundsPerDay },
-    refreshed: () => writer.refreshed(),
+    ...{ driver, directory, clock, writer, roundsPerDay },
     gather: () => admin.gather(FOR_ERASURE),
     takeSnapshot: () => snapshots.operations.take('auto'),
     onWarning: (what, error) => observer.warning(what, error),

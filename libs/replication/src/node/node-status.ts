@@ -15,6 +15,8 @@ export interface ReplicaStatus {
   readonly configurationKept: boolean;
   /** No file of the node contains anything that the group had removed by this entry. */
   readonly scrubbedTo: LogIndex;
+  /** The same, except that backups may still contain it. Absent from older nodes. */
+  readonly clearedTo?: LogIndex;
   /** The entry that opened the last round of erasures that the node has completed. Absent from older nodes. */
   readonly erasedTo?: LogIndex;
   /** The highest log index known to match on each member; on the leader only. */

@@ -36,7 +36,7 @@ import {
   reconcilerOf,
   receiverOf,
   dataEraserOf,
-erasuresOf,
+  erasuresOf,
   snapshotsOf,
 } from './node-parts';
 import {

@@ -110,6 +110,8 @@ export class Replica {
   readonly configured: ConfigurationMark;
   /** No file of this node contains anything that the group had removed by this entry. */
   scrubbedTo = 0 as LogIndex;
+  /** The same, except that backups may still contain it. */
+  clearedTo = 0 as LogIndex;
   /** The entry that opened the last round of erasures that this node has completed. */
   erasedTo = 0 as LogIndex;
   private readonly state: AppliedState;
@@ -249,6 +251,7 @@ export class Replica {
       configuration: this.configuration,
       configurationKept: this.configured.isKept,
       scrubbedTo: this.scrubbedTo,
+      clearedTo: this.clearedTo,
       erasedTo: this.erasedTo,
       matches: progress.map(({ member, match }) => ({ member, match })),
     };

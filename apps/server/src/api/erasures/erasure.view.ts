@@ -1,6 +1,7 @@
 import { ApiProperty, ApiPropertyOptional } from '@nestjs/swagger';
-import type { ErasureStatus } from '#contracts';
+import type { ErasureStatus, NodeConfirmation } from '#contracts';
 import { formatTime } from '#state-machine';
+import { nodeOf } from '#replication';
 
 /** Places that an erasure doesn't reach; docs/how-to/erase-data.md has the remedy for each. */
 const NOT_COVERED = [
@@ -68,7 +69,8 @@ export class ErasureView {
 }
 
 export function viewOf(ns: string, erasure: ErasureStatus): ErasureView {
-  const { id, state, provenance, startedMs, completedMs, objects, versions, nodes } = erasure;
+  const { id, state, provenance, startedMs, completedMs, objects, versions } = erasure;
+  const nodes = wholeNodes(erasure.nodes);
   const waiting_for = nodes.filter(({ erasedMs }) => erasedMs === undefined).map(({ name }) => name);
   const view = {
     id: `${id}`,
@@ -91,4 +93,16 @@ export function viewOf(ns: string, erasure: ErasureStatus): ErasureView {
     not_covered: NOT_COVERED,
   };
   return { ...view, receipt };
+}
+
+/** A node has confirmed when the last of its shards has. */
+function wholeNodes(shards: readonly NodeConfirmation[]): readonly NodeConfirmation[] {
+  const nodes = new Map<string, NodeConfirmation>();
+  for (const shard of shards) {
+    const name = nodeOf(shard.name);
+    const known = nodes.get(name);
+    if (!known || (shard.erasedMs ?? Infinity) > (known.erasedMs ?? Infinity))
+      nodes.set(name, { ...shard, name });
+  }
+  return [...nodes.values()];
 }

@@ -123,7 +123,10 @@ export class NamespaceMover {
     if (left !== undefined) return () => this.erase(document, left);
     for (const one of scrubbing) {
       const replica = this.ledReplica(one.group);
-      if (replica !== undefined) return () => this.finish(document, one, replica);
+      if (replica === undefined) continue;
+      if (one.index > 0) return () => this.finish(document, one, replica);
+      const chosen = scrubbing.with(scrubbing.indexOf(one), { ...one, index: replica.applied });
+      return () => this.options.writer.writeNamespace({ ...document, scrubbing: chosen });
     }
     if (!this.options.writer.leads) return undefined;
     const lost = [...erasing, ...scrubbing.map((one) => one.group)].find((one) => this.isLost(one));
@@ -226,7 +229,7 @@ export class NamespaceMover {
   /** Records that nothing of a namespace is left in a group, once all nodes have reported that. */
   private async finish(
     document: Versioned<NamespaceDocument>,
-    { group, index }: Scrubbing,
+    { group, index, keepsBackups }: Scrubbing,
     replica?: Replica,
   ): Promise<void> {
     const { ns } = document;
@@ -239,7 +242,9 @@ export class NamespaceMover {
       if (state === 'removed') return true;
       const status = statuses.find((one) => one.member === member);
       if (status === undefined || status.forgetting) return false;
-      return status.replicas.every((one) => one.group !== group || one.scrubbedTo >= index);
+      return status.replicas.every(
+        (one) => one.group !== group || (keepsBackups ? (one.clearedTo ?? 0) : one.scrubbedTo) >= index,
+      );
     });
     if (!isClean) return;
     const erasing = document.erasing.filter((one) => one !== group);
