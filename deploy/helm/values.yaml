@@ -40,6 +40,12 @@ secrets:
 # Name of a secret with these keys, used instead. CAP_KEY_NEXT and its id may be missing.
 existingSecret: ''
 
+oidc:
+  # Identity providers whose tokens the nodes accept: the entries of OIDC_ISSUERS, see docs/reference/identity.md.
+  issuers: []
+  # Accept only their tokens. The nodes then run without a signing key.
+  only: false
+
 # A cluster in several regions consists of one release for each; see docs/operations/kubernetes.md.
 cluster:
   # Nodes in other regions connect to <pod>.<domain>:7400. ExternalDNS can create these names.

@@ -167,6 +167,15 @@ groups:
           summary: Many tokens are rejected
           description: '{{ $value }} tokens per second are rejected.'
           runbook: docs/operations/troubleshooting.md#tokens-are-refused
+      - alert: AgentStateIssuerUnreachable
+        expr: 'oidc_issuer_up == 0'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node cannot fetch the keys of an identity provider
+          description: '{{ $labels.instance }} accepts only known keys of {{ $labels.issuer }}, until max_stale_seconds have passed.'
+          runbook: docs/operations/troubleshooting.md#tokens-are-refused
       - alert: AgentStateCertificateEnds
         expr: 'min by (cluster, instance, use) (tls_certificate_not_after_seconds) - time() < 7 * 86400'
         for: 1h

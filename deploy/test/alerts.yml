@@ -69,6 +69,8 @@ tests:
       - { series: 'process_resident_memory_bytes{cluster="good"}', values: '2000000000x90' }
       - { series: 'auth_tokens_total{cluster="bad",result="expired"}', values: '0+1200x90' }
       - { series: 'auth_tokens_total{cluster="good",result="expired"}', values: '0+60x90' }
+      - { series: 'oidc_issuer_up{cluster="bad"}', values: '0x90' }
+      - { series: 'oidc_issuer_up{cluster="good"}', values: '1x87 0x3' }
       - { series: 'tls_certificate_not_after_seconds{cluster="bad",use="peers"}', values: '432000x90' }
       - { series: 'tls_certificate_not_after_seconds{cluster="good",use="peers"}', values: '864000x90' }
       - { series: 'peer_handshakes_refused_total{cluster="bad",reason="version"}', values: '0+5x90' }
@@ -107,6 +109,7 @@ tests:
           - { labels: '{alertname="AgentStateEventLoopLag",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateMemoryHigh",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateBadTokens",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateIssuerUnreachable",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateCertificateEnds",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStatePeersRefused",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateLinksClose",cluster="bad"}', value: 1 }

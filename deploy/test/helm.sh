@@ -74,6 +74,7 @@ validate() {
 }
 must_fail 'an unknown value' helm template x "$CHART" --set replicaCuont=3
 must_fail 'a replica count that is not a number' helm template x "$CHART" --set replicaCount=many
+must_fail 'no key and no issuer' helm template x "$CHART" --set oidc.only=true
 must_fail 'a port that the chart sets' helm template x "$CHART" --set env.HTTP_PORT=8081
 must_fail 'releases without common keys' helm template x-agentstate "$CHART" \
   --set cluster.domain=example.com,cluster.releases.x-agentstate=eu-west-1

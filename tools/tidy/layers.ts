@@ -16,6 +16,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   replication: [...L0, ...L1, 'watch'],
   ...Object.fromEntries(L3.map((lib) => [lib, [...L0, ...L1, ...L2]])),
   testkit: [...L0, ...L1, ...L2, ...L3],
+  tokens: ['contracts'],
   client: [],
   telemetry: [],
   // A client of the HTTP API, also inside the server.

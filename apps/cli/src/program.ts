@@ -16,6 +16,7 @@ import { restoreCommand } from './restore/restore-command';
 import { serveCommand } from './serve-command';
 import { snapshotCommand } from './snapshot/snapshot-command';
 import { CommandFailure, ExitCode, type Terminal, UsageError } from './terminal';
+import { rolesCommand } from './token/roles-command';
 import { tokenCommand } from './token/token-command';
 import { programVersion } from './version';
 import { walCommand } from './wal/wal-command';
@@ -50,6 +51,7 @@ const COMMANDS = [
   leaseCommand,
   mcpCommand,
   tokenCommand,
+  rolesCommand,
   clusterCommand,
   namespacesCommand,
   snapshotCommand,

@@ -22,6 +22,7 @@ import type {
 import { ApplyBatch, evaluateRead, FreeObjects, nextExpiryMs, readApplied } from '#state-machine';
 import { MemoryStateStore, sha256 } from '#testkit';
 import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch';
+import { MemoryAccess } from './memory-access';
 import { MemoryCluster } from './memory-cluster';
 import { MemoryNamespaces } from './memory-namespaces';
 import { MemorySnapshots } from './memory-snapshots';
@@ -34,6 +35,7 @@ export class MemoryEngine implements Engine {
   ];
   readonly instance = '1-memory';
   readonly leaderHint = (): undefined => undefined;
+  readonly access = new MemoryAccess();
   readonly cluster = new MemoryCluster();
   readonly namespaces = new MemoryNamespaces();
   readonly snapshots = new MemorySnapshots();
@@ -119,6 +121,7 @@ export class MemoryEngine implements Engine {
       drained: () => {
         watcher.drained++;
       },
+      finish: (reason) => sink.end(reason),
       close: () => {
         watcher.closed = true;
         this.watchers.delete(watcher);

@@ -1,8 +1,9 @@
 import { createHmac } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { StateError } from '#contracts';
 import { fuzz, fuzzDeadlineMs } from '#testkit';
-import { TokenVerifier } from '../src/auth/token-verifier';
+import { TokenVerifier } from '#tokens';
 import { KEY, NEXT_KEY, claims, mint } from './test-server';
 
 // Goal: only exactly the minted tokens are accepted; every other text is rejected with a documented code.
@@ -29,6 +30,8 @@ const GOOD = [
   mint(claims(times)),
   mint(claims({ ...times, ns: ['agent://demo', 'agent://x*'], jti: 'one' }), { kid: 'next', key: NEXT_KEY }),
   mint(claims({ ...times, regions: ['eu-west-1'], max_bytes: 100, max_qps: 5 })),
+  // The documented example of a derived token.
+  /^eyJ.*/m.exec(readFileSync(join(__dirname, '../../../libs/tokens/FORMAT.md'), 'utf8'))![0],
 ];
 const BAD = [
   mint(claims({ ...times, exp: NOW_SECONDS - 61 })),
@@ -41,9 +44,24 @@ const BAD = [
   '..',
 ];
 const latin1 = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
-const WORDS = ['.', '=', '==', '+', '/', '-', '_', ' ', '\n', '\0', 'ü', '!', 'eyJ', 'e30', 'bnVsbA'].map(
-  latin1,
-);
+const WORDS = [
+  '.',
+  '~',
+  '=',
+  '==',
+  '+',
+  '/',
+  '-',
+  '_',
+  ' ',
+  '\n',
+  '\0',
+  'ü',
+  '!',
+  'eyJ',
+  'e30',
+  'bnVsbA',
+].map(latin1);
 
 describe('fuzz', () => {
   test('token', async () => {

@@ -57,18 +57,21 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{/* Rejects combinations of values that the schema can't describe. */}}
 {{- define "agentstate.check" -}}
 {{- $name := include "agentstate.fullname" . }}
+{{- if and .Values.oidc.only (not .Values.oidc.issuers) }}
+{{- fail "oidc.only requires oidc.issuers. Add your identity provider." }}
+{{- end }}
 {{- range $variable, $value := .Values.env }}
 {{- if and (eq $variable "DATA_DIR") (ne $value "/data") }}
 {{- fail "env.DATA_DIR must be /data, where the volume is mounted. Remove it." }}
-{{- else if regexMatch "^(HTTP_PORT|ADMIN_PORT|NODE_ID|CAP_KEY_.*|CLUSTER_.*|PEER_.*|TLS_.*)$" $variable }}
-{{- fail (printf "env.%s: the chart sets this variable itself. Remove it, and use the values service, secrets, cluster, tls and peerTls." $variable) }}
+{{- else if regexMatch "^(HTTP_PORT|ADMIN_PORT|NODE_ID|OIDC_ISSUERS|CAP_KEY_.*|CLUSTER_.*|PEER_.*|TLS_.*)$" $variable }}
+{{- fail (printf "env.%s: the chart sets this variable itself. Remove it, and use the values service, secrets, oidc, cluster, tls and peerTls." $variable) }}
 {{- end }}
 {{- end }}
 {{- with .Values.cluster.releases }}
 {{- if not (hasKey . $name) }}
 {{- fail (printf "cluster.releases must contain this release, %s, with its region." $name) }}
 {{- end }}
-{{- if not (or $.Values.existingSecret (and $.Values.secrets.CLUSTER_SECRET $.Values.secrets.CAP_KEY_ACTIVE)) }}
+{{- if not (or $.Values.existingSecret (and $.Values.secrets.CLUSTER_SECRET (or $.Values.oidc.only $.Values.secrets.CAP_KEY_ACTIVE))) }}
 {{- fail "All releases of a cluster need the same keys. Set existingSecret, or secrets.CLUSTER_SECRET and secrets.CAP_KEY_ACTIVE." }}
 {{- end }}
 {{- if not $.Values.cluster.domain }}

@@ -24,6 +24,9 @@ data:
   {{- /* `quote` alone would write 10485760 as 1.048576e+07. */}}
   {{ $variable }}: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
   {{- end }}
+  {{- with .Values.oidc.issuers }}
+  OIDC_ISSUERS: {{ toJson . | quote }}
+  {{- end }}
   {{- if .Values.tls.enabled }}
   TLS_CERT_PATH: /tls/tls.crt
   TLS_KEY_PATH: /tls/tls.key

@@ -54,7 +54,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             # As files, so that changed signing keys apply without a restart.
-            {{- range $key := keys .Values.secrets | sortAlpha }}
+            {{- range $key := .Values.oidc.only | ternary (list "CLUSTER_SECRET") (keys .Values.secrets) | sortAlpha }}
             - { name: {{ $key }}_FILE, value: /keys/{{ $key }} }
             {{- end }}
             {{- with .Values.extraEnv }}

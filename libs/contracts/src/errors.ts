@@ -10,6 +10,7 @@ export const ERROR_CODES = [
   'token_expired',
   'token_unknown_key',
   'token_bad_signature',
+  'token_revoked',
   'namespace_denied',
   'operation_denied',
   'producer_fenced',

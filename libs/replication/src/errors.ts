@@ -62,3 +62,11 @@ export function moved(): StateError {
 export function isMoved(error: unknown): boolean {
   return error instanceof StateError && error.extras.moved === true;
 }
+
+export function upgradePending(): StateError {
+  return new StateError(
+    'not_ready',
+    'This request needs every node of the cluster to run this release. Finish the upgrade, then try again.',
+    { retry_after: 5 },
+  );
+}

@@ -22,7 +22,7 @@ export interface WatchRequest {
 }
 
 /** The reason in an `END` event. */
-export type WatchEndReason = 'token_expired' | 'draining' | 'region_changed';
+export type WatchEndReason = 'token_expired' | 'token_revoked' | 'draining' | 'region_changed';
 
 /**
  * Why the hub dropped a watcher: its buffer was full (`overflow`), its sink accepted nothing for too long
@@ -51,6 +51,8 @@ export interface WatchSink {
 export interface WatchHandle {
   /** Resumes writing. Must be called after the `write` that returned `false` has returned, never from within it. */
   drained(): void;
+  /** Sends an `END` event and ends the stream, unless the watch is closed. */
+  finish(reason: WatchEndReason): void;
   /** Closes the watch because the client disconnected. Idempotent. */
   close(): void;
 }

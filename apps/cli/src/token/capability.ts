@@ -1,14 +1,13 @@
-import { ADMIN_NAMESPACE, NAMESPACE_PATTERN } from '#contracts';
+import type { Command } from 'commander';
+import { isNamespacePattern, type Operation, OPERATIONS } from '#tokens';
 import { UsageError } from '../terminal';
-
-/** Operations that a token can grant. */
-export const OPERATIONS = ['PUT', 'GET', 'DELETE', 'WATCH', 'LEASE', 'ADMIN'] as const;
-export type TokenOperation = (typeof OPERATIONS)[number];
 
 /** Claims of a capability token, as stored in the JWT. Times are in seconds since 1970. */
 export interface Capability {
-  readonly ns: string | readonly string[];
-  readonly ops: readonly TokenOperation[];
+  readonly ns?: string | readonly string[];
+  readonly ops?: readonly Operation[];
+  readonly roles?: readonly string[];
+  readonly sub?: string;
   readonly iat: number;
   readonly exp: number;
   readonly regions?: readonly string[];
@@ -19,32 +18,25 @@ export interface Capability {
   readonly aud?: string;
 }
 
-/** Tolerated clock difference before a token counts as expired. */
-export const CLOCK_SKEW_SECONDS = 60;
-
 /** Parses comma-separated namespaces; a trailing `*` matches a prefix. */
-export function namespaces(text: string): string | readonly string[] {
-  const list = commaList(text, '--ns');
-  const wrong = list.find((ns) => !isNamespace(ns));
+export function namespaces(text: string, option = '--ns'): string | readonly string[] {
+  const list = commaList(text, option);
+  const wrong = list.find((ns) => !isNamespacePattern(ns));
   if (wrong !== undefined) {
     throw new UsageError(
-      `--ns: ${JSON.stringify(wrong)} is not a valid namespace. Example: --ns agent://production`,
+      `${option}: ${JSON.stringify(wrong)} is not a valid namespace. Example: agent://production`,
     );
   }
   return list.length === 1 ? (list[0] ?? '') : list;
 }
 
-function isNamespace(ns: string): boolean {
-  return ns === '*' || ns === ADMIN_NAMESPACE || NAMESPACE_PATTERN.test(ns.replace(/\*$/, ''));
-}
-
 /** Parses comma-separated operations, ignoring case. */
-export function operations(text: string): readonly TokenOperation[] {
-  return commaList(text, '--ops').map((name) => {
+export function operations(text: string, option = '--ops'): readonly Operation[] {
+  return commaList(text, option).map((name) => {
     const known = OPERATIONS.find((operation) => operation === name.toUpperCase());
     if (known === undefined) {
       throw new UsageError(
-        `--ops: ${JSON.stringify(name)} is not an operation. Use ${OPERATIONS.join(', ')}.`,
+        `${option}: ${JSON.stringify(name)} is not an operation. Use ${OPERATIONS.join(', ')}.`,
       );
     }
     return known;
@@ -55,4 +47,21 @@ export function commaList(text: string, option: string): readonly string[] {
   const list = [...new Set(text.split(',').map((part) => part.trim()))].filter((part) => part !== '');
   if (list.length === 0) throw new UsageError(`${option} requires at least one value`);
   return list;
+}
+
+/** Appends the value of a repeated list option. */
+export function joined(list: string, before: string | undefined): string {
+  return before === undefined ? list : `${before},${list}`;
+}
+
+/** Rejects repeated single-value options. Otherwise the last value would silently replace the earlier ones. */
+export function rejectRepetitions(command: Command): Command {
+  for (const option of command.options.filter(({ parseArg }) => parseArg === undefined)) {
+    let isGiven = false;
+    command.on(`option:${option.name()}`, () => {
+      if (isGiven) throw new UsageError(`--${option.name()} is given more than once. Set it only once.`);
+      isGiven = true;
+    });
+  }
+  return command;
 }

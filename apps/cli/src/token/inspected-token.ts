@@ -1,99 +1,173 @@
-import { createDecoder, createVerifier } from 'fast-jwt';
-import { CommandFailure } from '../terminal';
-import { CLOCK_SKEW_SECONDS } from './capability';
+import { StateError } from '#contracts';
+import {
+  capabilityPermissions,
+  checkTimes,
+  type Claims,
+  type Decoded,
+  decodeToken,
+  digestOf,
+  type GrantJson,
+  grantJson,
+  type Issuer,
+  IssuerKeys,
+  linksOf,
+  mappedPermissions,
+  narrowed,
+  TokenVerifier,
+} from '#tokens';
 import { describeSeconds } from './duration';
 import type { SigningKey } from './signing-keys';
 
-/** Everything that is known about a token without sending it to a server. */
+/** The content of a token, and its meaning as far as it is known. */
 export interface InspectedToken {
-  readonly header: Readonly<Record<string, unknown>>;
-  readonly claims: Readonly<Record<string, unknown>>;
-  /** `unchecked`: no key with the id of the token is available. */
+  readonly header: Claims;
+  readonly claims: Claims;
+  /** `unchecked`: the key of the token is not available. */
   readonly signature: 'good' | 'bad' | 'unchecked';
   /** Reasons for which a server would reject the token; empty if none is known. */
   readonly problems: readonly string[];
+  readonly id?: string;
+  readonly sub?: string;
+  /** The earliest expiry of the token and its parents. */
+  readonly exp?: number;
+  readonly roles?: readonly string[];
+  readonly grants?: readonly GrantJson[];
+  readonly max_qps?: number;
+  readonly max_bytes?: number;
 }
 
-/** Decodes a token (JWS compact serialization, RFC 7515 section 7.1) and applies the server's checks. */
-export function readToken(text: string, keys: readonly SigningKey[], nowMs: number): InspectedToken {
-  const { header, claims } = decode(text);
-  const key = keys.find(({ kid }) => kid === header['kid']);
-  const signature = key === undefined ? 'unchecked' : isSignedWith(text, key) ? 'good' : 'bad';
-  const problems = [
-    ...(header['alg'] === 'HS256' ? [] : [`the algorithm is ${shown(header['alg'])}, not HS256`]),
-    ...(typeof header['kid'] === 'string' ? [] : ['the header has no key id (kid)']),
-    ...(signature === 'bad' ? ['the signature does not match the key'] : []),
-    ...claimProblems(claims, nowMs),
-  ];
-  return { header, claims, signature, problems };
+/** Applies the checks of a server that has these keys and issuers. */
+export async function readToken(
+  text: string,
+  keys: readonly SigningKey[],
+  issuers: readonly Issuer[],
+  nowMs: number,
+): Promise<InspectedToken> {
+  const token = decodeToken(text);
+  const { header, claims } = token;
+  const problems = new Set<string>();
+  const isCapability = header['alg'] === 'HS256';
+  const issuer = isCapability ? undefined : issuers.find(({ url }) => url === claims['iss']);
+  if (isCapability && typeof header['kid'] !== 'string') problems.add('The header has no key id (kid).');
+  if (!isCapability && !issuer)
+    problems.add(
+      `The algorithm is not HS256, and the issuer (${shown(claims['iss'])}) is not in OIDC_ISSUERS.`,
+    );
+
+  // Only a node can decrypt the signature in a sealed token.
+  const hasKey = isCapability
+    ? keys.some(({ kid }) => kid === header['kid'])
+    : issuer && token.links.length === 0;
+  const signature = hasKey ? await checkSignature(text, keys, issuer, { nowMs, problems }) : 'unchecked';
+  const meaning = isCapability || issuer ? meaningOf(token, issuer, { nowMs, problems }) : {};
+  const id =
+    linksOf(token).at(-1)?.id ?? (typeof claims['jti'] === 'string' ? claims['jti'] : digestOf(token.signed));
+  return { header, claims, signature, problems: [...problems], id, ...meaning };
 }
 
-function decode(text: string): Pick<InspectedToken, 'header' | 'claims'> {
+interface Inspection {
+  readonly nowMs: number;
+  readonly problems: Set<string>;
+}
+
+/** Records the error of a check as a problem, and returns its code. */
+function attempt({ problems }: Inspection, check: () => unknown): string | undefined {
   try {
-    const decoded = createDecoder({ complete: true })(text) as {
-      header: Record<string, unknown>;
-      payload: Record<string, unknown>;
+    return void check();
+  } catch (error) {
+    if (!(error instanceof StateError)) throw error;
+    problems.add(error.message);
+    return error.code;
+  }
+}
+
+async function checkSignature(
+  text: string,
+  keys: readonly SigningKey[],
+  issuer: Issuer | undefined,
+  inspection: Inspection,
+): Promise<InspectedToken['signature']> {
+  const fetched = (result: unknown): void => {
+    if (result instanceof Error)
+      inspection.problems.add(`Cannot fetch the provider's keys: ${result.message}.`);
+  };
+  const issuers = issuer ? [new IssuerKeys(issuer, { fetched })] : [];
+  await issuers[0]?.refresh();
+  const verifier = new TokenVerifier(
+    keys.map(({ kid, secret }) => ({ id: kid, key: secret })),
+    () => undefined,
+    { issuers },
+  );
+  if (attempt(inspection, () => verifier.verify(text, inspection.nowMs)) === 'token_bad_signature')
+    return 'bad';
+  return verifier.isVerified(text) ? 'good' : 'unchecked';
+}
+
+function meaningOf(
+  token: Decoded,
+  issuer: Issuer | undefined,
+  inspection: Inspection,
+): Partial<InspectedToken> {
+  let meaning: Partial<InspectedToken> = {};
+  attempt(inspection, () => {
+    const root = issuer ? mappedPermissions(token.claims, issuer) : capabilityPermissions(token.claims, {});
+    const links = linksOf(token);
+    const exp = Math.min(...[root, ...links].map(({ expiresAtSeconds }) => expiresAtSeconds));
+    const grants = narrowed(root.grants, [...root.restrictions, ...links]).map(grantJson);
+    meaning = {
+      sub: root.subject,
+      exp,
+      roles: root.roles,
+      grants,
+      max_qps: root.maxQps,
+      max_bytes: root.maxBodyBytes,
     };
-    return { header: decoded.header, claims: decoded.payload };
-  } catch {
-    throw new CommandFailure('this is not a token. A token has three base64url parts separated by dots.');
-  }
-}
-
-/** Ignores the expiry, so that an expired token is not reported as forged. */
-function isSignedWith(text: string, key: SigningKey): boolean {
-  try {
-    createVerifier({
-      key: key.secret,
-      algorithms: ['HS256'],
-      ignoreExpiration: true,
-      ignoreNotBefore: true,
-    })(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-function claimProblems(claims: InspectedToken['claims'], nowMs: number): string[] {
-  const problems: string[] = [];
-  if (!isText(claims['ns']) && !isTextList(claims['ns']))
-    problems.push('the claim ns (namespaces) is missing or invalid');
-  if (!isTextList(claims['ops'])) problems.push('the claim ops (operations) is missing or invalid');
-  const expires = claims['exp'];
-  if (typeof expires !== 'number') problems.push('the claim exp (expiry) is missing or invalid');
-  else if (expires + CLOCK_SKEW_SECONDS <= nowMs / 1000) problems.push('the token has expired');
-  return problems;
+    if (issuer && grants.length + root.roles.length === 0)
+      inspection.problems.add('No rule of its issuer grants a permission; --output json shows its claims.');
+    checkTimes({ ...root, expiresAtSeconds: exp }, inspection.nowMs / 1_000);
+  });
+  return meaning;
 }
 
 /** Formats a token for people, one property per line. */
 export function explainToken(token: InspectedToken, nowMs: number): string {
-  const { header, claims } = token;
+  const { header, claims, roles = [], grants = [] } = token;
   const signature = {
     good: 'good: matches the key',
     bad: 'BAD: does not match the key',
-    unchecked: 'not checked: no key with this id is available (set CAP_KEY_ACTIVE and CAP_KEY_ACTIVE_ID)',
+    unchecked:
+      token.problems.length > 0
+        ? 'not checked'
+        : 'not checked: set CAP_KEY_ACTIVE and CAP_KEY_ACTIVE_ID, or use --endpoint',
   }[token.signature];
-  const lines: readonly (readonly [string, string | undefined])[] = [
+  const lines: readonly (readonly [string, unknown])[] = [
+    ['issuer', claims['iss']],
     ['key', shown(header['kid'])],
     ['signature', signature],
-    ['namespaces', shown(claims['ns'])],
-    ['operations', shown(claims['ops'])],
-    ['regions', claims['regions'] === undefined ? 'any' : shown(claims['regions'])],
+    ['subject', token.sub],
+    ['roles', roles.length > 0 ? roles : undefined],
+    ...grants.flatMap(
+      ({ ns, ops, regions }) =>
+        [
+          ['namespaces', ns],
+          ['operations', ops],
+          ['regions', regions ?? 'any'],
+        ] as const,
+    ),
     ['issued', shownTime(claims['iat'], nowMs)],
-    ['expires', shownTime(claims['exp'], nowMs)],
-    ['name', claims['jti'] === undefined ? undefined : shown(claims['jti'])],
-    ['limits', limits(claims)],
+    ['expires', shownTime(token.exp ?? claims['exp'], nowMs)],
+    ['id', token.id],
+    ['limits', limits(token)],
   ];
   return lines
-    .flatMap(([name, value]) => (value === undefined ? [] : [`${name.padEnd(12)}${value}\n`]))
+    .flatMap(([name, value]) => (value === undefined ? [] : [`${name.padEnd(12)}${shown(value)}\n`]))
     .join('');
 }
 
-function limits(claims: InspectedToken['claims']): string | undefined {
+function limits({ max_qps: qps, max_bytes: bytes }: InspectedToken): string | undefined {
   const parts: string[] = [];
-  if (claims['max_qps'] !== undefined) parts.push(`${shown(claims['max_qps'])} requests/s`);
-  if (claims['max_bytes'] !== undefined) parts.push(`${shown(claims['max_bytes'])} bytes per request`);
+  if (qps !== undefined) parts.push(`${qps} requests/s`);
+  if (bytes !== undefined) parts.push(`${bytes} bytes per request`);
   return parts.length === 0 ? undefined : parts.join(', ');
 }
 

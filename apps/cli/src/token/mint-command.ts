@@ -1,13 +1,16 @@
 import { Command } from 'commander';
 import { createSigner } from 'fast-jwt';
+import { OPERATIONS } from '#tokens';
 import { type Terminal, UsageError } from '../terminal';
-import { type Capability, commaList, namespaces, OPERATIONS, operations } from './capability';
+import { type Capability, commaList, joined, namespaces, operations, rejectRepetitions } from './capability';
 import { durationSeconds } from './duration';
 import { type KeyOptions, mintingKey } from './signing-keys';
 
 interface MintOptions extends KeyOptions {
-  readonly ns: string;
-  readonly ops: string;
+  readonly ns?: string;
+  readonly ops?: string;
+  readonly roles?: string;
+  readonly sub?: string;
   readonly ttl: string;
   readonly regions?: string;
   readonly jti?: string;
@@ -16,14 +19,15 @@ interface MintOptions extends KeyOptions {
 }
 
 const HELP = `
-The token grants only the listed namespaces and operations. Administration requires --ns admin://global --ops ADMIN.
---ns, --ops and --regions are repeatable. A --ttl without a unit is in seconds.
+The token grants only the listed namespaces, operations and roles. Administration requires --ns admin://global --ops ADMIN.
+--ns, --ops, --roles and --regions are repeatable. A --ttl without a unit is in seconds.
 Only the token is printed to stdout. CAP_ISSUER and CAP_AUDIENCE, if set, become its iss and aud claims.
 
 Examples:
   $ export CAP_KEY_ACTIVE="$(openssl rand -base64 32)"
   $ agentstate token mint --ns agent://production --ops PUT,GET,DELETE,WATCH --ttl 12h
   $ agentstate token mint --ns 'agent://team-*' --ops GET,WATCH --regions us-west-2,us-east-1
+  $ agentstate token mint --roles reader --sub alice
   $ TOKEN="$(agentstate token mint --ns agent://production --ops GET)"
   $ curl -H "Authorization: Bearer $TOKEN" http://127.0.0.1:8080/v1/agent%3A%2F%2Fproduction/objects
 `;
@@ -31,11 +35,17 @@ Examples:
 export function mintCommand(terminal: Terminal): Command {
   const command = new Command('mint')
     .description('sign a capability token')
-    .requiredOption('--ns <namespaces>', 'namespaces, comma-separated; a trailing * matches a prefix', joined)
-    .requiredOption('--ops <operations>', `operations, comma-separated: ${OPERATIONS.join(', ')}`, joined)
+    .option('--ns <namespaces>', 'namespaces, comma-separated; a trailing * matches a prefix', joined)
+    .option('--ops <operations>', `operations, comma-separated: ${OPERATIONS.join(', ')}`, joined)
+    .option(
+      '--roles <roles>',
+      'roles, comma-separated; in addition to --ns and --ops, or instead of them',
+      joined,
+    )
+    .option('--sub <subject>', 'user or agent that holds the token; recorded as the author of its writes')
     .option('--ttl <time>', 'validity of the token: 3600, 30m, 12h or 7d', '1h')
     .option('--regions <regions>', 'valid only in these regions, comma-separated (default: any)', joined)
-    .option('--jti <id>', 'id of the token, for logs and limits')
+    .option('--jti <id>', 'id of the token, for logs, limits and revocation')
     .option('--max-qps <n>', 'maximum requests per second')
     .option('--max-bytes <n>', 'maximum size of a request body in bytes')
     .option(
@@ -47,32 +57,20 @@ export function mintCommand(terminal: Terminal): Command {
     .action((options: MintOptions) => {
       terminal.out(`${mint(options, terminal)}\n`);
     });
-  rejectRepetitions(command);
-  return command;
-}
-
-/** Appends the value of a repeated list option. */
-function joined(list: string, before: string | undefined): string {
-  return before === undefined ? list : `${before},${list}`;
-}
-
-/** Rejects repeated single-value options. Otherwise the last value would silently replace the earlier ones. */
-function rejectRepetitions(command: Command): void {
-  for (const option of command.options.filter(({ parseArg }) => parseArg === undefined)) {
-    let isGiven = false;
-    command.on(`option:${option.name()}`, () => {
-      if (isGiven) throw new UsageError(`--${option.name()} is given more than once. Set it only once.`);
-      isGiven = true;
-    });
-  }
+  return rejectRepetitions(command);
 }
 
 function mint(options: MintOptions, terminal: Terminal): string {
   const issuedAt = Math.floor(terminal.nowMs() / 1000);
   const { CAP_ISSUER: iss, CAP_AUDIENCE: aud } = terminal.environment;
+  const { ns, ops, roles, sub } = options;
+  if ((ns === undefined) !== (ops === undefined) || (ns ?? roles) === undefined)
+    throw new UsageError('set --ns and --ops, or --roles. agentstate token mint --help shows examples.');
   const capability: Capability = {
-    ns: namespaces(options.ns),
-    ops: operations(options.ops),
+    ...(ns !== undefined && { ns: namespaces(ns) }),
+    ...(ops !== undefined && { ops: operations(ops) }),
+    ...(roles !== undefined && { roles: commaList(roles, '--roles') }),
+    ...(sub !== undefined && { sub }),
     iat: issuedAt,
     exp: issuedAt + durationSeconds(options.ttl, '--ttl'),
     ...(options.regions !== undefined && { regions: commaList(options.regions, '--regions') }),

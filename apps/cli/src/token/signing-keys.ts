@@ -44,7 +44,7 @@ export function mintingKey(options: KeyOptions, environment: NodeJS.ProcessEnv):
 }
 
 /** Reads a variable, or the file named by `…_FILE`. Empty variables count as unset. */
-function variable(environment: NodeJS.ProcessEnv, name: string): string | undefined {
+export function variable(environment: NodeJS.ProcessEnv, name: string): string | undefined {
   const file = environment[`${name}_FILE`];
   if (!file) return environment[name] || undefined;
   try {

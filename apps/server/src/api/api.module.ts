@@ -19,6 +19,7 @@ import { SearchService } from './search/search.service';
 import { FeedController, StreamsController } from './streams/streams.controller';
 import { StreamsService } from './streams/streams.service';
 import { TimeController } from './time/time.controller';
+import { TokenController } from './tokens/token.controller';
 import { WatchController } from './watch/watch.controller';
 import { WatchService } from './watch/watch.service';
 
@@ -39,6 +40,7 @@ import { WatchService } from './watch/watch.service';
     StreamsController,
     FeedController,
     McpController,
+    TokenController,
   ],
   providers: [
     ObjectsService,

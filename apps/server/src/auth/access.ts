@@ -1,5 +1,5 @@
 import type { FastifyRequest } from 'fastify';
-import { matchesPattern, type NamespacePattern } from '#contracts';
+import type { Grant, Operation, VerifiedToken } from '#tokens';
 
 /** Result of authorizing a request, available before its body is read. */
 export interface Access {
@@ -19,26 +19,18 @@ export function accessOf(request: FastifyRequest): Access {
   return request.access;
 }
 
-/** Operations that a token may grant. */
-export const CAPABILITY_OPERATIONS = ['PUT', 'GET', 'DELETE', 'WATCH', 'LEASE', 'ADMIN'] as const;
-export type CapabilityOperation = (typeof CAPABILITY_OPERATIONS)[number];
+export type CapabilityOperation = Operation;
 
-/** Permissions of a verified token. Times are in seconds since 1970, as in the token. */
-export interface Capability {
+/** Permissions of a verified token, with its roles and restrictions applied. */
+export interface Capability extends Pick<
+  VerifiedToken,
+  'id' | 'subject' | 'owner' | 'expiresAtSeconds' | 'maxBodyBytes' | 'maxQps'
+> {
+  readonly token: VerifiedToken;
   readonly keyId: string;
-  readonly namespaces: readonly NamespacePattern[];
+  /** The author of writes: the subject, else the `jti`. A derived token has that of its parent. */
+  readonly actor?: string;
+  readonly grants: readonly Grant[];
+  /** The operations on the namespace of the request. Any other namespace needs `Authorizer.authorizeNamespace`. */
   readonly operations: ReadonlySet<string>;
-  readonly expiresAtSeconds: number;
-  readonly notBeforeSeconds: number;
-  readonly regions?: readonly string[];
-  readonly maxBodyBytes?: number;
-  readonly maxQps?: number;
-  /** Identifies the token for per-token limits: its `jti`, or a digest of the token. */
-  readonly owner: string;
-  /** The author of the token's changes: its `sub`, or else its `jti`. */
-  readonly actor?: string | undefined;
-}
-
-export function grantsNamespace(capability: Capability, ns: string): boolean {
-  return matchesPattern(ns, capability.namespaces);
 }

@@ -18,6 +18,8 @@ import {
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
+import { AccessStore } from './access-store';
+import { Authenticator } from './authenticator';
 import { Authorizer } from './authorizer';
 
 /** Owns the authorizer, and reloads the signing keys when their files change, so that keys rotate without a restart. */
@@ -25,13 +27,23 @@ import { Authorizer } from './authorizer';
 @Module({
   providers: [
     {
+      provide: AccessStore,
+      inject: [ENGINE],
+      useFactory: (engine: Engine) => new AccessStore(engine.access),
+    },
+    Authenticator,
+    {
       provide: Authorizer,
-      inject: [SERVER_CONFIG, ServerMetrics, ENGINE],
-      useFactory: (config: ServerConfig, metrics: ServerMetrics, engine: Engine) =>
-        new Authorizer(config, metrics, (ns) => engine.namespaces.settings(ns)),
+      inject: [SERVER_CONFIG, ServerMetrics, ENGINE, Authenticator],
+      useFactory: (
+        config: ServerConfig,
+        metrics: ServerMetrics,
+        engine: Engine,
+        authenticator: Authenticator,
+      ) => new Authorizer(config, metrics, (ns) => engine.namespaces.settings(ns), authenticator),
     },
   ],
-  exports: [Authorizer],
+  exports: [AccessStore, Authorizer],
 })
 export class AuthModule implements OnApplicationBootstrap, OnApplicationShutdown {
   private readonly keyFiles: FileWatch;
@@ -40,7 +52,7 @@ export class AuthModule implements OnApplicationBootstrap, OnApplicationShutdown
     @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
     @Inject(ENVIRONMENT) private readonly environment: NodeJS.ProcessEnv,
     @Inject(LOGGER) private readonly logger: Logger,
-    private readonly authorizer: Authorizer,
+    private readonly authenticator: Authenticator,
   ) {
     this.keyFiles = new FileWatch(capabilityKeyFiles(environment));
   }
@@ -54,11 +66,10 @@ export class AuthModule implements OnApplicationBootstrap, OnApplicationShutdown
     this.keyFiles.close();
   }
 
-  /** Watch streams opened with a removed key continue until their token expires. */
   private reloadKeys(): void {
     try {
       const keys = readCapabilityKeys(this.environment);
-      this.authorizer.useKeys(keys);
+      this.authenticator.useKeys(keys);
       this.logger.info({ key_ids: keys.map(({ id }) => id) }, 'signing keys reloaded');
       this.warnOfSameKeys(keys);
     } catch (error) {

@@ -1,49 +1,48 @@
-import type { Socket } from 'node:net';
-import { ADMIN_NAMESPACE, RESERVED_NAMESPACE_PREFIX, StateError } from '#contracts';
+import type { FastifyReply } from 'fastify';
+import { ADMIN_NAMESPACE, type NamespacePattern, RESERVED_NAMESPACE_PREFIX, StateError } from '#contracts';
 import type { NamespaceSettings } from '#replication';
-import type { CapabilityKey, ServerConfig } from '../config';
+import { type Grant, reaches } from '#tokens';
+import type { ServerConfig } from '../config';
+import { writableOf } from '../http/http2';
 import { checkNamespace } from '../http/identifiers';
 import type { ServerMetrics } from '../metrics';
-import { type Access, type Capability, type CapabilityOperation, grantsNamespace } from './access';
+import { type Access, accessOf, type Capability, type CapabilityOperation } from './access';
+import type { Authenticator, Credentials } from './authenticator';
 import { RateLimiter } from './rate-limiter';
-import { type TokenResult, TokenVerifier, UNKNOWN_KEY_LABEL } from './token-verifier';
 
-const BEARER = /^Bearer +([^ ]+) *$/i;
 const MCP_OPERATIONS = ['GET', 'PUT', 'DELETE', 'WATCH'] as const;
 const MCP_NAMESPACE = 'mcp';
 
-/** The parts of a request that authenticate its client. */
-export interface Credentials {
-  readonly headers: { readonly authorization?: string };
-  readonly socket: Pick<Socket, 'remoteAddress'>;
-  /** Set once the token is verified, so that the audit log can name the actor of a denied request. */
-  verified?: Capability | undefined;
+/** The permissions that an open response depends on. Defaults: the operation and the namespace of its request. */
+interface Needs {
+  readonly operations?: readonly CapabilityOperation[];
+  readonly namespaces?: readonly string[];
 }
 
-/** Authorizes a request by its headers and path alone, so that no body is read in vain. */
+/**
+ * Authorizes a request by its headers and path alone, so that no body is read in vain. Methods that take credentials can
+ * throw `Pending`; see {@link Authenticator.authenticate}.
+ */
 export class Authorizer {
-  private verifier: TokenVerifier;
-  private isOpen: boolean;
   private readonly limiter = new RateLimiter();
-  private readonly failures: AuthFailures;
+  /** For each open response, a function that authorizes it again. */
+  private readonly rechecks = new Set<() => void>();
+  private nextRecheck: NodeJS.Immediate | undefined;
 
   constructor(
     private readonly config: ServerConfig,
     private readonly metrics: ServerMetrics,
     /** Returns the settings of a namespace; a lookup in memory. */
     private readonly settingsOf: (ns: string) => NamespaceSettings | undefined,
+    private readonly authenticator: Authenticator,
   ) {
-    this.verifier = this.verifierOf(config.capabilityKeys);
-    this.isOpen = config.capabilityKeys.length === 0;
-    this.failures = new AuthFailures(config.authFailureLimitQps);
     metrics.restrictLabels((ns) => settingsOf(ns)?.regions?.includes(config.region) ?? true);
-  }
-
-  /** Replaces all keys; `keys` must not be empty. */
-  useKeys(keys: readonly CapabilityKey[]): void {
-    if (keys.length === 0) throw new Error('cannot replace the keys of a server with an empty list');
-    this.verifier = this.verifierOf(keys);
-    this.isOpen = false;
+    authenticator.onChange = () => {
+      this.nextRecheck ??= setImmediate(() => {
+        this.nextRecheck = undefined;
+        for (const recheck of this.rechecks) recheck();
+      });
+    };
   }
 
   /**
@@ -52,7 +51,7 @@ export class Authorizer {
    */
   authorize(operation: CapabilityOperation, nsParameter: string, credentials: Credentials): Access {
     const nowMs = Date.now();
-    return this.admit(this.capabilityOf(credentials, nowMs), operation, nsParameter, nowMs);
+    return this.admit(this.authenticator.authenticate(credentials, nowMs), operation, nsParameter, nowMs);
   }
 
   /**
@@ -61,9 +60,11 @@ export class Authorizer {
    */
   authorizeMcp(nsParameter: string | undefined, credentials: Credentials): Access {
     const nowMs = Date.now();
-    const capability = this.capabilityOf(credentials, nowMs);
-    const operation = MCP_OPERATIONS.find((one) => capability?.operations.has(one)) ?? 'GET';
-    return this.admit(capability, operation, nsParameter ?? mcpNamespaceOf(capability), nowMs);
+    const capability = this.authenticator.authenticate(credentials, nowMs);
+    const ns = nsParameter ?? mcpNamespaceOf(capability);
+    const granted = this.within(capability, ns)?.operations;
+    const operation = MCP_OPERATIONS.find((one) => granted?.has(one)) ?? 'GET';
+    return this.admit(capability, operation, ns, nowMs);
   }
 
   private admit(
@@ -77,24 +78,26 @@ export class Authorizer {
     if (capability) this.limitToken(capability, ns, nowMs);
     this.limitNamespace(ns, settings, nowMs);
     const bodyLimitBytes = Math.min(this.bodyLimitBytes(capability), settings?.maxBytes ?? Infinity);
-    return { ns, operation, capability, bodyLimitBytes, otherNamespaces: [] };
+    return { ns, operation, capability: this.within(capability, ns), bodyLimitBytes, otherNamespaces: [] };
   }
 
   /** Authorizes a request that names its namespaces in its body. Each of them needs {@link authorizeNamespace}. */
   authorizeToken(operation: CapabilityOperation, credentials: Credentials): Access {
     const nowMs = Date.now();
-    const capability = this.capabilityOf(credentials, nowMs);
+    const capability = this.authenticator.authenticate(credentials, nowMs);
     if (capability) {
       this.checkCapability(capability, operation);
       this.limitToken(capability, '', nowMs);
     }
-    return {
-      ns: '',
-      operation,
-      capability,
-      bodyLimitBytes: this.bodyLimitBytes(capability),
-      otherNamespaces: [],
-    };
+    return this.withoutNamespace(operation, capability);
+  }
+
+  /** Authorizes a request about the token itself, which needs no permission. */
+  authorizeAnyToken(credentials: Credentials): Access {
+    const nowMs = Date.now();
+    const capability = this.authenticator.authenticate(credentials, nowMs);
+    if (capability) this.limitToken(capability, '', nowMs);
+    return this.withoutNamespace('GET', capability);
   }
 
   /** Authorizes a namespace in the body of a request that {@link authorizeToken} has accepted. */
@@ -109,19 +112,12 @@ export class Authorizer {
    */
   authorizeAdmin(credentials: Credentials): Access {
     const nowMs = Date.now();
-    const capability = this.capabilityOf(credentials, nowMs);
+    const capability = this.authenticator.authenticate(credentials, nowMs);
     if (capability) {
-      const named = capability.namespaces.filter(({ text }) => text.startsWith(RESERVED_NAMESPACE_PREFIX));
-      this.checkCapability({ ...capability, namespaces: named }, 'ADMIN', ADMIN_NAMESPACE);
+      this.checkCapability(capability, 'ADMIN', ADMIN_NAMESPACE);
       this.limitToken(capability, ADMIN_NAMESPACE, nowMs);
     }
-    return {
-      ns: '',
-      operation: 'ADMIN',
-      capability,
-      bodyLimitBytes: this.bodyLimitBytes(capability),
-      otherNamespaces: [],
-    };
+    return this.withoutNamespace('ADMIN', capability);
   }
 
   /**
@@ -132,46 +128,60 @@ export class Authorizer {
     if (regions) this.checkPin(operation, regions);
   }
 
-  private capabilityOf(credentials: Credentials, nowMs: number): Capability | undefined {
-    return (credentials.verified = this.authenticate(credentials, nowMs));
+  /** Returns the namespaces on which the token of a request has the request's operation. */
+  grantedNamespaces({ capability, operation }: Access): readonly NamespacePattern[] {
+    if (!capability) return [{ text: '', isPrefix: true }];
+    return capability.grants.flatMap((grant) =>
+      this.isLocal(grant) && grant.operations.has(operation) ? grant.namespaces : [],
+    );
   }
 
-  private authenticate({ headers, socket }: Credentials, nowMs: number): Capability | undefined {
-    if (this.isOpen) return undefined;
-    const { authorization } = headers;
-    const token = authorization === undefined ? undefined : BEARER.exec(authorization)?.[1];
-    if (token !== undefined && this.verifier.isVerified(token)) return this.verifier.verify(token, nowMs);
-    try {
-      this.failures.checkAddress(socket.remoteAddress, nowMs);
-    } catch (error) {
-      this.metrics.tokenUsed(UNKNOWN_KEY_LABEL, 'rate_limited' satisfies TokenResult);
-      throw error;
-    }
-    try {
-      if (token !== undefined) return this.verifier.verify(token, nowMs);
-      throw this.unusable(authorization);
-    } catch (error) {
-      this.failures.count(socket.remoteAddress, nowMs);
-      throw error;
-    }
+  /**
+   * Returns a signal for a response that stays open. It is aborted, with the error as its reason, when the token is
+   * revoked or loses a needed permission. Throws that error if this has happened since the request was authorized.
+   */
+  whileAuthorized({ request, raw }: FastifyReply, needs: Needs = {}): AbortSignal {
+    const { capability, operation, ns } = accessOf(request);
+    const { operations = [operation], namespaces = [operation === 'ADMIN' ? ADMIN_NAMESPACE : ns] } = needs;
+    const lost = new AbortController();
+    if (!capability || writableOf(raw).destroyed) return lost.signal;
+    const recheck = (): void => {
+      try {
+        const current = this.authenticator.capabilityOf(capability.token);
+        for (const name of namespaces) for (const one of operations) this.checkCapability(current, one, name);
+      } catch (error) {
+        this.rechecks.delete(recheck);
+        lost.abort(error);
+      }
+    };
+    this.rechecks.add(recheck);
+    raw.once('close', () => this.rechecks.delete(recheck));
+    recheck();
+    lost.signal.throwIfAborted();
+    return lost.signal;
   }
 
-  private unusable(authorization: string | undefined): StateError {
-    const isMissing = authorization === undefined;
-    this.metrics.tokenUsed(UNKNOWN_KEY_LABEL, (isMissing ? 'missing' : 'malformed') satisfies TokenResult);
-    return isMissing
-      ? new StateError(
-          'token_missing',
-          'The Authorization header is missing. Send: Authorization: Bearer <token>.',
-        )
-      : new StateError(
-          'token_malformed',
-          'The Authorization header is malformed. Send: Authorization: Bearer <token>.',
-        );
+  private withoutNamespace(operation: CapabilityOperation, capability: Capability | undefined): Access {
+    return {
+      ns: '',
+      operation,
+      capability,
+      bodyLimitBytes: this.bodyLimitBytes(capability),
+      otherNamespaces: [],
+    };
   }
 
-  private verifierOf(keys: readonly CapabilityKey[]): TokenVerifier {
-    return new TokenVerifier(keys, (keyId, result) => this.metrics.tokenUsed(keyId, result), this.config);
+  /** Returns the capability with its operations on one namespace. */
+  private within(capability: Capability | undefined, ns: string): Capability | undefined {
+    if (!capability || capability.grants.length === 1) return capability;
+    const operations = new Set<string>();
+    for (const grant of capability.grants)
+      if (this.isLocal(grant) && reaches(grant, ns)) for (const one of grant.operations) operations.add(one);
+    return { ...capability, operations };
+  }
+
+  private isLocal({ regions }: Grant): boolean {
+    return regions?.includes(this.config.region) ?? true;
   }
 
   /** Returns the settings of the namespace. */
@@ -199,32 +209,31 @@ export class Authorizer {
     if (settings?.maxQps !== undefined) this.limit(ns, `s:${ns}`, settings.maxQps, nowMs);
   }
 
-  private checkCapability(capability: Capability, operation: CapabilityOperation, ns?: string): void {
-    const { regions } = capability;
-    const { region } = this.config;
-    if (regions && !regions.includes(region)) {
+  private checkCapability({ grants }: Capability, operation: CapabilityOperation, ns?: string): void {
+    const hasNamespace = (grant: Grant): boolean => ns === undefined || reaches(grant, ns);
+    const matching = grants.filter((grant) => grant.operations.has(operation) && hasNamespace(grant));
+    if (matching.some((grant) => this.isLocal(grant))) return;
+    const relevant = matching.length > 0 ? matching : grants;
+    if (relevant.length > 0 && !relevant.some((grant) => this.isLocal(grant))) {
       this.metrics.refusedByRegion(operation, 'token');
       throw new StateError(
         'region_not_allowed',
         'The token is not valid in the region of this node. Use a node in one of allowed_regions.',
         {
-          region,
-          allowed_regions: regions,
+          region: this.config.region,
+          allowed_regions: [...new Set(relevant.flatMap(({ regions = [] }) => regions))],
         },
       );
     }
-    if (ns !== undefined && !grantsNamespace(capability, ns)) {
-      throw new StateError(
-        'namespace_denied',
-        'The token does not grant this namespace. Use a token whose ns claim covers it.',
-      );
-    }
-    if (!capability.operations.has(operation)) {
-      throw new StateError(
-        'operation_denied',
-        `The token does not grant the operation ${operation}. Use a token whose ops claim contains it.`,
-      );
-    }
+    throw ns === undefined || grants.some(hasNamespace)
+      ? new StateError(
+          'operation_denied',
+          `The token does not grant the operation ${operation}. Use a token whose ops claim or role contains it.`,
+        )
+      : new StateError(
+          'namespace_denied',
+          'The token does not grant this namespace. Use a token whose ns claim or role covers it.',
+        );
   }
 
   private checkPin(operation: CapabilityOperation, regions: readonly string[]): void {
@@ -261,30 +270,14 @@ export class Authorizer {
 
 /** The namespace of a request to `/mcp` that names none. */
 function mcpNamespaceOf(capability: Capability | undefined): string {
-  if (capability === undefined || grantsNamespace(capability, MCP_NAMESPACE)) return MCP_NAMESPACE;
-  const [only, ...others] = capability.namespaces;
-  if (only?.isPrefix === false && others.length === 0) return only.text;
+  if (capability === undefined || capability.grants.some((grant) => reaches(grant, MCP_NAMESPACE)))
+    return MCP_NAMESPACE;
+  const [only, ...others] = capability.grants.flatMap(({ namespaces }) => namespaces);
+  if (only === undefined) return MCP_NAMESPACE;
+  if (!only.isPrefix && others.every(({ text, isPrefix }) => text === only.text && !isPrefix))
+    return only.text;
   throw new StateError(
     'invalid_request',
     'The token grants several namespaces. Choose one with /mcp?ns=<namespace>.',
   );
-}
-
-/**
- * Counts rejected tokens per address. Past the limit, no further unverified token of that address is checked, so
- * guessing costs the server no HMAC and does not flood the log. Tokens verified earlier continue to work.
- */
-class AuthFailures {
-  private readonly limiter = new RateLimiter();
-
-  constructor(private readonly limitQps: number) {}
-
-  /** Throws `rate_limited` while the address is over its limit. */
-  checkAddress(address: string | undefined, nowMs: number): void {
-    if (this.limitQps > 0) this.limiter.check(address ?? '', this.limitQps, nowMs);
-  }
-
-  count(address: string | undefined, nowMs: number): void {
-    if (this.limitQps > 0) this.limiter.spend(address ?? '', this.limitQps, nowMs);
-  }
 }

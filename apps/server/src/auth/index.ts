@@ -1,3 +1,5 @@
 export { type Access, accessOf, type CapabilityOperation } from './access';
 export { AuthModule } from './auth.module';
 export { Authorizer } from './authorizer';
+export { AccessStore, REVOCATION_KINDS, type RevocationTarget } from './access-store';
+export { bearerToken, type Credentials } from './authenticator';

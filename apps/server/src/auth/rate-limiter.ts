@@ -1,5 +1,5 @@
 import { StateError } from '#contracts';
-import { RecentMap } from './recent-map';
+import { RecentMap } from '#tokens';
 
 /** Number of buckets kept in memory; an evicted subject starts again with a full bucket. */
 const BUCKETS_MAX = 20_000;

@@ -43,7 +43,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     advertiseUrl: read('ADVERTISE_URL'),
     adminPort: read('ADMIN_PORT') ?? 9090,
     adminOnApiPort: read('ADMIN_ON_API_PORT') ?? true,
-    capabilityKeys: capabilityKeys(read, devMode),
+    ...tokenSigners(read, devMode),
     tokenIssuer: read('CAP_ISSUER'),
     tokenAudience: read('CAP_AUDIENCE'),
     peerHost: read('PEER_HOST'),
@@ -105,9 +105,9 @@ export function capabilityKeyFiles(environment: NodeJS.ProcessEnv): readonly str
   return KEY_VARIABLES.flatMap((name) => environment[`${name}_FILE`] || []);
 }
 
-/** Reads only the signing keys. Throws like {@link readConfig}, and also if there is no key. */
+/** Reads only the signing keys. Throws like {@link readConfig}, and also if there is no key or issuer. */
 export function readCapabilityKeys(environment: NodeJS.ProcessEnv): readonly CapabilityKey[] {
-  return capabilityKeys(reader(environment), false);
+  return tokenSigners(reader(environment), false).capabilityKeys;
 }
 
 /**
@@ -174,17 +174,26 @@ function textOf(environment: NodeJS.ProcessEnv, name: VariableName): string | un
   }
 }
 
-function capabilityKeys(read: Read, devMode: boolean): CapabilityKey[] {
+function tokenSigners(
+  read: Read,
+  devMode: boolean,
+): Pick<ServerConfig, 'capabilityKeys' | 'oidcIssuers' | 'isOpen'> {
+  const oidcIssuers = read('OIDC_ISSUERS') ?? [];
+  const keys = capabilityKeys(read, devMode || oidcIssuers.length > 0);
+  return { capabilityKeys: keys, oidcIssuers, isOpen: keys.length + oidcIssuers.length === 0 };
+}
+
+function capabilityKeys(read: Read, isOptional: boolean): CapabilityKey[] {
   const active = read('CAP_KEY_ACTIVE');
   const next = read('CAP_KEY_NEXT');
   const activeId = read('CAP_KEY_ACTIVE_ID') ?? 'active';
   const nextId = read('CAP_KEY_NEXT_ID') ?? 'next';
   if (!active) {
     if (next) throw new StartError('CAP_KEY_NEXT is set without CAP_KEY_ACTIVE. Set CAP_KEY_ACTIVE too.');
-    if (devMode) return [];
+    if (isOptional) return [];
     throw new StartError(
       `CAP_KEY_ACTIVE is not set. Set it to ${VARIABLES.CAP_KEY_ACTIVE.form}. ` +
-        `Example: CAP_KEY_ACTIVE="$(openssl rand -base64 32)". For development, DEV_MODE=true runs without keys.`,
+        `Example: CAP_KEY_ACTIVE="$(openssl rand -base64 32)". With an identity provider, set OIDC_ISSUERS instead. For development, DEV_MODE=true runs without keys.`,
     );
   }
   if (next && nextId === activeId && !next.equals(active)) {
@@ -226,8 +235,7 @@ function tlsFiles(read: Read, prefix: '' | 'PEER_'): TlsFiles | undefined {
 const MIN_SHARD_BYTES = 384 * 1_048_576;
 
 function checkTogether(config: ServerConfig): void {
-  const isOpen = config.capabilityKeys.length === 0;
-  if (isOpen && !isLoopback(config.httpHost) && config.devHosts.length === 0) {
+  if (config.isOpen && !isLoopback(config.httpHost) && config.devHosts.length === 0) {
     throw new StartError(
       `HTTP_HOST=${config.httpHost} would expose a server without a signing key to the network. Set CAP_KEY_ACTIVE. ` +
         'If only trusted clients can reach it, list the host names that they use in DEV_HOSTS. Example: DEV_HOSTS=localhost',

@@ -1,3 +1,4 @@
+import type { Issuer } from '#tokens';
 import type { Location } from '#backup';
 import type { NatsCredentials } from '#nats';
 import type { AuditLevel, BalancerMode, EntryName, Quota } from '#replication';
@@ -51,7 +52,10 @@ export interface ServerConfig {
   readonly advertiseUrl: string | undefined;
   readonly adminPort: number;
   readonly adminOnApiPort: boolean;
-  /** Active key first. Empty only in dev mode; every request is then authorized. */
+  /** Dev mode without keys and issuers: every request is authorized. */
+  readonly isOpen: boolean;
+  readonly oidcIssuers: readonly Issuer[];
+  /** Active key first. */
   readonly capabilityKeys: readonly CapabilityKey[];
   /** The `iss` and `aud` that tokens must have, if set. */
   readonly tokenIssuer?: string;

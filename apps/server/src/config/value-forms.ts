@@ -1,6 +1,8 @@
 import { parseLocation, type Location } from '#backup';
 import { parseEntryName, type EntryName, type BalancerMode } from '#replication';
 import { NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import { type Issuer, parseIssuers } from '#tokens';
+import { StartError } from './start-error';
 import type { ClusterNode, HostAndPort, LogLevel } from './server-config';
 
 /**
@@ -30,6 +32,19 @@ export function wholeNumber(low: number, high: number, example: number): ValueFo
     },
   };
 }
+
+/** Throws an error of its own, which names the invalid field. */
+export const issuers: ValueForm<readonly Issuer[]> = {
+  form: 'a JSON list of identity providers',
+  example: '[{"issuer":"https://id.example.com","audience":"agentstate","rules":[{"roles":["{groups}"]}]}]',
+  parse: (text) => {
+    try {
+      return parseIssuers(text);
+    } catch (error) {
+      throw new StartError(`${(error as RangeError).message} Example: OIDC_ISSUERS=${issuers.example}`);
+    }
+  },
+};
 
 export const flag: ValueForm<boolean> = {
   form: 'true or false',

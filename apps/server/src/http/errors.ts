@@ -67,6 +67,7 @@ export const STATUS_TABLE: Readonly<Record<ErrorCode, { readonly status: number;
     token_expired: { status: 401, title: 'The token has expired' },
     token_unknown_key: { status: 401, title: 'The signing key of the token is unknown' },
     token_bad_signature: { status: 401, title: 'The token signature is invalid' },
+    token_revoked: { status: 401, title: 'The token is revoked' },
     namespace_denied: { status: 403, title: 'Access to the namespace is denied' },
     operation_denied: { status: 403, title: 'The operation is denied' },
     producer_fenced: { status: 403, title: 'The producer was replaced' },

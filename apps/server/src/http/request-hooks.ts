@@ -3,11 +3,13 @@ import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import { type ErrorCode, StateError } from '#contracts';
 import type { Engine } from '#replication';
+import { Pending } from '#tokens';
 import type { Authorizer, CapabilityOperation } from '../auth';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
 import type { ApiOperation } from '../metrics';
 import { MethodNotAllowed, invalidField } from './errors';
+import { writableOf } from './http2';
 import { LocalRequests } from './local-requests';
 
 declare module 'fastify' {
@@ -34,6 +36,8 @@ declare module 'fastify' {
     liveCapability?: CapabilityOperation;
     /** The namespace is the query parameter `ns`, and other operations than `capability` are accepted too. */
     isMcp?: true;
+    /** Any valid token is accepted, even without `capability`. */
+    acceptsAnyToken?: true;
     /** Replaces an empty body; by default a route that needs a body rejects an empty one. */
     emptyBody?: unknown;
   }
@@ -68,10 +72,7 @@ export interface RequestHookOptions {
 export function registerRequestHooks(fastify: FastifyInstance, options: RequestHookOptions): void {
   const { config, isOnAdminPort } = options;
   const cors = new Cors(config.corsOrigins);
-  const local =
-    config.capabilityKeys.length === 0
-      ? new LocalRequests(config, (origin) => cors.allows(origin))
-      : undefined;
+  const local = config.isOpen ? new LocalRequests(config, (origin) => cors.allows(origin)) : undefined;
   const routes = new RouteTable();
   fastify.decorateRequest('access', undefined);
   fastify.decorateRequest('errorCode', undefined);
@@ -99,7 +100,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
     if (capability === undefined && GUARDED_PATHS.test(route.url)) {
       throw new Error(`the route ${route.url} declares no capability in its RouteConfig`);
     }
-    route.onRequest = (request: FastifyRequest, reply: FastifyReply, done: Done) => {
+    route.onRequest = function check(request: FastifyRequest, reply: FastifyReply, done: Done): void {
       const isServedHere = isOnAdminPort(request.raw)
         ? isProbe || isOperator
         : !isOperator || config.adminOnApiPort;
@@ -114,6 +115,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
           : accessOf(options.authorizer(), needed ?? capability, request);
         request.query = query ?? queryParameters(request.raw.url ?? '');
       } catch (error) {
+        if (error instanceof Pending) return resume(error, reply, () => check(request, reply, done));
         return done(error as Error);
       }
       if (WRITES.has(capability)) nameLeader(request, reply, options);
@@ -142,6 +144,11 @@ function reportResponses(fastify: FastifyInstance, onResponse: RequestHookOption
     this.hijack();
     onResponse(this.request, 200);
   });
+}
+
+/** Continues a request that has waited, unless its client has disconnected. */
+function resume({ ready }: Pending, { raw }: FastifyReply, next: () => void): void {
+  void ready.then(() => writableOf(raw).destroyed || next());
 }
 
 /** Reports each run of a handler, including failed ones. */
@@ -198,9 +205,10 @@ function accessOf(
 ): FastifyRequest['access'] {
   if (operation === 'ADMIN') return authorizer.authorizeAdmin(request.raw);
   const { ns } = request.params as { readonly ns?: string };
-  return ns === undefined
-    ? authorizer.authorizeToken(operation, request.raw)
-    : authorizer.authorize(operation, ns, request.raw);
+  if (ns !== undefined) return authorizer.authorize(operation, ns, request.raw);
+  return request.routeOptions.config.acceptsAnyToken
+    ? authorizer.authorizeAnyToken(request.raw)
+    : authorizer.authorizeToken(operation, request.raw);
 }
 
 /** Checks the client certificate on the admin port; on the API port the TLS handshake has already done so. */

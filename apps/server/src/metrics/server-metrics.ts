@@ -35,6 +35,12 @@ export class ServerMetrics {
     labelNames: ['reason'],
     registers: [this.registry],
   });
+  private readonly issuersUp = new Gauge({
+    name: 'oidc_issuer_up',
+    help: 'Whether the last fetch of the keys of an identity provider succeeded',
+    labelNames: ['issuer'],
+    registers: [this.registry],
+  });
   private isLabelAllowed: (ns: string) => boolean = () => true;
   private readonly tokenCounts = new Map<string, Map<string, number>>();
 
@@ -62,7 +68,7 @@ export class ServerMetrics {
     this.stopLag = measureEventLoopLag(this.registry);
   }
 
-  /** `keyId` is one of the configured keys, or `unknown`. */
+  /** `keyId` is one of the configured keys or issuers, or `unknown`. */
   tokenUsed(keyId: string, result: string): void {
     let results = this.tokenCounts.get(keyId);
     if (!results) {
@@ -70,6 +76,10 @@ export class ServerMetrics {
       this.tokenCounts.set(keyId, results);
     }
     results.set(result, (results.get(result) ?? 0) + 1);
+  }
+
+  issuerFetched(issuer: string, isUp: boolean): void {
+    this.issuersUp.set({ issuer }, Number(isUp));
   }
 
   connectionRefused(reason: string): void {

@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
 import { ADMIN_NAMESPACE, NAMESPACE_PATTERN } from '#contracts';
 import type { AuditLevel } from '#replication';
-import type { Credentials } from '../auth/authorizer';
+import type { Credentials } from '../auth';
 import type { Logger } from '../logging';
 import { SharedBudget } from './shared-budget';
 
@@ -94,7 +94,7 @@ export class AuditLog {
         kind,
         request_id: request.id,
         actor,
-        token_id: shortened(capability?.owner) ?? null,
+        token_id: shortened(capability?.id) ?? null,
         key_id: capability?.keyId ?? null,
         remote_address: request.raw.socket?.remoteAddress,
         method: request.method,

@@ -194,7 +194,8 @@ function lowestLevel(nodes: readonly Pick<NodeDocument, 'commandLevel'>[]): numb
 
 const PAGE_ROWS = 1_000;
 
-function rows(reader: StateReader, ns: string): ReturnType<typeof parseStored>[] {
+/** Reads all documents of a namespace of the meta group. */
+export function rows(reader: StateReader, ns: string): ReturnType<typeof parseStored>[] {
   const found: ReturnType<typeof parseStored>[] = [];
   let cursor: string | undefined;
   do {

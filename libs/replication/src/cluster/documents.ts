@@ -19,6 +19,7 @@ export const META_NAMESPACES = {
   nodes: 'admin://nodes',
   groups: 'admin://groups',
   namespaces: 'admin://namespaces',
+  access: 'admin://access',
 } as const;
 
 /**

@@ -103,7 +103,7 @@ export class MetaWriter {
     });
   }
 
-  private async write(command: WriteCommand): Promise<void> {
+  async write(command: WriteCommand): Promise<void> {
     const outcome = await whileLeaderless(this.clock, this.patienceMs, () => this.propose(command));
     if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
   }

@@ -20,6 +20,7 @@ import type { Engine } from '../requests/engine';
 import { entryName } from '../replica/entry-name';
 import type { DataEraser } from '../namespaces/data-eraser';
 import type { Housekeeping } from '../replica/housekeeping';
+import { ReplicatedAccessDocuments } from '../cluster/access-documents';
 import { Admission } from '../cluster/admission';
 import type { ClusterReconciler } from '../cluster/cluster-reconciler';
 import { ReplicaGc } from '../cluster/replica-gc';
@@ -78,6 +79,7 @@ export class Node {
   private readonly replicaGc: ReplicaGc;
   private readonly sender: SnapshotSender;
   private readonly receiver: SnapshotReceiver;
+  private readonly access: ReplicatedAccessDocuments;
   private readonly admission: Admission;
   private readonly writer: MetaWriter;
   private readonly reconciler: ClusterReconciler;
@@ -179,6 +181,7 @@ export class Node {
       }),
     });
     this.relief = new DiskRelief({ log, driver, member, gather: () => this.admin.gather() });
+    this.access = new ReplicatedAccessDocuments(shared);
     this.admission = new Admission(shared);
     const parts = { driver, directory, writer, admin: this.admin, placements: this.placements };
     this.reconciler = reconcilerOf(options, this.tuning, parts);
@@ -313,6 +316,7 @@ export class Node {
       streams: this.streams,
       quotas: this.quotas,
       tracer: this.options.tracer,
+      access: this.access,
       cluster: this.admin,
       namespaces: this.placements.admin(this.writer, () => this.admin.gather()),
       snapshots: this.snapshots.operations,
@@ -446,6 +450,7 @@ export class Node {
   }
 
   private directoryChanged(meta: Replica, changes?: readonly ChangeBatch[]): void {
+    this.access.follow(meta.store, changes);
     if (changes === undefined) this.directory.refresh(meta.store);
     else
       for (const ns of this.directory.follow(meta.store, changes))

@@ -14,6 +14,7 @@ import type { StreamReader, WatchHandle, WatchHub, WatchRequest, WatchSink } fro
 import { refuseWhenFull } from '../node/disk-space';
 import type { Driver } from '../replica/driver';
 import type {
+  AccessDocuments,
   ClusterOperations,
   Consistency,
   Engine,
@@ -33,7 +34,7 @@ import type { NodeIdentity } from '../cluster/identity';
 import type { Clock, LogStore } from '../ports';
 import type { SnapshotOperations } from '../backup/snapshot-operations';
 import type { ClaimService } from '../claims/claim-service';
-import { isMoved, moved, overloaded, tooLarge } from '../errors';
+import { isMoved, moved, overloaded, tooLarge, upgradePending } from '../errors';
 import type { Quotas } from '../quotas/quotas';
 import type { WriteTracer } from './write-tracer';
 import type { Replica } from '../replica/replica';
@@ -53,6 +54,7 @@ export interface ReplicatedEngineOptions {
   readonly bus: WatchBus | undefined;
   readonly log: LogStore;
   readonly clock: Clock;
+  readonly access: AccessDocuments;
   readonly cluster: ClusterOperations;
   readonly namespaces: NamespaceOperations;
   readonly snapshots: SnapshotOperations;
@@ -85,6 +87,10 @@ export class ReplicatedEngine implements Engine {
   private readonly claiming = new Set<AbortController>();
 
   constructor(private readonly options: ReplicatedEngineOptions) {}
+
+  get access(): AccessDocuments {
+    return this.options.access;
+  }
 
   get cluster(): ClusterOperations {
     return this.options.cluster;
@@ -447,14 +453,6 @@ function levelOf(request: ReadRequest): number {
     default:
       return 1;
   }
-}
-
-function upgradePending(): StateError {
-  return new StateError(
-    'not_ready',
-    'This request needs every node of the cluster to run this release. Finish the upgrade, then try again.',
-    { retry_after: 5 },
-  );
 }
 
 /** Gives a write exactly the options that every node supports. */

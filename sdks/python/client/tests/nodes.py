@@ -110,7 +110,7 @@ class Cluster:
 
 
 @contextmanager
-def cluster_of(count: int) -> Iterator[Cluster]:
+def cluster_of(count: int, **variables: str) -> Iterator[Cluster]:
     """Starts a cluster, and removes its processes and files at the end."""
     _build_if_missing()
     names = [f"node-{at + 1}" for at in range(count)]
@@ -127,7 +127,7 @@ def cluster_of(count: int) -> Iterator[Cluster]:
             if count > 1:
                 environment |= {"CLUSTER_NODES": members, "CLUSTER_SECRET": secret, "PEER_HOST": "127.0.0.1"}
                 environment["RAFT_GROUPS"] = "1"
-            nodes.append(Node(name, folder / name, {"NODE_ID": name, **environment}))
+            nodes.append(Node(name, folder / name, {"NODE_ID": name, **environment, **variables}))
             stack.callback(nodes[-1].kill)
         cluster = Cluster(nodes)
         cluster.start()

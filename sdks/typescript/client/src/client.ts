@@ -36,6 +36,7 @@ import {
 import { SessionPositions } from './session.js';
 import type { Stream, StreamOptions } from './streams/stream.js';
 import type { Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline } from './time.js';
+import { deriveToken, ParentToken, type TokenLimits } from './tokens.js';
 import { type Answer, Transport } from './transport/transport.js';
 import { CONNECTION_DEFAULTS } from './watch/connection.js';
 import type { WatchOptions } from './watch/options.js';
@@ -58,6 +59,7 @@ import type { Erasure, ErasureOptions } from './erasure.js';
 export class Client {
   readonly #options: ClientOptions;
   readonly #parts: ClientParts;
+  readonly #token: ParentToken;
 
   /**
    * Creates a client from endpoints, options or both: `new Client('http://a')`,
@@ -73,6 +75,7 @@ export class Client {
     this.#options = { ...merged, ...(given !== undefined && { endpoints: given }) };
     const settings = settingsOf(this.#options);
     const transport = new Transport(settings);
+    this.#token = new ParentToken(settings.token);
     this.#parts = {
       transport,
       watches: settings.shareWatches ? new SharedConnection(transport, CONNECTION_DEFAULTS) : undefined,
@@ -312,6 +315,17 @@ export class Client {
   /** Returns the holder of a lease. Throws `NotFoundError` if no client holds it. */
   leaseHolder(ns: string, key: string, options?: CallOptions): Promise<LeaseRecord> {
     return this.namespace(ns).leaseHolder(key, options);
+  }
+
+  /**
+   * Derives a token with fewer permissions from this client's token, for instance for a sub-agent. Sends no request,
+   * except once for each token of an identity provider.
+   */
+  async deriveToken(limits: TokenLimits, options?: CallOptions): Promise<string> {
+    return deriveToken(
+      await this.#token.derivable(() => this.request('POST', '/v1/token/seal', options)),
+      limits,
+    );
   }
 
   /**

@@ -92,6 +92,7 @@ export type {
   TimedPosition,
   Timeline,
 } from './time.js';
+export { deriveToken, type TokenLimits } from './tokens.js';
 export type { Answer } from './transport/transport.js';
 export type { Checkpoint } from './watch/checkpoint.js';
 export type {

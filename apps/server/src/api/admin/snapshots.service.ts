@@ -45,6 +45,7 @@ export class SnapshotsService {
   /** Starts streaming a dump and resolves once it has begun. */
   async dump(ns: string | undefined, reply: FastifyReply): Promise<void> {
     if (ns !== undefined) this.authorizer.checkRegionPin(ns, 'ADMIN');
+    this.authorizer.whileAuthorized(reply).addEventListener('abort', () => reply.raw.destroy());
     new NdjsonStream(reply, await this.node.dump(ns)).start();
   }
 }

@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type OperationResult, StateError } from '#contracts';
 import type { Engine } from '#replication';
-import { accessOf } from '../../auth';
+import { accessOf, Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { ENGINE } from '../../replication';
 import { EngineWrites, refuseConditions } from '../engine-writes';
@@ -23,6 +23,7 @@ export class ClaimsService {
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(SERVER_CONFIG) config: ServerConfig,
     private readonly writes: EngineWrites,
+    private readonly authorizer: Authorizer,
   ) {
     this.waiting = new WaitingRequests(config, 'claims', 'claim with wait_seconds=0');
   }
@@ -49,19 +50,23 @@ export class ClaimsService {
       limit: limit ?? 1,
       waitMs,
     };
+    const revoked =
+      waitMs > 0 ? this.authorizer.whileAuthorized(reply, { operations: ['LEASE', 'GET'] }) : undefined;
     const leave = waitMs > 0 ? this.waiting.enter(capability?.owner) : undefined;
-    const disconnected = new AbortController();
-    reply.raw.on('close', () => disconnected.abort());
+    const ended = new AbortController();
+    reply.raw.on('close', () => ended.abort());
+    revoked?.addEventListener('abort', () => ended.abort());
     try {
-      const { commitSeq, results } = await this.writes.claim({ request, reply }, claim, disconnected.signal);
-      if (disconnected.signal.aborted) return await this.release(ns, results);
-      sendClaimed(reply, results, commitSeq);
+      const { commitSeq, results } = await this.writes.claim({ request, reply }, claim, ended.signal);
+      if (!ended.signal.aborted) return sendClaimed(reply, results, commitSeq);
+      await this.release(ns, results);
+      revoked?.throwIfAborted();
     } finally {
       leave?.();
     }
   }
 
-  /** Releases objects that were claimed for a client that disconnected in the meantime. */
+  /** Releases objects that were claimed for a client that disconnected or lost its permission in the meantime. */
   private async release(ns: string, results: readonly OperationResult[]): Promise<void> {
     for (const result of results) {
       if (result.kind !== 'lease') continue;

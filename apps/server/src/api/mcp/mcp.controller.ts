@@ -4,7 +4,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiExcludeController } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type * as Mcp from '#mcp';
-import { accessOf } from '../../auth';
+import { accessOf, Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, MethodNotAllowed } from '../../http/errors';
 import { writableOf } from '../../http/http2';
@@ -29,7 +29,10 @@ export class McpController implements OnModuleDestroy {
   private readonly waiting: WaitingRequests;
   private readonly streams = new Set<AbortController>();
 
-  constructor(@Inject(SERVER_CONFIG) config: ServerConfig) {
+  constructor(
+    @Inject(SERVER_CONFIG) config: ServerConfig,
+    private readonly authorizer: Authorizer,
+  ) {
     this.waiting = new WaitingRequests(config, 'MCP streams', 'close some');
   }
 
@@ -58,7 +61,7 @@ export class McpController implements OnModuleDestroy {
     const isStream =
       method === 'GET' || (message as { method?: unknown } | null)?.method === 'subscriptions/listen';
     try {
-      if (isStream) this.limitStream(request, end);
+      if (isStream) this.limitStream(reply, end);
       const { ns, capability } = accessOf(request);
       const response = await this.endpoint.respond({
         method,
@@ -83,9 +86,12 @@ export class McpController implements OnModuleDestroy {
     for (const end of this.streams) end.abort();
   }
 
-  /** Counts a stream, and ends it when its token expires. */
-  private limitStream(request: FastifyRequest, end: AbortController): void {
-    const { owner, expiresAtMs = Infinity } = ownerOf(accessOf(request));
+  /** Counts a stream, and ends it when its token expires or loses a permission. */
+  private limitStream(reply: FastifyReply, end: AbortController): void {
+    const access = accessOf(reply.request);
+    const operations = (['GET', 'WATCH'] as const).filter((one) => access.capability?.operations.has(one));
+    this.authorizer.whileAuthorized(reply, { operations }).addEventListener('abort', () => end.abort());
+    const { owner, expiresAtMs = Infinity } = ownerOf(access);
     const leave = this.waiting.enter(owner);
     const timer = setTimeout(() => end.abort(), Math.min(expiresAtMs - Date.now(), LONGEST_STREAM_MS));
     this.streams.add(end);

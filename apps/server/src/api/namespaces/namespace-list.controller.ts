@@ -4,7 +4,7 @@ import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, type NamespaceTotals } from '#contracts';
 import type { Engine } from '#replication';
-import { accessOf } from '../../auth';
+import { accessOf, Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
@@ -49,6 +49,7 @@ export class NamespaceListController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+    private readonly authorizer: Authorizer,
   ) {}
 
   @Get()
@@ -66,7 +67,7 @@ export class NamespaceListController {
     @Res() reply: FastifyReply,
   ): Promise<void> {
     const { prefix = '', limit = LIMITS.pageRowsDefault, cursor } = parameters;
-    const granted = accessOf(request).capability?.namespaces ?? [{ text: '', isPrefix: true }];
+    const granted = this.authorizer.grantedNamespaces(accessOf(request));
     const patterns = granted.flatMap((pattern) => within(pattern, prefix));
     const after = cursor === undefined ? undefined : nameOf(cursor);
     const page = await this.engine.listNamespaces({ patterns, after, limit }, readOptions(parameters));

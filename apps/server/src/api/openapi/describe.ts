@@ -97,6 +97,7 @@ const STANDING_ERRORS: readonly ErrorCode[] = [
   'token_expired',
   'token_unknown_key',
   'token_bad_signature',
+  'token_revoked',
   'namespace_denied',
   'operation_denied',
   'region_not_allowed',

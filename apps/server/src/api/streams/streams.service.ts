@@ -14,7 +14,7 @@ import {
   type StreamResult,
 } from '#contracts';
 import type { Consistency, Engine } from '#replication';
-import { accessOf } from '../../auth';
+import { accessOf, Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
@@ -61,6 +61,7 @@ export class StreamsService {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+    private readonly authorizer: Authorizer,
   ) {}
 
   async create({ request, reply }: Exchange): Promise<void> {
@@ -227,7 +228,7 @@ export class StreamsService {
     return undefined;
   }
 
-  /** Follows a stream until the client disconnects, the time is over, or the returned function is called. */
+  /** Follows a stream until the client disconnects or loses its permission, the time is over, or the returned function is called. */
   private async follow(
     { ns, id }: Readable,
     changes: StreamChanges,
@@ -235,8 +236,9 @@ export class StreamsService {
     forMs: number,
   ): Promise<() => void> {
     const { capability } = accessOf(request);
-    const leave = await this.engine.followStream({ ns, stream: id, owner: capability?.owner }, changes);
     const end = (): void => changes.end();
+    this.authorizer.whileAuthorized(reply).addEventListener('abort', end);
+    const leave = await this.engine.followStream({ ns, stream: id, owner: capability?.owner }, changes);
     const timer = setTimeout(end, forMs);
     reply.raw.once('close', end);
     return () => {

@@ -75,6 +75,10 @@ export class CombinedStream {
     if (!this.stream.needsDrain) this.drained();
   }
 
+  finish(reason: WatchEndReason): void {
+    this.handles[0]?.finish(reason);
+  }
+
   close(): void {
     this.hasEnded = true;
     for (const handle of this.handles) handle?.close();

@@ -4,9 +4,9 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { commitSeq, StateError } from '#contracts';
 import type { Engine } from '#replication';
+import { CLOCK_SKEW_SECONDS } from '#tokens';
 import type { WatchFilter, WatchHandle, WatchRequest } from '#watch';
 import { accessOf, Authorizer, type Access } from '../../auth';
-import { CLOCK_SKEW_SECONDS } from '../../auth/claims';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
@@ -43,9 +43,11 @@ export class WatchService {
       () => handle?.drained(),
       () => handle?.close(),
     );
+    const revoked = this.authorizer.whileAuthorized(reply);
     handle = await this.engine.watch(watch, stream);
     if (stream.isDisconnected) return handle.close();
     stream.open();
+    finishWhen(revoked, handle);
     // Reports a drain that happened before the handle existed.
     if (!stream.needsDrain) handle.drained();
   }
@@ -65,6 +67,7 @@ export class WatchService {
       authorized.add(watch.ns);
       return combinedRequest(watch, resumed[index], access);
     });
+    const revoked = this.authorizer.whileAuthorized(reply, { namespaces: [...authorized] });
     const stream = new CombinedStream(
       new EventStream(reply),
       digest,
@@ -85,7 +88,13 @@ export class WatchService {
       throw error;
     }
     stream.start();
+    finishWhen(revoked, stream);
   }
+}
+
+function finishWhen(revoked: AbortSignal, watch: Pick<WatchHandle, 'finish'>): void {
+  if (revoked.aborted) watch.finish('token_revoked');
+  else revoked.addEventListener('abort', () => watch.finish('token_revoked'));
 }
 
 /**

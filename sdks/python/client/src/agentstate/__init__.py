@@ -94,6 +94,7 @@ from .options import (
 from .pages import AsyncPages, Pages
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
+from .tokens import TokenLimits, derive_token
 from .watch import AsyncWatch, Watch
 from .work import AsyncWork, AsyncWorkHandler, Work, WorkHandler, WorkResult
 
@@ -195,6 +196,7 @@ __all__ = [
     "StreamReader",
     "TimeoutError",
     "Token",
+    "TokenLimits",
     "UnavailableError",
     "VectorSettings",
     "Version",
@@ -206,4 +208,5 @@ __all__ = [
     "WorkOptions",
     "WorkResult",
     "WriteOptions",
+    "derive_token",
 ]

@@ -57,6 +57,7 @@ from .options import (
 from .pages import AsyncPages
 from .search import AsyncEmbed, Embedder, SearchHit, SearchOptions, VectorSettings
 from .streams import AsyncStream
+from .tokens import ParentToken, TokenLimits, derive_token
 from .watch import AsyncWatch
 from .work import AsyncWorkHandler, work_async
 
@@ -303,6 +304,7 @@ class AsyncClient:
             max_response_bytes=max_response_bytes,
         )
         self._http = http
+        self._parent = ParentToken()
         self._transport = AsyncTransport(settings, Positions() if session else None, http)
 
     def namespace(
@@ -319,6 +321,7 @@ class AsyncClient:
         """Creates a client with the same options and ``session=True``. Close it separately."""
         client = type(self).__new__(type(self))
         client._http = self._http
+        client._parent = self._parent
         client._transport = AsyncTransport(self._transport.settings, Positions(), self._http)
         return client
 
@@ -447,6 +450,15 @@ class AsyncClient:
     ) -> None:
         """Processes tasks: see ``AsyncNamespace.work``."""
         await self.namespace(ns).work(handler, concurrency, **options)
+
+    async def derive_token(self, **limits: Unpack[TokenLimits]) -> str:
+        """Derives a token with fewer permissions from this client's token, for instance for a sub-agent.
+
+        Sends no request, except once for each token of an identity provider.
+        """
+        token = self._transport.settings.token()
+        parent = self._parent.derivable(token) or self._parent.keep(token, await self.request("POST", "/v1/token/seal"))
+        return derive_token(parent, **limits)
 
     async def request(
         self, method: str, path: str, *, content: bytes | None = None, headers: Mapping[str, str] | None = None

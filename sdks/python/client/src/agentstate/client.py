@@ -58,6 +58,7 @@ from .options import (
 from .pages import Pages
 from .search import Embed, Embedder, SearchHit, SearchOptions, VectorSettings
 from .streams import Stream
+from .tokens import ParentToken, TokenLimits, derive_token
 from .watch import Watch
 from .work import WorkHandler, work
 
@@ -299,6 +300,7 @@ class Client:
             max_response_bytes=max_response_bytes,
         )
         self._http = http
+        self._parent = ParentToken()
         self._transport = Transport(settings, Positions() if session else None, http)
 
     def namespace(
@@ -315,6 +317,7 @@ class Client:
         """Creates a client with the same options and ``session=True``. Close it separately."""
         client = type(self).__new__(type(self))
         client._http = self._http
+        client._parent = self._parent
         client._transport = Transport(self._transport.settings, Positions(), self._http)
         return client
 
@@ -443,6 +446,15 @@ class Client:
     ) -> None:
         """Processes tasks: see ``Namespace.work``."""
         self.namespace(ns).work(handler, stop, **options)
+
+    def derive_token(self, **limits: Unpack[TokenLimits]) -> str:
+        """Derives a token with fewer permissions from this client's token, for instance for a sub-agent.
+
+        Sends no request, except once for each token of an identity provider.
+        """
+        token = self._transport.settings.token()
+        parent = self._parent.derivable(token) or self._parent.keep(token, self.request("POST", "/v1/token/seal"))
+        return derive_token(parent, **limits)
 
     def request(
         self, method: str, path: str, *, content: bytes | None = None, headers: Mapping[str, str] | None = None

@@ -1,0 +1,29 @@
+export { capabilityPermissions, CLOCK_SKEW_SECONDS, type Claims } from './claims';
+export { digestOf, linksOf, sealed, splitToken } from './derived';
+export {
+  type Grant,
+  type GrantJson,
+  grantError,
+  grantJson,
+  grantOf,
+  isNamespacePattern,
+  narrowed,
+  type Operation,
+  OPERATIONS,
+  reaches,
+  ROLE_NAME,
+} from './grants';
+export { IssuerKeys, type StoredKeys } from './oidc/issuer-keys';
+export { type Issuer, parseIssuers } from './oidc/issuers';
+export { mappedPermissions } from './oidc/mapping';
+export { RecentMap } from './recent-map';
+export {
+  checkTimes,
+  type Decoded,
+  decodeToken,
+  Pending,
+  type TokenResult,
+  TokenVerifier,
+  UNKNOWN_KEY_LABEL,
+  type VerifiedToken,
+} from './token-verifier';
