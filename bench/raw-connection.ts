@@ -9,7 +9,7 @@ const HEAD_END = Buffer.from('\r\n\r\n');
  */
 export class RawConnection {
   private received: Buffer = Buffer.alloc(0);
-  private onResponse: ((status: number) => void) | undefined;
+  private onResponse: ((status: number, head: string) => void) | undefined;
   private closing = false;
 
   private constructor(
@@ -35,7 +35,7 @@ export class RawConnection {
     });
   }
 
-  send(request: Buffer, onResponse: (status: number) => void): void {
+  send(request: Buffer, onResponse: (status: number, head: string) => void): void {
     this.onResponse = onResponse;
     this.socket.write(request);
   }
@@ -56,7 +56,7 @@ export class RawConnection {
     this.received = Buffer.alloc(0);
     const onResponse = this.onResponse;
     this.onResponse = undefined;
-    onResponse?.(Number(head.slice(9, 12)));
+    onResponse?.(Number(head.slice(9, 12)), head);
   }
 }
 

@@ -9,6 +9,7 @@ import { moveBench } from './cluster/move-bench';
 import { placementsBench } from './cluster/placements-bench';
 import { connectionLoad } from './connection-load';
 import { historyBench } from './history';
+import { forksBench } from './forks';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
@@ -40,6 +41,7 @@ interface Bench {
 
 const MANY_OBJECTS = 1_000_000;
 const MOVED_OBJECTS = 100_000;
+const FORKED_OBJECTS = 100_000;
 const MEMORIES = 100_000;
 
 /** The benchmarks by their name on the command line. The default is `node`. */
@@ -71,6 +73,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   history: {
     about: 'reads of current objects with and without the history of one day at 100 puts/s',
     run: historyBench,
+  },
+  forks: {
+    about: 'write pauses while a namespace of 100000 objects is forked',
+    run: (settings) => forksBench({ ...settings, objects: settings.objects ?? FORKED_OBJECTS }),
   },
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',

@@ -13,6 +13,8 @@
     - [409, fence_stale, FenceStaleError, {}]
     - [409, lease_lost, LeaseLostError, {}]
     - [409, lease_held, LeaseHeldError, { owner: w, expires_at: '2026-11-23T09:00:00.000Z' }]
+    - [409, namespace_not_empty, NamespaceNotEmptyError, {}]
+    - [409, merge_conflict, MergeConflictError, {}]
     - [410, compacted, CompactedError, { first_available: 7 }]
     - [412, precondition_failed, PreconditionFailedError, { current_commit_seq: 15 }]
     - [413, payload_too_large, PayloadTooLargeError, { limit_bytes: 1048576 }]

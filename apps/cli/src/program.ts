@@ -1,4 +1,5 @@
 import { Command, CommanderError } from 'commander';
+import { diffCommand, forkCommand, mergeCommand } from './client/fork-commands';
 import { leaseCommand } from './client/lease-command';
 import { eraseCommand, erasureCommand } from './client/erase-commands';
 import { historyCommand, listCommand, prefixesCommand, queryCommand } from './client/list-commands';
@@ -46,6 +47,9 @@ const COMMANDS = [
   historyCommand,
   eraseCommand,
   erasureCommand,
+  diffCommand,
+  forkCommand,
+  mergeCommand,
   prefixesCommand,
   watchCommand,
   leaseCommand,

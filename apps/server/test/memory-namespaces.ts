@@ -36,6 +36,10 @@ export class MemoryNamespaces implements NamespaceOperations {
     return this.set(ns, { ...NO_SETTINGS, ...this.known.get(ns), search });
   }
 
+  inherit(ns: string, origin: NamespaceView): Promise<NamespaceView> {
+    return this.set(ns, this.known.get(ns) ?? origin.settings);
+  }
+
   searchable(): Iterable<string> {
     return [...this.known.keys()].filter((ns) => this.known.get(ns)?.search !== undefined);
   }

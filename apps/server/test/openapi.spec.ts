@@ -107,6 +107,8 @@ const OPERATIONS = [
   ['post', '/v1/{ns}/search'],
   ['get', '/v1/{ns}/timeline'],
   ['get', '/v1/{ns}/diff'],
+  ['post', '/v1/{ns}/fork'],
+  ['post', '/v1/{ns}/merge'],
   ['post', '/v1/{ns}/batch'],
   ['delete', '/v1/{ns}/objects/{id}'],
   ['post', '/v1/{ns}/delete'],

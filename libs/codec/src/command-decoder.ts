@@ -9,6 +9,7 @@ import {
   type CompactCommand,
   type EraseCommand,
   type ExpireCommand,
+  type ForkCommand,
   type IndexesCommand,
   type LeaseCommand,
   type Operation,
@@ -33,6 +34,7 @@ import {
   readGuards,
   readLease,
 } from './command-format';
+import { readFork } from './forks-format';
 import { readStreams } from './streams-format';
 import { decodeUtf8 } from './utf8';
 import { type HistoryCommand, readHistoryCommand } from './history-commands';
@@ -104,6 +106,7 @@ export type CommandView =
   | (ClaimCommand & { readonly tsMs: number })
   | (StreamsCommand & { readonly tsMs: number })
   | (HistoryCommand & { readonly tsMs: number })
+  | (ForkCommand & { readonly tsMs: number })
   | (ExpireCommand & { readonly tsMs: number })
   | (CompactCommand & { readonly tsMs: number })
   | {
@@ -132,6 +135,7 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
     CommandFlag.idempotency |
     CommandFlag.fence |
     CommandFlag.budget |
+    CommandFlag.merge |
     CommandFlag.createdAt |
     CommandFlag.countsHistory |
     CommandFlag.provenance,
@@ -168,6 +172,8 @@ export function viewCommand(bytes: Uint8Array): CommandView {
     view = { tsMs, idempotency, provenance, ...readClaim(reader) };
   } else if (kind === CommandKind.streams) {
     view = { tsMs, ...readStreams(reader) };
+  } else if (kind === CommandKind.fork) {
+    view = { tsMs, ...readFork(reader) };
   } else if (kind === CommandKind.expire || kind === CommandKind.expireServed) {
     const scope = scopeOf(kind === CommandKind.expireServed);
     view = { kind: 'expire', tsMs, limit: reader.varint(), ...scope };
@@ -217,6 +223,7 @@ const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.claim,
   CommandKind.erasure,
   CommandKind.streams,
+  CommandKind.fork,
 ]);
 
 const GROUP_WIDE: ReadonlySet<number | undefined> = new Set([
@@ -281,6 +288,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
     }
     case 'streams':
       return { command: { kind: 'streams', ns: view.ns, operations: view.operations }, tsMs };
+    case 'fork':
+      return { command: { kind: 'fork', ns: view.ns, step: view.step, entries: view.entries }, tsMs };
     case 'expire':
       return { command: { kind: 'expire', limit: view.limit, ...scopeOf(view.servedOnly) }, tsMs };
     case 'compact': {
@@ -326,6 +335,7 @@ function presentGuards({
   withCreatedAt,
   countsHistory,
   provenance,
+  merge,
 }: Guards): Guards {
   const guards = Object.entries({
     idempotency,
@@ -334,6 +344,7 @@ function presentGuards({
     withCreatedAt,
     countsHistory,
     provenance,
+    merge,
   });
   return Object.fromEntries(guards.filter(([, value]) => value !== undefined));
 }

@@ -2,6 +2,7 @@ import {
   OWNERSHIP_STATES,
   type ClaimCommand,
   type Command,
+  type ForkCommand,
   type IndexesCommand,
   type LeaseCommand,
   type Operation,
@@ -27,6 +28,7 @@ import {
   leaseLength,
   writeLease,
 } from './command-format';
+import { writeFork } from './forks-format';
 import { streamsLength, writeStreams } from './streams-format';
 import { compareUtf8, utf8Length } from './utf8';
 import { writeHistoryCommand } from './history-commands';
@@ -113,6 +115,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       writeHistoryCommand(writer, command);
       return writer.finish();
     }
+    case 'fork':
+      return encodeFork(command, tsMs);
     case 'snapshot':
       return encodeSnapshot(command, tsMs);
     case 'indexes':
@@ -127,6 +131,13 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       return writer.finish();
     }
   }
+}
+
+function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {
+  const estimatedBytes = command.entries.reduce((sum, { length }) => sum + sizedLength(length), 512);
+  const writer = begin(CommandKind.fork, tsMs, estimatedBytes);
+  writeFork(writer, command);
+  return writer.finish();
 }
 
 function encodeIndexes({ ns, paths }: IndexesCommand, tsMs: number): Uint8Array {

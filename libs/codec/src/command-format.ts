@@ -1,7 +1,8 @@
-import type { Fence, IdempotencyKey, LeaseCommand, Provenance } from '#contracts';
+import type { Fence, IdempotencyKey, LeaseCommand, MergeMark, Provenance } from '#contracts';
 import type { ByteReader } from './byte-reader';
 import { CodecError } from './codec-error';
 import { type ByteWriter, sizedLength, varintLength } from './byte-writer';
+import { readMergeMark, writeMergeMark } from './forks-format';
 import { utf8Length } from './utf8';
 
 /** The constants of FORMAT.md, "Commands". */
@@ -21,6 +22,7 @@ export const CommandKind = {
   remove: 8,
   claim: 7,
   streams: 9,
+  fork: 48,
   snapshot: 16,
   ownership: 24,
   import: 25,
@@ -51,6 +53,7 @@ export const CommandFlag = {
   createdAt: 0x08,
   provenance: 0x10,
   countsHistory: 0x20,
+  merge: 0x40,
   extensions: 0x80,
 } as const;
 export const PatchFormat = { merge: 1, json: 2 } as const;
@@ -60,6 +63,7 @@ export const LeaseAction = { acquire: 1, renew: 2, release: 3 } as const;
 export interface Guards {
   readonly idempotency?: IdempotencyKey;
   readonly fence?: Fence;
+  readonly merge?: MergeMark | undefined;
   readonly budgetBytes?: number;
   readonly withCreatedAt?: true;
   readonly countsHistory?: true;
@@ -74,10 +78,12 @@ export function guardFlags({
   withCreatedAt,
   countsHistory,
   provenance,
+  merge,
 }: Guards): number {
   return (
     (idempotency ? CommandFlag.idempotency : 0) |
     (fence ? CommandFlag.fence : 0) |
+    (merge ? CommandFlag.merge : 0) |
     (budgetBytes === undefined ? 0 : CommandFlag.budget) |
     (withCreatedAt ? CommandFlag.createdAt : 0) |
     (countsHistory ? CommandFlag.countsHistory : 0) |
@@ -85,6 +91,7 @@ export function guardFlags({
   );
 }
 
+/** Omits the mark of a merge, which is rare: the writer grows for it. */
 export function guardsLength({ idempotency, fence, budgetBytes, provenance }: Guards): number {
   let bytes = 0;
   if (idempotency) bytes += stringLength(idempotency.key) + stringLength(idempotency.fingerprint);
@@ -96,7 +103,7 @@ export function guardsLength({ idempotency, fence, budgetBytes, provenance }: Gu
 
 export function writeGuards(
   writer: ByteWriter,
-  { idempotency, fence, budgetBytes, provenance }: Guards,
+  { idempotency, fence, budgetBytes, provenance, merge }: Guards,
 ): void {
   if (idempotency) {
     writer.string(idempotency.key);
@@ -111,6 +118,7 @@ export function writeGuards(
     writer.string(provenance.by ?? '');
     writer.string(provenance.trace ?? '');
   }
+  if (merge) writeMergeMark(writer, merge);
 }
 
 export function readGuards(flags: number, reader: ByteReader): Guards {
@@ -125,6 +133,7 @@ export function readGuards(flags: number, reader: ByteReader): Guards {
       flags & CommandFlag.provenance
         ? { by: reader.string() || undefined, trace: reader.string() || undefined }
         : undefined,
+    merge: flags & CommandFlag.merge ? readMergeMark(reader) : undefined,
   };
 }
 

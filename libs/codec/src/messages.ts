@@ -85,6 +85,7 @@ export function encodeReadOutcome(outcome: ReadOutcome): Uint8Array {
     case 'absent':
     case 'count':
     case 'erasure':
+    case 'forks':
     case 'indexes':
     case 'lease':
     case 'matches':

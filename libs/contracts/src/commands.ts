@@ -1,6 +1,7 @@
 import type { CommitSeq, GroupId } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { ChangeBatch, Provenance, Tags } from './changes';
+import type { ForkCommand, ForkResult, MergeMark } from './forks';
 import type { StreamResult, StreamsCommand } from './streams';
 import type { ErasureFilter, ErasureRoundCommand, ErasureStepCommand } from './erasures';
 
@@ -14,6 +15,7 @@ export type Command =
   | RemoveCommand
   | ClaimCommand
   | StreamsCommand
+  | ForkCommand
   | ExpireCommand
   | CompactCommand
   | TrimCommand
@@ -93,6 +95,7 @@ export interface WriteCommand {
   readonly kind: 'write';
   readonly ns: string;
   readonly operations: readonly Operation[];
+  readonly merge?: MergeMark | undefined;
   readonly provenance?: Provenance | undefined;
   readonly fence?: Fence;
   readonly idempotency?: IdempotencyKey;
@@ -169,7 +172,8 @@ export interface ErasureCommand {
 }
 
 /** A command that a client sends. */
-export type ClientCommand = WriteCommand | LeaseCommand | RemoveCommand | StreamsCommand | ErasureCommand;
+export type ClientCommand =
+  WriteCommand | LeaseCommand | RemoveCommand | StreamsCommand | ErasureCommand | ForkCommand;
 
 /** An active lease. */
 export interface Lease {
@@ -307,6 +311,7 @@ export type OperationResult =
   /** The check succeeded. `commitSeq` is the object's version, or 0 if it doesn't exist. */
   | { readonly kind: 'checked'; readonly commitSeq: CommitSeq }
   | { readonly kind: 'lease'; readonly lease: Lease }
+  | ForkResult
   | StreamResult;
 
 /** The outcome of a command. A rejected command changes nothing and takes no commit position. */

@@ -21,6 +21,8 @@ export const ERROR_CODES = [
   'lease_held',
   'lease_lost',
   'conflict',
+  'namespace_not_empty',
+  'merge_conflict',
   'compacted',
   'gone',
   'precondition_failed',
@@ -67,6 +69,9 @@ export interface ErrorExtras {
   readonly producer_epoch?: number;
   readonly expected_seq?: number;
   readonly received_seq?: number;
+  /** The first conflicts of a merge, and the number of all. */
+  readonly conflicts?: readonly Readonly<Record<'id' | 'base' | 'ours' | 'theirs', unknown>>[];
+  readonly conflict_count?: number;
   /** The progress of a search index. */
   readonly state?: 'building';
   readonly indexed_objects?: number;

@@ -1,6 +1,7 @@
 export * from './identifiers';
 export * from './limits';
 export * from './errors';
+export type * from './forks';
 export * from './changes';
 export * from './commands';
 export * from './reads';

@@ -57,6 +57,11 @@ export const LIMITS = {
   /** Erasures of a namespace without a receipt, and the size of the filter of each as JSON. */
   pendingErasures: 100,
   erasureFilterBytes: 16_384,
+  /** Changes of a fork that one merge may apply, and conflicts that its error lists. */
+  mergedChanges: 10_000,
+  listedConflicts: 100,
+  /** Namespaces that inherit the settings of one configured namespace. Every node keeps their settings in memory. */
+  inheritingForks: 1_000,
   /** Length of the delimiter that separates the segments of ids, in characters. */
   delimiterCharacters: 16,
   /** Indexed JSON paths per namespace, and the length of each path in characters. */

@@ -2,6 +2,7 @@ import type { CommitSeq } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { Tags } from './changes';
 import type { Lease, ObjectVersion } from './commands';
+import type { CopyRequest, ForkLink, NamespaceOrigin } from './forks';
 import type { StreamPage } from './streams';
 import type { ErasureStatus } from './erasures';
 import type { IdRange, WhereCondition } from './conditions';
@@ -32,6 +33,9 @@ export type ReadRequest =
   /** The readable history of a namespace, and the position of a moment in it; of the present without `at`. */
   | { readonly kind: 'timeline'; readonly ns: string; readonly at?: PastMoment }
   | DifferencesRequest
+  | CopyRequest
+  /** The forks that were started from a namespace, in order, beginning with the name `from`. */
+  | { readonly kind: 'forks'; readonly ns: string; readonly from?: string; readonly limit: number }
   /** Several objects. The result has `null` for each id without an object. */
   | { readonly kind: 'objects'; readonly ns: string; readonly ids: readonly string[] }
   /** The namespaces of the group that serves `ns`, behind the name `after`. */
@@ -93,6 +97,9 @@ export interface Timeline {
   readonly oldest: TimedPosition;
   readonly newest: TimedPosition;
   readonly at: TimedPosition;
+  /** Whether the namespace has no objects, streams, leases or erasures now. */
+  readonly isEmpty: boolean;
+  readonly origin?: NamespaceOrigin;
 }
 
 /**
@@ -188,6 +195,7 @@ export type ReadOutcome =
       readonly nextCursor?: string;
     }
   | Timeline
+  | { readonly kind: 'forks'; readonly forks: readonly ForkLink[] }
   | StreamPage
   | { readonly kind: 'streams'; readonly ids: readonly string[] }
   /** If `nextCursor` is set, only a part of the objects was counted. */

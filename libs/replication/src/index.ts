@@ -22,7 +22,7 @@ export {
 export { KINDS_BEFORE_MEMBERSHIP, PeerKind } from './peers/peer-kinds';
 export type { BusTopic, WatchBus } from './watch-source/watch-bus';
 export type { AuditLevel } from './cluster/documents';
-export { type Quota, QUOTA_RESOURCES } from './quotas/quota';
+export { exceededResource, type Quota, QUOTA_RESOURCES, quotaExceeded } from './quotas/quota';
 export type { QuotaReport } from './quotas/quotas';
 export type { TracedCommand, WriteTracer } from './requests/write-tracer';
 export { RegionChanged } from './namespaces/region-change';

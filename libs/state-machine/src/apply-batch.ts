@@ -12,6 +12,7 @@ import { BatchState } from './batch-state';
 import { applyClaim } from './claims/apply-claim';
 import { encodeCounters } from './counters';
 import { applyBuild, applyIndexes } from './fields/apply-indexes';
+import { applyFork, applyMerge } from './forks/apply-fork';
 import { applyOnce } from './idempotency';
 import { COUNTERS_KEY } from './keys';
 import { type Digest, ObjectRowBuilder } from './object-row';
@@ -73,6 +74,11 @@ export class ApplyBatch {
     counters.lastTsMs = tsMs;
     switch (view.kind) {
       case 'write':
+        if (view.merge) {
+          const { merge } = view;
+          const write = (): Applied => applyWrite(state, view, tsMs, this.builder);
+          return applyOnce(state, view, tsMs, () => applyMerge(state, view, merge, write));
+        }
         return view.idempotency
           ? applyOnce(state, view, tsMs, () => applyWrite(state, view, tsMs, this.builder))
           : applyWrite(state, view, tsMs, this.builder);
@@ -84,6 +90,8 @@ export class ApplyBatch {
         return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, this.builder));
       case 'streams':
         return applyStreams(state, view, tsMs);
+      case 'fork':
+        return applyFork(state, view, tsMs);
       case 'expire':
         return applyExpire(state, view, tsMs);
       case 'compact':

@@ -72,15 +72,7 @@ function eraseFrom(
   let left = limit;
   for (const { table, range } of tablesFrom(number, from)) {
     const found = firstRows(rows.scan({ ...range, limit: left }), table === Table.streamData);
-    for (const [key, value] of found.rows) {
-      const rest = key.subarray(PREFIX_BYTES);
-      for (const expiring of EXPIRING_TABLES) {
-        const expiry = expiring.table === table && expiryKeyOf(expiring.kind, number, { rest, value });
-        if (expiry) rows.delete(expiry);
-      }
-      if (table === Table.changes) rows.delete(commitKey(new ByteReader(rest).u64(), number));
-      rows.delete(key);
-    }
+    for (const row of found.rows) eraseRow(rows, { table, number }, row);
     left -= found.rows.length;
     if (left <= 0 || !found.isAll) return 0;
   }
@@ -88,6 +80,21 @@ function eraseFrom(
 }
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
+
+/** Removes a row of a namespace, and the rows that are derived from it. */
+export function eraseRow(
+  rows: BatchState['rows'],
+  { table, number }: { readonly table: number; readonly number: number },
+  [key, value]: Row,
+): void {
+  const rest = key.subarray(PREFIX_BYTES);
+  for (const expiring of EXPIRING_TABLES) {
+    const expiry = expiring.table === table && expiryKeyOf(expiring.kind, number, { rest, value });
+    if (expiry) rows.delete(expiry);
+  }
+  if (table === Table.changes) rows.delete(commitKey(new ByteReader(rest).u64(), number));
+  rows.delete(key);
+}
 
 /** Reads the rows of a scan before any is removed. The data of streams has large rows, so a step reads fewer of them. */
 function firstRows(
@@ -109,7 +116,7 @@ function firstRows(
  * Yields the ranges of a namespace's rows at or after `from`, table by table. Yields all rows without `from`, or if its
  * table is unknown.
  */
-function* tablesFrom(
+export function* tablesFrom(
   number: number,
   from: RowPlace | undefined,
 ): Generator<{ readonly table: number; readonly range: KeyRange }> {

@@ -2,6 +2,7 @@ import { decodeUtf8 } from '#codec';
 import type { Applied, ChangeBatch, ChangeEvent, CommitSeq, ExpireCommand } from '#contracts';
 import { dropLease } from './apply-lease';
 import type { BatchState, OpenNamespace } from './batch-state';
+import { sweepDraft } from './forks/drafts';
 import { ExpiryKind } from './format';
 import { HeadRow } from './head-row';
 import { expireRecords } from './idempotency';
@@ -33,6 +34,7 @@ export function applyExpire(state: BatchState, command: ExpireCommand, tsMs: num
   let { nextMs } = found;
   const objects: ExpiryKey[] = [];
   let recordsLeft = limit;
+  const draft = due.find(({ kind }) => kind === ExpiryKind.draft);
   for (const row of due) {
     if (row.kind === ExpiryKind.object) {
       objects.push(row);
@@ -42,6 +44,9 @@ export function applyExpire(state: BatchState, command: ExpireCommand, tsMs: num
       expireStream(state, row.ns, decodeUtf8(row.id), tsMs);
     } else if (row.kind === ExpiryKind.removedStream) {
       if (!eraseStream(state, row.ns, row.id)) nextMs = Math.min(nextMs, row.expiresAtMs);
+    } else if (row.kind === ExpiryKind.draft) {
+      if (row === draft) sweepDraft(state, row.ns, tsMs);
+      else nextMs = Math.min(nextMs, row.expiresAtMs);
     } else if (row.kind === ExpiryKind.notBefore) {
       // The object is due. Nothing else depends on this row.
       state.rows.delete(expiryKey(row.expiresAtMs, row.kind, row.ns, row.id));
@@ -69,7 +74,7 @@ function findDue(
     const row = readExpiryKey(key);
     if (unserved.hasReachedLimit && row.expiresAtMs > lastMs) return { due, nextMs: row.expiresAtMs };
     lastMs = row.expiresAtMs;
-    if (unserved.skip(row.ns, row)) continue;
+    if (row.kind !== ExpiryKind.draft && unserved.skip(row.ns, row)) continue;
     due.push(row);
     if (due.length === limit) return { due, nextMs: lastMs };
   }

@@ -95,19 +95,13 @@ export class BatchState {
   }
 
   createNamespace(name: string): OpenNamespace {
-    const number = this.counters.nextNamespace++;
-    const none = 0 as CommitSeq;
-    const namespace: OpenNamespace = {
-      name,
-      number,
-      commitSeq: none,
-      compactedThrough: none,
-      objects: 0,
-      bytes: 0,
-      changes: 0,
-    };
-    this.namespaces.set(name, namespace);
-    this.rows.put(namespaceNameKey(number), encodeUtf8(name));
+    return this.nameNamespace(emptyNamespace(name, this.counters.nextNamespace++));
+  }
+
+  /** Makes the rows with a namespace's number reachable under its name. */
+  nameNamespace(namespace: OpenNamespace): OpenNamespace {
+    this.namespaces.set(namespace.name, namespace);
+    this.rows.put(namespaceNameKey(namespace.number), encodeUtf8(namespace.name));
     return namespace;
   }
 
@@ -263,4 +257,17 @@ export class BatchState {
     if (change === 'put') this.rows.put(key, NO_VALUE);
     else this.rows.delete(key);
   }
+}
+
+export function emptyNamespace(name: string, number: number): OpenNamespace {
+  const none = 0 as CommitSeq;
+  return {
+    name,
+    number,
+    commitSeq: none,
+    compactedThrough: none,
+    objects: 0,
+    bytes: 0,
+    changes: 0,
+  };
 }

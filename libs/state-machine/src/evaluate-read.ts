@@ -11,6 +11,8 @@ import type { ChangeRow } from './change-row';
 import { readApplied } from './counters';
 import { buildingPaths } from './fields/field-conditions';
 import { readFieldIndexes } from './fields/field-indexes';
+import { readCopy } from './forks/copy';
+import { readLinks } from './forks/fork-rows';
 import { HeadRow } from './head-row';
 import { ExpiryKind } from './format';
 import { isObjectAt, members } from './json-spans';
@@ -53,6 +55,10 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readTimeline(reader, request);
     case 'differences':
       return readDifferences(reader, request);
+    case 'copy':
+      return readCopy(reader, request);
+    case 'forks':
+      return { kind: 'forks', forks: readLinks(reader, request) };
     case 'explain':
       return explainQuery(reader, request.query);
     case 'indexes':

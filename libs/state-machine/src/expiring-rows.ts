@@ -15,10 +15,11 @@ export const EXPIRING_TABLES = [
   { table: Table.streams, kind: ExpiryKind.stream },
   { table: Table.removedStreams, kind: ExpiryKind.removedStream },
 ] as const;
+type ExpiringKind = (typeof EXPIRING_TABLES)[number]['kind'];
 
 /** Returns the key of the expiry row of this kind for a row of a namespace, or `undefined` if there is none. */
 export function expiryKeyOf(
-  kind: ExpiryKind,
+  kind: ExpiringKind,
   number: number,
   { rest, value }: { readonly rest: Uint8Array; readonly value: Uint8Array },
 ): Uint8Array | undefined {
@@ -26,7 +27,7 @@ export function expiryKeyOf(
   return atMs === 0 ? undefined : expiryKey(atMs, kind, number, rest);
 }
 
-function timeOf(kind: ExpiryKind, value: Uint8Array): number {
+function timeOf(kind: ExpiringKind, value: Uint8Array): number {
   switch (kind) {
     case ExpiryKind.object:
       return new HeadRow(value).expiresAtMs;

@@ -24,6 +24,9 @@ export const Table = {
   erasures: 0x34,
   erasureMarks: 0x35,
   erasureReceipts: 0x36,
+  drafts: 0x38,
+  origins: 0x39,
+  forkLinks: 0x3a,
   streams: 0x40,
   streamProducers: 0x41,
   streamData: 0x42,
@@ -55,6 +58,8 @@ export const NAMESPACE_TABLES = [
   Table.streamProducers,
   Table.streamData,
   Table.removedStreams,
+  Table.origins,
+  Table.forkLinks,
 ] as const;
 
 /** The type of row that an expiry row refers to. */
@@ -65,6 +70,7 @@ export const ExpiryKind = {
   notBefore: 4,
   stream: 5,
   removedStream: 6,
+  draft: 9,
 } as const;
 export type ExpiryKind = (typeof ExpiryKind)[keyof typeof ExpiryKind];
 

@@ -60,7 +60,7 @@ export function applyOnce(
   if (known) return known;
   const applied = run();
   const { outcome } = applied;
-  // A claim that found no free object: a retry may find one.
+  // A claim that found no free object, or a merge that another write has overtaken: a retry may succeed.
   if (outcome.kind === 'done' && outcome.results.length === 0) return applied;
   const namespace = state.namespace(ns) ?? state.createNamespace(ns);
   storeRecord(state, namespace, idempotency, outcome, { tsMs, limits: NAMESPACE_LIMITS });

@@ -1,6 +1,7 @@
 import { ByteReader, decodeUtf8 } from '#codec';
 import { ChangeRow } from './change-row';
 import { readApplied } from './counters';
+import { draftNumbers } from './forks/fork-rows';
 import { Table } from './format';
 import { HeadRow } from './head-row';
 import { changeKey, namespaceNameKey, namespacePrefix, prefixRange, tableRange } from './keys';
@@ -40,7 +41,8 @@ export function openDump(reader: StateReader, scope: DumpScope = {}): ObjectDump
   const heads = reader.scan(rangeOf(Table.heads))[Symbol.iterator]();
   // Pinned at the same moment as the heads, so that the versions exist even if they are compacted meanwhile.
   const versions = reader.pin(rangeOf(Table.changes));
-  const served = new Map<number, boolean>();
+  // A fork that is completed during the dump was incomplete when the scan was opened.
+  const served = new Map(draftNumbers(reader).map((number): [number, boolean] => [number, false]));
   const isShown = (number: number): boolean => {
     let shown = served.get(number);
     if (shown === undefined) {

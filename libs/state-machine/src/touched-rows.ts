@@ -25,7 +25,7 @@ export class TouchedRows {
   private touched = new Map<string, RowPlace>();
 
   /** `number` is the namespace's number in its group. */
-  constructor(private readonly number: number) {}
+  constructor(readonly number: number) {}
 
   get size(): number {
     return this.touched.size;

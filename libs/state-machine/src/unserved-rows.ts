@@ -1,4 +1,5 @@
 import type { CommitSeq } from '#contracts';
+import { readDraft } from './forks/fork-rows';
 import { readNamespaceName } from './namespaces';
 import type { Overlay } from './overlay';
 import {
@@ -15,10 +16,11 @@ const MAX_SKIPPED = 4_096;
 
 /**
  * Decides which rows an expire or compact command skips: those of namespaces that the group doesn't serve. Stores the
- * oldest skipped rows in the ownership, so that later commands don't visit them again.
+ * oldest skipped rows in the ownership, so that later commands don't visit them again. Also skips the drafts of forks.
  */
 export class UnservedRows {
   private readonly ownerships = new Map<number, (Ownership & { readonly ns: string }) | undefined>();
+  private readonly drafts = new Map<number, boolean>();
   private count = 0;
 
   constructor(
@@ -31,6 +33,11 @@ export class UnservedRows {
   }
 
   skip(number: number, row: Partial<SkippedRows>): boolean {
+    if (!this.drafts.has(number)) this.drafts.set(number, readDraft(this.rows, number) !== undefined);
+    if (this.drafts.get(number) === true) {
+      this.count += 1;
+      return true;
+    }
     if (!this.servedOnly) return false;
     if (!this.ownerships.has(number)) this.ownerships.set(number, this.read(number));
     const ownership = this.ownerships.get(number);

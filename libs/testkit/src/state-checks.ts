@@ -44,6 +44,10 @@ function outcomeText(outcome: CommandOutcome): string {
         return `${result.effect}@${result.tail}`;
       case 'refused':
         return result.code;
+      case 'draft':
+      case 'forked':
+      case 'merged':
+        return result.kind;
     }
   });
   return ['done', ...results].join(' ') + again;

@@ -79,4 +79,5 @@ function print(terminal: Terminal, options: ConnectionOptions, erasure: Erasure)
     receipt.nodes.map(({ node, region, erased_at: time }) => [node, region, time]),
   );
   terminal.out(visible(`not covered: ${receipt.not_covered.join(', ')}\n`));
+  if (receipt.forks.length > 0) terminal.out(visible(`forks: ${receipt.forks.join(', ')}\n`));
 }

@@ -3,10 +3,19 @@ import type { Filter, Pages, Query, StoredObject } from '#client';
 import { type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
 import { printJson, printObjects, visible } from './printing';
-import { collected, jsonOf, tagsOf, wholeNumber, whereOf } from './values';
+import {
+  collected,
+  jsonOf,
+  tagsOf,
+  wholeNumber,
+  whereOf,
+  momentOf,
+  type MomentOptions,
+  withMomentOptions,
+} from './values';
 import { printVersions } from './version-diff';
 
-interface ListOptions extends ConnectionOptions {
+export interface ListOptions extends ConnectionOptions, MomentOptions {
   readonly prefix?: string;
   readonly limit: string;
 }
@@ -29,6 +38,7 @@ interface PrefixOptions extends ListOptions {
 const LIST_HELP = `
 Examples:
   $ agentstate list agent://demo --prefix task-
+  $ agentstate list agent://demo --at 2026-11-23T09:00:00Z
   $ agentstate list agent://demo --limit 100000 --output json
 `;
 const QUERY_HELP = `
@@ -58,7 +68,7 @@ Examples:
 `;
 
 export function listCommand(terminal: Terminal): Command {
-  return listing('list', 'list the objects of a namespace by id')
+  return withMomentOptions(listing('list', 'list the objects of a namespace by id'))
     .addHelpText('after', LIST_HELP)
     .action(async (ns: string, options: ListOptions) => {
       const { prefix } = options;
@@ -67,14 +77,14 @@ export function listCommand(terminal: Terminal): Command {
         print(
           terminal,
           options,
-          client.list(ns, { ...paged(limit), ...(prefix !== undefined && { prefix }) }),
+          client.list(ns, { ...paged(limit), ...momentOf(options), ...(prefix !== undefined && { prefix }) }),
         ),
       );
     });
 }
 
 export function queryCommand(terminal: Terminal): Command {
-  return filtering(listing('query', 'find objects by tags, type and values in the body'))
+  return filtering(withMomentOptions(listing('query', 'find objects by tags, type and values in the body')))
     .argument('[query]', 'the query as JSON, as in the HTTP API')
     .option('--fields <names>', 'top-level keys of the body to print, comma-separated')
     .addOption(
@@ -91,8 +101,9 @@ export function queryCommand(terminal: Terminal): Command {
       const query = queryOf(whole, options);
       const limit = wholeNumber(options.limit, '--limit');
       await withClient(options, terminal, async (client) => {
-        if (options.count) printJson(terminal, await client.count(ns, query));
-        else await print(terminal, options, client.query(ns, query, paged(limit)));
+        if (options.count) printJson(terminal, await client.count(ns, query, momentOf(options)));
+        else
+          await print(terminal, options, client.query(ns, query, { ...paged(limit), ...momentOf(options) }));
       });
     });
 }
@@ -131,7 +142,7 @@ export function prefixesCommand(terminal: Terminal): Command {
     });
 }
 
-function listing(name: string, description: string): Command {
+export function listing(name: string, description: string): Command {
   return limited(name, description).option('--prefix <text>', 'only ids with this prefix');
 }
 
@@ -148,7 +159,7 @@ export function filtering(command: Command): Command {
     .option('--where <condition>', 'only objects whose body matches; repeatable', collected);
 }
 
-const paged = (limit: number): { readonly limit: number; readonly pageSize: number } => ({
+export const paged = (limit: number): { readonly limit: number; readonly pageSize: number } => ({
   limit,
   pageSize: 1_000,
 });

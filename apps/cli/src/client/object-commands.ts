@@ -5,7 +5,15 @@ import { type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
 import { filterOf, filtering, type FilterOptions } from './list-commands';
 import { printJson, printObject } from './printing';
-import { bodyOf, collected, tagsOf, wholeNumber } from './values';
+import {
+  bodyOf,
+  collected,
+  tagsOf,
+  wholeNumber,
+  momentOf,
+  type MomentOptions,
+  withMomentOptions,
+} from './values';
 
 interface Conditions extends ConnectionOptions {
   readonly ifMatch?: string;
@@ -16,10 +24,6 @@ interface PutOptions extends Conditions {
   readonly type?: string;
   readonly tag?: readonly string[];
   readonly ttl?: string;
-}
-interface GetOptions extends ConnectionOptions {
-  readonly atSeq?: string;
-  readonly at?: string;
 }
 
 interface DeleteOptions extends Conditions, FilterOptions {
@@ -63,18 +67,12 @@ Examples:
 `;
 
 export function getCommand(terminal: Terminal): Command {
-  return withConnectionOptions(object('get', 'print the current or a past version of an object'))
-    .option('--at-seq <n>', 'version at this commit position')
-    .option('--at <time>', 'version at this time (RFC 3339)')
+  return withMomentOptions(
+    withConnectionOptions(object('get', 'print the current or a past version of an object')),
+  )
     .addHelpText('after', GET_HELP)
-    .action(async (ns: string, id: string, options: GetOptions) => {
-      const { at, atSeq } = options;
-      if (at !== undefined && atSeq !== undefined)
-        throw new UsageError('--at and --at-seq cannot be combined');
-      const moment = {
-        ...(at !== undefined && { at }),
-        ...(atSeq !== undefined && { atSeq: wholeNumber(atSeq, '--at-seq') }),
-      };
+    .action(async (ns: string, id: string, options: ConnectionOptions & MomentOptions) => {
+      const moment = momentOf(options);
       print(terminal, options, await withClient(options, terminal, (client) => client.get(ns, id, moment)));
     });
 }

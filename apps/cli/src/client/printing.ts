@@ -63,3 +63,5 @@ export function shortened(text: string): string {
 /** Replaces control characters, so that stored text cannot manipulate the terminal. Line feeds are kept. */
 export const visible = (text: string): string =>
   text.replace(/[\u0000-\u0009\u000b-\u001f\u007f-\u009f]/g, '�');
+
+export const oneLine = (text: string): string => visible(text).replaceAll('\n', '\\n');

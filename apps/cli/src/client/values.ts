@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import type { Command } from 'commander';
 import { CommandFailure, UsageError } from '../terminal';
 
 /** Parses a command-line argument as JSON; the error shows how to quote it. */
@@ -49,6 +50,24 @@ export function wholeNumber(text: string, option: string): number {
     throw new UsageError(`${option}: ${JSON.stringify(text)} is not a whole number. Example: ${option} 12`);
   }
   return Number(text);
+}
+
+export interface MomentOptions {
+  readonly atSeq?: string;
+  readonly at?: string;
+}
+
+export function withMomentOptions(command: Command): Command {
+  return command
+    .option('--at-seq <n>', 'state at this commit position')
+    .option('--at <time>', 'state at this time (RFC 3339)');
+}
+
+/** `option` is the name of the time on the command line. */
+export function momentOf({ at, atSeq }: MomentOptions, option = '--at'): { at?: string; atSeq?: number } {
+  if (atSeq === undefined) return { at };
+  if (at !== undefined) throw new UsageError(`${option} and ${option}-seq cannot be combined`);
+  return { atSeq: wholeNumber(atSeq, `${option}-seq`) };
 }
 
 export const collected = (value: string, before: readonly string[] | undefined): readonly string[] => [

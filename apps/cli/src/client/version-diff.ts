@@ -1,6 +1,6 @@
 import type { StoredObject, Version } from '#client';
 import type { Terminal } from '../terminal';
-import { shortened, visible } from './printing';
+import { oneLine, shortened } from './printing';
 
 /** Prints up to `limit` versions, newest first, each with its differences from the version that follows in the list. */
 export function printVersions(terminal: Terminal, versions: readonly Version[], limit: number): void {
@@ -9,8 +9,7 @@ export function printVersions(terminal: Terminal, versions: readonly Version[], 
     const { commit_seq: seq, ts, by, trace } = version;
     const { action, changes } = describe(version, versions[at + 1]);
     const head = `version ${seq}  ${ts}  ${action}${by ? ` by ${by}` : ''}${trace ? `  trace ${trace}` : ''}`;
-    for (const line of [head, ...changes.map((change) => `  ${change}`)])
-      terminal.out(`${visible(line).replaceAll('\n', '\\n')}\n`);
+    for (const line of [head, ...changes.map((change) => `  ${change}`)]) terminal.out(`${oneLine(line)}\n`);
   });
 }
 

@@ -18,6 +18,7 @@ import { SearchController } from './search/search.controller';
 import { SearchService } from './search/search.service';
 import { FeedController, StreamsController } from './streams/streams.controller';
 import { StreamsService } from './streams/streams.service';
+import { ForksService } from './time/forks.service';
 import { TimeController } from './time/time.controller';
 import { TokenController } from './tokens/token.controller';
 import { WatchController } from './watch/watch.controller';
@@ -46,6 +47,7 @@ import { WatchService } from './watch/watch.service';
     ObjectsService,
     DeletionsService,
     SearchService,
+    ForksService,
     LeasesService,
     ClaimsService,
     WatchService,

@@ -34,7 +34,7 @@ import { UNKNOWN_FIELD } from './validation';
 import { provenanceOf } from './provenance';
 
 /** After this time, a client receives `timeout`, because the outcome is unknown. */
-const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;
+export const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;
 
 /** The result of deleting the objects that a query has found. */
 export interface Removed {
@@ -136,6 +136,23 @@ export class EngineWrites {
     return outcome.commitSeq;
   }
 
+  /** Applies the changes of a fork. The results are empty if another write came first. */
+  async merge(
+    { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
+    planned: Pick<WriteCommand, 'ns' | 'operations' | 'merge'>,
+    requested: string,
+  ): Promise<Done> {
+    const outcome = await this.run(reply, {
+      kind: 'write',
+      idempotency: idempotencyKeyOf(request.headers, () => Buffer.from(requested)),
+      fence: fenceOf(request.headers),
+      provenance: provenanceOf(request),
+      ...planned,
+    });
+    if (outcome.kind === 'rejected') throw rejection(outcome);
+    return outcome;
+  }
+
   /** Claims objects; the results are empty if there was none. `signal` ends a wait for objects. */
   async claim(
     { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
@@ -161,7 +178,7 @@ export class EngineWrites {
 }
 
 /** Writes have no query parameters. */
-function refuseParameters({ query }: FastifyRequest): void {
+export function refuseParameters({ query }: FastifyRequest): void {
   for (const name in query as object) throw invalidField(name, UNKNOWN_FIELD);
 }
 
@@ -202,7 +219,7 @@ function idempotencyOf(headers: IncomingHttpHeaders, command: ClientCommand): Id
 }
 
 /** Reads the `Idempotency-Key` and adds a digest of the request's content. */
-function idempotencyKeyOf(
+export function idempotencyKeyOf(
   headers: IncomingHttpHeaders,
   content: () => Uint8Array,
 ): IdempotencyKey | undefined {

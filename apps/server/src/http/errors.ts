@@ -78,6 +78,8 @@ export const STATUS_TABLE: Readonly<Record<ErrorCode, { readonly status: number;
     lease_held: { status: 409, title: 'The lease is held by another owner' },
     lease_lost: { status: 409, title: 'The lease was lost' },
     conflict: { status: 409, title: 'The request conflicts with the current state' },
+    namespace_not_empty: { status: 409, title: 'The namespace is not empty' },
+    merge_conflict: { status: 409, title: 'Both namespaces changed the same objects' },
     compacted: { status: 410, title: 'The requested history is no longer available' },
     gone: { status: 410, title: 'The stream was deleted' },
     precondition_failed: { status: 412, title: 'A precondition failed' },

@@ -21,6 +21,8 @@ export const API_OPERATIONS = [
   'search',
   'timeline',
   'diff',
+  'fork',
+  'merge',
   'watch',
   'lease_acquire',
   'lease_renew',

@@ -67,8 +67,8 @@ export class AuditLog {
     } else if (access !== undefined) {
       if (this.isAudited(request, access.ns))
         this.write('data', request, status, { ns: access.ns, id: shortened(parametersOf(request).id) });
-      for (const ns of access.otherNamespaces)
-        if (this.isAudited(request, ns)) this.write('data', request, status, { ns });
+      for (const ns of new Set(access.otherNamespaces))
+        if (ns !== access.ns && this.isAudited(request, ns)) this.write('data', request, status, { ns });
     }
   }
 
@@ -78,10 +78,12 @@ export class AuditLog {
     this.dropped.clear();
   }
 
-  private isAudited({ access, method }: FastifyRequest, ns: string): boolean {
+  private isAudited({ access, method, routeOptions }: FastifyRequest, ns: string): boolean {
     const level = ns === '' ? 'none' : this.options.levelOf(ns);
     if (level !== 'writes') return level === 'all';
-    return method !== 'GET' && access?.operation !== 'GET' && access?.operation !== 'WATCH';
+    // A fork writes only the other namespace, and a merge only the one in its path.
+    if (ns !== access?.ns) return routeOptions.config.operation === 'fork';
+    return method !== 'GET' && access.operation !== 'GET' && access.operation !== 'WATCH';
   }
 
   private write(kind: Kind, request: FastifyRequest, status: number, target: Target): void {

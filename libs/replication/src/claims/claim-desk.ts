@@ -133,6 +133,7 @@ export class ClaimDesk implements StateFollower {
       if (signal.kind === 'namespace') {
         const created = this.namespaces.get(signal.name);
         if (created !== undefined) this.setNumber(created, signal.ns);
+        for (const { queue } of created?.queues.values() ?? []) queue.restart();
         continue;
       }
       const claims = this.byNumber.get(signal.ns);

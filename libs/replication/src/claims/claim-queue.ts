@@ -60,6 +60,14 @@ export class ClaimQueue {
     for (const { give } of this.waiting.splice(0)) give([]);
   }
 
+  /** Searches all objects again, because a fork may have replaced the namespace. */
+  restart(): void {
+    this.ready.length = 0;
+    this.through = '';
+    this.isComplete = false;
+    this.serve();
+  }
+
   /** Updates the queue after an object was changed, leased, released or became due. */
   examine(id: string): void {
     const { ready } = this;

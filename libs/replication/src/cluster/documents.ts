@@ -104,6 +104,8 @@ export interface NamespaceSettings {
   /** Indexed fields of its objects, as singular JSONPaths. */
   readonly indexes: readonly string[];
   readonly search?: SearchSettings | undefined;
+  /** Set in a fork: the namespace to which an operator gave these settings. */
+  readonly inheritedFrom?: string | undefined;
 }
 
 /** A configured namespace, identified by its name. Documents are never deleted, so generations only grow. */

@@ -1,4 +1,5 @@
 import {
+  LIMITS,
   META_GROUP,
   RESERVED_NAMESPACE_PREFIX,
   StateError,
@@ -58,8 +59,14 @@ export class NamespaceAdmin implements NamespaceOperations {
 
   *searchable(): Iterable<string> {
     const { directory, driver } = this.options;
+    // Forks get their index with their first search, because clients can create many of them.
     for (const { ns, settings, group } of directory.namespaces.values())
-      if (settings.search !== undefined && driver.get(group) !== undefined) yield ns;
+      if (
+        settings.search !== undefined &&
+        settings.inheritedFrom === undefined &&
+        driver.get(group) !== undefined
+      )
+        yield ns;
   }
 
   async list(): Promise<readonly NamespaceView[]> {
@@ -82,6 +89,32 @@ export class NamespaceAdmin implements NamespaceOperations {
 
   async setSearch(ns: string, search: SearchSettings): Promise<NamespaceView> {
     return this.view(await this.change(ns, () => ({ ...(this.settings(ns) ?? NO_SETTINGS), search }), false));
+  }
+
+  async inherit(ns: string, origin: NamespaceView): Promise<NamespaceView> {
+    const own = await this.get(ns);
+    const wanted = (): NamespaceSettings => this.inherited(ns, origin);
+    if (own && own.movingTo === undefined && JSON.stringify(own.settings) === JSON.stringify(wanted()))
+      return own;
+    return this.view(await this.change(ns, wanted, false));
+  }
+
+  private inherited(ns: string, origin: NamespaceView): NamespaceSettings {
+    const { namespaces } = this.options.directory;
+    const document = namespaces.get(ns);
+    const own = document?.dropped === false ? document.settings : undefined;
+    const isOtherPin = own?.regions !== undefined && own.regions.join() !== origin.settings.regions?.join();
+    if (own && (own.inheritedFrom === undefined || isOtherPin)) return own;
+    const { inheritedFrom = origin.ns } = origin.settings;
+    const others = [...namespaces.values()].filter(
+      (one) => one.ns !== ns && one.settings.inheritedFrom === inheritedFrom,
+    );
+    if (others.length < LIMITS.inheritingForks || own?.inheritedFrom === inheritedFrom)
+      return { ...origin.settings, inheritedFrom };
+    throw new StateError(
+      'conflict',
+      `${LIMITS.inheritingForks} forks have inherited these settings. Delete the data of an earlier fork and reuse its name, or ask an operator to remove its settings.`,
+    );
   }
 
   async remove(ns: string): Promise<boolean> {

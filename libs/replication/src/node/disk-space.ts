@@ -15,7 +15,7 @@ export function refuseWhenFull(log: LogStore, command: Command): void {
 /** A held lease can still be renewed and released: a client that lost it could not clean up. */
 export function growsData(command: Command): boolean {
   if (command.kind === 'lease') return command.action === 'acquire';
-  if (command.kind === 'claim') return true;
+  if (command.kind === 'claim' || command.kind === 'fork') return true;
   if (command.kind === 'streams')
     return command.operations.some(({ op }) => op === 'create' || op === 'append');
   return command.kind === 'write' && command.operations.some(({ op }) => op === 'put' || op === 'patch');

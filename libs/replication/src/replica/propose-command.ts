@@ -46,7 +46,8 @@ function proposeDecoded(
     decoded.kind === 'write' ||
     decoded.kind === 'lease' ||
     decoded.kind === 'remove' ||
-    decoded.kind === 'erasure'
+    decoded.kind === 'erasure' ||
+    decoded.kind === 'fork'
   ) {
     if (!replica.mayWrite(decoded.ns)) throw moved();
   } else if (decoded.kind !== 'snapshot') {

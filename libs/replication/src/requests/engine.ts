@@ -107,6 +107,11 @@ export interface NamespaceOperations {
   set(ns: string, settings: NamespaceSettings): Promise<NamespaceView>;
   /** Replaces only the search settings of a namespace. Rejects as {@link set} does. */
   setSearch(ns: string, search: SearchSettings): Promise<NamespaceView>;
+  /**
+   * Gives the target of a fork the settings of its origin. Settings of an operator and region pins are never replaced.
+   * Rejects as {@link set} does, and with `conflict` if too many namespaces have inherited these settings.
+   */
+  inherit(ns: string, origin: NamespaceView): Promise<NamespaceView>;
   /** Removes the settings of a namespace; resolves with `false` if it has none. Rejects as {@link set} does. */
   remove(ns: string): Promise<boolean>;
   /** Starts to move a namespace to another group of its placement. Rejects as {@link set} does. */

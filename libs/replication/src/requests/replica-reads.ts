@@ -12,6 +12,7 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'history',
   'timeline',
   'differences',
+  'copy',
   'explain',
   'feed',
   'count',

@@ -436,7 +436,9 @@ function levelOf(request: ReadRequest): number {
     case 'stream':
     case 'streams':
       return STREAMS_LEVEL;
+    case 'copy':
     case 'differences':
+    case 'forks':
     case 'timeline':
       return FORKS_LEVEL;
     case 'list':
@@ -459,10 +461,11 @@ function levelOf(request: ReadRequest): number {
 function supported(command: ClientCommand, level: number): ClientCommand {
   if (command.kind === 'erasure' && level < HISTORY_LEVEL) throw upgradePending();
   if (command.kind === 'remove' && level < 3) throw upgradePending();
+  if (level < FORKS_LEVEL && (command.kind === 'fork' || 'merge' in command)) throw upgradePending();
   if (level < PROVENANCE_LEVEL && 'provenance' in command && command.provenance)
     return supported({ ...command, provenance: undefined }, level);
   if (command.kind !== 'write' || level < 2) return command;
-  const { kind, ns, operations, idempotency, fence, provenance } = command;
+  const { kind, ns, operations, idempotency, fence, provenance, merge } = command;
   const countsHistory = level < HISTORY_LEVEL ? undefined : true;
   const withCreatedAt = level < 3 ? undefined : true;
   return {
@@ -471,6 +474,7 @@ function supported(command: ClientCommand, level: number): ClientCommand {
     operations,
     idempotency,
     fence,
+    merge,
     provenance,
     budgetBytes: LIMITS.writeBytes,
     withCreatedAt,

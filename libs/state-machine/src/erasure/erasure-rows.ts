@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
 import type { ErasureFilter, ErasureStatus, LogIndex, NodeConfirmation, ReadOutcome } from '#contracts';
 import { readFieldIndexes } from '../fields/field-indexes';
+import { hasDraft } from '../forks/fork-rows';
 import { Table } from '../format';
 import { namespaceNameKey, namespacePrefix, prefixRange, tableRange } from '../keys';
 import { readNamespace } from '../namespaces';
@@ -136,6 +137,7 @@ export function dueErasure(
   const removing = all.find(({ phase }) => phase === 'objects') ?? all.find(({ phase }) => phase !== 'files');
   const isWaiting = ({ phase, deletedMs }: Erasure): boolean =>
     (phase === 'versions' && nowMs < deletedMs + WATCHERS_MS) ||
+    (phase === 'marks' && hasDraft(reader, ns)) ||
     // An index that is being built or dropped can still contain ids and values of deleted objects.
     (phase === 'marks' && readFieldIndexes(reader, number).some(({ state }) => state !== 'ready'));
   if (removing && !isWaiting(removing)) return removing;

@@ -1,6 +1,7 @@
 import type { PastMoment, ReadOutcome, ReadRequest, TimedPosition } from '#contracts';
 import { ChangeRow, decodeCommit } from '../change-row';
 import { readApplied } from '../counters';
+import { isEmpty, readOrigin } from '../forks/fork-rows';
 import { changeKey, commitKey, readCommitKey, readPosition } from '../keys';
 import { readNamespace } from '../namespaces';
 import { firstAvailable, newestChange } from '../read-changes';
@@ -34,8 +35,8 @@ export function resolveMoment(reader: StateReader, ns: string, moment: PastMomen
 
 /** Rejects a position unless all later changes are retained. At position 0, every namespace is empty. */
 export function refuseCompacted(reader: StateReader, ns: string, seq: number): RejectedRead | undefined {
-  const first = firstAvailable(reader, ns);
-  return seq === 0 || seq + 1 >= first || seq >= newestChange(reader, ns) ? undefined : compacted(first);
+  const compactedThrough = readNamespace(reader, ns)?.compactedThrough ?? 0;
+  return seq === 0 || seq >= compactedThrough ? undefined : compacted(firstAvailable(reader, ns));
 }
 
 function compacted(first: number): RejectedRead {
@@ -51,12 +52,15 @@ export function readTimeline(
   if (moment.kind === 'rejected') return moment;
   const changes = changesOf(reader, ns);
   const last = newestChange(reader, ns);
+  const namespace = readNamespace(reader, ns);
   const newest = changes(last, last) ?? { seq: last };
   return {
     kind: 'timeline',
     oldest: changes(firstAvailable(reader, ns), last) ?? newest,
     newest,
     at: { seq: moment.seq, tsMs: moment.timeMs || undefined },
+    isEmpty: namespace === undefined || isEmpty(reader, namespace),
+    origin: namespace && readOrigin(reader, namespace.number),
   };
 }
 

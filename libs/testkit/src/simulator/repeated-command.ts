@@ -69,7 +69,7 @@ export class RepeatedCommand {
   private mayRepeat(share: number): boolean {
     const { isStopped, random } = this.options;
     const { command } = this.request;
-    const isIdempotent = command.kind !== 'streams' && command.idempotency !== undefined;
+    const isIdempotent = 'idempotency' in command && command.idempotency !== undefined;
     if (!isIdempotent || this.tries >= MOST_TRIES || isStopped()) return false;
     return random.chance(share);
   }

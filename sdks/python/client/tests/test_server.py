@@ -40,6 +40,27 @@ def tasks(client: agentstate.Client, request: pytest.FixtureRequest) -> agentsta
     return client.namespace(f"agent://{request.node.originalname}/{request.node.callspec.id}")
 
 
+def test_forks(client: agentstate.Client, tasks: agentstate.Namespace) -> None:
+    first = tasks.put({"id": "a", "body": 1})
+    tasks.batch([{"op": "put", "id": "a", "body": 2}, {"op": "put", "id": "b"}])
+    then = first.commit_seq
+    assert tasks.list(at_seq=then).all() == tasks.query({"prefix": "a"}, at_seq=then).all() == [first]
+    assert tasks.count(at_seq=then) == 1
+    assert [(one.id, one.change) for one in tasks.diff(from_=then, page_size=1).all()] == [("a", "changed"), ("b", "added")]
+
+    fork = client.fork(tasks.name, f"{tasks.name}/retry", at_seq=then)
+    assert (fork.from_, fork.objects) == (tasks.name, 1)
+    assert client.timeline(fork.ns).oldest.commit_seq == fork.commit_seq
+    with pytest.raises(agentstate.NamespaceNotEmptyError):
+        tasks.fork(fork.ns)
+    client.put(fork.ns, {"id": "a", "body": 3})
+    with pytest.raises(agentstate.MergeConflictError) as failed:
+        tasks.merge(fork.ns)
+    assert failed.value.conflicts[0]["theirs"]["body"] == 3
+    assert client.merge(tasks.name, fork.ns, on_conflict="theirs").changed == 1
+    assert [one.id for one in client.diff(tasks.name, with_=fork.ns).all()] == ["b"]
+
+
 def test_writes(tasks: agentstate.Namespace) -> None:
     expected: agentstate.PutObject = {"id": "a", "type": "task", "body": {"n": 1, "old": True}, "tags": {"kind": "x"}}
     first = tasks.put(expected, if_none_match="*")

@@ -29,6 +29,8 @@ export interface ErasureReceipt {
   readonly nodes: readonly ErasedNode[];
   /** Kinds of places that may still have the data, such as `backups`. */
   readonly not_covered: readonly string[];
+  /** Up to 1,000 namespaces that were forked from this one. Each needs its own erasure. */
+  readonly forks: readonly string[];
 }
 
 /** A node's confirmation that its files are free of the erased data. */

@@ -9,7 +9,7 @@ export class AgentStateError extends Error {
   }
 }
 
-/** An object that both a namespace and its fork have changed. */
+/** An object that both a namespace and its fork have changed. Large versions have only `id`, `ns` and `commit_seq`. */
 export interface MergeConflict {
   /** The id of the object. */
   readonly id: string;

@@ -34,6 +34,9 @@ class ReceiptView {
 
   @ApiProperty({ type: [String], example: NOT_COVERED, description: 'Places that may still have the data' })
   not_covered!: readonly string[];
+
+  @ApiProperty({ type: [String], description: 'Up to 1,000 namespaces that were forked from this one' })
+  forks!: readonly string[];
 }
 
 export class ErasureView {
@@ -68,7 +71,7 @@ export class ErasureView {
   receipt?: ReceiptView;
 }
 
-export function viewOf(ns: string, erasure: ErasureStatus): ErasureView {
+export function viewOf(ns: string, erasure: ErasureStatus, forks: readonly string[]): ErasureView {
   const { id, state, provenance, startedMs, completedMs, objects, versions } = erasure;
   const nodes = wholeNodes(erasure.nodes);
   const waiting_for = nodes.filter(({ erasedMs }) => erasedMs === undefined).map(({ name }) => name);
@@ -91,6 +94,7 @@ export function viewOf(ns: string, erasure: ErasureStatus): ErasureView {
       erased_at: formatTime(erasedMs),
     })),
     not_covered: NOT_COVERED,
+    forks,
   };
   return { ...view, receipt };
 }

@@ -14,6 +14,7 @@ import { EngineWrites, refuseConditions } from '../engine-writes';
 import { Describe, NAMESPACE } from '../openapi';
 import { BODY_ERRORS, IDEMPOTENCY_HEADERS, readOptions } from '../parameters';
 import { FilterDto } from '../query/query.dto';
+import { PastReads } from '../time/past-reads';
 import { ErasureView, viewOf } from './erasure.view';
 
 /** A request waits this long for the removal of the rows, so that the client's next read usually finds none. */
@@ -101,7 +102,13 @@ export class ErasuresController {
     const { outcome, commitSeq } = await this.engine.read({ kind: 'erasure', ns, id }, readOptions({}));
     if (outcome.kind !== 'erasure') throw unknownErasure();
     reply.header('x-commit-seq', String(commitSeq));
-    return viewOf(ns, outcome.erasure);
+    const request = { kind: 'forks', ns, limit: LIMITS.pageRows } as const;
+    const { forks } = await new PastReads(this.engine).read(request, 'forks');
+    return viewOf(
+      ns,
+      outcome.erasure,
+      forks.map((fork) => fork.ns),
+    );
   }
 }
 

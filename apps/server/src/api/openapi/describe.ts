@@ -181,6 +181,16 @@ class ProblemView {
   @ApiProperty({ required: false, format: 'date-time', description: 'Only with lease_held and lease_lost' })
   expires_at?: string;
 
+  @ApiProperty({
+    required: false,
+    type: [Object],
+    description: 'Only with merge_conflict: id, base, ours, theirs',
+  })
+  conflicts?: readonly object[];
+
+  @ApiProperty({ required: false, type: 'integer', description: 'Only with merge_conflict' })
+  conflict_count?: number;
+
   @ApiProperty({ required: false, description: 'Only with region_not_allowed' })
   region?: string;
 

@@ -1,4 +1,4 @@
-import { Controller, Get, Inject, Query, Req, Res } from '@nestjs/common';
+import { Body, Controller, Get, Inject, Post, Query, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -7,11 +7,28 @@ import type { Engine } from '#replication';
 import { accessOf, Authorizer } from '../../auth';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
-import { GetParameters, momentOf, readOptions } from '../parameters';
+import {
+  BODY_ERRORS,
+  FENCE_HEADERS,
+  GetParameters,
+  IDEMPOTENCY_HEADERS,
+  momentOf,
+  readOptions,
+} from '../parameters';
 import { sendPage } from '../responses';
 import { readDiff } from './diff';
+import { ForksService } from './forks.service';
 import { PastReads } from './past-reads';
-import { DifferenceView, DiffParameters, type PositionView, TimelineView } from './time.dto';
+import {
+  DifferenceView,
+  DiffParameters,
+  ForkDto,
+  ForkView,
+  MergeDto,
+  MergeView,
+  type PositionView,
+  TimelineView,
+} from './time.dto';
 
 @ApiTags('time')
 @Controller('v1/:ns')
@@ -19,6 +36,7 @@ export class TimeController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     private readonly authorizer: Authorizer,
+    private readonly forks: ForksService,
   ) {}
 
   @Get('timeline')
@@ -31,8 +49,13 @@ export class TimeController {
   })
   async timeline(@Query() parameters: GetParameters, @Req() request: FastifyRequest): Promise<TimelineView> {
     const reads = new PastReads(this.engine, readOptions(parameters));
-    const { oldest, newest, at } = await reads.timeline(accessOf(request).ns, momentOf(parameters));
-    return { oldest: positionView(oldest), newest: positionView(newest), at: positionView(at) };
+    const { oldest, newest, at, origin } = await reads.timeline(accessOf(request).ns, momentOf(parameters));
+    return {
+      oldest: positionView(oldest),
+      newest: positionView(newest),
+      at: positionView(at),
+      forked_from: origin && { ns: origin.source.ns, at_seq: origin.source.seq, commit_seq: origin.seq },
+    };
   }
 
   @Get('diff')
@@ -54,6 +77,69 @@ export class TimeController {
     // `min_seq` is a position of one namespace, which the other may never reach.
     const reads = new PastReads(this.engine, readOptions(parameters.with === undefined ? parameters : {}));
     sendPage(reply, await readDiff(reads, access.ns, parameters));
+  }
+
+  @Post('fork')
+  @RouteConfig({ capability: 'GET', operation: 'fork' })
+  @Describe({
+    summary: 'Copy the namespace at one moment into a new, independent namespace',
+    status: 201,
+    response: ForkView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: [
+      ...BODY_ERRORS,
+      'namespace_not_empty',
+      'conflict',
+      'compacted',
+      'overloaded',
+      'storage_full',
+      'quota_exceeded',
+    ],
+  })
+  async fork(
+    @Body() body: ForkDto,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ): Promise<void> {
+    const { source, seq, copied } = await this.forks.fork(body, { request, reply });
+    const { objects, streams } = copied;
+    const fork: ForkView = {
+      ns: body.to,
+      from: source.ns,
+      at_seq: source.seq,
+      commit_seq: seq,
+      objects,
+      streams,
+    };
+    // Clients take the header as a position of the namespace in the path.
+    reply.code(201).header('x-commit-seq', String(source.seq)).send(fork);
+  }
+
+  @Post('merge')
+  @RouteConfig({ capability: 'PUT', operation: 'merge' })
+  @Describe({
+    summary: 'Apply the changes of a fork since its creation or last merge, at one commit position',
+    status: 200,
+    response: MergeView,
+    headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
+    errors: [
+      ...BODY_ERRORS,
+      'merge_conflict',
+      'compacted',
+      'fence_stale',
+      'idempotency_key_reused',
+      'overloaded',
+      'storage_full',
+      'quota_exceeded',
+    ],
+  })
+  async merge(
+    @Body() body: MergeDto,
+    @Req() request: FastifyRequest,
+    @Res() reply: FastifyReply,
+  ): Promise<void> {
+    const merged = await this.forks.merge(body, { request, reply });
+    reply.code(200).header('x-commit-seq', String(merged.commit_seq)).send(merged);
   }
 }
 

@@ -1,5 +1,5 @@
 import { ApiProperty } from '@nestjs/swagger';
-import { IsOptional } from 'class-validator';
+import { IsIn, IsOptional } from 'class-validator';
 import { NAMESPACE_PATTERN } from '#contracts';
 import { ObjectView } from '../objects/object.view';
 import { IdPageParameters, POSITION, PositionField, TimeField } from '../parameters';
@@ -58,6 +58,17 @@ export class PositionView {
   ts!: string | null;
 }
 
+class OriginView {
+  @ApiProperty({ example: 'agent://demo' })
+  ns!: string;
+
+  @ApiProperty({ type: 'integer', description: 'Commit position of the origin that was copied' })
+  at_seq!: number;
+
+  @ApiProperty({ type: 'integer', description: 'First commit position of the fork' })
+  commit_seq!: number;
+}
+
 export class TimelineView {
   @ApiProperty({ description: 'The first change at which the namespace can be read' })
   oldest!: PositionView;
@@ -67,4 +78,61 @@ export class TimelineView {
 
   @ApiProperty({ description: 'The requested moment, or the present' })
   at!: PositionView;
+
+  @ApiProperty({ required: false, description: 'Set if the namespace is a fork' })
+  forked_from?: OriginView;
+}
+
+export class ForkDto {
+  @ApiProperty({ description: 'Name of the new namespace', example: 'agent://retry' })
+  @Valid(namespaceError)
+  to!: string;
+
+  @PositionField('Commit position to copy; the present if omitted', POSITION)
+  at_seq?: number | null;
+
+  @TimeField('at_seq')
+  at?: string | null;
+}
+
+export class ForkView extends OriginView {
+  @ApiProperty({ description: 'The origin' })
+  from!: string;
+
+  @ApiProperty({ type: 'integer' })
+  objects!: number;
+
+  @ApiProperty({ type: 'integer' })
+  streams!: number;
+}
+
+const RESOLUTIONS = ['fail', 'ours', 'theirs'] as const;
+export type Resolution = (typeof RESOLUTIONS)[number];
+
+export class MergeDto {
+  @ApiProperty({ description: 'A fork of this namespace', example: 'agent://retry' })
+  @Valid(namespaceError)
+  from!: string;
+
+  @ApiProperty({ required: false, enum: RESOLUTIONS, default: 'fail', description: 'theirs is the fork' })
+  @IsOptional()
+  @IsIn(RESOLUTIONS, { message: `must be one of ${RESOLUTIONS.join(', ')}` })
+  on_conflict?: Resolution | null;
+}
+
+export class MergeView {
+  @ApiProperty({ type: 'integer', description: 'Commit position of all changes' })
+  commit_seq!: number;
+
+  @ApiProperty({ type: 'integer' })
+  added!: number;
+
+  @ApiProperty({ type: 'integer' })
+  changed!: number;
+
+  @ApiProperty({ type: 'integer' })
+  removed!: number;
+
+  @ApiProperty({ type: 'integer', description: 'Conflicts that on_conflict resolved' })
+  conflicts!: number;
 }

@@ -167,7 +167,10 @@ export class NamespaceMover {
     }
     const visited = document.visited.filter((one) => one !== target.group);
     const outside = visited.filter((one) => !this.areSiblings(one, target.group));
-    const erasing = [...document.erasing.filter((one) => one !== target.group), group, ...outside];
+    // The target of a fork usually has no rows. Erasing it would rewrite the files of the old group for every fork.
+    const isUnused = document.settings.inheritedFrom !== undefined && !readNamespace(target.store, ns);
+    const left = isUnused ? [] : [group];
+    const erasing = [...document.erasing.filter((one) => one !== target.group), ...left, ...outside];
     await this.options.writer.writeNamespace({
       ...document,
       group: target.group,

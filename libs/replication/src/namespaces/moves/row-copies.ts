@@ -92,6 +92,8 @@ export class RowCopies {
     const isOf =
       copy?.from === from &&
       copy.replica === replica &&
+      // A fork replaces all rows of an empty namespace.
+      copy.touched.number === readNamespace(replica.store, ns)?.number &&
       copy.request.generation === generation &&
       copy.request.attempt === attempt;
     if (!isOf || copy.isLost || !replica.ownership.mayRead(ns)) throw moved();

@@ -16,6 +16,7 @@ from pydantic_core import to_json
 from ._answers import Answer, Request
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
+from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Timeline
 from .models import (
     BatchResult,
     ClaimRecord,
@@ -45,6 +46,9 @@ _IDS_PER_REQUEST = 1000
 _VERSIONS: TypeAdapter[list[Version]] = TypeAdapter(list[Version])
 _HITS: TypeAdapter[list[SearchHit]] = TypeAdapter(list[SearchHit])
 _CLAIMS: TypeAdapter[list[ClaimRecord]] = TypeAdapter(list[ClaimRecord])
+_DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
+# Additional time for the response to a fork or merge, which may wait for others and copy much data.
+_COPY_SECONDS = 300.0
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
 
@@ -94,12 +98,7 @@ def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -
 
 def get(ns: str, id: str, options: GetOptions, session: Positions | None) -> Call[StoredObject]:
     """Reads the current version of an object, or an earlier one."""
-    search: dict[str, str] = {}
-    if "at_seq" in options:
-        search["at_seq"] = str(options["at_seq"])
-    if "at" in options:
-        search["at"] = moment_text(options["at"])
-    return _read(ns, "GET", _object_path(id), search, options, session, _model(StoredObject))
+    return _read(ns, "GET", _object_path(id), _at(options), options, session, _model(StoredObject))
 
 
 def id_parts(ids: Sequence[str], size: int = _IDS_PER_REQUEST) -> list[Sequence[str]]:
@@ -170,10 +169,10 @@ def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOption
 
 
 def list_page(
-    ns: str, prefix: str | None, limit: int, cursor: str | None, options: ReadOptions, session: Positions | None
+    ns: str, prefix: str | None, limit: int, cursor: str | None, options: GetOptions, session: Positions | None
 ) -> Call[Page[StoredObject]]:
     """Reads a page of objects in order of their ids."""
-    search = {"prefix": prefix} if prefix is not None else {}
+    search = _at(options) if prefix is None else {"prefix": prefix, **_at(options)}
     return _read(ns, "GET", "/objects", _paged(search, limit, cursor), options, session, _page(_OBJECTS))
 
 
@@ -186,14 +185,14 @@ def history_page(
 
 
 def query_page(
-    ns: str, query: Query, limit: int, cursor: str | None, options: ReadOptions, session: Positions | None
+    ns: str, query: Query, limit: int, cursor: str | None, options: GetOptions, session: Positions | None
 ) -> Call[Page[StoredObject]]:
     """Reads a page of the objects that match all conditions of a query."""
     content = {**query, "limit": limit, **({} if cursor is None else {"cursor": cursor})}
-    return _read(ns, "POST", "/query", {}, options, session, _page(_OBJECTS), content)
+    return _read(ns, "POST", "/query", _at(options), options, session, _page(_OBJECTS), content)
 
 
-def count(ns: str, filter: Filter, options: ReadOptions, session: Positions | None) -> Call[int]:
+def count(ns: str, filter: Filter, options: GetOptions, session: Positions | None) -> Call[int]:
     """Counts the objects that match a filter."""
 
     def parse(response: Answer) -> int:
@@ -203,7 +202,43 @@ def count(ns: str, filter: Filter, options: ReadOptions, session: Positions | No
         return int(total)
 
     content = {**filter, "count": True, "fields": [], "limit": 1}
-    return _read(ns, "POST", "/query", {}, options, session, parse, content)
+    return _read(ns, "POST", "/query", _at(options), options, session, parse, content)
+
+
+def timeline(ns: str, options: GetOptions, session: Positions | None) -> Call[Timeline]:
+    """Reads the oldest and the newest readable moment."""
+    return _read(ns, "GET", "/timeline", _at(options), options, session, _model(Timeline))
+
+
+def diff_page(
+    ns: str, limit: int, cursor: str | None, options: DiffOptions, session: Positions | None
+) -> Call[Page[Difference]]:
+    """Reads a page of the objects that differ between two moments or namespaces."""
+    search = {**_moment("from", options.get("from_")), **_moment("to", options.get("to"))}
+    if "with_" in options:
+        search["with"] = options["with_"]
+    if "prefix" in options:
+        search["prefix"] = options["prefix"]
+    return _read(ns, "GET", "/diff", _paged(search, limit, cursor), options, session, _page(_DIFFERENCES))
+
+
+def fork(ns: str, to: str, options: ForkOptions, session: Positions | None) -> Call[Fork]:
+    """Copies a namespace."""
+
+    def parse(response: Answer) -> Fork:
+        created: Fork = _model(Fork)(response)
+        if session is not None:
+            session.saw(to, created.commit_seq)
+        return created
+
+    content = {"to": to, "at_seq": options.get("at_seq"), **_moment("at", options.get("at"))}
+    return _waiting(_write(ns, "POST", "/fork", content, cast(WriteOptions, options), parse), _COPY_SECONDS)
+
+
+def merge(ns: str, from_: str, on_conflict: str | None, options: BatchOptions) -> Call[Merge]:
+    """Applies the changes of a fork."""
+    content = {"from": from_, "on_conflict": on_conflict}
+    return _waiting(_write(ns, "POST", "/merge", content, cast(WriteOptions, options), _model(Merge)), _COPY_SECONDS)
 
 
 def search_objects(ns: str, text: str | None, options: SearchOptions, session: Positions | None) -> Call[list[SearchHit]]:
@@ -279,7 +314,11 @@ def claim(ns: str, options: ClaimOptions) -> Call[list[ClaimRecord]]:
         _as_write(options),
         lambda response: [] if response.status == 204 else parse(response).items,
     )
-    return replace(call, request=call.request._replace(wait=float(wait)))
+    return _waiting(call, float(wait))
+
+
+def _waiting(call: Call[Result], seconds: float) -> Call[Result]:
+    return replace(call, request=call.request._replace(wait=seconds))
 
 
 def ttl_of(options: LeaseOptions | ClaimOptions) -> float:
@@ -381,6 +420,16 @@ def _write_headers(options: WriteOptions) -> dict[str, str]:
         headers["if-resource"] = lease.key
         headers["if-fence"] = str(lease.token)
     return headers
+
+
+def _at(options: GetOptions) -> dict[str, str]:
+    return {**_moment("at", options.get("at_seq")), **_moment("at", options.get("at"))}
+
+
+def _moment(name: str, moment: int | datetime | str | None) -> dict[str, str]:
+    if moment is None:
+        return {}
+    return {f"{name}_seq": str(moment)} if isinstance(moment, int) else {name: moment_text(moment)}
 
 
 def moment_text(moment: datetime | str) -> str:

@@ -18,6 +18,7 @@ from ._async_transport import AsyncTransport
 from ._calls import Page, Positions
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
+from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
 from .lease import AsyncClaimed, AsyncLease, acquire_async, claim_async
 from .mirror import AsyncMirror
 from .models import (
@@ -44,8 +45,10 @@ from .options import (
     GetOptions,
     LeaseOptions,
     ListOptions,
+    NamespacesOptions,
     PageOptions,
     PrefixOptions,
+    QueryOptions,
     ReadOptions,
     Retry,
     Token,
@@ -154,7 +157,7 @@ class AsyncNamespace:
             options["vector"] = await self._embedder.vector_of_async(text)
         return await self._transport.run(_calls.search_objects(self.name, text, options, self._transport.session))
 
-    async def count(self, filter: Filter | None = None, **options: Unpack[ReadOptions]) -> int:
+    async def count(self, filter: Filter | None = None, **options: Unpack[GetOptions]) -> int:
         """Returns the number of objects that match a filter."""
         return await self._transport.run(_calls.count(self.name, filter or {}, options, self._transport.session))
 
@@ -175,7 +178,7 @@ class AsyncNamespace:
 
         return AsyncPages(fetch, options)
 
-    def query(self, query: Query, **options: Unpack[PageOptions]) -> AsyncPages[StoredObject]:
+    def query(self, query: Query, **options: Unpack[QueryOptions]) -> AsyncPages[StoredObject]:
         """Returns the objects that match all conditions of a query."""
 
         def fetch(limit: int, cursor: str | None) -> Awaitable[Page[StoredObject]]:
@@ -202,6 +205,26 @@ class AsyncNamespace:
             return self._transport.run(_calls.history_page(self.name, id, limit, cursor, options, self._transport.session))
 
         return AsyncPages(fetch, options)
+
+    async def timeline(self, **options: Unpack[GetOptions]) -> Timeline:
+        """Returns the oldest and the newest moment that can be read, and the origin of a fork."""
+        return await self._transport.run(_calls.timeline(self.name, options, self._transport.session))
+
+    def diff(self, **options: Unpack[DiffOptions]) -> AsyncPages[Difference]:
+        """Lists the objects that differ between two moments, or between this namespace and another."""
+
+        def fetch(limit: int, cursor: str | None) -> Awaitable[Page[Difference]]:
+            return self._transport.run(_calls.diff_page(self.name, limit, cursor, options, self._transport.session))
+
+        return AsyncPages(fetch, options)
+
+    async def fork(self, to: str, **options: Unpack[ForkOptions]) -> Fork:
+        """Copies this namespace, as it is now or was at a moment, into the empty namespace ``to``."""
+        return await self._transport.run(_calls.fork(self.name, to, options, self._transport.session))
+
+    async def merge(self, from_: str, **options: Unpack[MergeOptions]) -> Merge:
+        """Applies the changes of a fork since its creation or last merge. Raises ``MergeConflictError`` on conflicts."""
+        return await self._transport.run(_calls.merge(self.name, from_, options.get("on_conflict"), self._fenced(options)))
 
     def watch(self, **options: Unpack[WatchOptions]) -> AsyncWatch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""
@@ -389,7 +412,7 @@ class AsyncClient:
         """
         await self._transport.run(_calls.configure_search(ns, text, vector))
 
-    async def count(self, ns: str, filter: Filter | None = None, **options: Unpack[ReadOptions]) -> int:
+    async def count(self, ns: str, filter: Filter | None = None, **options: Unpack[GetOptions]) -> int:
         """Returns the number of objects that match a filter."""
         return await self.namespace(ns).count(filter, **options)
 
@@ -397,7 +420,7 @@ class AsyncClient:
         """Lists the distinct next segments of ids: the text between ``prefix`` and the next ``delimiter``."""
         return self.namespace(ns).prefixes(**options)
 
-    def namespaces(self, **options: Unpack[ListOptions]) -> AsyncPages[NamespaceTotals]:
+    def namespaces(self, **options: Unpack[NamespacesOptions]) -> AsyncPages[NamespaceTotals]:
         """Lists the namespaces with objects that the token may read, by name."""
 
         async def fetch(limit: int, cursor: str | None) -> Page[NamespaceTotals]:
@@ -417,13 +440,29 @@ class AsyncClient:
         """Lists objects in order of their ids."""
         return self.namespace(ns).list(**options)
 
-    def query(self, ns: str, query: Query, **options: Unpack[PageOptions]) -> AsyncPages[StoredObject]:
+    def query(self, ns: str, query: Query, **options: Unpack[QueryOptions]) -> AsyncPages[StoredObject]:
         """Returns the objects that match all conditions of a query."""
         return self.namespace(ns).query(query, **options)
 
     def history(self, ns: str, id: str, **options: Unpack[PageOptions]) -> AsyncPages[Version]:
         """Lists the versions of an object, newest first."""
         return self.namespace(ns).history(id, **options)
+
+    async def timeline(self, ns: str, **options: Unpack[GetOptions]) -> Timeline:
+        """Returns the oldest and the newest moment that can be read, and the origin of a fork."""
+        return await self.namespace(ns).timeline(**options)
+
+    def diff(self, ns: str, **options: Unpack[DiffOptions]) -> AsyncPages[Difference]:
+        """Lists the objects that differ between two moments or namespaces."""
+        return self.namespace(ns).diff(**options)
+
+    async def fork(self, ns: str, to: str, **options: Unpack[ForkOptions]) -> Fork:
+        """Copies a namespace at one moment into the empty namespace ``to``."""
+        return await self.namespace(ns).fork(to, **options)
+
+    async def merge(self, ns: str, from_: str, **options: Unpack[MergeOptions]) -> Merge:
+        """Applies the changes of the fork ``from_`` to its origin ``ns``."""
+        return await self.namespace(ns).merge(from_, **options)
 
     def watch(self, ns: str, **options: Unpack[WatchOptions]) -> AsyncWatch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""

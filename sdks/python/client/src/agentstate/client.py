@@ -19,6 +19,7 @@ from ._transport import Transport
 from ._calls import Page, Positions
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
+from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
 from .lease import Claimed, Lease, acquire, claim
 from .mirror import Mirror
 from .models import (
@@ -45,8 +46,10 @@ from .options import (
     GetOptions,
     LeaseOptions,
     ListOptions,
+    NamespacesOptions,
     PageOptions,
     PrefixOptions,
+    QueryOptions,
     ReadOptions,
     Retry,
     Token,
@@ -155,7 +158,7 @@ class Namespace:
             options["vector"] = self._embedder.vector_of(text)
         return self._transport.run(_calls.search_objects(self.name, text, options, self._transport.session))
 
-    def count(self, filter: Filter | None = None, **options: Unpack[ReadOptions]) -> int:
+    def count(self, filter: Filter | None = None, **options: Unpack[GetOptions]) -> int:
         """Returns the number of objects that match a filter."""
         return self._transport.run(_calls.count(self.name, filter or {}, options, self._transport.session))
 
@@ -176,7 +179,7 @@ class Namespace:
 
         return Pages(fetch, options)
 
-    def query(self, query: Query, **options: Unpack[PageOptions]) -> Pages[StoredObject]:
+    def query(self, query: Query, **options: Unpack[QueryOptions]) -> Pages[StoredObject]:
         """Returns the objects that match all conditions of a query."""
 
         def fetch(limit: int, cursor: str | None) -> Page[StoredObject]:
@@ -203,6 +206,26 @@ class Namespace:
             return self._transport.run(_calls.history_page(self.name, id, limit, cursor, options, self._transport.session))
 
         return Pages(fetch, options)
+
+    def timeline(self, **options: Unpack[GetOptions]) -> Timeline:
+        """Returns the oldest and the newest moment that can be read, and the origin of a fork."""
+        return self._transport.run(_calls.timeline(self.name, options, self._transport.session))
+
+    def diff(self, **options: Unpack[DiffOptions]) -> Pages[Difference]:
+        """Lists the objects that differ between two moments, or between this namespace and another."""
+
+        def fetch(limit: int, cursor: str | None) -> Page[Difference]:
+            return self._transport.run(_calls.diff_page(self.name, limit, cursor, options, self._transport.session))
+
+        return Pages(fetch, options)
+
+    def fork(self, to: str, **options: Unpack[ForkOptions]) -> Fork:
+        """Copies this namespace, as it is now or was at a moment, into the empty namespace ``to``."""
+        return self._transport.run(_calls.fork(self.name, to, options, self._transport.session))
+
+    def merge(self, from_: str, **options: Unpack[MergeOptions]) -> Merge:
+        """Applies the changes of a fork since its creation or last merge. Raises ``MergeConflictError`` on conflicts."""
+        return self._transport.run(_calls.merge(self.name, from_, options.get("on_conflict"), self._fenced(options)))
 
     def watch(self, **options: Unpack[WatchOptions]) -> Watch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""
@@ -385,7 +408,7 @@ class Client:
         """
         self._transport.run(_calls.configure_search(ns, text, vector))
 
-    def count(self, ns: str, filter: Filter | None = None, **options: Unpack[ReadOptions]) -> int:
+    def count(self, ns: str, filter: Filter | None = None, **options: Unpack[GetOptions]) -> int:
         """Returns the number of objects that match a filter."""
         return self.namespace(ns).count(filter, **options)
 
@@ -393,7 +416,7 @@ class Client:
         """Lists the distinct next segments of ids: the text between ``prefix`` and the next ``delimiter``."""
         return self.namespace(ns).prefixes(**options)
 
-    def namespaces(self, **options: Unpack[ListOptions]) -> Pages[NamespaceTotals]:
+    def namespaces(self, **options: Unpack[NamespacesOptions]) -> Pages[NamespaceTotals]:
         """Lists the namespaces with objects that the token may read, by name."""
 
         def fetch(limit: int, cursor: str | None) -> Page[NamespaceTotals]:
@@ -413,13 +436,29 @@ class Client:
         """Lists objects in order of their ids."""
         return self.namespace(ns).list(**options)
 
-    def query(self, ns: str, query: Query, **options: Unpack[PageOptions]) -> Pages[StoredObject]:
+    def query(self, ns: str, query: Query, **options: Unpack[QueryOptions]) -> Pages[StoredObject]:
         """Returns the objects that match all conditions of a query."""
         return self.namespace(ns).query(query, **options)
 
     def history(self, ns: str, id: str, **options: Unpack[PageOptions]) -> Pages[Version]:
         """Lists the versions of an object, newest first."""
         return self.namespace(ns).history(id, **options)
+
+    def timeline(self, ns: str, **options: Unpack[GetOptions]) -> Timeline:
+        """Returns the oldest and the newest moment that can be read, and the origin of a fork."""
+        return self.namespace(ns).timeline(**options)
+
+    def diff(self, ns: str, **options: Unpack[DiffOptions]) -> Pages[Difference]:
+        """Lists the objects that differ between two moments or namespaces."""
+        return self.namespace(ns).diff(**options)
+
+    def fork(self, ns: str, to: str, **options: Unpack[ForkOptions]) -> Fork:
+        """Copies a namespace at one moment into the empty namespace ``to``."""
+        return self.namespace(ns).fork(to, **options)
+
+    def merge(self, ns: str, from_: str, **options: Unpack[MergeOptions]) -> Merge:
+        """Applies the changes of the fork ``from_`` to its origin ``ns``."""
+        return self.namespace(ns).merge(from_, **options)
 
     def watch(self, ns: str, **options: Unpack[WatchOptions]) -> Watch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""

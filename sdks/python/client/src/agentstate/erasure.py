@@ -25,6 +25,8 @@ class ErasureReceipt(WireModel):
     """Every node of the cluster."""
     not_covered: list[str]
     """Kinds of places that may still have the data, such as ``backups``."""
+    forks: list[str] = []
+    """Up to 1,000 namespaces that were forked from this one. Each needs its own erasure."""
 
 
 class Erasure(_Change):

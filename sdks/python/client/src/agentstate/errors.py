@@ -69,6 +69,19 @@ class LeaseLostError(ConflictError):
     """409 ``lease_lost``: the lease expired or was taken over."""
 
 
+class NamespaceNotEmptyError(ConflictError):
+    """409 ``namespace_not_empty``: the target of a fork has objects, streams or leases."""
+
+
+class MergeConflictError(ConflictError):
+    """409 ``merge_conflict``: both sides changed the same objects. The merge changed nothing."""
+
+    @property
+    def conflicts(self) -> list[dict[str, Any]]:
+        """The first conflicts, each with ``id`` and the versions ``base``, ``ours`` and ``theirs``."""
+        return list(self.problem.get("conflicts", []))
+
+
 class CompactedError(ApiError):
     """410: compaction has removed the requested part of the history; or the stream was deleted, but has forks."""
 
@@ -170,6 +183,8 @@ _BY_CODE: dict[str, type[ApiError]] = {
     "fence_stale": FenceStaleError,
     "lease_held": LeaseHeldError,
     "lease_lost": LeaseLostError,
+    "merge_conflict": MergeConflictError,
+    "namespace_not_empty": NamespaceNotEmptyError,
 }
 _BY_STATUS: dict[int, type[ApiError]] = {
     400: InvalidRequestError,

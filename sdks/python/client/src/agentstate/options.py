@@ -86,12 +86,12 @@ class ReadOptions(CallOptions, total=False):
 
 
 class GetOptions(ReadOptions, total=False):
-    """Options of ``get``. To read an earlier version, set a commit position or a time."""
+    """Options of ``get`` and ``count``. To read the past, set a commit position or a time."""
 
     at_seq: int
-    """Returns the version that was current at this commit position."""
+    """Selects the state at this commit position."""
     at: datetime | str
-    """Returns the version that was current at this time: a ``datetime`` or an RFC 3339 string."""
+    """Selects the state at this time: a ``datetime`` or an RFC 3339 string."""
 
 
 class PageOptions(ReadOptions, total=False):
@@ -105,7 +105,18 @@ class PageOptions(ReadOptions, total=False):
     """Starts at this cursor: the ``next_cursor`` of an earlier page."""
 
 
-class ListOptions(PageOptions, total=False):
+class QueryOptions(PageOptions, GetOptions, total=False):
+    """Options of ``query``."""
+
+
+class NamespacesOptions(PageOptions, total=False):
+    """Options of ``namespaces``."""
+
+    prefix: str
+    """The prefix of the names."""
+
+
+class ListOptions(QueryOptions, total=False):
     """Options of ``list``."""
 
     prefix: str

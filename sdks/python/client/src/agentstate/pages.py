@@ -62,7 +62,7 @@ class Pages(Generic[Item]):
 
     def first(self) -> Item | None:
         """Returns the first item, or ``None`` if there is none."""
-        return next(iter(self._fetch(1, self._options.get("cursor")).items), None)
+        return next(iter(Pages(self._fetch, {**self._options, "limit": 1})), None)
 
 
 class AsyncPages(Generic[Item]):
@@ -96,4 +96,4 @@ class AsyncPages(Generic[Item]):
 
     async def first(self) -> Item | None:
         """Returns the first item, or ``None`` if there is none."""
-        return next(iter((await self._fetch(1, self._options.get("cursor"))).items), None)
+        return next(iter(await AsyncPages(self._fetch, {**self._options, "limit": 1}).all()), None)

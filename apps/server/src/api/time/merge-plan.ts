@@ -1,0 +1,191 @@
+import { decodeUtf8 } from '#codec';
+import {
+  type CommitSeq,
+  type ErrorExtras,
+  LIMITS,
+  type MergeMark,
+  type Operation,
+  StateError,
+  type Tags,
+} from '#contracts';
+import { fieldsOf, hasSameContent, NO_OBJECT } from '#state-machine';
+import { invalidField } from '../../http/errors';
+import type { Difference, PastReads } from './past-reads';
+import type { Resolution } from './time.dto';
+
+/** Bytes of complete objects in the error. Further versions have only `id`, `ns` and `commit_seq`. */
+const LISTED_BYTES = 262_144;
+
+interface MergeRequest {
+  readonly ns: string;
+  readonly from: string;
+  readonly onConflict: Resolution;
+  /** Maximum size of a body that the client may write. */
+  readonly bodyLimitBytes: number;
+}
+
+/**
+ * Plans a three-way merge. The base is the fork itself at its creation or last merge, so only the fork needs its history.
+ * The operations are conditional on the versions that were compared.
+ */
+export async function planMerge(
+  reads: PastReads,
+  request: MergeRequest,
+): Promise<{ readonly operations: readonly Operation[]; readonly merge: MergeMark }> {
+  const { ns, from } = request;
+  // Read first, so that the fork's position is not older than its last merge.
+  const [link] = (await reads.read({ kind: 'forks', ns, from, limit: 1 }, 'forks')).forks;
+  const { origin, newest } = await reads.timeline(from);
+  if (origin?.source.ns !== ns || link?.ns !== from)
+    throw invalidField(
+      'from',
+      'is not a fork of this namespace; send the request to the namespace that was forked',
+    );
+  const range = {
+    ns: from,
+    fromSeq: Math.max(origin.seq, link.mergedSeq),
+    toSeq: newest.seq,
+    limit: LIMITS.objectsByIds,
+  };
+  const plan = new MergePlan(request);
+  let after: string | undefined;
+  do {
+    const { found, next } = await reads.differences({ ...range, after }).catch(explainCompacted);
+    await compareAll(
+      reads,
+      plan,
+      found.filter((change) => !isExpiry(change)),
+    );
+    after = next;
+  } while (after !== undefined);
+  const { operations, counts, conflicts } = plan;
+  if (conflicts.length === 0) return { operations, merge: { link, seq: newest.seq, counts } };
+  throw new StateError(
+    'merge_conflict',
+    `Both namespaces changed the same objects (${counts.conflicts}); nothing was merged. Make them equal, or set on_conflict to ours or theirs.`,
+    { conflicts, conflict_count: counts.conflicts },
+  );
+}
+
+function explainCompacted(error: unknown): never {
+  if (!(error instanceof StateError) || error.code !== 'compacted') throw error;
+  const detail =
+    'The history of the fork no longer has all its unmerged changes. Compare both with diff, and write the objects.';
+  throw new StateError('compacted', detail, error.extras);
+}
+
+/** An expiry is not a change of the fork: the origin may have renewed the object. */
+function isExpiry({ before, after }: Difference): boolean {
+  return after.length === 0 && Date.parse(headOf(before).expires_at ?? '') <= Date.now();
+}
+
+/** Reads the origin's versions, in halves if they exceed a page. */
+async function compareAll(reads: PastReads, plan: MergePlan, changes: readonly Difference[]): Promise<void> {
+  const request = { kind: 'objects', ns: plan.request.ns, ids: changes.map(({ id }) => id) } as const;
+  const page = await reads.read(request, 'page').catch((error: unknown) => {
+    if (!(error instanceof StateError) || error.code !== 'payload_too_large' || changes.length < 2)
+      throw error;
+  });
+  if (!page) {
+    const middle = Math.ceil(changes.length / 2);
+    await compareAll(reads, plan, changes.slice(0, middle));
+    return compareAll(reads, plan, changes.slice(middle));
+  }
+  for (const [at, change] of changes.entries()) {
+    const ours = page.objects[at];
+    plan.compare(change, ours && ours.length > 'null'.length ? ours : NO_OBJECT);
+  }
+}
+
+class MergePlan {
+  readonly operations: Operation[] = [];
+  readonly counts = { added: 0, changed: 0, removed: 0, conflicts: 0 };
+  /** Only with `fail`. */
+  readonly conflicts: NonNullable<ErrorExtras['conflicts']>[number][] = [];
+  private contentBytes = 0;
+  private listedBytes = 0;
+
+  constructor(readonly request: MergeRequest) {}
+
+  compare({ id, before: base, after: theirs }: Difference, ours: Uint8Array): void {
+    if (hasSameContent(ours, theirs)) return;
+    const { onConflict } = this.request;
+    const isConflict = !hasSameContent(ours, base);
+    if (isConflict) this.counts.conflicts += 1;
+    if (isConflict && onConflict === 'fail' && this.conflicts.length < LIMITS.listedConflicts)
+      this.conflicts.push({
+        id,
+        base: this.listed(base),
+        ours: this.listed(ours),
+        theirs: this.listed(theirs),
+      });
+    if (isConflict && onConflict !== 'theirs') return;
+    const operation = theirs.length === 0 ? ({ op: 'delete', id } as const) : this.putOf(id, theirs);
+    // With `theirs`, every version is replaced, so a busy object can't delay the merge.
+    const ifMatch = onConflict === 'theirs' ? undefined : headOf(ours).commit_seq;
+    this.operations.push({ ifMatch, ifNoneMatch: ours.length === 0, ...operation });
+    this.counts[theirs.length === 0 ? 'removed' : ours.length === 0 ? 'added' : 'changed'] += 1;
+    if (this.operations.length > LIMITS.mergedChanges || this.contentBytes > LIMITS.writeBytes) {
+      const detail = `A merge applies at most ${LIMITS.mergedChanges} changes and ${LIMITS.writeBytes} bytes. Write some of the objects from diff yourself, then merge the rest.`;
+      throw new StateError('payload_too_large', detail, { limit_bytes: LIMITS.writeBytes });
+    }
+  }
+
+  private putOf(id: string, json: Uint8Array): Operation {
+    const { bodyLimitBytes } = this.request;
+    const body = fieldsOf(json).get('body') ?? NO_OBJECT;
+    if (body.length > bodyLimitBytes) {
+      const detail = `The body of ${JSON.stringify(id)} is too large for this namespace or token. Reduce it in the fork.`;
+      throw new StateError('payload_too_large', detail, { limit_bytes: bodyLimitBytes });
+    }
+    const {
+      type = '',
+      tags = {},
+      parents = [],
+      attempts = 0,
+      ttl_seconds: ttlSeconds,
+      not_before: due,
+    } = headOf(json);
+    this.contentBytes += body.length + JSON.stringify([id, type, tags, parents]).length;
+    const notBeforeMs = due === undefined ? undefined : Date.parse(due);
+    return {
+      op: 'put',
+      id,
+      type,
+      bodyJson: decodeUtf8(body),
+      tags,
+      parents,
+      attempts,
+      ttlSeconds,
+      notBeforeMs,
+    };
+  }
+
+  private listed(json: Uint8Array): unknown {
+    if (json.length === 0) return null;
+    if (this.listedBytes + json.length > LISTED_BYTES) {
+      const { id, ns, commit_seq } = headOf(json);
+      return { id, ns, commit_seq };
+    }
+    this.listedBytes += json.length;
+    return JSON.parse(decodeUtf8(json));
+  }
+}
+
+interface ObjectHead {
+  readonly id?: string;
+  readonly ns?: string;
+  readonly type?: string;
+  readonly tags?: Tags;
+  readonly parents?: readonly string[];
+  readonly ttl_seconds?: number;
+  readonly expires_at?: string;
+  readonly not_before?: string;
+  readonly attempts?: number;
+  readonly commit_seq?: CommitSeq;
+}
+
+/** An object that doesn't exist has no fields. */
+function headOf(json: Uint8Array): ObjectHead {
+  return json.length === 0 ? {} : (JSON.parse(decodeUtf8(json)) as ObjectHead);
+}

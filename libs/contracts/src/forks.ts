@@ -1,0 +1,86 @@
+/**
+ * One step of a fork (docs/adr/0110-forks.md). The copy is built as a draft, which no request can address, in the group
+ * of its target `ns`. Every step can be repeated.
+ */
+export interface ForkCommand {
+  readonly kind: 'fork';
+  readonly ns: string;
+  readonly step: ForkStep;
+  /** With `add`: a page of a {@link CopyRequest}. */
+  readonly entries: readonly Uint8Array[];
+}
+
+export type ForkStep =
+  /** Records the name of a fork in its origin, which is the `ns` of this step. */
+  | { readonly action: 'link'; readonly fork: string }
+  | {
+      readonly action: 'begin';
+      readonly id: string;
+      readonly source: ForkSource;
+      readonly indexes: readonly string[];
+    }
+  /** Pieces are numbered from 0. */
+  | { readonly action: 'add'; readonly draft: DraftName; readonly piece: number }
+  /** `replacedSeq` is the target's last change when the request was authorized to replace its history. */
+  | {
+      readonly action: 'finish';
+      readonly draft: DraftName;
+      readonly request: string;
+      readonly replacedSeq: number;
+    };
+
+/** The number of a draft is only unique within a group, and the target may move. The id is random. */
+export interface DraftName {
+  readonly number: number;
+  readonly id: string;
+}
+
+/** A namespace at a commit position. */
+export interface ForkSource {
+  readonly ns: string;
+  readonly seq: number;
+}
+
+/** `bytes` counts the JSON of objects and the data of streams. */
+export interface CopiedTotals {
+  readonly objects: number;
+  readonly streams: number;
+  readonly bytes: number;
+}
+
+/** The record of a completed fork, stored in the fork. */
+export interface NamespaceOrigin {
+  readonly source: ForkSource;
+  /** The first commit position of the fork. */
+  readonly seq: number;
+  readonly copied: CopiedTotals;
+  /** Identifies the client's request, so that a retry finds its result. */
+  readonly request: string;
+}
+
+/** The record of a fork in its origin. `mergedSeq` is the fork's position at its last merge, or 0. */
+export interface ForkLink {
+  readonly ns: string;
+  readonly mergedSeq: number;
+}
+
+/** Makes a write the merge of a fork: it applies only if `link` is still current, and advances it to `seq`. */
+export interface MergeMark {
+  readonly link: ForkLink;
+  readonly seq: number;
+  /** Part of the outcome, so that a retry returns it too. */
+  readonly counts: MergeCounts;
+}
+
+export type MergeCounts = Readonly<Record<'added' | 'changed' | 'removed' | 'conflicts', number>>;
+
+export type ForkResult =
+  | { readonly kind: 'draft'; readonly number: number; readonly copied: CopiedTotals }
+  | { readonly kind: 'forked'; readonly origin: NamespaceOrigin }
+  | { readonly kind: 'merged'; readonly counts: MergeCounts };
+
+/** A page of entries for a draft: first the objects at the position, then the streams. */
+export interface CopyRequest extends ForkSource {
+  readonly kind: 'copy';
+  readonly cursor?: string;
+}

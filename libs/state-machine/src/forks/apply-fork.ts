@@ -1,0 +1,153 @@
+import type { CommandView } from '#codec';
+import type { Applied, CommitSeq, DraftName, ForkCommand, ForkResult, ForkStep, MergeMark } from '#contracts';
+import { checkFence } from '../apply-write';
+import { type BatchState, emptyNamespace, type OpenNamespace } from '../batch-state';
+import { encodeStreamsChange } from '../change-row';
+import { type FieldIndex, newFieldIndex } from '../fields/field-indexes';
+import { Table } from '../format';
+import { changeKey, namespacePrefix } from '../keys';
+import { parseSingularPath } from '../query/singular-path';
+import { rejected, unchanged } from '../rejection';
+import { addEntry } from './copy';
+import { storeDraft } from './drafts';
+import {
+  encodeForkRow,
+  isEmpty,
+  linkKey,
+  readDraft,
+  readMergedSeq,
+  readOrigin,
+  type UnfinishedFork,
+} from './fork-rows';
+
+/** A draft without a step for this long is discarded: the node that built it has failed. */
+const DRAFT_MS = 60_000;
+
+export function applyFork(state: BatchState, { ns, step, entries }: ForkCommand, tsMs: number): Applied {
+  const { counters, rows } = state;
+  const keep = (number: number, fork: UnfinishedFork): Applied => {
+    storeDraft(state, number, { dueMs: tsMs + DRAFT_MS, ns, fork });
+    return done(state, { kind: 'draft', number, copied: fork.copied });
+  };
+  switch (step.action) {
+    case 'link': {
+      const key = linkKey((state.namespace(ns) ?? state.createNamespace(ns)).number, step.fork);
+      if (!rows.get(key)) rows.put(key, encodeForkRow(0));
+      return done(state);
+    }
+    case 'begin': {
+      const { id, source, indexes } = step;
+      const copied = { objects: 0, streams: 0, bytes: 0 };
+      const fork = { id, source, indexes, beganMs: tsMs, pieces: 0, copied, objectBytes: 0 };
+      return keep(counters.nextNamespace++, fork);
+    }
+    case 'add': {
+      const { number } = step.draft;
+      const fork = unfinished(state, step.draft);
+      if (!fork || step.piece > fork.pieces) return interrupted();
+      if (step.piece < fork.pieces) return keep(number, fork);
+      const { streams, bytes } = fork.copied;
+      const draft = { ns: namespaceOf(ns, number, fork), streams, streamBytes: bytes - fork.objectBytes };
+      for (const entry of entries) addEntry(state, draft, entry, tsMs);
+      const { objects, bytes: objectBytes } = draft.ns;
+      const copied = { objects, streams: draft.streams, bytes: objectBytes + draft.streamBytes };
+      return keep(number, { ...fork, pieces: fork.pieces + 1, copied, objectBytes });
+    }
+    case 'finish':
+      return finish(state, ns, step, tsMs);
+  }
+}
+
+/** Gives the target's name to the draft. Earlier rows of the target become a discarded draft. */
+function finish(
+  state: BatchState,
+  name: string,
+  step: Extract<ForkStep, { action: 'finish' }>,
+  tsMs: number,
+): Applied {
+  const { counters, rows } = state;
+  const replaced = state.namespace(name);
+  const known = replaced && readOrigin(rows, replaced.number);
+  if (known?.request === step.request) return done(state, { kind: 'forked', origin: known });
+  const fork = unfinished(state, step.draft);
+  if (!fork) return interrupted();
+  if (replaced) {
+    if (replaced.commitSeq !== step.replacedSeq || !isEmpty(rows, replaced))
+      return rejected('namespace_not_empty', 'the target was written during the fork; choose another name');
+    state.setFieldIndexes(replaced, []);
+    state.dropNamespace(replaced);
+    storeDraft(state, replaced.number, { dueMs: tsMs + 1, ns: name });
+  }
+  const ns = state.nameNamespace(namespaceOf(name, step.draft.number, fork));
+  state.setFieldIndexes(ns, state.fieldIndexes(ns));
+  storeDraft(state, ns.number, undefined);
+  // Expire commands have skipped the rows of the draft.
+  counters.expiryFromMs = Math.min(counters.expiryFromMs, fork.beganMs);
+  // The copy counts as a compacted change above all copied versions. An empty change follows it, by which watches,
+  // feeds and search indexes of the target detect the gap and read the namespace again.
+  const prevCommitSeq = (Math.max(counters.commitSeq, fork.source.seq) + 1) as CommitSeq;
+  const seq = (prevCommitSeq + 1) as CommitSeq;
+  ns.compactedThrough = ns.trimmedThrough = prevCommitSeq;
+  ns.historyBytes = 0;
+  rows.put(changeKey(ns.number, seq, 0), encodeStreamsChange({ tsMs, prevCommitSeq }, []));
+  state.commit(ns, seq, tsMs, 1);
+  const origin = { source: fork.source, seq, copied: fork.copied, request: step.request };
+  rows.put(namespacePrefix(Table.origins, ns.number), encodeForkRow(origin));
+  const changes = [{ ns: name, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams: [] }];
+  return { ...done(state, { kind: 'forked', origin }), changes };
+}
+
+/**
+ * Applies the write of a merge, and records how far the fork is merged. If another write came first, it changes nothing
+ * and has no results. That outcome gets no idempotency record, so the sender can compare again.
+ */
+export function applyMerge(
+  state: BatchState,
+  view: Extract<CommandView, { kind: 'write' }>,
+  { link, seq, counts }: MergeMark,
+  write: () => Applied,
+): Applied {
+  const ns = state.namespace(view.ns)?.number;
+  if (ns === undefined || readMergedSeq(state.rows, ns, link.ns) !== link.mergedSeq) return done(state);
+  const applied =
+    view.operations.length > 0
+      ? write()
+      : (checkFence(state, view, ns, state.counters.lastTsMs) ?? done(state));
+  const { outcome, changes } = applied;
+  if (outcome.kind === 'rejected')
+    return outcome.code === 'precondition_failed' || outcome.code === 'not_found' ? done(state) : applied;
+  state.rows.put(linkKey(ns, link.ns), encodeForkRow(seq));
+  return { ...done(state, { kind: 'merged', counts }), changes };
+}
+
+function unfinished({ rows }: BatchState, { number, id }: DraftName): UnfinishedFork | undefined {
+  const fork = readDraft(rows, number)?.fork;
+  return fork?.id === id ? fork : undefined;
+}
+
+function namespaceOf(name: string, number: number, fork: UnfinishedFork): OpenNamespace {
+  const fieldIndexes: FieldIndex[] = [];
+  for (const text of fork.indexes) {
+    const parsed = parseSingularPath(text);
+    if (parsed.kind === 'path')
+      fieldIndexes.push(newFieldIndex(fieldIndexes, { text, path: parsed.path }, true));
+  }
+  const { objects } = fork.copied;
+  return {
+    ...emptyNamespace(name, number),
+    objects,
+    changes: objects,
+    bytes: fork.objectBytes,
+    fieldIndexes,
+  };
+}
+
+function interrupted(): Applied {
+  return rejected('not_ready', 'the fork was interrupted and has had no effect; try again', {
+    retry_after: 1,
+  });
+}
+
+function done({ counters }: BatchState, ...results: readonly ForkResult[]): Applied {
+  return unchanged({ kind: 'done', commitSeq: counters.commitSeq, results });
+}
