@@ -1,11 +1,12 @@
 import {
-  OWNERSHIP_STATES,
   type ClaimCommand,
   type Command,
+  type EraseCommand,
   type ForkCommand,
   type IndexesCommand,
   type LeaseCommand,
   type Operation,
+  OWNERSHIP_STATES,
   type PutOperation,
   type RemoveCommand,
   type SnapshotCommand,
@@ -31,7 +32,7 @@ import {
 import { writeFork } from './forks-format';
 import { streamsLength, writeStreams } from './streams-format';
 import { compareUtf8, utf8Length } from './utf8';
-import { writeHistoryCommand } from './history-commands';
+import { type HistoryCommand, writeHistoryCommand } from './history-commands';
 
 /**
  * Encodes a command once for the log, the peers and the state machine. FORMAT.md describes the layout. Strings must
@@ -88,33 +89,13 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       writer.sized(rows);
       return writer.finish();
     }
-    case 'erase': {
-      const { ns, limit, from } = command;
-      const placeBytes = from === undefined ? 0 : 1 + sizedLength(from.rest.length);
-      const bodyBytes = 1 + sizedLength(ns.length) + varintLength(limit) + placeBytes;
-      const kind = from === undefined ? CommandKind.erase : CommandKind.eraseFrom;
-      const writer = begin(kind, tsMs, bodyBytes);
-      writer.string(ns);
-      writer.varint(limit);
-      if (from !== undefined) {
-        writer.u8(from.table);
-        writer.sized(from.rest);
-      }
-      return writer.finish();
-    }
+    case 'erase':
+      return encodeErase(command, tsMs);
     case 'trim':
     case 'erasure':
     case 'erasureStep':
-    case 'erasureRound': {
-      const writer = begin(
-        CommandKind[command.kind],
-        tsMs,
-        1,
-        command.kind === 'erasure' ? command : NO_GUARDS,
-      );
-      writeHistoryCommand(writer, command);
-      return writer.finish();
-    }
+    case 'erasureRound':
+      return encodeHistoryCommand(command, tsMs);
     case 'fork':
       return encodeFork(command, tsMs);
     case 'snapshot':
@@ -137,6 +118,27 @@ function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {
   const estimatedBytes = command.entries.reduce((sum, { length }) => sum + sizedLength(length), 512);
   const writer = begin(CommandKind.fork, tsMs, estimatedBytes);
   writeFork(writer, command);
+  return writer.finish();
+}
+
+function encodeHistoryCommand(command: HistoryCommand, tsMs: number): Uint8Array {
+  const writer = begin(CommandKind[command.kind], tsMs, 1, command.kind === 'erasure' ? command : NO_GUARDS);
+  writeHistoryCommand(writer, command);
+  return writer.finish();
+}
+
+function encodeErase(command: EraseCommand, tsMs: number): Uint8Array {
+  const { ns, limit, from } = command;
+  const placeBytes = from === undefined ? 0 : 1 + sizedLength(from.rest.length);
+  const bodyBytes = 1 + sizedLength(ns.length) + varintLength(limit) + placeBytes;
+  const kind = from === undefined ? CommandKind.erase : CommandKind.eraseFrom;
+  const writer = begin(kind, tsMs, bodyBytes);
+  writer.string(ns);
+  writer.varint(limit);
+  if (from !== undefined) {
+    writer.u8(from.table);
+    writer.sized(from.rest);
+  }
   return writer.finish();
 }
 

@@ -59,7 +59,7 @@ export interface NodeOptions {
   readonly historyRetentionCommits: number;
   /** Maximum size of the history of each namespace without a setting of its own. */
   readonly historyRetentionBytes: number;
-  /** How often erasures may rewrite a group's files. */
+  /** Limit for the rewrites of a group's files by erasures. */
   readonly erasureRoundsPerDay: number;
   /** An optional fast transport for watch events between nodes; closed with the node. */
   readonly bus?: WatchBus;

@@ -119,18 +119,7 @@ export class Node {
     const { clock, log, network, identity, digest } = options;
     const directory = (this.directory = new Directory(identity.founders, identity.homeGroups, identity.name));
     this.tuning = { ...NODE_TUNING, ...options.tuning };
-    const outbox = new Outbox(network);
-    const driver = (this.driver = new Driver({
-      log,
-      clock,
-      tickMs: options.tickMs,
-      readRetryMs: electionTimeoutMs(options),
-      diskPatienceMs: leaderPatienceMs(options),
-      onDiskHung: (isHung) => options.observer.diskHung?.(isHung),
-      send: (replica, messages) => this.send(outbox, replica, messages),
-      flushSent: () => outbox.flush(),
-      onFatal: options.onFatal,
-    }));
+    const driver = (this.driver = this.newDriver());
     const { member, founders, clusterId } = identity;
     this.history = this.newHistory();
     this.hub = this.newHub();
@@ -256,6 +245,23 @@ export class Node {
       await this.leadAlone(replica);
       if (replica.group === META_GROUP) this.directoryChanged(replica);
     }
+  }
+
+  private newDriver(): Driver {
+    const { options } = this;
+    const { log, clock, network } = options;
+    const outbox = new Outbox(network);
+    return new Driver({
+      log,
+      clock,
+      tickMs: options.tickMs,
+      readRetryMs: electionTimeoutMs(options),
+      diskPatienceMs: leaderPatienceMs(options),
+      onDiskHung: (isHung) => options.observer.diskHung?.(isHung),
+      send: (replica, messages) => this.send(outbox, replica, messages),
+      flushSent: () => outbox.flush(),
+      onFatal: options.onFatal,
+    });
   }
 
   private newHost(): ReplicaHost {
