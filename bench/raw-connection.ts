@@ -61,10 +61,19 @@ export class RawConnection {
 }
 
 /** Encodes a request as HTTP/1.1. */
-export function requestBytes({ method, path, body, contentType = 'application/json' }: LoadRequest): Buffer {
+export function requestBytes({
+  method,
+  path,
+  body,
+  token,
+  contentType = 'application/json',
+}: LoadRequest): Buffer {
   const content =
     body === undefined
       ? ''
       : `Content-Type: ${contentType}\r\nContent-Length: ${Buffer.byteLength(body)}\r\n`;
-  return Buffer.from(`${method} ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${content}\r\n${body ?? ''}`);
+  const authorization = token === undefined ? '' : `Authorization: Bearer ${token}\r\n`;
+  return Buffer.from(
+    `${method} ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\n${authorization}${content}\r\n${body ?? ''}`,
+  );
 }

@@ -13,6 +13,7 @@ import { forksBench } from './forks';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
+import { overheadBench } from './overhead';
 import { queriesBench } from './queries/queries-bench';
 import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
@@ -77,6 +78,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   forks: {
     about: 'write pauses while a namespace of 100000 objects is forked',
     run: (settings) => forksBench({ ...settings, objects: settings.objects ?? FORKED_OBJECTS }),
+  },
+  overhead: {
+    about: 'CPU time of puts with OIDC tokens, traces and quotas',
+    run: overheadBench,
   },
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',

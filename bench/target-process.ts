@@ -30,7 +30,11 @@ export class TargetProcess {
   }
 
   /** Starts a node and resolves once it is ready, which is later than when it listens. */
-  static async server(dataDir: string, extraEnvironment: NodeJS.ProcessEnv = {}): Promise<TargetProcess> {
+  static async server(
+    dataDir: string,
+    extraEnvironment: NodeJS.ProcessEnv = {},
+    program = PROGRAM,
+  ): Promise<TargetProcess> {
     const environment = {
       DEV_MODE: 'true',
       HTTP_PORT: '0',
@@ -39,7 +43,7 @@ export class TargetProcess {
       LOG_LEVEL: 'info',
       ...extraEnvironment,
     };
-    const server = await TargetProcess.start(PROGRAM, ['serve'], environment);
+    const server = await TargetProcess.start(program, ['serve'], environment);
     await server.untilOk('/ready');
     return server;
   }

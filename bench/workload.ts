@@ -13,6 +13,8 @@ export interface LoadRequest {
   readonly body?: string;
   /** Default: `application/json`. */
   readonly contentType?: string;
+  /** Only raw connections send it. */
+  readonly token?: string | undefined;
 }
 
 export const objectPath = (key: number | string): string => `${OBJECTS_PATH}/object-${key}`;
