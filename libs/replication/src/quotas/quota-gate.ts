@@ -8,6 +8,8 @@ import { exceededResource, type GrowingCommand, maxGrowth, type Quota, quotaExce
 /** Writes that wait for a dry run in one namespace, and their bytes. Further writes are refused with `overloaded`. */
 const WAITING_WRITES = 1_000;
 const WAITING_BYTES = 33_554_432;
+/** Writes that one round examines. */
+const ROUND_WRITES = 128;
 
 export interface Proposal {
   readonly command: GrowingCommand;
@@ -42,7 +44,7 @@ export interface QuotaGateOptions {
 export class QuotaGate {
   private readonly committing = new Set<Promise<void>>();
   private reserved = NO_USAGE;
-  private waiting: Write[] = [];
+  private readonly waiting: Write[] = [];
   private isMeasuring = false;
 
   constructor(private readonly options: QuotaGateOptions) {}
@@ -101,13 +103,15 @@ export class QuotaGate {
   private takeIndependent(): readonly Write[] {
     const seen = new Set<string>();
     const round: Write[] = [];
-    for (const write of this.waiting.splice(0)) {
+    const later: Write[] = [];
+    for (const write of this.waiting.splice(0, ROUND_WRITES)) {
       const { command } = write;
       const keys = command.operations.map(({ id }) => id);
       if (command.kind === 'write' && command.idempotency) keys.push(command.idempotency.key);
-      (keys.some((key) => seen.has(key)) ? this.waiting : round).push(write);
+      (keys.some((key) => seen.has(key)) ? later : round).push(write);
       for (const key of keys) seen.add(key);
     }
+    this.waiting.unshift(...later);
     return round;
   }
 
