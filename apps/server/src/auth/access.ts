@@ -10,7 +10,7 @@ export interface Access {
   readonly capability?: Capability;
   readonly bodyLimitBytes: number;
   /** Further namespaces that the request names in its body or query, for the audit log. */
-  readonly otherNamespaces: string[];
+  readonly otherNamespaces: Pick<Access, 'ns' | 'operation'>[];
 }
 
 /** Returns the result of authorizing a request. Every API route declares a capability, so it always exists. */

@@ -102,7 +102,7 @@ export class Authorizer {
 
   /** Authorizes a namespace in the body of a request that {@link authorizeToken} has accepted. */
   authorizeNamespace(ns: string, { operation, capability, otherNamespaces }: Access): void {
-    if (!otherNamespaces.includes(ns)) otherNamespaces.push(ns);
+    otherNamespaces.push({ ns, operation });
     this.limitNamespace(ns, this.checkAccess(capability, operation, ns), Date.now());
   }
 

@@ -2,6 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
 import { ADMIN_NAMESPACE, NAMESPACE_PATTERN } from '#contracts';
 import type { AuditLevel } from '#replication';
+import type { Access } from '../auth/access';
 import type { Credentials } from '../auth';
 import type { Logger } from '../logging';
 import { SharedBudget } from './shared-budget';
@@ -62,13 +63,14 @@ export class AuditLog {
       this.write('denied', request, status, adminTargetOf(request));
     } else if (isDenied(request, status)) {
       // Without the id: this node may be outside the regions of the namespace.
-      const ns = access?.otherNamespaces.at(-1) ?? parametersOf(request).ns ?? '';
+      const ns = access?.otherNamespaces.at(-1)?.ns ?? parametersOf(request).ns ?? '';
       this.write('denied', request, status, { ns: NAMESPACE_PATTERN.test(ns) ? ns : null });
     } else if (access !== undefined) {
-      if (this.isAudited(request, access.ns))
-        this.write('data', request, status, { ns: access.ns, id: shortened(parametersOf(request).id) });
-      for (const ns of new Set(access.otherNamespaces))
-        if (ns !== access.ns && this.isAudited(request, ns)) this.write('data', request, status, { ns });
+const isAudited = this.isAudited(request, access);
+if (isAudited)        this.write('data', request, status, { ns: access.ns, id: shortened(parametersOf(request).id) });
+if (access.otherNamespaces.length === 0) return;
+const others = access.otherNamespaces.filter((other) => this.isAudited(request, other));
+for (const ns of new Set(others.map((other) => other.ns))) if (!isAudited || ns !== access.ns) this.write('data', request, status, { ns });
     }
   }
 
@@ -78,17 +80,15 @@ export class AuditLog {
     this.dropped.clear();
   }
 
-  private isAudited({ access, method, routeOptions }: FastifyRequest, ns: string): boolean {
+  private isAudited({ method }: FastifyRequest, { ns, operation }: Pick<Access, 'ns' | 'operation'>): boolean {
     const level = ns === '' ? 'none' : this.options.levelOf(ns);
     if (level !== 'writes') return level === 'all';
-    // A fork writes only the other namespace, and a merge only the one in its path.
-    if (ns !== access?.ns) return routeOptions.config.operation === 'fork';
-    return method !== 'GET' && access.operation !== 'GET' && access.operation !== 'WATCH';
+    return method !== 'GET' && operation !== 'GET' && operation !== 'WATCH';
   }
 
   private write(kind: Kind, request: FastifyRequest, status: number, target: Target): void {
     const capability = (request.raw as Credentials).verified;
-    const actor = shortened(capability?.actor ?? capability?.owner) ?? null;
+    const actor = shortened(capability?.actor ?? capability?.id) ?? null;
     const source = (kind === 'data' ? target.ns : actor) ?? '';
     if (!this.budgets[kind].take(source)) return this.drop(kind, source);
     this.log.info(
