@@ -11,9 +11,9 @@ import { TargetProcess } from './target-process';
 import { CONNECTIONS, forEachKey, type LoadRequest, putObject } from './workload';
 
 /** Nodes take short turns, so that changes in the speed of the machine affect all of them alike. */
-const TURNS = 20;
-const TURN_PUTS = 2_500;
-const WARM_UP_PUTS = 20_000;
+const TURNS = 60;
+const TURN_PUTS = 1_000;
+const WARM_UP_PUTS = 50_000;
 
 interface Variant {
   readonly name: string;
@@ -78,7 +78,6 @@ function variantsOf(url: string, key: string | Buffer): readonly Variant[] {
         OTEL_TRACES_SAMPLER_ARG: '0.01',
       },
     },
-    { name: 'quota', environment: { QUOTA_BYTES: '1000000000' } },
   ];
 }
 

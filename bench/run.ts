@@ -80,7 +80,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     run: (settings) => forksBench({ ...settings, objects: settings.objects ?? FORKED_OBJECTS }),
   },
   overhead: {
-    about: 'CPU time of puts with OIDC tokens, traces and quotas',
+    about: 'CPU time of puts with OIDC tokens and traces',
     run: overheadBench,
   },
   langgraph: {

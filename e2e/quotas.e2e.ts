@@ -30,15 +30,17 @@ class Tenant {
     return response.status === 503 ? this.send(method, path, body, headers) : (resource ?? code);
   }
 
-/** Resolves with the group of the namespace. */
-async limit(quota: object): Promise<number> {
-return (await place(await this.cluster.leader(), this.ns, { quota })).group_id;
+  /** Resolves with the group of the namespace. */
+  async limit(quota: object): Promise<number> {
+    return (await place(await this.cluster.leader(), this.ns, { quota })).group_id;
   }
 
   async used(resource: string): Promise<number> {
     const line = new RegExp(`^namespace_quota_used{ns="${this.ns}",resource="${resource}"} (\\d+)$`, 'm');
     const scrape = async (): Promise<string> =>
-      (await Promise.all(this.cluster.up.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))).join('');
+      (
+        await Promise.all(this.cluster.up.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))
+      ).join('');
     return Number(await until('the usage in the metrics', async () => line.exec(await scrape())?.[1]));
   }
 }
@@ -82,16 +84,17 @@ async function checkBytes(tenant: Tenant): Promise<void> {
 }
 
 async function checkForks(cluster: Cluster): Promise<void> {
-const [origin, fork] = [new Tenant(cluster, 'origin'), new Tenant(cluster, 'fork')];
-expect(await race(3, (n) => origin.send('PUT', `objects/${n}`, {}))).toEqual({ ok: 3 });
-await new Tenant(cluster, 'tiny').limit({ objects: 2 });
-expect(await origin.send('POST', 'fork', { to: 'tiny' })).toBe('objects');
-await origin.limit({ objects: 4 });
-expect(await origin.send('POST', 'fork', { to: 'fork' })).toBe('ok');
-for (const tenant of [origin, fork]) expect(await race(2, () => tenant.send('POST', 'objects', {}))).toEqual({ ok: 1, objects: 1 });
-expect(await origin.send('POST', 'merge', { from: 'fork' })).toBe('objects');
-expect(await fork.send('DELETE', 'objects/0')).toBe('ok');
-expect(await origin.send('POST', 'merge', { from: 'fork' })).toBe('ok');
+  const [origin, fork] = [new Tenant(cluster, 'origin'), new Tenant(cluster, 'fork')];
+  expect(await race(3, (n) => origin.send('PUT', `objects/${n}`, {}))).toEqual({ ok: 3 });
+  await new Tenant(cluster, 'tiny').limit({ objects: 2 });
+  expect(await origin.send('POST', 'fork', { to: 'tiny' })).toBe('objects');
+  await origin.limit({ objects: 4 });
+  expect(await origin.send('POST', 'fork', { to: 'fork' })).toBe('ok');
+  for (const tenant of [origin, fork])
+    expect(await race(2, () => tenant.send('POST', 'objects', {}))).toEqual({ ok: 1, objects: 1 });
+  expect(await origin.send('POST', 'merge', { from: 'fork' })).toBe('objects');
+  expect(await fork.send('DELETE', 'objects/0')).toBe('ok');
+  expect(await origin.send('POST', 'merge', { from: 'fork' })).toBe('ok');
 }
 
 /** There are more streams than a new leader counts in one step. */
@@ -112,10 +115,13 @@ async function checkStreams(tenant: Tenant, cluster: Cluster): Promise<void> {
  * nodes compete for the remaining space, also after a change of leader.
  */
 test('quotas are exact for concurrent writes through all nodes', async () => {
-  await Cluster.with({ nodes: 3, environment: { QUOTA_OBJECTS: '10', RAFT_GROUPS: '3' } }, async (cluster) => {
-    await checkObjects(new Tenant(cluster, 'few'));
-    await checkBytes(new Tenant(cluster, 'small'));
-await checkForks(cluster);
-    await checkStreams(new Tenant(cluster, 'chats'), cluster);
-  });
+  await Cluster.with(
+    { nodes: 3, environment: { QUOTA_OBJECTS: '10', RAFT_GROUPS: '3' } },
+    async (cluster) => {
+      await checkObjects(new Tenant(cluster, 'few'));
+      await checkBytes(new Tenant(cluster, 'small'));
+      await checkForks(cluster);
+      await checkStreams(new Tenant(cluster, 'chats'), cluster);
+    },
+  );
 });

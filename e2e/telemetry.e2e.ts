@@ -34,7 +34,7 @@ const put = (node: ClusterNode, traceparent?: string, ns = NS) =>
 test('one trace leads from a put through three nodes to a watcher', async () => {
   const environmentOf = (region: string) => receiver.environment(PROTOCOLS[region] ?? '');
   await Cluster.with(
-    { nodes: 3, regions: Object.keys(PROTOCOLS), environment: SOON, environmentOf },
+    { nodes: 3, regions: Object.keys(PROTOCOLS), environment: { ...SOON, BALANCER: 'off' }, environmentOf },
     async (cluster) => {
       for (const given of [traceparentOf('1'), undefined]) {
         const leader = await cluster.leader();
@@ -87,6 +87,21 @@ test('spans beyond the budget of a client are dropped and counted', async () => 
     await until('the spans of the quiet client', () => stepsOf(traceparentOf('4')).length === 3);
     await until('the spans within the budget', () => stepsOf(traceparentOf('3')).length === 300 - dropped);
   });
+});
+
+/** Goal: the ratio only applies to new traces. Method: compare the stored traces; a false alarm has odds of 2^-63. */
+test('a ratio samples some new traces, and all that clients have sampled', async () => {
+  const sampler = { OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.5' };
+  await Cluster.with(
+    { nodes: 1, environment: { ...receiver.environment('grpc'), ...SOON, ...sampler } },
+    async (cluster) => {
+      const node = await cluster.leader();
+      const responses = await Promise.all(Array.from({ length: 64 }, () => put(node)));
+      expect(new Set(responses.map((response) => JSON.stringify(response).includes('"trace"'))).size).toBe(2);
+      await Promise.all(Array.from({ length: 10 }, () => put(node, traceparentOf('5'))));
+      await until('all spans of the client', () => stepsOf(traceparentOf('5')).length === 30);
+    },
+  );
 });
 
 /** Goal: injected variables never stop a node. Method: start, write and stop with values that can't work. */

@@ -80,10 +80,13 @@ it('records data access at the level of each namespace, and a watch when it open
 });
 
 it('records a fork as a write to its target, and a merge as a write to the origin', async () => {
-await put('team-a');
-await test.send('POST', '/v1/team-a/fork', { token, json: { to: 'team-b' } });
-await test.send('POST', '/v1/team-a/merge', { token, json: { from: 'team-b' } });
-expect(lines('data').slice(1)).toMatchObject([{ ns: 'team-b', route: '/v1/:ns/fork', outcome: 'ok' }, { ns: 'team-a', route: '/v1/:ns/merge', outcome: 'ok' }]);
+  await put('team-a');
+  await test.send('POST', '/v1/team-a/fork', { token, json: { to: 'team-b' } });
+  await test.send('POST', '/v1/team-a/merge', { token, json: { from: 'team-b' } });
+  expect(lines('data').slice(1)).toMatchObject([
+    { ns: 'team-b', route: '/v1/:ns/fork', outcome: 'ok' },
+    { ns: 'team-a', route: '/v1/:ns/merge', outcome: 'ok' },
+  ]);
 });
 
 it('counts the lines of a flood, and still records other clients', async () => {

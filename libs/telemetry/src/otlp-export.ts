@@ -22,7 +22,12 @@ import {
   resourceFromAttributes,
 } from '@opentelemetry/resources';
 import { MeterProvider, PeriodicExportingMetricReader } from '@opentelemetry/sdk-metrics';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import {
+  AlwaysOnSampler,
+  BasicTracerProvider,
+  BatchSpanProcessor,
+  ParentBasedSampler,
+} from '@opentelemetry/sdk-trace-base';
 import { type MetricFamily, prometheusBridge } from './prometheus-bridge';
 
 /** The exporters of each protocol. Only the configured ones are loaded. */
@@ -54,6 +59,7 @@ export interface SampledSpan {
 export class OtlpExport {
   private readonly resource: Resource;
   private readonly providers: (BasicTracerProvider | MeterProvider)[] = [];
+  private readonly rootRatio = rootRatio();
   private tracer: Tracer | undefined;
 
   /** `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` override `attributes`. */
@@ -70,7 +76,10 @@ export class OtlpExport {
   async exportTraces(): Promise<void> {
     const { OTLPTraceExporter } = await EXPORTERS[protocolOf('TRACES')].traces();
     const spanProcessors = [new BatchSpanProcessor(new OTLPTraceExporter())];
-    const provider = new BasicTracerProvider({ resource: this.resource, spanProcessors });
+    const sampling = this.rootRatio !== undefined && {
+      sampler: new ParentBasedSampler({ root: new AlwaysOnSampler() }),
+    };
+    const provider = new BasicTracerProvider({ resource: this.resource, spanProcessors, ...sampling });
     this.providers.push(provider);
     this.tracer = provider.getTracer('agentstate');
   }
@@ -98,6 +107,8 @@ export class OtlpExport {
     startTime?: number,
   ): SampledSpan | undefined {
     const parent = traceparent === undefined ? null : parseTraceParent(traceparent);
+    if (this.rootRatio !== undefined && (parent ? parent.traceFlags === 0 : Math.random() >= this.rootRatio))
+      return undefined;
     const context = parent ? trace.setSpanContext(ROOT_CONTEXT, { isRemote: true, ...parent }) : ROOT_CONTEXT;
     const span = this.tracer?.startSpan(name, { kind: SpanKind[kind], startTime }, context);
     if (span?.isRecording() !== true) return undefined;
@@ -116,6 +127,17 @@ export class OtlpExport {
   async stop(): Promise<void> {
     await Promise.allSettled(this.providers.map((provider) => provider.shutdown()));
   }
+}
+
+/**
+ * Returns the share of new traces that `parentbased_traceidratio` samples. Their ids are random, so a random number can
+ * decide instead. The SDK would first generate two ids for each request, which took 3% of the CPU time of a put.
+ */
+function rootRatio(): number | undefined {
+  const ratio = getNumberFromEnv('OTEL_TRACES_SAMPLER_ARG') ?? -1;
+  return getStringFromEnv('OTEL_TRACES_SAMPLER') === 'parentbased_traceidratio' && ratio >= 0
+    ? ratio
+    : undefined;
 }
 
 function protocolOf(signal: 'TRACES' | 'METRICS'): Protocol {

@@ -66,11 +66,13 @@ export class AuditLog {
       const ns = access?.otherNamespaces.at(-1)?.ns ?? parametersOf(request).ns ?? '';
       this.write('denied', request, status, { ns: NAMESPACE_PATTERN.test(ns) ? ns : null });
     } else if (access !== undefined) {
-const isAudited = this.isAudited(request, access);
-if (isAudited)        this.write('data', request, status, { ns: access.ns, id: shortened(parametersOf(request).id) });
-if (access.otherNamespaces.length === 0) return;
-const others = access.otherNamespaces.filter((other) => this.isAudited(request, other));
-for (const ns of new Set(others.map((other) => other.ns))) if (!isAudited || ns !== access.ns) this.write('data', request, status, { ns });
+      const isAudited = this.isAudited(request, access);
+      if (isAudited)
+        this.write('data', request, status, { ns: access.ns, id: shortened(parametersOf(request).id) });
+      if (access.otherNamespaces.length === 0) return;
+      const others = access.otherNamespaces.filter((other) => this.isAudited(request, other));
+      for (const ns of new Set(others.map((other) => other.ns)))
+        if (!isAudited || ns !== access.ns) this.write('data', request, status, { ns });
     }
   }
 
@@ -80,7 +82,10 @@ for (const ns of new Set(others.map((other) => other.ns))) if (!isAudited || ns 
     this.dropped.clear();
   }
 
-  private isAudited({ method }: FastifyRequest, { ns, operation }: Pick<Access, 'ns' | 'operation'>): boolean {
+  private isAudited(
+    { method }: FastifyRequest,
+    { ns, operation }: Pick<Access, 'ns' | 'operation'>,
+  ): boolean {
     const level = ns === '' ? 'none' : this.options.levelOf(ns);
     if (level !== 'writes') return level === 'all';
     return method !== 'GET' && operation !== 'GET' && operation !== 'WATCH';
@@ -88,7 +93,7 @@ for (const ns of new Set(others.map((other) => other.ns))) if (!isAudited || ns 
 
   private write(kind: Kind, request: FastifyRequest, status: number, target: Target): void {
     const capability = (request.raw as Credentials).verified;
-    const actor = shortened(capability?.actor ?? capability?.id) ?? null;
+    const actor = shortened(capability?.actor ?? capability?.owner) ?? null;
     const source = (kind === 'data' ? target.ns : actor) ?? '';
     if (!this.budgets[kind].take(source)) return this.drop(kind, source);
     this.log.info(
