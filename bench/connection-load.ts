@@ -1,8 +1,9 @@
+import type { Socket } from 'node:net';
 import type { LoadResult, LoadRun } from './load-generator';
 import { Latencies } from './percentiles';
-import { RawConnection, requestBytes } from './raw-connection';
+import { type Protocol, RawConnection, requestBytes } from './raw-connection';
 
-/** Keeps every connection busy for the given time. Each starts at a different request of the list. */
+/** Keeps every connection busy for the given time. */
 export async function connectionLoad({
   port,
   requests: run,
@@ -18,29 +19,60 @@ export async function loadWhile(
   { port, requests: run, connections }: Omit<LoadRun, 'seconds'>,
   shouldContinue: (nowMs: number) => boolean,
 ): Promise<LoadResult> {
-  const requests = run.map(requestBytes);
+  return loadAll([{ port, requests: run.map(requestBytes) }], connections, shouldContinue);
+}
+
+/** A port, and the encoded requests for it. The default protocol is HTTP/1.1. */
+export interface Destination {
+  readonly port: number;
+  readonly requests: readonly Buffer[];
+  readonly protocol?: (socket: Socket) => Protocol;
+}
+
+/** `hasUnsent`: the connection has not yet sent its whole share of the requests. */
+type ShouldContinue = (nowMs: number, hasUnsent: boolean) => boolean;
+
+/**
+ * Divides the connections among the destinations by their numbers of requests. Each connection starts at a different
+ * request of the list.
+ */
+export async function loadAll(
+  destinations: readonly Destination[],
+  connections: number,
+  shouldContinue: ShouldContinue,
+): Promise<LoadResult> {
   const latencies = new Latencies();
   const startMs = performance.now();
-  const workers = Array.from({ length: connections }, (_, index) => {
-    const first = Math.floor((index * requests.length) / connections);
-    return runWorker({ port, requests, first, shouldContinue, latencies });
-  });
+  let requestsLeft = destinations.reduce((sum, { requests }) => sum + requests.length, 0);
+  const workers: Promise<void>[] = [];
+  for (const destination of destinations) {
+    const { length } = destination.requests;
+    const count = Math.max(1, Math.round(((connections - workers.length) * length) / requestsLeft));
+    requestsLeft -= length;
+    const firstOf = (index: number): number => Math.floor((index * length) / count);
+    for (let index = 0; index < count; index++)
+      workers.push(
+        runWorker(destination, { first: firstOf(index), end: firstOf(index + 1), shouldContinue, latencies }),
+      );
+  }
   await Promise.all(workers);
   const latency = latencies.summary();
   return { perSecond: (latency.count * 1000) / (performance.now() - startMs), latency };
 }
 
 interface Worker {
-  readonly port: number;
-  readonly requests: readonly Buffer[];
   readonly first: number;
-  readonly shouldContinue: (nowMs: number) => boolean;
+  readonly end: number;
+  readonly shouldContinue: ShouldContinue;
   readonly latencies: Latencies;
 }
 
-async function runWorker({ port, requests, first, shouldContinue, latencies }: Worker): Promise<void> {
+async function runWorker(
+  { port, requests, protocol }: Destination,
+  { first, end, shouldContinue, latencies }: Worker,
+): Promise<void> {
   let fail: (error: Error) => void = () => undefined;
-  const connection = await RawConnection.open(port, (error) => fail(error));
+  const connection = await RawConnection.open(port, (error) => fail(error), protocol);
   try {
     await new Promise<void>((resolve, reject) => {
       fail = reject;
@@ -53,7 +85,7 @@ async function runWorker({ port, requests, first, shouldContinue, latencies }: W
           const nowMs = performance.now();
           latencies.add(nowMs - sentMs);
           if (status !== 200) reject(new Error(`the server returned status ${status}`));
-          else if (shouldContinue(nowMs)) next();
+          else if (shouldContinue(nowMs, key < end)) next();
           else resolve();
         });
       };

@@ -6,7 +6,6 @@ import { parseArgs } from 'node:util';
 import { claimsBench } from './claims';
 import { clusterBench } from './cluster/cluster-bench';
 import { moveBench } from './cluster/move-bench';
-import { placementsBench } from './cluster/placements-bench';
 import { connectionLoad } from './connection-load';
 import { historyBench } from './history';
 import { forksBench } from './forks';
@@ -15,6 +14,7 @@ import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
 import { overheadBench } from './overhead';
 import { queriesBench } from './queries/queries-bench';
+import { scaleBench } from './scale/scale-bench';
 import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
 import { streamsBench } from './streams/streams-bench';
@@ -23,6 +23,7 @@ import { measureThroughput } from './throughput';
 import { natsBench } from './watch/nats-bench';
 import { watchBench } from './watch/watch-bench';
 import { measureWatchLag } from './watch/watch-lag';
+import { CONNECTIONS } from './workload';
 import { wrkLoad } from './wrk-load';
 
 interface Settings {
@@ -32,11 +33,17 @@ interface Settings {
   /** `undefined` if `--objects` is missing; each benchmark has its own default. */
   readonly objects: number | undefined;
   readonly full: boolean;
+  readonly rows: readonly string[] | undefined;
+  readonly baseline: string | undefined;
+  readonly connections: number;
   readonly print: (line: string) => void;
 }
 
 interface Bench {
   readonly about: string;
+  /** Replace the defaults. */
+  readonly seconds?: number;
+  readonly generator?: LoadGenerator;
   readonly run: (settings: Settings) => Promise<void>;
 }
 
@@ -55,9 +62,11 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     about: 'three nodes compared with three etcd nodes',
     run: clusterBench,
   },
-  placements: {
-    about: 'writes to three groups with different leaders, compared with one group',
-    run: placementsBench,
+  scale: {
+    about: '1, 3 and 5 nodes with 1, 2 and 4 shards, compared with etcd and Redis; the start time',
+    seconds: 2,
+    generator: { name: 'raw sockets', run: connectionLoad },
+    run: (settings) => scaleBench({ ...settings, objects: settings.objects ?? MANY_OBJECTS }),
   },
   move: {
     about: 'write latency while a namespace of 100000 objects moves',
@@ -116,9 +125,14 @@ ${Object.entries(BENCHES)
   .join('\n')}
 
   --rounds N    rounds of each comparison (default 3)
-  --seconds N   seconds of each run (default 5)
-  --full        node benchmark only: also store many objects, kill the node and measure its restart (minutes)
+  --seconds N   seconds of each run (default 5; scale: 2)
+  --full        node and scale: also measure a node with a million objects (minutes)
   --objects N   number of objects to store first, in benchmarks that do so
+
+Options of scale:
+  --rows A,B        only these rows, for example 3x1,etcd-grpc,start
+  --baseline PATH   adds a row for bin/agentstate of an earlier build
+  --connections N   connections in total (default ${CONNECTIONS})
 `;
 
 async function singleNodeBench({
@@ -165,26 +179,32 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
       allowPositionals: true,
       options: {
         rounds: { type: 'string', default: '3' },
-        seconds: { type: 'string', default: '5' },
+        seconds: { type: 'string' },
+        rows: { type: 'string' },
+        baseline: { type: 'string' },
+        connections: { type: 'string', default: `${CONNECTIONS}` },
         objects: { type: 'string' },
         full: { type: 'boolean', default: false },
       },
     });
-    const [rounds, seconds] = [Number(values.rounds), Number(values.seconds)];
-    const objects = values.objects === undefined ? undefined : Number(values.objects);
-    const isWhole = (value: number): boolean => Number.isSafeInteger(value) && value > 0;
-    if (!isWhole(rounds) || !isWhole(seconds) || !isWhole(objects ?? 1)) return undefined;
     const [name = 'node', ...more] = positionals;
     const bench = Object.hasOwn(BENCHES, name) ? BENCHES[name] : undefined;
     if (bench === undefined || more.length > 0) return undefined;
+    const [rounds, connections] = [Number(values.rounds), Number(values.connections)];
+    const seconds = Number(values.seconds ?? bench.seconds ?? 5);
+    const objects = values.objects === undefined ? undefined : Number(values.objects);
+    const isWhole = (value: number): boolean => Number.isSafeInteger(value) && value > 0;
+    if (![rounds, seconds, connections, objects ?? 1].every(isWhole)) return undefined;
     const print = (line: string): void => {
       process.stdout.write(`${line}\n`);
     };
     return async () => {
-      const generator = chooseLoadGenerator();
+      const generator = bench.generator ?? chooseLoadGenerator();
       const cpu = os.cpus()[0]?.model ?? 'unknown processor';
       print(`Node ${process.version}, ${os.cpus().length} x ${cpu}, load from ${generator.name}`);
-      await bench.run({ generator, rounds, seconds, objects, full: values.full, print });
+      const { full, baseline } = values;
+      const rows = values.rows?.split(',');
+      await bench.run({ generator, rounds, seconds, objects, full, rows, baseline, connections, print });
     };
   } catch {
     return undefined;

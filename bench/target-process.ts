@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import net from 'node:net';
 import { createInterface } from 'node:readline';
+import { freePorts } from './cluster/free-ports';
 
 const PROGRAM = path.join(__dirname, '../../bin/agentstate');
 const BARE_HANDLER = path.join(__dirname, 'bare-handler.js');
@@ -16,6 +17,23 @@ const READY_POLL_MS = 10;
 export function memoryMib(processId: number | undefined, which: 'VmRSS' | 'VmHWM'): number {
   const status = readFileSync(`/proc/${processId}/status`, 'utf8');
   return Number(new RegExp(`^${which}:\\s+(\\d+) kB`, 'm').exec(status)?.[1]) / 1024;
+}
+
+/** CPU time of a process in milliseconds: of all its threads, and of its main thread. Linux counts in steps of 10 ms. */
+export interface CpuTimes {
+  readonly processId: number;
+  readonly allMs: number;
+  readonly mainMs: number;
+}
+
+/** Reads `/proc/<task>/stat`; `undefined` if the task has ended. */
+function statOf(task: number | string): { readonly parent: number; readonly cpuMs: number } | undefined {
+  try {
+    const fields = readFileSync(`/proc/${task}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
+    return { parent: Number(fields[1]), cpuMs: (Number(fields[11]) + Number(fields[12])) * 10 };
+  } catch {
+    return undefined;
+  }
 }
 
 /** A server process under measurement. */
@@ -41,6 +59,7 @@ export class TargetProcess {
       ADMIN_PORT: '0',
       DATA_DIR: dataDir,
       LOG_LEVEL: 'info',
+      SHARDS: '1',
       ...extraEnvironment,
     };
     const server = await TargetProcess.start(program, ['serve'], environment);
@@ -72,6 +91,21 @@ export class TargetProcess {
     return program;
   }
 
+  /** Starts Redis with a sync before every response. */
+  static async redis(folder: string): Promise<TargetProcess> {
+    const [port = 0] = await freePorts(1);
+    const options = {
+      bind: '127.0.0.1',
+      port,
+      dir: folder,
+      appendonly: 'yes',
+      appendfsync: 'always',
+      save: '',
+    };
+    const args = Object.entries(options).flatMap(([option, value]) => [`--${option}`, `${value}`]);
+    return TargetProcess.listening('redis-server', args, port);
+  }
+
   private static async start(
     program: string,
     args: readonly string[],
@@ -97,10 +131,22 @@ export class TargetProcess {
     return memoryMib(this.child.pid, 'VmRSS');
   }
 
-  /** Total CPU time of all threads in milliseconds. Linux counts it in steps of 10 ms. */
+  /** Total CPU time of the process and its children in milliseconds. */
   cpuMs(): number {
-    const fields = readFileSync(`/proc/${this.child.pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
-    return (Number(fields[11]) + Number(fields[12])) * 10;
+    return this.cpuTimes().reduce((sum, { allMs }) => sum + allMs, 0);
+  }
+
+  /** One entry for the process, and one for each of its children. */
+  cpuTimes(): readonly CpuTimes[] {
+    const { pid } = this.child;
+    return readdirSync('/proc')
+      .map(Number)
+      .filter(Number.isInteger)
+      .flatMap((processId) => {
+        const stat = statOf(processId);
+        if (stat === undefined || (processId !== pid && stat.parent !== pid)) return [];
+        return { processId, allMs: stat.cpuMs, mainMs: statOf(`${processId}/task/${processId}`)?.cpuMs ?? 0 };
+      });
   }
 
   async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {

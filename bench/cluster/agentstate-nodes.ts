@@ -12,25 +12,31 @@ interface ClusterView {
   readonly groups: readonly { readonly group_id: number; readonly leader: string | null }[];
 }
 
-/** Starts three nodes of this project in dev mode, with their data under `folder`. */
+/** Starts nodes of this project in dev mode, with their data under `folder`; by default three, with one group. */
 export async function agentstateNodes(
   folder: string,
-  environment: Readonly<Record<string, string>> = {},
+  environment: NodeJS.ProcessEnv = {},
+  { count = 3, program }: { readonly count?: number; readonly program?: string } = {},
 ): Promise<ThreeNodes> {
-  const names = ['node-1', 'node-2', 'node-3'];
-  const peerPorts = await freePorts(3);
+  const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`);
+  const peerPorts = await freePorts(count);
   const members = names.map((name, at) => `${name}=127.0.0.1:${peerPorts[at]}@local`).join(',');
   const secret = randomBytes(32).toString('base64');
   const start = (at: number): Promise<TargetProcess> =>
-    TargetProcess.server(path.join(folder, names[at] ?? ''), {
-      NODE_ID: names[at],
-      PEER_HOST: '127.0.0.1',
-      PEER_PORT: `${peerPorts[at]}`,
-      CLUSTER_NODES: members,
-      CLUSTER_SECRET: secret,
-      ...environment,
-    });
-  const nodes = await Promise.all([0, 1, 2].map(start));
+    TargetProcess.server(
+      path.join(folder, names[at] ?? ''),
+      {
+        NODE_ID: names[at],
+        PEER_HOST: '127.0.0.1',
+        PEER_PORT: `${peerPorts[at]}`,
+        CLUSTER_NODES: members,
+        CLUSTER_SECRET: secret,
+        RAFT_GROUPS: '1',
+        ...environment,
+      },
+      program,
+    );
+  const nodes = await Promise.all(names.map((_, at) => start(at)));
   const leaderSeenBy = async (at: number): Promise<number | undefined> => {
     const response = await fetch(`http://127.0.0.1:${nodes[at]?.port}/admin/cluster`);
     const view = (await response.json()) as ClusterView;

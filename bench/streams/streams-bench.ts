@@ -3,7 +3,6 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../cluster/free-ports';
 import { Latencies } from '../percentiles';
 import { TargetProcess } from '../target-process';
 import { CONNECTIONS } from '../workload';
@@ -147,18 +146,5 @@ async function startReference(folder: string): Promise<StreamServer> {
 
 async function startRedis(folder: string): Promise<StreamServer> {
   await mkdir(folder);
-  const [port = 0] = await freePorts(1);
-  const args = [
-    '--port',
-    port,
-    '--dir',
-    folder,
-    '--appendonly',
-    'yes',
-    '--appendfsync',
-    'always',
-    '--save',
-    '',
-  ];
-  return new RedisStreams(await TargetProcess.listening('redis-server', args.map(String), port));
+  return new RedisStreams(await TargetProcess.redis(folder));
 }

@@ -1,0 +1,78 @@
+import { loadAll } from '../connection-load';
+import { median } from '../percentiles';
+import type { Method, System } from './systems';
+
+/** The figures of one run. CPU times are microseconds per request. */
+export interface Figures {
+  readonly rate: number;
+  readonly p50: number;
+  readonly p99: number;
+  /** All threads of all processes. */
+  readonly cpu: number;
+  /** The busiest main thread. */
+  readonly loop: number;
+  readonly ports: number;
+}
+
+/** The figures of each round, by the name of the system. */
+export type Rounds = Map<string, readonly Figures[]>;
+
+export interface RoundOptions {
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly connections: number;
+}
+
+/** V8 compiles in every process, and all of them share the cores. */
+const WARM_UP_RUNS_PER_PROCESS = 0.4;
+
+/** Loads the systems in alternating order, after a warm-up that sends every request at least once. */
+export async function measureRounds(
+  systems: ReadonlyMap<string, System>,
+  method: Method,
+  options: RoundOptions,
+): Promise<Rounds> {
+  const order = [...systems];
+  for (const [, system] of order) {
+    const runs = method === 'GET' ? 0.5 : 1 + WARM_UP_RUNS_PER_PROCESS * cpuTimes(system).length;
+    const destinations = await system.destinations(method);
+    const endMs = performance.now() + runs * options.seconds * 1_000;
+    await loadAll(destinations, options.connections, (nowMs, hasUnsent) => hasUnsent || nowMs < endMs);
+  }
+  const results: Rounds = new Map();
+  for (let round = 0; round < options.rounds; round++, order.reverse()) {
+    for (const [name, system] of order)
+      results.set(name, [...(results.get(name) ?? []), await measure(system, method, options)]);
+  }
+  return results;
+}
+
+const cpuTimes = ({ nodes }: System) => nodes.flatMap((node) => node.cpuTimes());
+
+async function measure(
+  system: System,
+  method: Method,
+  { seconds, connections }: RoundOptions,
+): Promise<Figures> {
+  const destinations = await system.destinations(method);
+  const before = new Map(cpuTimes(system).map((times) => [times.processId, times]));
+  const endMs = performance.now() + seconds * 1_000;
+  const { perSecond: rate, latency } = await loadAll(destinations, connections, (nowMs) => nowMs < endMs);
+  const after = cpuTimes(system);
+  const spent = (field: 'allMs' | 'mainMs'): number[] =>
+    after.map(
+      (times) => ((times[field] - (before.get(times.processId)?.[field] ?? 0)) * 1_000) / latency.count,
+    );
+  const cpu = spent('allMs').reduce((sum, micros) => sum + micros);
+  return { rate, cpu, loop: Math.max(...spent('mainMs')), ports: destinations.length, ...latency };
+}
+
+export const medianOf = (rounds: readonly Figures[], figure: keyof Figures): number =>
+  median(rounds.map((figures) => figures[figure]));
+
+/** The median of the ratios within each round. */
+export const ratioOf = (
+  ours: readonly Figures[],
+  theirs: readonly Figures[],
+  figure: keyof Figures,
+): number => median(ours.map((figures, round) => figures[figure] / (theirs[round]?.[figure] ?? NaN)));
