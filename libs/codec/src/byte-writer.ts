@@ -70,7 +70,7 @@ export class ByteWriter {
    */
   varint(value: number): void {
     checkRange(value, Number.MAX_SAFE_INTEGER);
-    this.reserve(8);
+    this.reserve(varintLength(value));
     let rest = value;
     while (rest >= 0x80) {
       this.buffer[this.end++] = (rest % 0x80) | 0x80;

@@ -58,13 +58,17 @@ const PIECES = {
   end: encodeUtf8('"}'),
 };
 
+/** All builders share their buffers: many batches have only a few entries, and no call leaves data in them for the next. */
+const ROW = new ByteWriter(4096);
+const CONTENT = new ByteWriter(4096);
+
 /**
  * Builds the rows of puts in a reused buffer. The text of the body is copied from the command to the row unchanged,
  * and each row is copied out once, at its exact size. The keys of the JSON and their order are part of the API.
  */
 export class ObjectRowBuilder {
-  private readonly row = new ByteWriter(4096);
-  private readonly content = new ByteWriter(4096);
+  private readonly row = ROW;
+  private readonly content = CONTENT;
 
   constructor(private readonly digest: Digest) {}
 
@@ -203,19 +207,22 @@ function startOfEnd(json: Uint8Array): number {
   return at;
 }
 
-let formattedMs = 0;
-let formatted = new Date(formattedMs).toISOString();
+const MINUTE_MS = 60_000;
+const MAX_MINUTES = 4_096;
+/** The text before the seconds, by minute. `toISOString` takes about a microsecond, and a put formats several times. */
+const minutes = new Map<number, string>();
 
-/**
- * Formats a time as RFC 3339 in UTC with milliseconds. Caches the last result, because many commands share a
- * millisecond.
- */
+/** Formats a time as RFC 3339 in UTC with milliseconds. */
 export function formatTime(ms: number): string {
-  if (ms !== formattedMs) {
-    formatted = new Date(ms).toISOString();
-    formattedMs = ms;
+  const minute = Math.floor(ms / MINUTE_MS);
+  let start = minutes.get(minute);
+  if (start === undefined) {
+    if (minutes.size >= MAX_MINUTES) minutes.clear();
+    start = new Date(ms).toISOString().slice(0, -'00.000Z'.length);
+    minutes.set(minute, start);
   }
-  return formatted;
+  const rest = String(ms - minute * MINUTE_MS).padStart(5, '0');
+  return `${start}${rest.slice(0, 2)}.${rest.slice(2)}Z`;
 }
 
 function lengthPrefixBytes(span: Span): number {

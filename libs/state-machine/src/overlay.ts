@@ -156,18 +156,16 @@ export class RowCache implements StateReader {
     for (const [key, value] of puts) {
       if (!isCached(key)) continue;
       const name = keyString(key);
-      const known = this.newer.get(name) ?? this.older.get(name);
-      if (known === undefined) continue;
-      this.forget(name);
-      this.keep(name, value);
+      if (this.newer.has(name)) this.keep(name, value, 0);
+      else if (this.older.delete(name)) this.keep(name, value);
     }
     for (const key of deletes) if (isCached(key)) this.forget(keyString(key));
   }
 
   /** Stores a copy, because the row may be part of a larger buffer that should not stay in memory. */
-  private keep(name: string, value: Uint8Array): void {
+  private keep(name: string, value: Uint8Array, entryBytes = name.length + ENTRY_BYTES): void {
     this.newer.set(name, value === ABSENT ? ABSENT : this.copyOf(value));
-    this.newerBytes += name.length + value.length + ENTRY_BYTES;
+    this.newerBytes += entryBytes + value.length;
     if (this.newerBytes * 2 <= this.limitBytes) return;
     this.older = this.newer;
     this.newer = new Map();

@@ -148,7 +148,7 @@ export class RocksStateStore implements StateStore {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     this.guard(() =>
       this.database.transactionSync((batch) => {
-        for (const [key, value] of writes.puts) batch.putSync(key, value);
+        for (const [key, value] of writes.puts) batch.putSync(key, outsideHeap(value));
         for (const key of writes.deletes) batch.removeSync(key);
       }, NO_SNAPSHOT),
     );
@@ -235,6 +235,19 @@ export class RocksStateStore implements StateStore {
       throw error;
     }
   }
+}
+
+/** One reusable array for each length up to 64 bytes, the largest that V8 stores on its own heap. */
+const SMALL_VALUES = Array.from({ length: 65 }, (_, length) => new Uint8Array(new ArrayBuffer(length)));
+
+/**
+ * Native code makes V8 move a small array to newly allocated memory, which costs far more than this copy. The result is
+ * valid until the next call.
+ */
+function outsideHeap(value: Uint8Array): Uint8Array {
+  const reused = SMALL_VALUES[value.length];
+  reused?.set(value);
+  return reused ?? value;
 }
 
 interface Row {

@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter, CodecError } from '#codec';
+import { allocate, ByteReader, ByteWriter, CodecError } from '#codec';
 import { groupId, type GroupId, type MemberId } from '#contracts';
-import { decodeMessage, encodeMessage, type Message } from '#raft';
+import { decodeMessage, encodeMessageInto, messageBytes, type Message } from '#raft';
 import type { Network } from '../ports';
 import { PeerKind } from './peer-kinds';
 
@@ -14,7 +14,8 @@ export class RaftFrame {
   private partBytes = 0;
 
   add(group: GroupId, message: Message): void {
-    const bytes = encodeMessage(message);
+    const bytes = allocate(messageBytes(message));
+    encodeMessageInto(message, bytes, 0);
     const head = new ByteWriter(8);
     head.u32(group);
     head.u32(bytes.length);
