@@ -24,7 +24,7 @@ export interface RoundOptions {
 }
 
 /** V8 compiles in every process, and all of them share the cores. */
-const WARM_UP_RUNS_PER_PROCESS = 0.4;
+const WARM_UP_RUNS_PER_PROCESS = 0.3;
 
 /** Loads the systems in alternating order, after a warm-up that sends every request at least once. */
 export async function measureRounds(
@@ -34,7 +34,8 @@ export async function measureRounds(
 ): Promise<Rounds> {
   const order = [...systems];
   for (const [, system] of order) {
-    const runs = method === 'GET' ? 0.5 : 1 + WARM_UP_RUNS_PER_PROCESS * cpuTimes(system).length;
+    const leastRuns = systems.size > 1 ? 3 : 1;
+    const runs = method === 'GET' ? 0.5 : leastRuns + WARM_UP_RUNS_PER_PROCESS * cpuTimes(system).length;
     const destinations = await system.destinations(method);
     const endMs = performance.now() + runs * options.seconds * 1_000;
     await loadAll(destinations, options.connections, (nowMs, hasUnsent) => hasUnsent || nowMs < endMs);

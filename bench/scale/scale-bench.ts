@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { KEYS } from '../workload';
 import { type Figures, type RoundOptions, type Rounds, measureRounds, medianOf, ratioOf } from './rounds';
-import { filledNode, measureStart } from './single-node';
+import { filledNode, measureStarts } from './single-node';
 import { type Layout, type Method, type System, agentstateSystem, etcdSystem, redisSystem } from './systems';
 
 export interface ScaleBenchOptions extends RoundOptions {
@@ -82,7 +82,7 @@ export async function scaleBench(options: ScaleBenchOptions): Promise<void> {
     print('some rows are missing (apt-get install etcd-server redis-server)');
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
   try {
-    if (chosen.includes('start')) print(await measureStart(folder));
+    if (chosen.includes('start')) for (const start of await measureStarts(folder)) print(start);
     print(
       `${options.connections} connections. CPU: all processes, per request. loop: the busiest event loop, per request.`,
     );

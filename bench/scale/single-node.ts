@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { mkdtemp } from 'node:fs/promises';
 import path from 'node:path';
 import { median } from '../percentiles';
 import { requestBytes } from '../raw-connection';
@@ -10,15 +11,23 @@ import type { System } from './systems';
 const STARTS = 5;
 
 /** Compares the time from the start of a node with an empty folder until it is ready with the start of Node itself. */
-export async function measureStart(folder: string): Promise<string> {
+export async function measureStarts(folder: string): Promise<readonly string[]> {
+  const plain = await measureStart(folder, {});
+  // This variable adds a fixed time to every start of Node, which lowers the ratio.
+  const { NODE_EXTRA_CA_CERTS } = process.env;
+  if (!NODE_EXTRA_CA_CERTS) return [plain];
+  return [plain, `with NODE_EXTRA_CA_CERTS: ${await measureStart(folder, { NODE_EXTRA_CA_CERTS })}`];
+}
+
+async function measureStart(folder: string, env: NodeJS.ProcessEnv): Promise<string> {
   const bare: number[] = [];
   const ready: number[] = [];
   for (let round = 0; round < STARTS; round++) {
+    const dataDir = await mkdtemp(path.join(folder, 'start'));
     const bareStartMs = performance.now();
-    // Like the node, without variables such as NODE_EXTRA_CA_CERTS, which slow down every start.
-    spawnSync(process.execPath, ['-e', '0'], { env: {} });
+    spawnSync(process.execPath, ['-e', '0'], { env });
     const startMs = performance.now();
-    const node = await TargetProcess.server(path.join(folder, `start-${round}`));
+    const node = await TargetProcess.server(dataDir, env);
     ready.push(performance.now() - startMs);
     bare.push(startMs - bareStartMs);
     await node.end('SIGKILL');
