@@ -1,7 +1,7 @@
 // Joins the compiled program and its packages in dist/agentstate.js, and stores V8's compiled code next to it. A node
 // then starts in half the time; see docs/adr/0090-one-file-to-start.md.
 import { spawn } from 'node:child_process';
-import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
@@ -46,6 +46,12 @@ await build({
   external: ['@harperfast/rocksdb-js', '@fastify/view', ...UNUSED],
   logLevel: 'warning',
 });
+
+// bin/agentstate reads the file as Latin-1, which takes half the memory and a fraction of the time of UTF-8. esbuild has
+// escaped all other characters, except in comments and regular expressions.
+const bundle = inRoot('dist/agentstate.js');
+const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+writeFileSync(bundle, readFileSync(bundle, 'utf8').replace(/[\u0080-\uffff]/g, escaped));
 
 // The stored code includes the functions that ran, so start a node once. It is valid for these V8 flags only.
 const program = inRoot('bin/agentstate');

@@ -7,6 +7,8 @@ import { defaultShards, shardStartIn } from './shards/shard-settings';
 
 /** Time limit for a clean shutdown, below the 10 s after which supervisors usually kill a process. */
 const STOP_LIMIT_MS = 9_500;
+/** Lets the first probes and requests precede the garbage collection. */
+const START_GARBAGE_DELAY_MS = 250;
 
 /** Runs a node in the foreground until it receives a signal. Exits with 0, or with 1 after one line on stderr. */
 export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
@@ -25,7 +27,7 @@ export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
   try {
     const shards = environment['SHARDS'] || String(defaultShards(readConfig(environment)));
     const server = await serve({ ...environment, SHARDS: shards });
-    dropStartGarbage();
+    setTimeout(dropStartGarbage, START_GARBAGE_DELAY_MS).unref();
     leave = () => {
       server.logger.info('received SIGUSR2; transferring leadership and reporting not ready');
       server

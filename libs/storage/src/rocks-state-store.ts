@@ -1,5 +1,5 @@
-import { existsSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
 import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
@@ -25,10 +25,9 @@ const NICE = 10;
  */
 async function lowerCompaction(): Promise<void> {
   for (const thread of await readdir(THREADS).catch(() => [])) {
-    const name = await readFile(`${THREADS}/${thread}/comm`, 'utf8').catch(() => '');
-    if (name.trim() !== COMPACTION) continue;
     try {
-      os.setPriority(Number(thread), NICE);
+      if (readFileSync(`${THREADS}/${thread}/comm`, 'utf8').trim() === COMPACTION)
+        os.setPriority(Number(thread), NICE);
     } catch {
       // The thread has ended or its priority may not be changed. Compaction then runs with normal priority.
     }

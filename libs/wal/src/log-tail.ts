@@ -11,7 +11,7 @@ import {
   writeHeader,
   writePreamble,
 } from './record';
-import type { Segment, SegmentTable } from './segment';
+import { firstSegmentBytes, type Segment, type SegmentTable } from './segment';
 
 /**
  * Payloads up to this length are copied behind their headers; longer ones are written from their own buffers. Below
@@ -108,10 +108,12 @@ export class LogTail {
   private batchFor(bytes: number): Batch {
     let segment = this.segments.newest();
     const headBytes = PREAMBLE_BYTES + RECORD_HEADER_BYTES;
+    const limitBytes =
+      segment?.firstSequence === 1 ? firstSegmentBytes(this.segmentBytes) : this.segmentBytes;
     const full =
       segment !== undefined &&
       segment.usedBytes > headBytes &&
-      (this.startsNewSegment || segment.usedBytes + bytes > this.segmentBytes);
+      (this.startsNewSegment || segment.usedBytes + bytes > limitBytes);
     this.startsNewSegment = false;
     if (segment === undefined || full) segment = this.segments.add(this.nextSequence, undefined);
     let batch = this.gathering;

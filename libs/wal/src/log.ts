@@ -9,7 +9,7 @@ import { GroupLog } from './group-log';
 import { hardStateFields } from './hard-state';
 import { LogTail, type TailPosition } from './log-tail';
 import { RecordKind } from './record';
-import type { SegmentTable } from './segment';
+import { firstSegmentBytes, type SegmentTable } from './segment';
 import { SegmentSupply } from './segment-supply';
 import { forgetTornTails, hasTornTails } from './torn-tail';
 
@@ -119,7 +119,9 @@ export class Log implements LogStore {
       onRemoved,
       onFatal,
     });
-    if (recovered.prepared === undefined) supply.prepare();
+    const isNew = segments.newest() === undefined;
+    if (recovered.prepared === undefined)
+      supply.prepare(isNew ? firstSegmentBytes(segmentBytes) : segmentBytes);
     else supply.adopt(recovered.prepared);
     this.spaceWatch.refresh();
     this.cleaner.step();

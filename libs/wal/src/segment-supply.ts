@@ -4,7 +4,7 @@ import { isDiskFull } from './errors';
 import { PREPARED_NAME, type Segment } from './segment';
 
 /** Zeros are written and synced in pieces, so that a sync of the log never queues behind a whole segment. */
-const PIECE_BYTES = 1024 * 1024;
+const ZEROS = new Uint8Array(1024 * 1024);
 
 export interface SegmentSupplyOptions {
   readonly disk: Disk;
@@ -53,7 +53,7 @@ export class SegmentSupply {
   }
 
   /** Tries to prepare a segment: at start, and whenever room may have been freed. */
-  prepare(): void {
+  prepare(bytes = this.options.segmentBytes): void {
     if (this.preparing || this.stopped || this.prepared !== undefined) return;
     this.preparing = true;
     this.options.activity.begin();
@@ -65,7 +65,7 @@ export class SegmentSupply {
       this.failed(error as Error);
       return;
     }
-    this.fill(file, 0, (error) => {
+    this.fill(file, 0, bytes, (error) => {
       if (error === null) {
         this.preparing = false;
         this.full = false;
@@ -87,14 +87,14 @@ export class SegmentSupply {
     this.prepared = undefined;
   }
 
-  private fill(file: DiskFile, position: number, done: (error: Error | null) => void): void {
-    const zeros = new Uint8Array(Math.min(PIECE_BYTES, this.options.segmentBytes - position));
+  private fill(file: DiskFile, position: number, end: number, done: (error: Error | null) => void): void {
+    const zeros = ZEROS.subarray(0, end - position);
     file.write([zeros], position, (writeError) => {
       if (writeError !== null) return done(writeError);
       const next = position + zeros.byteLength;
-      if (next === this.options.segmentBytes) this.options.disk.syncFolder(this.options.folder, done);
+      if (next === end) this.options.disk.syncFolder(this.options.folder, done);
       else if (this.stopped) done(null);
-      else this.fill(file, next, done);
+      else this.fill(file, next, end, done);
     });
   }
 

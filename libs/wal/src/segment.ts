@@ -5,6 +5,9 @@ export const PREPARED_NAME = 'next.prepared';
 /** Folder beside the segments for the bytes that recovery cut off torn tails. */
 export const TORN_FOLDER = 'torn';
 
+/** A new log waits until its first segment is filled with zeros, so that one is short. */
+export const firstSegmentBytes = (segmentBytes: number): number => Math.min(segmentBytes, 4 * 1024 * 1024);
+
 const SEGMENT_NAME = /^(\d{16})\.wal$/;
 
 export const segmentName = (firstSequence: number): string =>
