@@ -221,7 +221,7 @@ export function formatTime(ms: number): string {
     start = new Date(ms).toISOString().slice(0, -'00.000Z'.length);
     minutes.set(minute, start);
   }
-  const rest = String(ms - minute * MINUTE_MS).padStart(5, '0');
+  const rest = String(Math.floor(ms) - minute * MINUTE_MS).padStart(5, '0');
   return `${start}${rest.slice(0, 2)}.${rest.slice(2)}Z`;
 }
 
