@@ -12,6 +12,23 @@ export type ReadRequest =
   | { readonly kind: 'get'; readonly ns: string; readonly id: string; readonly at?: PastMoment }
   | { readonly kind: 'lease'; readonly ns: string; readonly key: string }
   | { readonly kind: 'erasure'; readonly ns: string; readonly id: number }
+  /** A page of the held leases, or of the streams with their types and sizes. */
+  | {
+      readonly kind: 'leases' | 'streamList';
+      readonly ns: string;
+      readonly prefix: string;
+      readonly limit: number;
+      readonly cursor?: string;
+    }
+  /** Commits between two positions. If there are more than `limit`: a sample of all, or the newest. */
+  | {
+      readonly kind: 'commits';
+      readonly ns: string;
+      readonly fromSeq?: number;
+      readonly toSeq?: number;
+      readonly select: 'spread' | 'newest';
+      readonly limit: number;
+    }
   /** The indexes on JSON paths that a namespace has. */
   | { readonly kind: 'indexes'; readonly ns: string }
   | {

@@ -5,7 +5,10 @@ const CURSOR_VERSION = 1;
 /** Length of version, request hash and checksum. */
 const FRAME_BYTES = 9;
 
-type PagedRequest = Extract<ReadRequest, { kind: 'list' | 'query' | 'history' | 'segments' }>;
+type PagedRequest = Extract<
+  ReadRequest,
+  { kind: 'list' | 'query' | 'history' | 'segments' | 'leases' | 'streamList' }
+>;
 
 /**
  * Encodes the end of a page for the client: the position of the last row read, bound to its query. The position

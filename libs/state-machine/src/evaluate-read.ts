@@ -18,6 +18,8 @@ import { ExpiryKind } from './format';
 import { isObjectAt, members } from './json-spans';
 import { expiryRange, headKey, readExpiryKey } from './keys';
 import { readLease } from './lease-row';
+import { readNamedRows } from './listings/named-rows';
+import { readCommits } from './listings/commits';
 import { readNamespace } from './namespaces';
 import { readTimeline } from './past/moments';
 import { readDifferences } from './past/read-differences';
@@ -71,6 +73,11 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return listStreams(reader, request);
     case 'erasure':
       return readErasure(reader, request.ns, request.id);
+    case 'leases':
+    case 'streamList':
+      return readNamedRows(reader, request);
+    case 'commits':
+      return readCommits(reader, request);
     case 'lease':
       return readLease(reader, request.ns, request.key);
     case 'list':

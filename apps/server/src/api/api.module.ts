@@ -9,6 +9,7 @@ import { ErasuresController } from './erasures/erasures.controller';
 import { ExplainController } from './query/explain.controller';
 import { LeasesController } from './leases/leases.controller';
 import { LeasesService } from './leases/leases.service';
+import { ListingsController } from './listings/listings.controller';
 import { McpController } from './mcp/mcp.controller';
 import { NamespaceListController } from './namespaces/namespace-list.controller';
 import { ObjectsController } from './objects/objects.controller';
@@ -36,6 +37,7 @@ import { WatchService } from './watch/watch.service';
     TimeController,
     SearchController,
     LeasesController,
+    ListingsController,
     ClaimsController,
     WatchController,
     StreamsController,

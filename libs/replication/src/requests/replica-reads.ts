@@ -20,6 +20,9 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'namespaces',
   'objects',
   'segments',
+  'leases',
+  'streamList',
+  'commits',
 ]);
 
 /** Serves a read from a replica on this node, as fresh as required. */

@@ -432,6 +432,10 @@ function levelOf(request: ReadRequest): number {
   switch (request.kind) {
     case 'erasure':
       return HISTORY_LEVEL;
+    case 'leases':
+    case 'streamList':
+    case 'commits':
+      return 5;
     case 'feed':
     case 'stream':
     case 'streams':
