@@ -16,6 +16,7 @@ COPY . .
 RUN node_modules/.bin/tsc -p tsconfig.build.json --noCheck --sourceMap false \
  && node tools/runner/bundle.mjs \
  && rm -rf dist/*/ dist/.tsbuildinfo \
+ && node apps/console/build.mjs \
  && npm prune --omit=dev --offline \
  && rm -rf node_modules/@opentelemetry/*/build node_modules/@grpc/*/build node_modules/@grpc/*/src \
  && find node_modules \( -name '*.map' -o -name '*.d.ts' -o -name '*.md' \) -delete \

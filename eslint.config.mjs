@@ -69,6 +69,10 @@ export default tseslint.config(
     },
   },
   {
+    files: ['apps/console/**/*.{ts,tsx}'],
+    languageOptions: { parserOptions: { project: './apps/console/tsconfig.json' } },
+  },
+  {
     files: ['apps/server/**/*.ts'],
     // NestJS reads the types of constructor parameters at run time, so their imports must not be type-only.
     rules: { '@typescript-eslint/consistent-type-imports': 'off' },

@@ -9,6 +9,7 @@ import { moveBench } from './cluster/move-bench';
 import { connectionLoad } from './connection-load';
 import { historyBench } from './history';
 import { forksBench } from './forks';
+import { consoleBench } from './console';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
@@ -91,6 +92,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   overhead: {
     about: 'CPU time of puts with OIDC tokens and traces',
     run: overheadBench,
+  },
+  console: {
+    about: 'long tasks of the console among 100000 objects, and write latency with and without it',
+    run: (settings) => consoleBench({ ...settings, objects: settings.objects ?? 100_000 }),
   },
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',

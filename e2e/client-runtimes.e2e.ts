@@ -5,11 +5,12 @@ import { cp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { createSigner } from 'fast-jwt';
+import { installedChromium } from '../tools/browser/chromium';
 import { PackedClient } from './launcher/packed-client';
 import { Scratch } from './launcher/scratch';
 import type { ServerProcess } from './launcher/server-process';
 import { BrowserPage } from './runtimes/browser-page';
-import { installedChromium, installedRuntime } from './runtimes/installed-programs';
+import { installedRuntime } from './runtimes/installed-programs';
 import { workerConfig } from './runtimes/worker-config';
 
 /** One folder for all installations. Created before the tests are defined, because their names depend on it. */

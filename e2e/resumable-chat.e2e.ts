@@ -4,11 +4,11 @@ import { cp } from 'node:fs/promises';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { installedChromium } from '../tools/browser/chromium';
 import { Cluster } from './launcher/cluster';
 import { Scratch } from './launcher/scratch';
 import { until } from './launcher/until';
 import { Browser } from './runtimes/browser';
-import { installedChromium } from './runtimes/installed-programs';
 
 const ROOT = path.join(__dirname, '..');
 const INSTALL = ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];

@@ -157,6 +157,7 @@ test_docker_run() {
   https=$(url "$PROJECT-quickstart" | sed 's/^http:/https:/')
   wait_for 60 'the node to respond to a client with a certificate' \
     curl -sS --fail --cacert "$tls/ca.pem" --cert "$tls/client.pem" --key "$tls/client-key.pem" "$https/health"
+  curl -sS --fail -k --cert "$tls/client.pem" --key "$tls/client-key.pem" "$https/ui/console.js" >/dev/null
   curl -sS --fail -k "$(url "$PROJECT-quickstart" 9090 | sed 's/^http:/https:/')/health" >/dev/null
   if curl -sS -k "$https/health" >/dev/null 2>&1; then fail 'the node accepted a client without a certificate'; fi
   wait_for 60 'the healthcheck to pass with TLS' is_healthy "$PROJECT-quickstart"

@@ -38,9 +38,3 @@ export function installedRuntime(
     .map((platform) => path.join(binaries, platform, binary))
     .find((program) => spawnSync(program, ['--version']).status === 0);
 }
-
-const BROWSERS = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'];
-
-/** Returns an installed Chromium; `undefined` when there is none. */
-export const installedChromium = (): string | undefined =>
-  BROWSERS.find((program) => spawnSync(program, ['--version']).status === 0);

@@ -14,6 +14,7 @@ const { values } = parseArgs({
     folder: { type: 'string', default: path.join(import.meta.dirname, '../..') },
     workers: { type: 'string', default: '3' },
     namespace: { type: 'string', default: `agent://board-${Date.now()}` },
+    pause: { type: 'string', default: '0' },
     token: { type: 'string' },
     // Runs a single worker with this name until it is killed.
     worker: { type: 'string' },
@@ -21,14 +22,16 @@ const { values } = parseArgs({
 });
 
 const { url, token } = values;
-const tasks = new Client({ ...(url && { endpoints: url }), ...(token && { token }) }).namespace(
-  values.namespace,
-);
+// Each agent has its own client, so that the history names the author of every change.
+const boardOf = (actor) =>
+  new Client({ actor, ...(url && { endpoints: url }), ...(token && { token }) }).namespace(values.namespace);
 const stop = new AbortController();
-if (values.worker !== undefined) await work(tasks, values.worker, stop.signal);
+const startWorker = (name) => work(boardOf(name), name, stop.signal, Number(values.pause));
+if (values.worker !== undefined) await startWorker(values.worker);
 const workers = Array.from({ length: Number(values.workers) }, (_, number) =>
-  work(tasks, `worker-${number + 1}`, stop.signal),
+  startWorker(`worker-${number + 1}`),
 );
+const tasks = boardOf('planner');
 const total = await plan(tasks, path.resolve(values.folder));
 if (total === 0) {
   console.error(`no Markdown files in ${values.folder}; choose another folder with --folder`);

@@ -1,10 +1,11 @@
 import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 
 /**
  * Works on open tasks until the signal is aborted, and returns the number of finished ones. Any number of workers can
  * run in parallel, and each can be killed at any time: after five seconds, another one gets its task.
  */
-export async function work(tasks, name, signal) {
+export async function work(tasks, name, signal, pauseMs = 0) {
   let finished = 0;
   await tasks.work(
     async (task, { view }) => {
@@ -12,6 +13,7 @@ export async function work(tasks, name, signal) {
       await view.patch(task.id, { body: { worker: name } });
       const text = await readFile(task.body.file, 'utf8');
       await view.patch(task.id, { body: { progress: 0.5, lines: text.split('\n').length } });
+      await delay(pauseMs * (0.5 + Math.random()));
       finished++;
       return { tags: { status: 'done' }, body: { progress: 1, ...summary(text) } };
     },

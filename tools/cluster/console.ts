@@ -34,6 +34,8 @@ ${nodes
   )
   .join('\n')}
 
+The console: http://127.0.0.1:${first.httpPort}/ui
+
 In a second terminal, write to one node, read from another and show the cluster:
 
   curl -X PUT ${objects(first)} -H 'content-type: application/json' -d '{"body":{"status":"running"}}'

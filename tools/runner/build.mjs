@@ -11,6 +11,7 @@ const BUILDS = [
   // `npm test` checks the types, including those of the tests.
   { label: 'build', args: ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json', '--noCheck'] },
   { label: 'build SDK', args: ['sdks/typescript/client/build.mjs'] },
+  { label: 'console', args: ['apps/console/build.mjs'] },
 ];
 const BUNDLE = { label: 'bundle', args: ['tools/runner/bundle.mjs'] };
 const ADAPTERS = { label: 'adapters', args: ['sdks/typescript/build-adapters.mjs'] };
@@ -63,7 +64,7 @@ function sourceHash() {
 }
 
 /** Specs are not compiled, so that changing one does not cost a build. */
-const isSource = (name) => /\.(ts|mjs|json)$/.test(name) && !name.endsWith('.spec.ts');
+const isSource = (name) => /\.(tsx?|mjs|json|css|html|svg)$/.test(name) && !name.endsWith('.spec.ts');
 
 function sourcesUnder(folder) {
   if (!existsSync(inRoot(folder))) return [];

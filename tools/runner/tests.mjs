@@ -19,6 +19,7 @@ const STEPS = [
   { label: 'format', tool: 'prettier/bin/prettier.cjs', args: ['--check', '.'] },
   { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'tsconfig.json', '--noEmit'] },
+  { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'apps/console'] },
   // Every export of the TypeScript SDK has a doc comment.
   {
     label: 'reference',
@@ -47,7 +48,7 @@ function ignored(file) {
 /** Maximum number of lines of a failed test that are repeated at the end. */
 const FAILURE_LINES = 25;
 
-const labels = (steps) => steps.map(({ label }) => label).join(', ');
+const labels = (steps) => [...new Set(steps.map(({ label }) => label))].join(', ');
 
 const USAGE = `usage: npm test -- [--only step,step] [--summary file]
 steps of npm test: ${labels(STEPS.filter(({ isLong }) => !isLong))}

@@ -94,7 +94,7 @@ function withoutCode(text: string): string {
 
 /** The words are split, so that this file doesn't break its own rule. */
 const LEFTOVER = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'X' + 'XX', 'HA' + 'CK'].join('|')})\\b`);
-const COMMENTED_TEXT = /\.(ts|mjs|cjs|py|sh|ya?ml)$|^\.ci\/|^bin\//;
+const COMMENTED_TEXT = /\.(tsx?|css|mjs|cjs|py|sh|ya?ml)$|^\.ci\/|^bin\//;
 
 export const leftovers: Rule = (project) =>
   project

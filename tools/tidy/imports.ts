@@ -38,6 +38,6 @@ export function importedFile(project: Project, file: string, specifier: string):
   if (specifier.startsWith('#')) return `${folderOf(specifier.slice(1))}/src/index.ts`;
   if (!specifier.startsWith('.')) return undefined;
   const base = path.posix.join(path.posix.dirname(file), specifier);
-  const candidates = [base, `${base}.ts`, `${base}/index.ts`, base.replace(/\.js$/, '.ts')];
+  const candidates = [base, `${base}.ts`, `${base}.tsx`, `${base}/index.ts`, base.replace(/\.js$/, '.ts')];
   return candidates.find((candidate) => CODE.test(candidate) && project.has(candidate));
 }

@@ -84,6 +84,7 @@ function checkApp(file: string, specifier: string): string | undefined {
   const wanted = specifier.slice(1);
   if (wanted.includes('/')) return `${specifier} is internal to a library: import #${wanted.split('/')[0]}`;
   if (wanted === 'testkit' && !servesTests(file)) return 'only tests may import #testkit';
+  if (wanted !== 'client' && file.startsWith('apps/console/')) return 'the console may import only #client';
   if (wanted === 'client' && file.startsWith('apps/server/')) return 'the server may not import #client';
   return ALLOWED[wanted] === undefined ? `${specifier} is not a library of this project` : undefined;
 }

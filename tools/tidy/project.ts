@@ -47,7 +47,7 @@ export class Project {
 
 /** Folders with generated or downloaded files. */
 const IGNORED = /^(\.git|\.venv|node_modules|dist|data|coverage|__pycache__|\.mypy_cache|\.pytest_cache)$/;
-const TEXT = /(\.(ts|mjs|cjs|js|json|md|ya?ml|sh|py|toml|css|html|tpl|txt)|(^|\/)[^./]+|(^|\/)\.[^/]+)$/;
+const TEXT = /(\.(tsx?|mjs|cjs|js|json|md|ya?ml|sh|py|toml|css|html|tpl|txt)|(^|\/)[^./]+|(^|\/)\.[^/]+)$/;
 
 /** Pictures are listed without their content, to check links to them. */
 const PICTURE = /\.(png|svg)$/;
@@ -82,4 +82,4 @@ export const isTest = (file: string): boolean => /\.(spec|e2e)\.ts$/.test(file);
 /** Tests, and the folders with code that only tests and benchmarks use. */
 export const servesTests = (file: string): boolean => isTest(file) || /\/(testing|test|bench)\//.test(file);
 /** Source code, except fixtures and test data. */
-export const CODE = /^(?!.*\/(fixtures|testdata)\/).*\.(ts|mjs|cjs)$/;
+export const CODE = /^(?!.*\/(fixtures|testdata)\/).*\.(tsx?|mjs|cjs)$/;

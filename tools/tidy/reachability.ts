@@ -9,11 +9,14 @@ import { CODE, isTest, type Project, type Rule, walk } from './project';
 const ENTRY =
   /^(apps\/[^/]+\/src\/main|libs\/[^/]+\/src\/(index|search-worker)|((libs|sdks\/typescript)\/[^/]+\/)?bench\/[^/]+|tools\/cluster\/run|libs\/testkit\/src\/simulator\/run)\.ts$|^tools\/(run|runner\/(bundle|keep-code))\.[mc]js$|^tools\/packages\/audit\.mjs$|^tools\/jest\/[^/]+\.cjs$|^sdks\/typescript\/(build-adapters\.mjs|[^/]+\/src\/index\.ts|client\/(build\.mjs|src\/node\.ts))$|^sdks\/(conformance\/server\.mjs|session-log\/session-log\.ts)$|^[^/]+\.(mjs|cjs)$|^examples\/.*\.mjs$/;
 
+/** The console's page, and the scripts that build it and take its picture. */
+const CONSOLE_ENTRY = /^apps\/console\/(src\/main\.tsx|build\.mjs)$|^tools\/browser\/console-picture\.ts$/;
+
 /** Every file is imported, directly or indirectly, by an entry point or a test. Others are dead code. */
 export const reachability: Rule = (project) => {
   const files = project.matching(CODE);
   const reached = new Set<string>();
-  const queue = files.filter((file) => ENTRY.test(file) || isTest(file));
+  const queue = files.filter((file) => ENTRY.test(file) || CONSOLE_ENTRY.test(file) || isTest(file));
   for (let file = queue.pop(); file !== undefined; file = queue.pop()) {
     if (reached.has(file)) continue;
     reached.add(file);

@@ -7,6 +7,7 @@ import { AppModule, type EngineModule } from './app.module';
 import { Authorizer } from './auth';
 import { type ServerConfig, readConfig } from './config';
 import { Edge } from './edge';
+import { consoleFiles, consoleUrl } from './http/console-files';
 import { ProblemFilter } from './http/errors';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { ENGINE, ReplicationModule } from './replication';
@@ -60,6 +61,7 @@ export async function serve(
         node_id: nodeId,
         region,
         dev_mode: devMode,
+        console: consoleUrl(host, httpPort, config.tls !== undefined),
       },
       'agentstate is serving',
     );
@@ -93,6 +95,7 @@ async function createApplication(
   nest.useGlobalFilters(new ProblemFilter(logger));
   nest.useGlobalPipes(new RequestValidationPipe());
   registerOpenApi(nest);
+  void servers.fastify.register(consoleFiles);
   await nest.init();
   await servers.fastify.ready();
   return nest;

@@ -1,0 +1,64 @@
+import { useRead } from './reads';
+import { useSession } from './session';
+
+export interface ClusterNode {
+  readonly node_id: string;
+  readonly region: string;
+  readonly http_url: string;
+  readonly alive: boolean;
+}
+
+export interface Group {
+  readonly group_id: number;
+  readonly regions: readonly string[] | null;
+  readonly leader: string | null;
+  readonly term: number;
+  readonly commit_index: number;
+  readonly writes_per_second: number;
+  readonly under_replicated: boolean;
+  readonly repair: readonly string[];
+  readonly members: readonly {
+    readonly node_id: string;
+    readonly role: string;
+    readonly match_index: number | null;
+  }[];
+}
+
+export interface Cluster {
+  readonly node_id: string;
+  readonly nodes: readonly ClusterNode[];
+  readonly groups: readonly Group[];
+  readonly balancer: {
+    readonly steps: readonly Readonly<Record<'ts' | 'action' | 'reason', string>>[];
+  } | null;
+}
+
+interface Placement {
+  readonly ns: string;
+  readonly regions: readonly string[] | null;
+  readonly group_id: number;
+  readonly moving_to_group_id: number | null;
+  readonly state: 'active' | 'moving' | 'erasing';
+}
+
+interface Snapshot {
+  readonly snapshot_id: string;
+  readonly created_at: string;
+  readonly bytes: number;
+}
+
+interface Responses {
+  readonly cluster: Cluster;
+  readonly namespaces: readonly Placement[];
+  readonly snapshots: { readonly snapshots: readonly Snapshot[] };
+}
+
+/** Reads `/admin/<name>` if the token allows it. Each request adds a line to the audit log, so intervals are long. */
+export function useAdmin<Name extends keyof Responses>(name: Name, everyMs?: number) {
+  return useRead(
+    ['admin', name],
+    async (client, signal) =>
+      (await client.request('GET', `/admin/${name}`, { signal })).json as Responses[Name],
+    { everyMs, enabled: useSession().isAdmin },
+  );
+}

@@ -1,0 +1,24 @@
+const NUMBER = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+const CLOCK = new Intl.DateTimeFormat('en', { timeStyle: 'medium', hourCycle: 'h23' });
+const DAY = new Intl.DateTimeFormat('en', { month: 'short', day: 'numeric' });
+
+export const number = (value: number): string => NUMBER.format(value);
+export const count = (value: number, noun: string): string =>
+  `${number(value)} ${noun}${value === 1 ? '' : 's'}`;
+export const clock = (ts: string): string => CLOCK.format(new Date(ts));
+export const dayAndClock = (ts: string): string => `${DAY.format(new Date(ts))}, ${clock(ts)}`;
+
+export function size(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return `${number(bytes / 1_000 ** power)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
+}
+
+export function duration(ms: number): string {
+  const seconds = Math.max(0, Math.round(ms / 1_000));
+  if (seconds < 60) return `${seconds} s`;
+  if (seconds < 3_600) return `${Math.floor(seconds / 60)} min`;
+  return seconds < 86_400 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} d`;
+}
+
+/** The trace id of a W3C `traceparent`, which all spans of a trace share. */
+export const traceId = (traceparent: string): string => traceparent.split('-')[1] ?? traceparent;

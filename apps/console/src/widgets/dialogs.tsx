@@ -1,0 +1,74 @@
+import * as Dialog from '@radix-ui/react-dialog';
+import { useMutation, useQueryClient } from '@tanstack/react-query';
+import { type ReactNode, useState } from 'react';
+import type { Client } from '#client';
+import { LIVE } from '../api/reads';
+import { useSession } from '../api/session';
+import { Problem } from './notices';
+
+interface ModalProps {
+  readonly title: string;
+  readonly onClose: () => void;
+  readonly children: ReactNode;
+}
+
+export function Modal({ title, onClose, children, hasDraft }: ModalProps & { hasDraft?: boolean }) {
+  const [opener] = useState(document.activeElement as HTMLElement | null);
+  return (
+    <Dialog.Root open onOpenChange={onClose}>
+      <Dialog.Portal>
+        {/* Dialog.Overlay adds a style element, which the Content-Security-Policy rejects. */}
+        <div className="overlay">
+          <Dialog.Content
+            className="card stack"
+            aria-describedby={undefined}
+            onCloseAutoFocus={() => opener?.focus()}
+            onInteractOutside={(event) => hasDraft && event.preventDefault()}
+          >
+            <Dialog.Title className="clip">{title}</Dialog.Title>
+            {children}
+          </Dialog.Content>
+        </div>
+      </Dialog.Portal>
+    </Dialog.Root>
+  );
+}
+
+interface WriteProps extends ModalProps {
+  readonly verb: string;
+  readonly isDestructive?: boolean;
+  readonly write: (client: Client) => Promise<unknown>;
+}
+
+/** Confirms a write. After an error, the dialog stays open with the user's input. */
+export function WriteDialog({ verb, isDestructive, write, children, ...modal }: WriteProps) {
+  const { client } = useSession();
+  const queries = useQueryClient();
+  const { mutate, error, isPending } = useMutation({
+    mutationFn: () => write(client),
+    onSuccess: modal.onClose,
+    onSettled: () => void queries.invalidateQueries({ queryKey: [LIVE] }),
+  });
+  return (
+    <Modal hasDraft {...modal}>
+      <form
+        className="stack"
+        onSubmit={(event) => {
+          event.preventDefault();
+          mutate();
+        }}
+      >
+        {children}
+        <Problem error={error} />
+        <div className="row end">
+          <button type="button" onClick={modal.onClose}>
+            Cancel
+          </button>
+          <button className={isDestructive ? 'primary danger' : 'primary'} disabled={isPending}>
+            {verb}
+          </button>
+        </div>
+      </form>
+    </Modal>
+  );
+}
