@@ -27,7 +27,6 @@ beforeAll(async () => {
   const environment = {
     CAP_KEY_ACTIVE: key.toString('base64'),
     REGION: 'eu',
-    SHARDS: process.env['SHARDS'] ?? '1',
   };
   server = await scratch.start({ dataDir: await scratch.folder(), environment });
 });

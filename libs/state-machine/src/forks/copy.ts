@@ -9,6 +9,7 @@ import { members } from '../json-spans';
 import { headKey, keyAfter, namespacePrefix, prefixRange } from '../keys';
 import { type NamespaceRow, readNamespace } from '../namespaces';
 import { refuseCompacted } from '../past/moments';
+import { FEW_CHANGES } from '../past/past-objects';
 import { candidatesAt, readVersion } from '../query/matches';
 import { searchFor } from '../query/query-planner';
 import type { StateReader } from '../state-reader';
@@ -21,8 +22,6 @@ const PIECE_ROWS = 384;
 const PIECE_BYTES = 262_144;
 /** Rows of an object without those of its tags, and of an append. */
 const ENTRY_ROWS = 3;
-/** Every piece reads the later changes again, so it undoes far fewer than a query. */
-const UNDONE_CHANGES = 32;
 
 const EntryKind = { object: 1, append: 2, dropped: 3 } as const;
 
@@ -90,7 +89,7 @@ function* objectSteps(
   after: Uint8Array,
 ): Generator<Step> {
   const page = { search: searchFor(namespace, {}, {}), seq, after };
-  const found = candidatesAt(reader, page, { rows: 0 }, UNDONE_CHANGES);
+  const found = candidatesAt(reader, page, { rows: 0 }, FEW_CHANGES);
   if ('reason' in found) throw new Error('a list without conditions reached the scan limit');
   for (const { id, head, version } of found) {
     const place = { object: decodeUtf8(id) };

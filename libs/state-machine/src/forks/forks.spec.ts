@@ -3,6 +3,7 @@ import { decodeUtf8 } from '#codec';
 import { type Command, type CommitSeq, type ForkStep, type PutOperation, STREAM_START } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { readApplied } from '../counters';
+import { dueErasure } from '../erasure/erasure-rows';
 import { evaluateRead } from '../evaluate-read';
 import { nextExpiryMs } from '../next-expiry';
 import { openDump } from '../open-dump';
@@ -86,6 +87,20 @@ it('removes all rows of an abandoned draft, which can then not be finished', () 
   wait(60_000);
   expect(rowCount()).toBe(0);
   expect(step(finish)).toMatchObject({ code: 'not_ready' });
+});
+
+it('lets an erasure of the target wait until the draft is removed', () => {
+  const finish = copy();
+  apply(target, { kind: 'erasure', ns: 'fork', filter: {} });
+  expect(step(finish)).toMatchObject({ code: 'namespace_not_empty' });
+  const erase = (): unknown => {
+    while (dueErasure(target, { ns: 'fork', number: 2 }, nowMs))
+      apply(target, { kind: 'erasureStep', ns: 'fork', id: 1, limit: 256, limitBytes: 1e6 });
+    return evaluateRead(target, { kind: 'erasure', ns: 'fork', id: 1 });
+  };
+  expect(erase()).toMatchObject({ erasure: { state: 'removing' } });
+  wait(60_000);
+  expect(erase()).toMatchObject({ erasure: { state: 'queued' } });
 });
 
 it('gives the name to the first of two drafts', () => {

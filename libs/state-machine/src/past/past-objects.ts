@@ -61,6 +61,19 @@ export function changedBetween(
   return [...changed.values()];
 }
 
+/** Changes that are always cheap to undo. */
+export const FEW_CHANGES = 32;
+/** Up to this many change rows for each live object, most ids of the history are worth a visit. */
+const CHANGES_PER_OBJECT = 10;
+
+/** Returns how many changes a query undoes at most. A plain list needs no index, only a way around deleted ids. */
+export function undoLimit({ namespace, filter, where, order }: Search): number {
+  const isList = isById(order) && filter.type === undefined && filter.tags.length + where.length === 0;
+  return isList && namespace.changes <= CHANGES_PER_OBJECT * namespace.objects
+    ? FEW_CHANGES
+    : LIMITS.undoneChanges;
+}
+
 /** A page of a query at a commit position. */
 export interface PastPage {
   readonly search: Search;

@@ -9,7 +9,7 @@ import { headSource, type RowCount } from '../id-sources';
 import { changeKey } from '../keys';
 import { type NamespaceRow, readNamespace } from '../namespaces';
 import { resolveMoment } from '../past/moments';
-import { changedBetween, type PastPage, scanVersions, undoChanges } from '../past/past-objects';
+import { changedBetween, type PastPage, scanVersions, undoChanges, undoLimit } from '../past/past-objects';
 import { invalidField, type RejectedRead } from '../rejection';
 import type { StateReader } from '../state-reader';
 import {
@@ -97,7 +97,7 @@ export function candidatesAt(
   reader: StateReader,
   page: PastPage,
   read: RowCount,
-  maxChanges?: number,
+  maxChanges = undoLimit(page.search),
 ): Iterable<Candidate> | { readonly reason: string } {
   const { search, seq, after } = page;
   const { number, commitSeq } = search.namespace;
