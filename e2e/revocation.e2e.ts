@@ -80,7 +80,7 @@ describe('on one node', () => {
 });
 
 test('a watch ends on every node, on a partitioned one when the partition heals', async () => {
-  await Cluster.with({ nodes: 3, environment: ENVIRONMENT }, async (cluster) => {
+  await Cluster.with({ nodes: 3, environment: { ...ENVIRONMENT, RAFT_GROUPS: '3' } }, async (cluster) => {
     const [first, second, isolated] = [
       cluster.node('node-1'),
       cluster.node('node-2'),
