@@ -39,6 +39,7 @@ export class ServerMetrics {
     name: 'oidc_issuer_up',
     help: 'Whether the last fetch of the keys of an identity provider succeeded',
     labelNames: ['issuer'],
+    aggregator: 'min',
     registers: [this.registry],
   });
   private isLabelAllowed: (ns: string) => boolean = () => true;
