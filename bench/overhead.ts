@@ -11,9 +11,9 @@ import { TargetProcess } from './target-process';
 import { CONNECTIONS, forEachKey, type LoadRequest, putObject } from './workload';
 
 /** Nodes take short turns, so that changes in the speed of the machine affect all of them alike. */
-const TURNS = 60;
+const TURNS = 30;
 const TURN_PUTS = 1_000;
-const WARM_UP_PUTS = 50_000;
+const WARM_UP_PUTS = 40_000;
 
 interface Variant {
   readonly name: string;
