@@ -54,7 +54,7 @@ export const LIMITS = {
   objectsByIds: 1_000,
   /** Objects that one command may delete by a query. */
   deletedObjects: 10_000,
-  /** Erasures of a namespace without a receipt, and the size of the filter of each as JSON. */
+  /** Erasures of a namespace without a receipt (a byte counts them), and the size of the filter of each as JSON. */
   pendingErasures: 100,
   erasureFilterBytes: 16_384,
   /** Changes of a fork that one merge may apply, and conflicts that its error lists. */

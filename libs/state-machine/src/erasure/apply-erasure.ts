@@ -10,7 +10,7 @@ import {
 import type { BatchState, OpenNamespace } from '../batch-state';
 import { Table } from '../format';
 import { applyOnce } from '../idempotency';
-import { namespacePrefix, prefixRange } from '../keys';
+import { namespacePrefix } from '../keys';
 import { rejected, unchanged } from '../rejection';
 import {
   encodeRow,
@@ -29,10 +29,8 @@ import { RemovalStep } from './removal-step';
 export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: number): Applied {
   const { rows, counters } = state;
   const ns = state.namespace(command.ns) ?? state.createNamespace(command.ns);
-  const pending = [...rows.scan(prefixRange(namespacePrefix(Table.erasures, ns.number)))];
-  for (const [, row] of pending) state.workBytes += row.length;
   // No idempotency record stores this rejection, so that a retry can succeed.
-  if (pending.length >= LIMITS.pendingErasures) {
+  if (pendingOf(state, ns) >= LIMITS.pendingErasures) {
     const detail = `the namespace has ${LIMITS.pendingErasures} erasures in progress; wait for their receipts, and combine filters with "in"`;
     return rejected('rate_limited', detail, { retry_after: 60 });
   }
@@ -40,6 +38,7 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
     const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
     const { filter, provenance } = command;
     ns.historyBytes ??= 0;
+    addPending(state, ns, 1);
     const erasure: Erasure = {
       ...{ id, filter, provenance, startedMs: tsMs, phase: 'objects', from: '', since: id },
       ...{ objects: 0, versions: 0, deletedMs: 0, round: 0, generation: 0 },
@@ -62,6 +61,7 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
     const receipt = encodeRow({ ...statusOf(rows, ns.name, erasure), state: 'done', completedMs: tsMs });
     rows.put(erasureKey(Table.erasureReceipts, ns.number, erasure.id), receipt);
     rows.delete(key);
+    addPending(state, ns, -1);
     return done(state);
   }
   const changes = new RemovalStep(state, ns, erasure, { ...command, tsMs }).run();
@@ -106,6 +106,18 @@ export function applyErasureRound(
     );
   }
   return done(state);
+}
+
+/** The number is stored, so that a rejected request doesn't read all filters. */
+function pendingOf({ rows }: BatchState, { number }: OpenNamespace): number {
+  return rows.get(namespacePrefix(Table.erasureReceipts, number))?.[0] ?? 0;
+}
+
+function addPending(state: BatchState, ns: OpenNamespace, count: number): void {
+  state.rows.put(
+    namespacePrefix(Table.erasureReceipts, ns.number),
+    Uint8Array.of(pendingOf(state, ns) + count),
+  );
 }
 
 function done({ counters }: BatchState, changes: readonly ChangeBatch[] = []): Applied {

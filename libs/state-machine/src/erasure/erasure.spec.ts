@@ -181,6 +181,7 @@ it('limits the erasures in progress, and completes them in one round', () => {
   confirmRound();
   for (const id of ids)
     expect(evaluateRead(store, { kind: 'erasure', ns, id })).toHaveProperty('erasure.state', 'done');
+  expect(() => start(BY_TAG)).not.toThrow();
 });
 
 it('needs a round of the new group after a move, which also carries streams', () => {
