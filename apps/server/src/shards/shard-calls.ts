@@ -7,7 +7,7 @@ export type ShardMetric = Omit<MetricObjectWithValues<MetricValue<string>>, 'col
 export interface ShardCalls extends Pick<SnapshotOperations, 'manifest' | 'trim'> {
   readiness(): readonly ReadinessCheck[];
   metrics(): Promise<readonly ShardMetric[]>;
-  /** Returns a number for the two calls below; `undefined` if the shard holds nothing to dump. */
+  /** Returns a number for the two calls below; `undefined` if the shard has no such replica. */
   openDump(ns: string | undefined): Promise<number | undefined>;
   readDump(dump: number, maxBytes: number): readonly Uint8Array[];
   closeDump(dump: number): void;

@@ -85,7 +85,7 @@ export class Balancer {
     if (await this.spreadLeaders(statuses)) return 'spreading leaders';
     if (mode === 'leaders') return 'leaders are balanced';
     const due = busy.filter(({ load }) => checksOf(load) >= BUSY_CHECKS);
-    // Busy groups take turns, because the busiest may have nothing to give away.
+    // Busy groups take turns, because the busiest may have no namespace that fits.
     const next = due[this.checks % due.length];
     if (next === undefined) return `balanced; no group stays above ${busyWritesPerSecond} writes/s`;
     return this.obstacle(statuses) ?? this.relieve(next.load, next.leader, statuses);

@@ -2,7 +2,7 @@ import { groupId } from '#contracts';
 import { NO_SETTINGS } from '#replication';
 import { QuietCluster } from './quiet-cluster';
 
-// Goal: a cluster that was formed with one group spreads a lasting load by itself, and only if that helps.
+// Goal: a cluster that was formed with one group spreads a lasting load automatically, and only if that helps.
 
 const TUNING = { balanceMs: 500, busyWritesPerSecond: 15 };
 
