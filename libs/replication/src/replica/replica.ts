@@ -302,10 +302,6 @@ export class Replica {
 
   /** Runs `evaluate` on a state that contains every write acknowledged before this call. */
   readLinearizable<T>(evaluate: () => T, deadlineMs: number): Promise<T> {
-    if (this.decidesAlone()) {
-      this.caughtUp = true;
-      return Promise.resolve(evaluate());
-    }
     if (this.leaderNow === NO_MEMBER) return Promise.reject(noLeader());
     if (this.reads.size >= this.options.limits.maxPendingReads) return Promise.reject(overloaded());
     return new Promise((resolve, reject) => {
@@ -412,7 +408,7 @@ export class Replica {
 
   /** Returns the core's next work for the driver; queues the entries to apply and completes reads itself. */
   takeReady(nowMs: number): Ready | undefined {
-    if (this.reads.waiting) this.raft.readIndex(this.reads.beginRound(nowMs));
+    if (this.reads.waiting) this.confirmReads(this.reads.beginRound(nowMs));
     if (!this.raft.hasReady()) return undefined;
     const ready = this.raft.ready();
     if (ready.softState !== undefined) this.noteLeader(ready.softState.leader);
@@ -511,6 +507,12 @@ export class Replica {
     this.proposals.rejectAll(outcomeUnknown);
     this.reads.rejectAll(error);
     this.positions.rejectAll(error);
+  }
+
+  /** Even the reads of an only voter wait for its turn: responses take far less CPU time when they are sent together. */
+  private confirmReads(round: number): void {
+    if (this.decidesAlone()) this.reads.confirmed(round, this.state.index, this.state.index);
+    else this.raft.readIndex(round);
   }
 
   /**
