@@ -48,7 +48,9 @@ export async function filledNode(folder: string, count: number): Promise<System>
   return {
     nodes: [node],
     destinations: (method) => {
-      const keys = Array.from({ length: SAMPLED_KEYS }, () => Math.floor(Math.random() * count));
+      const keys = Array.from({ length: Math.min(SAMPLED_KEYS, 3 * count) }, () =>
+        Math.floor(Math.random() * count),
+      );
       const requests = keys.map(method === 'PUT' ? putObject : getObject).map(requestBytes);
       return Promise.resolve([{ port: node.port, requests }]);
     },
