@@ -100,7 +100,7 @@ test('every shard serves all namespaces, and reports for the whole node', async 
     'a hint',
     async () => (await send(url + object, {})).headers['x-agentstate-leader'],
   );
-  for (const _ of instances)
+  for (let connection = 0; connection < 2; connection++)
     expect((await send(String(leader) + object, {})).headers).not.toHaveProperty('x-agentstate-leader');
 
   await writeAll(url, 'second');

@@ -64,7 +64,7 @@ describe('the data folder', () => {
 
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
-    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":3}');
-    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 3');
+    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":4}');
+    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 4');
   });
 });

@@ -1,4 +1,5 @@
-import { META_GROUP, NO_MEMBER, StateError, type GroupId, type MemberId } from '#contracts';
+import { META_GROUP, StateError, type GroupId, type MemberId } from '#contracts';
+import { BOOTSTRAP_TERM } from '../replica/bootstrap';
 import type { Driver } from '../replica/driver';
 import type { Clock } from '../ports';
 import type { ReplicaHost } from '../replica/replica-host';
@@ -39,8 +40,9 @@ export class GroupFounder {
       const replica = driver.get(group);
       if (replica?.isReadyLeader === true) this.run(group, () => this.formed(group));
       else if (replica === undefined && founders.includes(member)) this.run(group, () => this.begin(group));
-      // One member stands for election at once instead of waiting for the election timeout; the others follow.
-      else if (replica?.leader === NO_MEMBER && founders[0] === member) replica.campaign();
+      // One member stands for election at once instead of waiting for the election timeout. Only in the first term:
+      // later, its log may be too old to win, and it would interrupt the elections of the others.
+      else if (founders[0] === member && replica?.status().term === BOOTSTRAP_TERM) replica.campaign();
     }
   }
 

@@ -13,7 +13,7 @@ import type { LogStore, StateStore } from '../ports';
 
 /** Stands for the initial configuration: the first real entry of a new group follows it. */
 const BOOTSTRAP_INDEX = 1 as LogIndex;
-const BOOTSTRAP_TERM = 1 as Term;
+export const BOOTSTRAP_TERM = 1 as Term;
 
 /**
  * Gives an empty replica the initial configuration of its group. All initial members start in the same state, as if

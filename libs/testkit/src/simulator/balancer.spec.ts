@@ -19,7 +19,6 @@ async function underLoad(namespaces: readonly string[]) {
 
 test('one of two busy namespaces moves to a new group with another leader, and can be moved back', async () => {
   const { cluster, engine, directory, report, isSettled } = await underLoad(['busy-a', 'busy-b']);
-  const before = await cluster.response(engine.snapshots.take());
   await cluster.until('move', () => directory.namespaces.size > 0 && isSettled());
   const [ns = ''] = directory.namespaces.keys();
   expect(report()?.steps.at(-1)?.action).toBe('add group 2');
@@ -28,10 +27,8 @@ test('one of two busy namespaces moves to a new group with another leader, and c
   await cluster.until('rest', () => report()?.state.includes('would not help') === true);
   expect(await cluster.response(engine.namespaces.list())).toEqual([]);
 
-  // The old snapshot is kept, and a new one contains the new group.
-  const { snapshots } = await engine.snapshots.manifest();
-  expect(snapshots.map(({ snapshotId }) => snapshotId)).toContain(before.snapshotId);
-  expect(snapshots.map(({ parts }) => parts.length)).toContain(3);
+  // The files and snapshots of the old group are not rewritten.
+  expect(cluster.up.map((host) => cluster.status(host)?.scrubbedTo)).toEqual([0, 0, 0]);
 
   await cluster.response(engine.namespaces.move(ns, groupId(1)));
   await cluster.until('return', () => directory.namespaces.get(ns)?.group === 1 && isSettled());
