@@ -10,6 +10,8 @@ export interface ReplicaStatus {
   readonly commit: LogIndex;
   readonly applied: LogIndex;
   readonly commitSeq: CommitSeq;
+  /** The time of the group's log. Nodes of older versions send none. */
+  readonly timeMs?: number;
   readonly configuration: ConfState;
   /** Whether the configuration survives a crash. */
   readonly configurationKept: boolean;

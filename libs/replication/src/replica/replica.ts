@@ -249,6 +249,7 @@ export class Replica {
       applied,
       commitSeq: this.commitSeq,
       configuration: this.configuration,
+      timeMs: readApplied(this.reader).lastTsMs,
       configurationKept: this.configured.isKept,
       scrubbedTo: this.scrubbedTo,
       clearedTo: this.clearedTo,

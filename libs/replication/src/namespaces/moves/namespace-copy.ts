@@ -47,6 +47,8 @@ export interface CopyJob {
    * or removed rows there, and the copy would be incomplete.
    */
   readonly term: Term;
+  /** The time of the old group's log. The target's must reach it, even if no history with that time is left to copy. */
+  readonly timeMs: number;
   /** Whether the documents still ask for this move: an operator may cancel it. */
   readonly isWanted: () => boolean;
 }
@@ -118,9 +120,9 @@ export class NamespaceCopy {
   /** Proposes a command in the target group, but only in the term of the copy. */
   async propose(command: Command): Promise<Extract<CommandOutcome, { kind: 'done' }>> {
     const { clock } = this.options;
-    const { target, term, isWanted } = this.job;
+    const { target, term, timeMs, isWanted } = this.job;
     if (!target.isLeader || target.status().term !== term || !isWanted()) throw moved();
-    const bytes = encodeCommand(command, clock.wallMs());
+    const bytes = encodeCommand(command, Math.max(timeMs, clock.wallMs()));
     const outcome = await target.propose(bytes, clock.monotonicMs() + STEP_TIMEOUT_MS);
     if (outcome.kind === 'done') return outcome;
     throw new StateError(outcome.code, outcome.detail, outcome.extras);

@@ -158,7 +158,11 @@ export class NamespaceMover {
         const now = this.options.directory.namespaces.get(ns);
         return now?.movingTo === target.group && now.generation === document.generation;
       };
-      const copy = new NamespaceCopy(this.options, { ns, group, generation, target, term, isWanted });
+      const sources = (await this.options.gather()).flatMap(({ replicas }) =>
+        replicas.filter((one) => one.group === group),
+      );
+      const timeMs = Math.max(0, ...sources.map((one) => one.timeMs ?? 0));
+      const copy = new NamespaceCopy(this.options, { ns, group, generation, target, term, timeMs, isWanted });
       await this.prepare(ns, copy, { generation, known: known !== undefined });
       await this.copyAll(document, copy, generation);
       // Watchers have been sent positions of the old group for as long as it served the namespace.
