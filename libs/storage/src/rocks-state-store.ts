@@ -6,6 +6,7 @@ import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
 import { compareBytes } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
+import { hasEndlessManifest } from './manifest-check';
 import { openOptions, type StateMemory } from './rocks-options';
 
 /** Folder in which Linux lists the threads of this process with their names. */
@@ -100,6 +101,8 @@ export class RocksStateStore implements StateStore {
       throw options.create
         ? new StateStoreFailure(reported, 'the folder already contains a database')
         : new StateCorruption(reported, 'the file CURRENT is missing');
+    if (hasEndlessManifest(folder))
+      throw new StateCorruption(reported, 'invalid record type in the manifest');
     openFolders.add(folder);
     try {
       if (options.create) {

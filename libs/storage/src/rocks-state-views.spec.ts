@@ -111,6 +111,17 @@ it('reports corruption with the original folder', async () => {
   expect([snapshotOf(dataDir), temporary()]).toEqual([before, others]);
 });
 
+it('reports the flipped bit in a manifest that makes RocksDB loop', async () => {
+  await createKilledFolder();
+  const folder = join(groups, String(GROUP), '1');
+  const file = join(folder, readFileSync(join(folder, 'CURRENT'), 'utf8').trim());
+  const manifest = readFileSync(file);
+  const secondType = 7 + manifest.readUInt16LE(4) + 6;
+  manifest[secondType] = manifest.readUInt8(secondType) ^ 4;
+  writeFileSync(file, manifest);
+  await expect(new RocksStateViews(groups).open(GROUP)).rejects.toThrow('invalid record type');
+});
+
 describe('a lock that changes nothing', () => {
   /** e2e/dump.e2e.ts tests this between processes: kernel locks do not conflict within one process. */
   it('is visible to the kernel', async () => {
