@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { seededRandom } from '#testkit';
 import {
   type BatchOperation,
@@ -9,7 +8,7 @@ import {
 } from '../sdks/typescript/client/src';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith } from './launcher/folder-search';
+import { filesWith, newCanary } from './launcher/folder-search';
 import { place } from './launcher/namespace-admin';
 import { until } from './launcher/until';
 
@@ -166,7 +165,7 @@ test('a crash of the node that copies leaves a complete fork or none, and the na
 test('a fork inherits the pin, indexes and search, and reaches clients that already wait for it', async () => {
   await Cluster.with({ nodes: 3, regions: ['eu', 'eu', 'us'] }, async (cluster) => {
     const [first, second, outside] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode];
-    const secret = randomBytes(12).toString('hex');
+    const secret = newCanary();
     const leaks: string[] = [];
     cluster.searchLinks([outside], Buffer.from(secret), (link) => leaks.push(link));
     // One of the two nodes in the region has no replica.

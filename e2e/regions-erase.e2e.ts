@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
@@ -6,7 +5,7 @@ import { connect } from '@nats-io/transport-node';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith } from './launcher/folder-search';
+import { filesWith, newCanary } from './launcher/folder-search';
 import { place, type NamespaceResponse } from './launcher/namespace-admin';
 import { NATS_SECRETS, natsEnvironment, startNatsRegions } from './launcher/nats-regions';
 import type { NatsServer } from './launcher/nats-server';
@@ -63,7 +62,7 @@ test(
   async () => {
     const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-nats-'));
     const nats = await startNatsRegions(folder);
-    const canary = randomBytes(16).toString('hex');
+    const canary = newCanary();
     const bytes = Buffer.from(canary);
     const listener = await listen(AP, nats.get(AP) as NatsServer);
     try {

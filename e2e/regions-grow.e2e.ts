@@ -1,8 +1,7 @@
-import { randomBytes } from 'node:crypto';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith } from './launcher/folder-search';
+import { filesWith, newCanary } from './launcher/folder-search';
 import { membersOf, place } from './launcher/namespace-admin';
 import { until } from './launcher/until';
 
@@ -49,7 +48,7 @@ test('pinned groups grow with their region, spread their leaders, and are repair
       groups.set(ns, placed.group_id);
     }
     expect(new Set(groups.values()).size).toBe(groups.size);
-    const canary = randomBytes(16).toString('hex');
+    const canary = newCanary();
     const write = async (node: ClusterNode, mark: string): Promise<void> => {
       for (const ns of groups.keys()) {
         const client = new Client(node.url, ns);

@@ -1,8 +1,7 @@
-import { randomBytes } from 'node:crypto';
 import { type ClientResponse, Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith } from './launcher/folder-search';
+import { filesWith, newCanary } from './launcher/folder-search';
 import { membersOf, place } from './launcher/namespace-admin';
 import { until } from './launcher/until';
 import { Watcher } from './launcher/watcher';
@@ -87,7 +86,7 @@ describe('a namespace that is pinned to a region', () => {
       await Cluster.with(
         { nodes: 6, regions: REGIONS, environment: { WAL_SEGMENT_BYTES: '4194304' } },
         async (cluster) => {
-          const canary = randomBytes(16).toString('hex');
+          const canary = newCanary();
           const bytes = Buffer.from(canary);
           const inside = cluster.nodes.filter((node) => cluster.regionOf(node) === EU);
           const outside = cluster.nodes.filter((node) => cluster.regionOf(node) !== EU);

@@ -1,6 +1,18 @@
+import { randomInt } from 'node:crypto';
 import { readFile, readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { inflateRawSync } from 'node:zlib';
+
+/**
+ * Returns random text that {@link filesWith} also finds in RocksDB's compressed tables. LZ4 replaces any four bytes that
+ * it has seen before, so the text repeats no letter, and has none that hashes or timestamps contain.
+ */
+export function newCanary(): string {
+  const letters = 'ABCDEFGHIJKLMNOPQRSUVWXY'.split('');
+  let text = '';
+  while (letters.length > 0) text += letters.splice(randomInt(letters.length), 1).join('');
+  return `~${text}~`;
+}
 
 /** Returns all files under a folder that contain these bytes or have them in their names. Decompresses snapshots. */
 export async function filesWith(folder: string, wanted: Buffer): Promise<readonly string[]> {
