@@ -4,7 +4,12 @@ import { SIMULATED_BUGS, type SimulatedBug } from '#testkit';
 
 const SIMULATOR = path.join(__dirname, '../../dist/libs/testkit/src/simulator/run.js');
 /** Most bugs are found within ten seeds. The search for the others starts near their last known seed. */
-const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = { readIndexSkipTermCheck: 95 };
+const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
+  readIndexSkipTermCheck: 95,
+  skipLastRows: 14,
+  tendFrozen: 14,
+  untoldRemoval: 98,
+};
 
 /**
  * Goal: the simulator's checks can fail. Method: plant one bug at a time in the compiled program, and run seeds until
