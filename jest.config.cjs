@@ -15,7 +15,7 @@ module.exports = {
     '^@harperfast/rocksdb-js$': '<rootDir>/tools/jest/rocksdb.cjs',
     '^#client$': '<rootDir>/sdks/typescript/client/src/index.ts',
     // Jest can't compile the files of a worker thread.
-    '^#search-worker$': '<rootDir>/dist/search-worker.js',
+    '^#(search|write)-worker$': '<rootDir>/dist/$1-worker.js',
     '^#(.*)$': '<rootDir>/libs/$1/src/index.ts',
     // The client is an ECMAScript module, so its imports use the names of the compiled files.
     '^(\\.{1,2}/.*)\\.js$': ['$1.ts', '$1.js'],

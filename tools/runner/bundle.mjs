@@ -31,6 +31,7 @@ await build({
   entryPoints: {
     agentstate: inRoot('dist/apps/cli/src/main.js'),
     'agentstate-telemetry': inRoot('dist/libs/telemetry/src/index.js'),
+    'write-worker': inRoot('dist/libs/storage/src/write-worker.js'),
     'search-worker': inRoot('dist/libs/search/src/search-worker.js'),
     'agentstate-mcp': inRoot('dist/libs/mcp/src/index.js'),
   },

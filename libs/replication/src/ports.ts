@@ -101,12 +101,13 @@ export interface LogSegment {
 export interface StateStore extends StateReader {
   /**
    * Applies the writes of one batch atomically; reads see them on return. They are not synced: after a crash the state
-   * is some earlier prefix, and the log replays the rest. Throws `StateDiskFull` if there is no room.
+   * is some earlier prefix, and the log replays the rest. Throws `StateDiskFull` if there is no room. The caller must
+   * not modify the rows afterwards.
    */
   write(writes: WriteSet): void;
   /**
    * Resolves once everything written before the call survives a crash; the log may then be trimmed up to there. Rejects
-   * with `StateDiskFull` if there is no room. After any other failure, all later flushes reject and all writes throw:
+   * with `StateDiskFull` if there is no room. After any other failure, all later flushes reject and no write is stored:
    * only a restart writes the lost data again.
    */
   flush(): Promise<void>;

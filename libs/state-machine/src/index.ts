@@ -28,7 +28,7 @@ export { fieldsOf, hasSameContent, idOfObject, NO_OBJECT } from './past/object-c
 export { parseJsonPatch } from './patch/json-patch';
 export type { ObjectConditions } from './object-filter';
 export { type Digest, formatTime, readProvenance } from './object-row';
-export { Overlay, keyString, RowCache } from './overlay';
+export { Overlay, keyString, type PendingWrite, RowCache } from './overlay';
 export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { skipPositions } from './skip-positions';
 export { type ObjectScan, openScan } from './object-scan';

@@ -2,7 +2,7 @@ import { compareBytes } from '#codec';
 import { Table } from './format';
 import type { KeyRange, PinnedRows, StateReader, WriteSet } from './state-reader';
 
-interface Write {
+export interface PendingWrite {
   readonly key: Uint8Array;
   /** Absent for a deletion. */
   readonly value: Uint8Array | undefined;
@@ -14,13 +14,17 @@ interface Write {
  */
 export class Overlay implements StateReader {
   /** Writes by the first byte of their keys, which is the table. A scan only visits one or two tables. */
-  private readonly tables: (Map<string, Write> | undefined)[] = [];
+  private readonly tables: (Map<string, PendingWrite> | undefined)[] = [];
 
   constructor(private readonly base: StateReader) {}
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const write = this.tables[key[0] as number]?.get(keyString(key));
+    const write = this.pending(key);
     return write ? write.value : this.base.get(key);
+  }
+
+  pending(key: Uint8Array): PendingWrite | undefined {
+    return this.tables[key[0] as number]?.get(keyString(key));
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
@@ -40,8 +44,8 @@ export class Overlay implements StateReader {
     let left = range.limit ?? Infinity;
     let next = 0;
     for (const row of this.base.scan({ gte: range.gte, lt: range.lt })) {
-      for (; next < own.length && compareBytes((own[next] as Write).key, row[0]) < 0; next++) {
-        const { key, value } = own[next] as Write;
+      for (; next < own.length && compareBytes((own[next] as PendingWrite).key, row[0]) < 0; next++) {
+        const { key, value } = own[next] as PendingWrite;
         if (value && left-- > 0) yield [key, value];
       }
       if (left <= 0) return;
@@ -52,7 +56,7 @@ export class Overlay implements StateReader {
       }
     }
     for (; next < own.length && left > 0; next++) {
-      const { key, value } = own[next] as Write;
+      const { key, value } = own[next] as PendingWrite;
       if (value && left-- > 0) yield [key, value];
     }
   }
@@ -75,8 +79,8 @@ export class Overlay implements StateReader {
   }
 
   /** Returns the pending writes in a range, in order. */
-  private within({ gte, lt }: KeyRange): readonly Write[] {
-    const own: Write[] = [];
+  within({ gte, lt }: KeyRange): readonly PendingWrite[] {
+    const own: PendingWrite[] = [];
     for (let table = gte[0] ?? 0; table <= (lt[0] ?? 0); table++) {
       for (const write of this.tables[table]?.values() ?? []) {
         if (compareBytes(write.key, gte) >= 0 && compareBytes(write.key, lt) < 0) own.push(write);
@@ -85,9 +89,9 @@ export class Overlay implements StateReader {
     return own.sort((left, right) => compareBytes(left.key, right.key));
   }
 
-  private tableOf(key: Uint8Array): Map<string, Write> {
+  private tableOf(key: Uint8Array): Map<string, PendingWrite> {
     const table = key[0] as number;
-    return (this.tables[table] ??= new Map<string, Write>());
+    return (this.tables[table] ??= new Map<string, PendingWrite>());
   }
 }
 

@@ -1,7 +1,7 @@
 export { FolderInUse, type FolderLock, isKnownInUse, lockFolder, lockUntouched } from './folder-lock';
 export { ForeignFolder, IDENTITY_FILES, IdentityFile } from './identity-file';
 export { UnknownFolderFormat, syncFolder } from './generation-pointer';
-export { RocksStateStore, StateStoreFailure } from './rocks-state-store';
+export { StateStoreFailure } from './rocks-state-store';
 export { RocksStateViews } from './rocks-state-views';
 export { RocksStateStores, type RocksStateStoresOptions } from './rocks-state-stores';
 export { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';

@@ -16,6 +16,9 @@ export const DEFAULT_STATE_MEMORY: StateMemory = {
   shares: 4,
 };
 
+/** Writes never conflict, because a store has one writer at a time. */
+export const NO_SNAPSHOT = { disableSnapshot: true };
+
 /** An instance with less memory performs badly. */
 const MIN_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /** Tables in memory of one instance: one that is written to, and others that wait for the disk. */

@@ -7,16 +7,17 @@ import { cpSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, truncat
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { GroupId } from '#contracts';
+import type { StateStore } from '#replication';
 import { describeStateMachine } from '#testkit';
-import type { RocksStateStore } from './rocks-state-store';
 import { RocksStateStores } from './rocks-state-stores';
 
 const GROUP = 7 as GroupId;
 
 let root: string;
 let copies = 0;
-/** Folder of the open store, and the length of the synced part of its log. */
+/** Folders of all groups and of the open store, and the length of the synced part of its log. */
 let folder = '';
+let location = '';
 let syncedBytes = 0;
 
 beforeAll(() => {
@@ -30,14 +31,15 @@ function logOf(from: string): string {
   return join(from, logs.sort((left, right) => parseInt(left, 10) - parseInt(right, 10)).at(-1) as string);
 }
 
-async function open(from: string): Promise<RocksStateStore> {
+async function open(from: string): Promise<StateStore> {
   folder = from;
+  location = join(folder, String(GROUP), '1');
   const store = await new RocksStateStores({ folder }).open(GROUP);
   syncedBytes = 0;
   const flush = store.flush.bind(store);
   store.flush = async () => {
     await flush();
-    syncedBytes = statSync(logOf(store.location)).size;
+    syncedBytes = statSync(logOf(location)).size;
   };
   return store;
 }
@@ -51,7 +53,6 @@ describeStateMachine(
     },
     crash: async (store, luck) => {
       // Closing writes all rows to table files, so the crashed state is a copy from before.
-      const { location } = store as RocksStateStore;
       const crashed = join(root, 'crashed');
       cpSync(location, crashed, { recursive: true });
       await store.close();

@@ -7,7 +7,7 @@ import { compareBytes } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 import { hasEndlessManifest } from './manifest-check';
-import { openOptions, type StateMemory } from './rocks-options';
+import { NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
 
 /** Folder in which Linux lists the threads of this process with their names. */
 const THREADS = '/proc/self/task';
@@ -39,9 +39,6 @@ const TABLE_BYTES = 'rocksdb.total-sst-files-size';
 const MEMORY_TABLE_BYTES = 'rocksdb.cur-size-all-mem-tables';
 /** Upper estimate for one compaction: 25 table files of 6 MiB with the options of the stores. */
 const MOST_COMPACTED_BYTES = 150 * 1024 * 1024;
-
-/** Writes never conflict, because a store has a single writer. */
-const NO_SNAPSHOT = { disableSnapshot: true };
 
 /** The binding would register an exit handler that writes all tables to disk. After a crash, the log replays them. */
 RocksDatabase.config({ shutdownOnExit: false });

@@ -18,10 +18,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { GroupId } from '#contracts';
-import { StateCorruption, StateDiskFull } from '#replication';
+import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import { describeStateStore } from '#testkit';
 import { UnknownFolderFormat } from './generation-pointer';
-import { StateStoreFailure, toStateError, type RocksStateStore } from './rocks-state-store';
+import { StateStoreFailure, toStateError } from './rocks-state-store';
 import { RocksStateStores } from './rocks-state-stores';
 
 const GROUP = 7 as GroupId;
@@ -34,6 +34,8 @@ beforeEach(() => {
   stores = new RocksStateStores({ folder: join(root, 'groups') });
 });
 afterEach(() => rmSync(root, { recursive: true }));
+
+const firstGeneration = (): string => join(root, 'groups', String(GROUP), '1');
 
 let created = 0;
 describeStateStore('RocksDB', {
@@ -51,7 +53,7 @@ describe('generations', () => {
     await store.close();
     return found && Buffer.from(found).toString();
   };
-  const start = async (text: string): Promise<RocksStateStore> => {
+  const start = async (text: string): Promise<StateStore> => {
     const store = await stores.open(GROUP);
     store.write({ puts: [[bytes('k'), bytes(text)]], deletes: [] });
     return store;
@@ -135,7 +137,7 @@ describe('a crash', () => {
         ],
         deletes: [],
       });
-    const folder = join(root, 'groups', String(GROUP), '1');
+    const folder = firstGeneration();
     const log = (): string => readdirSync(folder).find((name) => name.endsWith('.log')) as string;
     for (let count = 1; count <= 10; count++) write(count);
     await store.flush();
@@ -177,7 +179,7 @@ describe('a failed sync', () => {
   it('makes all later syncs fail, because the kernel would skip the lost pages and report success', async () => {
     const store = await stores.open(GROUP);
     store.write({ puts: [[bytes('k'), bytes('v')]], deletes: [] });
-    replaceByNull(readdirSync(store.location).find((name) => name.endsWith('.log')) as string);
+    replaceByNull(readdirSync(firstGeneration()).find((name) => name.endsWith('.log')) as string);
     await expect(store.flush()).rejects.toThrow('Invalid argument');
     await expect(store.flush()).rejects.toThrow('Invalid argument');
     expect(() => store.write({ puts: [], deletes: [bytes('k')] })).toThrow('Invalid argument');
@@ -225,7 +227,7 @@ describe('corruption', () => {
       void reported.push(`${name} ${location}`);
     const store = await new RocksStateStores({ folder: join(root, 'groups'), onCorruption }).open(GROUP);
     expect(() => [...store.scan({ gte: bytes('a'), lt: bytes('z') })]).toThrow(StateCorruption);
-    expect(reported).toEqual([`StateCorruption ${store.location}`]);
+    expect(reported).toEqual([`StateCorruption ${firstGeneration()}`]);
     await store.close();
   });
 

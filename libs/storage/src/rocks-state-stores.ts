@@ -1,10 +1,12 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import type { GroupId } from '#contracts';
-import type { NextGeneration, StateCorruption, StateStores } from '#replication';
+import type { NextGeneration, StateCorruption, StateStore, StateStores } from '#replication';
+import { BufferedStateStore } from './buffered-state-store';
 import { readPointer, removePointer, syncFolder, writePointer } from './generation-pointer';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
+import { backgroundWriter } from './write-thread';
 
 export interface RocksStateStoresOptions {
   /** Contains one folder per group: `<folder>/<group>/<generation>/`. Created if it does not exist. */
@@ -38,7 +40,7 @@ export class RocksStateStores implements StateStores {
    * Opens a group's state, which is empty for a new group. Removes incomplete generations that a crash left. Rejects
    * with `StateCorruption` or `UnknownFolderFormat`.
    */
-  async open(group: GroupId): Promise<RocksStateStore> {
+  async open(group: GroupId): Promise<StateStore> {
     const groupFolder = await this.makeGroupFolder(group);
     const current = await readPointer(groupFolder);
     if (current !== undefined) {
@@ -87,7 +89,7 @@ export class RocksStateStores implements StateStores {
     return groupsIn(this.folder);
   }
 
-  private async openGeneration(groupFolder: string, generation: number): Promise<RocksStateStore> {
+  private async openGeneration(groupFolder: string, generation: number): Promise<StateStore> {
     const location = join(groupFolder, String(generation));
     await mkdir(location);
     const store = await this.openStore(location, true);
@@ -95,11 +97,11 @@ export class RocksStateStores implements StateStores {
     return store;
   }
 
-  private async openStore(location: string, create: boolean): Promise<RocksStateStore> {
+  private async openStore(location: string, create: boolean): Promise<StateStore> {
     const { memory, onCorruption } = this;
     const store = await RocksStateStore.open(location, { memory, onCorruption, create });
     this.opened = [...this.opened, store];
-    return store;
+    return new BufferedStateStore(store, backgroundWriter(resolve(location), memory));
   }
 
   private async makeGroupFolder(group: GroupId): Promise<string> {

@@ -27,7 +27,7 @@ class SortedRows {
       const at = this.lowerBound(text);
       const replaced = this.keys[at] === text ? 1 : 0;
       this.keys.splice(at, replaced, text);
-      // Copies the row, as a real store does: the caller may reuse its buffers.
+      // A view would keep its whole buffer in memory.
       this.rows.splice(at, replaced, [key.slice(), value.slice()]);
     }
     for (const key of deletes) {
@@ -140,7 +140,7 @@ export class MemoryStateStore implements StateStore {
     this.assertOpen();
     if (this.isFull) throw new StateDiskFull('memory');
     this.rows.apply(writes);
-    this.disk.unsynced.push(copyOf(writes));
+    this.disk.unsynced.push(writes);
   }
 
   flush(): Promise<void> {
@@ -234,13 +234,6 @@ export class MemoryStateStores implements StateStores {
     this.opened.clear();
     for (const disk of this.disks.values()) disk.crash(random);
   }
-}
-
-function copyOf({ puts, deletes }: WriteSet): WriteSet {
-  return {
-    puts: puts.map(([key, value]) => [key.slice(), value.slice()] as const),
-    deletes: deletes.map((key) => key.slice()),
-  };
 }
 
 function keyText(key: Uint8Array): string {

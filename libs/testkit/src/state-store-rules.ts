@@ -45,13 +45,6 @@ export function describeStateStore(name: string, host: StateStoreHost): void {
       expect(text(store.get(bytes('b')))).toBe('2');
     });
 
-    it('copies values, so the writer may reuse its buffers', () => {
-      const value = bytes('before');
-      store.write({ puts: [[bytes('k'), value]], deletes: [] });
-      value.fill(0);
-      expect(text(store.get(bytes('k')))).toBe('before');
-    });
-
     it('scans half-open ranges in byte order, in both directions and up to a limit', () => {
       put(['a', '1'], ['a\0', '2'], ['b', '3'], ['\xff', '4'], ['\x7f', '5']);
       expect(scan({ gte: 'a', lt: 'b' })).toEqual(['a=1', 'a\0=2']);

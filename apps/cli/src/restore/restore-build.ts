@@ -12,11 +12,12 @@ import type {
   LostGroup,
   NodeIdentity,
   RestoredGroup,
+  StateStore,
   RolledState,
   RollTarget,
   SnapshotPart,
 } from '#replication';
-import type { RocksStateStore, RocksStateStores } from '#storage';
+import type { RocksStateStores } from '#storage';
 import { readWholePart } from '../data/check-parts';
 import { openNodeLog } from '../data/stored-groups';
 import { sha256 } from '../data/sha256';
@@ -57,7 +58,7 @@ export async function buildRestored(
   const { record } = plan;
   const memory = { ...STATE_MEMORY, shares: Math.max(1, record.parts.length - 1) };
   const stores = new RocksStateStores({ folder: path.join(building, 'groups'), memory });
-  const opened = new Map<GroupId, RocksStateStore>();
+  const opened = new Map<GroupId, StateStore>();
   try {
     for (const part of record.parts) {
       const store = await stores.open(part.group);
@@ -113,7 +114,7 @@ export async function buildRestored(
 async function loadPart(
   { dataDir, record }: RestorePlan,
   part: SnapshotPart,
-  store: RocksStateStore,
+  store: StateStore,
   onProgress: OnProgress,
 ): Promise<void> {
   const { rowsOfPiece } = await import('#state-machine');
@@ -126,8 +127,8 @@ async function loadPart(
 /** Returns the state of the meta group. Fails if the snapshot lacks it, or lacks the parts of one of the node's shards. */
 async function metaOfComplete(
   { record, isOwnState, isBackup }: RestorePlan,
-  opened: ReadonlyMap<GroupId, RocksStateStore>,
-): Promise<RocksStateStore> {
+  opened: ReadonlyMap<GroupId, StateStore>,
+): Promise<StateStore> {
   const { groupsInShards } = await import('#replication');
   const meta = opened.get(META_GROUP);
   if (meta === undefined)
@@ -147,7 +148,7 @@ async function metaOfComplete(
  */
 async function rollAll(
   plan: RestorePlan,
-  { stores, opened }: { readonly stores: RocksStateStores; readonly opened: Map<GroupId, RocksStateStore> },
+  { stores, opened }: { readonly stores: RocksStateStores; readonly opened: Map<GroupId, StateStore> },
   onProgress: OnProgress,
 ): Promise<Restored['rolled']> {
   const { target, seqGroup, dataDir, record } = plan;
@@ -157,7 +158,7 @@ async function rollAll(
   const reader = await openNodeLog(dataDir);
   const rolled: (RolledState & { readonly group: GroupId })[] = [];
   let current: RollTarget = target;
-  const roll = async (group: GroupId, store: RocksStateStore): Promise<void> => {
+  const roll = async (group: GroupId, store: StateStore): Promise<void> => {
     const { appliedIndex } = readApplied(store);
     const total = Math.max(1, (reader.groups.get(group)?.lastIndex ?? 0) - appliedIndex);
     const state = await rollForward({

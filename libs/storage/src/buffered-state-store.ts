@@ -1,0 +1,206 @@
+import { compareBytes } from '#codec';
+import type { StateStore } from '#replication';
+import { type KeyRange, Overlay, type PendingWrite, type PinnedRows, type WriteSet } from '#state-machine';
+import type { BackgroundWriter } from './write-thread';
+
+type Row = readonly [key: Uint8Array, value: Uint8Array];
+
+/** A smaller write contains a single command, so the store isn't busy. It is only buffered behind other rows. */
+const BUSY_ROWS = 16;
+/** Fewer rows aren't worth waking another thread. */
+const BACKGROUND_ROWS = 64;
+/** Limits of one batch. Each scan visits the buffered rows of its table. */
+const BATCH_ROWS = 1_024;
+const BATCH_BYTES = 262_144;
+const BATCH_MS = 100;
+
+/**
+ * Collects the writes of a busy state, and lets another thread store them in batches. Reads see the collected rows,
+ * then the batch in progress, then the store. See docs/adr/0135-write-thread.md.
+ *
+ * Invariant: a batch consists of whole writes, and starts only after the previous one was stored. So the store always
+ * contains a prefix of the writes.
+ */
+export class BufferedStateStore implements StateStore {
+  private collected: Overlay | undefined;
+  private collectedRows = 0;
+  private collectedBytes = 0;
+  /** The batch that the store may not contain yet. */
+  private batch: Overlay | undefined;
+  /** Set while the other thread has the batch. If a batch remains without it, storing it has failed. */
+  private isInBackground = false;
+  private timer: NodeJS.Timeout | undefined;
+  private isClosed = false;
+
+  constructor(
+    private readonly store: StateStore,
+    private readonly background: BackgroundWriter,
+  ) {}
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    const write = this.collected?.pending(key) ?? this.batch?.pending(key);
+    return write ? write.value : this.store.get(key);
+  }
+
+  scan(range: KeyRange): Iterable<Row> {
+    const writes = this.bufferedIn(range)?.within(range);
+    if (writes === undefined) return this.store.scan(range);
+    // Each buffered deletion may hide one stored row.
+    const wider = range.limit === undefined ? range : { ...range, limit: range.limit + writes.length };
+    return new MergedScan(this.store.scan(wider)[Symbol.iterator](), writes, range);
+  }
+
+  pin(range: Pick<KeyRange, 'gte' | 'lt'>): PinnedRows {
+    const stored = this.store.pin(range);
+    const buffered = this.bufferedIn(range);
+    if (buffered === undefined) return stored;
+    const get = (key: Uint8Array): Uint8Array | undefined => {
+      const write = buffered.pending(key);
+      return write ? write.value : stored.get(key);
+    };
+    return { get, close: () => stored.close() };
+  }
+
+  /** Throws the error of an earlier batch until that batch is stored. */
+  write(writes: WriteSet): void {
+    const rows = writes.puts.length + writes.deletes.length;
+    let bytes = 0;
+    for (const row of writes.puts) bytes += row[1].length;
+    const isQuiet = rows < BUSY_ROWS && !this.collected && !this.batch;
+    const hasFailed = this.batch !== undefined && !this.isInBackground;
+    if (isQuiet || hasFailed || bytes > BATCH_BYTES || this.isClosed) {
+      this.storeAll();
+      return this.store.write(writes);
+    }
+    if (this.collectedRows >= BATCH_ROWS || this.collectedBytes >= BATCH_BYTES) this.startBatch();
+    this.collected ??= new Overlay(this.store);
+    for (const [key, value] of writes.puts) this.collected.put(key, value);
+    for (const key of writes.deletes) this.collected.delete(key);
+    this.collectedRows += rows;
+    this.collectedBytes += bytes;
+    this.timer ??= setInterval(() => this.onTimer(), BATCH_MS).unref();
+  }
+
+  async flush(): Promise<void> {
+    this.storeAll();
+    await this.store.flush();
+  }
+
+  bytes(): number {
+    return this.store.bytes();
+  }
+
+  get openReads(): number {
+    return this.store.openReads;
+  }
+
+  close(): Promise<void> {
+    this.isClosed = true;
+    clearInterval(this.timer);
+    try {
+      this.storeAll();
+    } catch {
+      // The log replays these rows, as after a crash.
+      this.collected = this.batch = undefined;
+    }
+    this.background.close();
+    return this.store.close();
+  }
+
+  /** Returns a copy of the buffered writes in a range, if there are any. */
+  private bufferedIn(range: KeyRange): Overlay | undefined {
+    let copy: Overlay | undefined;
+    for (const layer of [this.batch, this.collected]) {
+      for (const { key, value } of layer?.within(range) ?? []) {
+        copy ??= new Overlay(this.store);
+        if (value) copy.put(key, value);
+        else copy.delete(key);
+      }
+    }
+    return copy;
+  }
+
+  private onTimer(): void {
+    try {
+      this.startBatch();
+    } catch {
+      // The rows stay readable. The next write or flush tries again, and reports the error.
+    }
+    if (this.batch) return;
+    clearInterval(this.timer);
+    this.timer = undefined;
+  }
+
+  private storeAll(): void {
+    this.startBatch();
+    this.finishBatch();
+  }
+
+  private startBatch(): void {
+    this.finishBatch();
+    if (!this.collected) return;
+    this.batch = this.collected;
+    this.isInBackground =
+      this.collectedRows >= BACKGROUND_ROWS && this.background.start(this.batch.writeSet());
+    this.collected = undefined;
+    this.collectedRows = this.collectedBytes = 0;
+    if (this.isInBackground) this.timer?.refresh();
+    else this.finishBatch();
+  }
+
+  /** A batch that has failed in the background is written again here, which reveals the error. */
+  private finishBatch(): void {
+    if (!this.batch) return;
+    const isStored = this.isInBackground && this.background.finish();
+    this.isInBackground = false;
+    if (!isStored) this.store.write(this.batch.writeSet());
+    this.batch = undefined;
+  }
+}
+
+/** Stored rows with buffered writes on top. A generator couldn't close the stored rows before its first step. */
+class MergedScan implements IterableIterator<Row> {
+  /** The next one is the last. */
+  private readonly writes: PendingWrite[];
+  private readonly direction: 1 | -1;
+  private rowsLeft: number;
+  private ahead: IteratorResult<Row> | undefined;
+
+  constructor(
+    private readonly stored: Iterator<Row>,
+    ascending: readonly PendingWrite[],
+    { reverse, limit = Infinity }: KeyRange,
+  ) {
+    this.writes = reverse ? [...ascending] : [...ascending].reverse();
+    this.direction = reverse ? -1 : 1;
+    this.rowsLeft = limit;
+  }
+
+  [Symbol.iterator](): this {
+    return this;
+  }
+
+  next(): IteratorResult<Row> {
+    const value = this.rowsLeft-- > 0 ? this.nextRow() : undefined;
+    return value ? { done: false, value } : this.return();
+  }
+
+  return(): IteratorReturnResult<undefined> {
+    this.rowsLeft = 0;
+    this.stored.return?.();
+    return { done: true, value: undefined };
+  }
+
+  private nextRow(): Row | undefined {
+    for (;;) {
+      this.ahead ??= this.stored.next();
+      const row = this.ahead.done ? undefined : this.ahead.value;
+      const write = this.writes.at(-1);
+      const order = row && write ? this.direction * compareBytes(row[0], write.key) : 0;
+      if (order <= 0) this.ahead = undefined;
+      if (order < 0 || !write) return row;
+      this.writes.pop();
+      if (write.value) return [write.key, write.value];
+    }
+  }
+}

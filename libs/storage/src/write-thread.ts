@@ -1,0 +1,81 @@
+import { createRequire } from 'node:module';
+import { setFlagsFromString } from 'node:v8';
+import { Worker } from 'node:worker_threads';
+import { ByteWriter } from '#codec';
+import type { WriteSet } from '#state-machine';
+import type { StateMemory } from './rocks-options';
+
+/** Writes to one state from another thread, one batch at a time. */
+export interface BackgroundWriter {
+  /** Returns false, and writes nothing, while the thread is starting. */
+  start(writes: WriteSet): boolean;
+  /** Blocks until the started write has ended, and returns whether it has succeeded. */
+  finish(): boolean;
+  /** Must be called before the state is closed. */
+  close(): void;
+}
+
+export const JobStatus = { running: 0, done: 1, failed: 2 } as const;
+
+export interface Job {
+  readonly folder: string;
+  readonly memory: StateMemory;
+  /** The number of puts, their keys and values, then the keys to delete. Without rows, the job closes the database. */
+  readonly rows: Uint8Array | undefined;
+  /** One {@link JobStatus} in shared memory. */
+  readonly status: Int32Array;
+}
+
+/** All states of a process share one thread. It starts with the first batch, so a quiet node has none. */
+let thread: Worker | undefined;
+let isReady = false;
+const encoded = new ByteWriter(0);
+
+/** Returns a writer for a database that this process has opened. */
+export function backgroundWriter(folder: string, memory: StateMemory): BackgroundWriter {
+  const status = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  let isOpen = false;
+  const post = (rows?: Uint8Array<ArrayBuffer>): void => {
+    isOpen = rows !== undefined;
+    Atomics.store(status, 0, JobStatus.running);
+    thread?.postMessage({ folder, memory, rows, status } satisfies Job, rows ? [rows.buffer] : []);
+  };
+  const finish = (): boolean => {
+    // The notification of the previous job may arrive late.
+    while (Atomics.load(status, 0) === JobStatus.running) Atomics.wait(status, 0, JobStatus.running);
+    return Atomics.load(status, 0) === JobStatus.done;
+  };
+  return {
+    start: (writes) => {
+      thread ??= startThread();
+      if (isReady) post(encode(writes));
+      return isReady;
+    },
+    finish,
+    close: () => {
+      if (!isOpen) return;
+      post();
+      finish();
+    },
+  };
+}
+
+function startThread(): Worker {
+  // V8 reads this flag once for each thread. The value of the main thread would cost 96 MiB.
+  setFlagsFromString('--max-semi-space-size=1');
+  const worker = new Worker(createRequire(__filename).resolve('#write-worker'));
+  worker.once('message', () => (isReady = true));
+  worker.unref();
+  return worker;
+}
+
+function encode({ puts, deletes }: WriteSet): Uint8Array<ArrayBuffer> {
+  encoded.reset();
+  encoded.varint(puts.length);
+  for (const [key, value] of puts) {
+    encoded.sized(key);
+    encoded.sized(value);
+  }
+  for (const key of deletes) encoded.sized(key);
+  return encoded.view().slice();
+}
