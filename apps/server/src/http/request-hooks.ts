@@ -83,8 +83,8 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
     reply.header('x-agentstate-region', config.region);
     if (options.isDraining() && request.raw.httpVersionMajor < 2) reply.header('connection', 'close');
     if (cors.handle(request, reply)) return;
-    const foreign = PROBES.test(request.routeOptions.url ?? '') ? undefined : local?.refusal(request);
-    if (foreign) return done(foreign);
+    const foreign = local?.refusal(request);
+    if (foreign && !PROBES.test(request.routeOptions.url ?? '')) return done(foreign);
     if (!request.is404) return done();
     done(wrongMethod(routes, request) ?? unknownPath());
   });

@@ -2,6 +2,7 @@ import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
 import type { QuotaReport } from '#replication';
 import { FAULT_REASONS } from '#transport';
 import { registerQuotaMetrics } from './quota-metrics';
+import { FastHistogram, type Observations } from './fast-histogram';
 
 /**
  * Receives events of the engine as plain calls, which keeps the engine independent of Prometheus. Durations are in
@@ -268,13 +269,15 @@ function createMetrics(registry: Registry) {
     new Gauge({ name, help, labelNames, registers });
   const histogram = (name: string, help: string, buckets: number[], ...labelNames: string[]): Histogram =>
     new Histogram({ name, help, buckets, labelNames, registers });
+  const frequent = (name: string, help: string, bounds: number[]): Observations =>
+    new FastHistogram({ name, help, bounds, registry }).with({});
   return {
-    fsyncSeconds: histogram(
+    fsyncSeconds: frequent(
       'wal_fsync_seconds',
       'Time to sync one batch of log records to disk',
       SYNC_BUCKETS_SECONDS,
     ),
-    batchBytes: histogram('wal_batch_bytes', 'Size of one batch of log records', BATCH_BUCKETS_BYTES),
+    batchBytes: frequent('wal_batch_bytes', 'Size of one batch of log records', BATCH_BUCKETS_BYTES),
     watchEvents: counter('watch_events_total', 'Events sent to watchers', 'type'),
     watchSourceEvents: counter(
       'watch_source_events_total',
