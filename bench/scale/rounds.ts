@@ -1,5 +1,6 @@
 import { loadAll } from '../connection-load';
 import { median } from '../percentiles';
+import { CONNECTIONS } from '../workload';
 import type { Method, System } from './systems';
 
 /** The figures of one run. CPU times are microseconds per request. */
@@ -23,8 +24,8 @@ export interface RoundOptions {
   readonly connections: number;
 }
 
-/** V8 compiles in every process, and all of them share the cores. */
-const WARM_UP_RUNS_PER_PROCESS = 0.3;
+/** V8 optimizes the code of each process during its first thousands of requests, however long they take. */
+const WARM_UP_REQUESTS_PER_PROCESS = 10_000;
 
 /** Loads the systems in alternating order, after a warm-up that sends every request at least once. */
 export async function measureRounds(
@@ -34,11 +35,13 @@ export async function measureRounds(
 ): Promise<Rounds> {
   const order = [...systems];
   for (const [, system] of order) {
-    const leastRuns = systems.size > 1 ? 3 : 1;
-    const runs = method === 'GET' ? 0.5 : leastRuns + WARM_UP_RUNS_PER_PROCESS * cpuTimes(system).length;
+    let requests = WARM_UP_REQUESTS_PER_PROCESS * (1 + cpuTimes(system).length);
     const destinations = await system.destinations(method);
-    const endMs = performance.now() + runs * options.seconds * 1_000;
-    await loadAll(destinations, options.connections, (nowMs, hasUnsent) => hasUnsent || nowMs < endMs);
+    await loadAll(
+      destinations,
+      CONNECTIONS * destinations.length,
+      (_, hasUnsent) => requests-- > 0 || hasUnsent,
+    );
   }
   const results: Rounds = new Map();
   for (let round = 0; round < options.rounds; round++, order.reverse()) {
@@ -58,7 +61,11 @@ async function measure(
   const destinations = await system.destinations(method);
   const before = new Map(cpuTimes(system).map((times) => [times.processId, times]));
   const endMs = performance.now() + seconds * 1_000;
-  const { perSecond: rate, latency } = await loadAll(destinations, connections, (nowMs) => nowMs < endMs);
+  const { perSecond: rate, latency } = await loadAll(
+    destinations,
+    connections * (system.loadFactor ?? 1),
+    (nowMs) => nowMs < endMs,
+  );
   const after = cpuTimes(system);
   const spent = (field: 'allMs' | 'mainMs'): number[] =>
     after.map(

@@ -38,12 +38,14 @@ const spread = (count: number, shards: number): Start =>
     environment: { SHARDS: `${shards}`, RAFT_GROUPS: undefined, BALANCER: 'leaders' },
   });
 
+const oneGroup = ours({ count: 3, route: 'leader' });
+
 const isInstalled = (program: string): boolean => spawnSync(program, ['--version']).error === undefined;
 
 function comparisons({ baseline, full, objects }: ScaleBenchOptions): readonly Comparison[] {
   const paired: Record<string, Start> = {
     '3x1': spread(3, 1),
-    'one-group': ours({ count: 3, route: 'leader' }),
+    'one-group': oneGroup,
   };
   if (baseline !== undefined)
     paired['baseline'] = ours({
@@ -59,12 +61,18 @@ function comparisons({ baseline, full, objects }: ScaleBenchOptions): readonly C
     .flatMap((count) => [1, 2, 4].map((shards) => ({ [`${count}x${shards}`]: spread(count, shards) })))
     .filter((rows) => !('3x1' in rows));
   alone.push({ workers: ours({ count: 1, route: 'leader', environment: { SHARDS: '4' } }) });
+  // Each of twelve leaders gets as many connections as the single one.
+  const busy: Comparison['rows'] = {
+    '3x4-busy': async (folder) => ({ ...(await spread(3, 4)(folder)), loadFactor: 12 }),
+    'one-leader': paired['baseline'] ?? oneGroup,
+  };
   const sizes: Comparison['rows'] = {
     few: (folder) => filledNode(folder, KEYS),
     many: (folder) => filledNode(folder, objects),
   };
   return [
     { rows: paired, methods: ['PUT', 'GET'] },
+    { rows: busy, methods: ['PUT'] },
     ...alone.map((rows): Comparison => ({ rows, methods: ['PUT'] })),
     { rows: full ? sizes : {}, methods: ['PUT', 'GET'] },
   ];
@@ -138,6 +146,7 @@ function goalLines(results: Rounds): readonly string[] {
   const goals: readonly (readonly [Method, keyof Figures, row: string, other: string, goal: string])[] = [
     ['PUT', 'loop', '3x1', oneLeader, '<= 0.65'],
     ['PUT', 'loop', '3x4', oneLeader, '<= 0.2'],
+    ['PUT', 'loop', '3x4-busy', 'one-leader', '<= 0.2'],
     ...['3x1', 'one-group'].flatMap((row): typeof goals => [
       ['PUT', 'cpu', row, 'etcd-grpc', '<= 1'],
       ['PUT', 'rate', row, 'etcd-grpc', '>= 1'],

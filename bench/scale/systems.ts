@@ -11,6 +11,8 @@ export type Method = 'PUT' | 'GET';
 /** The running servers of one row of the table. */
 export interface System {
   readonly nodes: readonly TargetProcess[];
+  /** Multiplies the number of connections. */
+  readonly loadFactor?: number;
   /** Returns one request for each key, grouped by the port that serves it best at the moment. */
   destinations(method: Method): Promise<readonly Destination[]>;
 }
