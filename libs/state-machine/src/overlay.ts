@@ -81,10 +81,11 @@ export class Overlay implements StateReader {
   /** Returns the pending writes in a range, in order. */
   within({ gte, lt }: KeyRange): readonly PendingWrite[] {
     const own: PendingWrite[] = [];
+    const [first, end] = [keyString(gte), keyString(lt)];
     for (let table = gte[0] ?? 0; table <= (lt[0] ?? 0); table++) {
-      for (const write of this.tables[table]?.values() ?? []) {
-        if (compareBytes(write.key, gte) >= 0 && compareBytes(write.key, lt) < 0) own.push(write);
-      }
+      this.tables[table]?.forEach((write, name) => {
+        if (name >= first && name < end) own.push(write);
+      });
     }
     return own.sort((left, right) => compareBytes(left.key, right.key));
   }
