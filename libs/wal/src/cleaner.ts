@@ -168,12 +168,14 @@ export class Cleaner {
     if (oldest === undefined) return;
     this.busy = true;
     activity.begin();
+    // The later of the two calls frees the file's blocks, which can take 50 ms. Only the removal runs in the background.
+    oldest.file?.close();
+    oldest.file = undefined;
     disk.remove(`${folder}/${oldest.name}`, (removeError) => {
       if (removeError !== null) return onFatal(removeError);
       // Removes one file at a time: if a crash reordered removals, the log would have a gap.
       disk.syncFolder(folder, (syncError) => {
         if (syncError !== null) return onFatal(syncError);
-        oldest.file?.close();
         segments.removeOldest();
         this.busy = false;
         this.options.onRemoved();
