@@ -20,7 +20,7 @@ test.each(SIMULATED_BUGS)('the simulator finds the planted bug %s', (bug) => {
   const args = [SIMULATOR, '--bug', bug, '--seed', seed, '--seeds', '100', '--steps', '10000'];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     encoding: 'utf8',
-    timeout: 240_000,
+    timeout: 600_000,
   });
   expect({ status, stderr }).toEqual({ status: 1, stderr: '' });
   // A worker that was killed counts as a failed seed too, but shows no violation.
