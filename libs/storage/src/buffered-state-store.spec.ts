@@ -120,6 +120,12 @@ describe('with a simulated thread and disk', () => {
     expect(textOf(disk.scan(ALL))).toBe(textOf(store.scan(ALL)));
   });
 
+  it('does not buffer a write with thousands of deletions', () => {
+    disk.write(ONE_BATCH);
+    store.write({ puts: [], deletes: Array.from({ length: 5_000 }, (_, at) => Uint8Array.of(at)) });
+    expect(textOf(disk.scan(ALL))).toBe('');
+  });
+
   it('refuses writes once a batch has failed', () => {
     disk.isFull = true;
     store.write(ONE_BATCH);

@@ -13,6 +13,8 @@ const BACKGROUND_ROWS = 64;
 const BATCH_ROWS = 1_024;
 const BATCH_BYTES = 262_144;
 const BATCH_MS = 100;
+/** A write with more rows bypasses the buffer. Its bytes don't limit them: deletions and index rows have no values. */
+const LARGE_ROWS = 4_096;
 
 /**
  * Collects the writes of a busy state, and lets another thread store them in batches. Reads see the collected rows,
@@ -68,7 +70,8 @@ export class BufferedStateStore implements StateStore {
     for (const row of writes.puts) bytes += row[1].length;
     const isQuiet = rows < BUSY_ROWS && !this.collected && !this.batch;
     const hasFailed = this.batch !== undefined && !this.isInBackground;
-    if (isQuiet || hasFailed || bytes > BATCH_BYTES || this.isClosed) {
+    const isLarge = rows > LARGE_ROWS || bytes > BATCH_BYTES;
+    if (isQuiet || hasFailed || isLarge || this.isClosed) {
       this.storeAll();
       return this.store.write(writes);
     }
