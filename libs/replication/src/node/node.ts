@@ -1,6 +1,7 @@
 import {
   META_GROUP,
   NO_MEMBER,
+  StateError,
   type ChangeBatch,
   type GroupId,
   type LogEntry,
@@ -238,8 +239,8 @@ export class Node {
       for (const group of held) await this.host.open(group);
     }
     if (!identity.begun) await this.options.identities.save({ ...identity, begun: true });
-    this.isOpened = true;
     await this.snapshots.begin();
+    this.isOpened = true;
     for (const replica of this.driver.all()) {
       // A single node leads at once, so that its clients don't have to wait for an election.
       await this.leadAlone(replica);
@@ -429,7 +430,9 @@ export class Node {
     });
   }
 
+  /** A status without a replica proves that the node has no data of its group, so a partial list must not be sent. */
   private answerStatus(request: Uint8Array): Uint8Array {
+    if (!this.isOpened) throw new StateError('not_ready', 'The node is still opening its replicas.');
     if (request[0] === FOR_ERASURE[0]) this.dataEraser.isConfirming = true;
     return encodeBody(this.admin.status());
   }
