@@ -34,7 +34,7 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
     const detail = `the namespace has ${LIMITS.pendingErasures} erasures in progress; wait for their receipts, and combine filters with "in"`;
     return rejected('rate_limited', detail, { retry_after: 60 });
   }
-  return applyOnce(state, command, tsMs, () => {
+  const applied = applyOnce(state, command, tsMs, () => {
     const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
     const { filter, provenance } = command;
     ns.historyBytes ??= 0;
@@ -46,6 +46,18 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
     rows.put(erasureKey(Table.erasures, ns.number, id), encodeRow(erasure));
     return unchanged({ kind: 'done', commitSeq: id, results: [{ kind: 'checked', commitSeq: id }] });
   });
+  if (applied.outcome.kind === 'done' && applied.outcome.replayed)
+    coverRetry(state, ns, applied.outcome.commitSeq);
+  return applied;
+}
+
+/** A retry puts the filter into the log again, possibly behind the entry that opened the round of its erasure. */
+function coverRetry(state: BatchState, ns: OpenNamespace, id: number): void {
+  const key = erasureKey(Table.erasures, ns.number, id);
+  const erasure = readRow<Erasure>(state.rows, key);
+  if (erasure?.phase !== 'files') return;
+  joinNextRound(state, ns, erasure);
+  state.rows.put(key, encodeRow(erasure));
 }
 
 /** Removes more rows of an erasure. After its round was confirmed, replaces it with its receipt. */

@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { decodeUtf8 } from '#codec';
 import {
   type Command,
+  type CommandOutcome,
   commitSeq,
   type ErasureFilter,
   LIMITS,
@@ -182,6 +183,26 @@ it('limits the erasures in progress, and completes them in one round', () => {
   for (const id of ids)
     expect(evaluateRead(store, { kind: 'erasure', ns, id })).toHaveProperty('erasure.state', 'done');
   expect(() => start(BY_TAG)).not.toThrow();
+});
+
+it('needs another round if a late retry has put the filter into the log again', () => {
+  const request = {
+    kind: 'erasure',
+    ns,
+    filter: BY_TAG,
+    idempotency: { key: 'k', fingerprint: '' },
+  } as const;
+  const { commitSeq: id } = run(request) as Extract<CommandOutcome, { kind: 'done' }>;
+  const erasure = () => evaluateRead(store, { kind: 'erasure', ns, id });
+  const node = { member: memberId(1), name: 'n', region: 'r' };
+  takeSteps();
+  run({ kind: 'erasureRound', round: 1, nodes: [node], costMs: 1 });
+  expect(run(request)).toMatchObject({ commitSeq: id, replayed: true });
+  run({ kind: 'erasureRound', round: 1, nodes: [{ ...node, erasedMs: 5 }], costMs: 1 });
+  takeSteps();
+  expect(erasure()).toHaveProperty('erasure.state', 'queued');
+  confirmRound();
+  expect(erasure()).toHaveProperty('erasure.state', 'done');
 });
 
 it('needs a round of the new group after a move, which also carries streams', () => {
