@@ -9,6 +9,8 @@ import { createInterface } from 'node:readline';
 import { build } from 'esbuild';
 import { inRoot } from './root.mjs';
 
+const require = createRequire(import.meta.url);
+
 /** NestJS loads these packages only for features that the server doesn't use. They are not installed. */
 const UNUSED = [
   '@nestjs/microservices',
@@ -17,26 +19,35 @@ const UNUSED = [
   'class-transformer',
 ];
 
-/** Keeps optional libraries in files of their own, so that only their users pay for their size. */
-const separateLibraries = {
-  name: 'separate-libraries',
-  setup: ({ onResolve }) =>
-    onResolve({ filter: /^#(mcp|telemetry)$/ }, ({ path: name }) => ({
-      path: `./agentstate-${name.slice(1)}.js`,
+/** Optional libraries have files of their own, so that only their users pay for their size. */
+const OPTIONAL = {
+  '#mcp': { out: 'agentstate-mcp', in: inRoot('dist/libs/mcp/src/index.js') },
+  '#telemetry': { out: 'agentstate-telemetry', in: inRoot('dist/libs/telemetry/src/index.js') },
+  '#nats': { out: 'agentstate-nats', in: inRoot('dist/libs/nats/src/index.js') },
+  '@aws-sdk/client-s3': { out: 'agentstate-s3', in: require.resolve('@aws-sdk/client-s3') },
+};
+
+const smallProgram = {
+  name: 'small-program',
+  setup: ({ onResolve, onLoad }) => {
+    onResolve({ filter: new RegExp(`^(${Object.keys(OPTIONAL).join('|')})$`) }, ({ path: name }) => ({
+      path: `./${OPTIONAL[name].out}.js`,
       external: true,
-    })),
+    }));
+    // class-validator loads these tables for `@IsPhoneNumber`, which no request has.
+    onLoad({ filter: /[\\/]libphonenumber-js[\\/]/ }, () => ({ contents: '' }));
+  },
 };
 
 await build({
-  entryPoints: {
-    agentstate: inRoot('dist/apps/cli/src/main.js'),
-    'agentstate-telemetry': inRoot('dist/libs/telemetry/src/index.js'),
-    'write-worker': inRoot('dist/libs/storage/src/write-worker.js'),
-    'search-worker': inRoot('dist/libs/search/src/search-worker.js'),
-    'agentstate-mcp': inRoot('dist/libs/mcp/src/index.js'),
-  },
+  entryPoints: [
+    { out: 'agentstate', in: inRoot('dist/apps/cli/src/main.js') },
+    { out: 'write-worker', in: inRoot('dist/libs/storage/src/write-worker.js') },
+    { out: 'search-worker', in: inRoot('dist/libs/search/src/search-worker.js') },
+    ...Object.values(OPTIONAL),
+  ],
   outdir: inRoot('dist'),
-  plugins: [separateLibraries],
+  plugins: [smallProgram],
   bundle: true,
   platform: 'node',
   target: 'node20',
@@ -59,7 +70,7 @@ const program = inRoot('bin/agentstate');
 const flags = readFileSync(program, 'utf8')
   .split('\n')[0]
   .match(/--[a-z][a-z-]*=\S+/g);
-const keepCode = createRequire(import.meta.url).resolve('./keep-code.cjs');
+const keepCode = require.resolve('./keep-code.cjs');
 const folder = mkdtempSync(path.join(os.tmpdir(), 'agentstate-build-'));
 const node = spawn(process.execPath, [...flags, '--require', keepCode, program, 'serve'], {
   env: {

@@ -1,7 +1,6 @@
 import { hash, randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { META_GROUP, NO_MEMBER } from '#contracts';
-import { NatsBus } from '#nats';
 import { Node, type Engine, type NodeObserver, type NodeOptions, type WatchBus } from '#replication';
 import { SYSTEM_CLOCK, SYSTEM_RANDOM } from '#transport';
 import { monotonicFactory } from 'ulid';
@@ -40,7 +39,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
     const { identity, network, introductions, address, local, ownSecret } = peers;
     const data = await storage.openData(identity);
     const ulid = monotonicFactory();
-    bus = openBus(peers, context);
+    bus = await openBus(peers, context);
     const node = await Node.open({
       ...{ identity, identities: storage.identities },
       ...data,
@@ -148,10 +147,10 @@ function logHungDisk(isHung: boolean, logger: Logger): void {
 }
 
 /** Connects to NATS, which carries watch events between nodes. The start does not wait for the connection. */
-function openBus(
+async function openBus(
   { identity, ownSecret }: PeerNetwork,
   { config, metrics, logger }: NodeContext,
-): WatchBus | undefined {
+): Promise<WatchBus | undefined> {
   const { nats, nodeId } = config;
   if (nats === undefined) return undefined;
   // A single node has no shared secret. A random one keeps it from accepting events of others.
@@ -165,6 +164,7 @@ function openBus(
   }
   const { clusterId } = identity;
   const onForged = (): void => metrics.natsForged();
+  const { NatsBus } = await import('#nats');
   return NatsBus.open({ ...nats, name: `agentstate ${nodeId}`, clusterId, secret, onForged, logger });
 }
 
