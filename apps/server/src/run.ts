@@ -1,3 +1,4 @@
+import { executionAsyncResource } from 'node:async_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { serve } from './bootstrap';
@@ -12,6 +13,7 @@ const START_GARBAGE_DELAY_MS = 250;
 
 /** Runs a node in the foreground until it receives a signal. Exits with 0, or with 1 after one line on stderr. */
 export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
+  keepNextTickFast();
   // A node that is still waiting for its peers has acknowledged nothing, so it may exit at once.
   let stop: (signal: NodeJS.Signals) => void = () => process.exit(0);
   // Sent before the stop, for example by a container's preStop hook.
@@ -72,4 +74,14 @@ function dropStartGarbage(): void {
   const collect = runInNewContext('gc') as () => void;
   setFlagsFromString('--no-expose-gc');
   collect();
+}
+
+const keptTicks: object[] = [];
+
+/**
+ * Keeps one entry of the queue of `process.nextTick` alive. Without any, a full garbage collection drops their hidden
+ * class, and V8 creates all later entries on a path that takes five times as long. Each request needs several.
+ */
+function keepNextTickFast(): void {
+  process.nextTick(() => keptTicks.push(executionAsyncResource()));
 }
