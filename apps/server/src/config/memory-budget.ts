@@ -25,14 +25,14 @@ export interface MemoryBudget {
   readonly searchBytes: number;
 }
 
-/** Divides the memory of a node. From 1 GiB on, only the shares of requests and search indexes grow. */
-export function memoryBudget(limitBytes: number): MemoryBudget {
+/** Divides the memory of a node. From 1 GiB on, only the shares of requests, search indexes and further groups grow. */
+export function memoryBudget(limitBytes: number, groups = 1): MemoryBudget {
   const share = (divisor: number, maxMebibytes: number): number =>
     Math.min(maxMebibytes * MEBIBYTE, Math.floor(limitBytes / divisor));
   return {
     requestBytes: share(32, 256),
     uncommittedBytes: share(16, 64),
-    rowCacheBytes: share(32, 32),
+    rowCacheBytes: share(32 * groups, 32),
     blockCacheBytes: share(16, 64),
     writeBufferBytes: share(16, 64) * 3,
     searchBytes: share(8, 2_048),

@@ -196,7 +196,7 @@ type Settings = Pick<
 >;
 
 function engineSettings(config: ServerConfig, groups: number): Settings {
-  const { uncommittedBytes, rowCacheBytes } = memoryBudget(config.memoryLimitBytes);
+  const { uncommittedBytes, rowCacheBytes } = memoryBudget(config.memoryLimitBytes, groups);
   return {
     tickMs: config.raftHeartbeatMs,
     raft: {
@@ -214,7 +214,7 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
     replicaLimits: {
       maxPendingProposals: 50_000,
       maxPendingReads: 50_000,
-      rowCacheBytes: Math.floor(rowCacheBytes / groups),
+      rowCacheBytes,
     },
     watchLimits: {
       maxWatchers: config.maxWatchers,
