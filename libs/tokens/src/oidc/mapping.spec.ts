@@ -31,6 +31,11 @@ test('placeholders skip values that could reach other namespaces', () => {
   expect(grants.map(grantJson)).toEqual([{ ns: ['t/a/*', 't/d/*'], ops: ['GET'] }]);
 });
 
+test('a placeholder does not become the scheme of other namespaces', () => {
+  const { grants } = mapped({ rules: [{ ns: ['{teams}/*'], ops: ['GET'] }] }, { teams: ['agent:', 'a:b'] });
+  expect(grants.map(grantJson)).toEqual([{ ns: ['a:b/*'], ops: ['GET'] }]);
+});
+
 test('a rule can copy claims; without its claim for regions it grants nothing', () => {
   const rules = [{ ns: { claim: 'n' }, ops: { claim: 'o' }, regions: { claim: 'r' } }];
   expect(mapped({ rules }, { n: 'a/*', o: ['GET'], r: 'eu' }).grants.map(grantJson)).toEqual([

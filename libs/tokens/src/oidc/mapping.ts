@@ -4,8 +4,11 @@ import { type Issuer, PLACEHOLDER, type Rule, type ValueSource } from './issuers
 
 /** Claims that hold a list as one string with spaces (RFC 8693, section 4.2; `scp` at Microsoft Entra ID). */
 const SCOPE_CLAIMS = ['scope', 'scp'];
-/** Values that may replace a placeholder. With `*` or `/`, a user's name could reach the namespaces of other users. */
-const SEGMENT = /^[A-Za-z0-9._:~-]+$/;
+/**
+ * Values that may replace a placeholder. With `*` or `/`, a user's name could reach the namespaces of other users. So
+ * could a final `:`, which makes the name `agent:` before a `/` a prefix of `agent://`.
+ */
+const SEGMENT = /^[A-Za-z0-9._:~-]+(?<!:)$/;
 
 /** Applies the rules of an issuer to the claims of its token. Every matching rule adds its roles or its grant. */
 export function mappedPermissions(
