@@ -5,7 +5,7 @@ export const OPERATIONS = ['PUT', 'GET', 'DELETE', 'WATCH', 'LEASE', 'ADMIN'] as
 export type Operation = (typeof OPERATIONS)[number];
 
 export const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._:/-]{0,127}$/;
-/** Entries in one list of a role's grant or of a restriction. Narrowing compares all pairs of two lists. */
+/** Entries in one list of a role's grant or of a restriction. */
 export const LIST_ENTRIES_MAX = 64;
 
 /** Operations on namespaces. Grants add up, but the operations of one never apply to the namespaces of another. */
@@ -85,16 +85,21 @@ export function reaches({ namespaces }: Grant, ns: string): boolean {
 /** Returns the parts of the grants that every restriction allows. */
 export function narrowed(grants: readonly Grant[], restrictions: readonly Restriction[]): readonly Grant[] {
   // Joined first, so that a long chain costs one comparison for each grant.
-  const limit = restrictions.reduce(intersection, {});
+  const limit = joined(restrictions);
   return grants.map((grant) => intersection(grant, limit) as Grant);
 }
+
+/** Returns one restriction with the effect of all. */
+export const joined = (restrictions: readonly Restriction[]): Restriction =>
+  restrictions.reduce(intersection, {});
 
 function intersection(left: Restriction, right: Restriction): Restriction {
   return {
     namespaces: common(left.namespaces, right.namespaces, (one, other) => {
       // Two patterns are either disjoint, or one contains the other.
-      const kept = one.filter((pattern) => covers(other, pattern));
-      return [...kept, ...other.filter((pattern) => covers(one, pattern) && !covers(kept, pattern))];
+      const kept = one.filter(coveredBy(other));
+      const isKept = coveredBy(kept);
+      return [...kept, ...other.filter(coveredBy(one)).filter((pattern) => !isKept(pattern))];
     }),
     operations: common(
       left.operations,
@@ -111,6 +116,33 @@ function common<List>(
   intersect: (one: List, other: List) => List,
 ): List | undefined {
   return one && other ? intersect(one, other) : (one ?? other);
+}
+
+/** Like {@link covers}, by binary search: clients choose the lists of a derived token, before any rate limit applies. */
+function coveredBy(patterns: readonly NamespacePattern[]): (inner: NamespacePattern) => boolean {
+  // With this mark, a prefix only matches names that are reserved like itself.
+  const keyOf = ({ text }: NamespacePattern): string =>
+    text.startsWith(RESERVED_NAMESPACE_PREFIX) ? `r${text}` : `d${text}`;
+  const names = new Set(patterns.filter(({ isPrefix }) => !isPrefix).map(({ text }) => text));
+  const sorted = patterns
+    .filter(({ isPrefix }) => isPrefix)
+    .map(keyOf)
+    .sort();
+  // Without nested prefixes, only the last one up to a name can match it.
+  const outermost: string[] = [];
+  for (const key of sorted)
+    if (outermost.length === 0 || !key.startsWith(outermost.at(-1)!)) outermost.push(key);
+  return (inner) => {
+    if (!inner.isPrefix && names.has(inner.text)) return true;
+    const key = keyOf(inner);
+    let [low, high] = [0, outermost.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (outermost[middle]! <= key) low = middle + 1;
+      else high = middle;
+    }
+    return low > 0 && key.startsWith(outermost[low - 1]!);
+  };
 }
 
 /** Reserved namespaces have to be named: `*` doesn't cover them. */

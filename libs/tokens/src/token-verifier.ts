@@ -10,6 +10,7 @@ import {
   type Permissions,
 } from './claims';
 import { checkProof, digestOf, linksOf, mac, splitToken, type TokenParts, unsealed } from './derived';
+import { joined } from './grants';
 import { type IssuerKeys, PROVIDER_ALGORITHMS } from './oidc/issuer-keys';
 import { mappedPermissions } from './oidc/mapping';
 import { RecentMap } from './recent-map';
@@ -176,7 +177,8 @@ export class TokenVerifier {
         ...parent,
         id: link.id,
         ancestors: [...parent.ancestors, parent.id],
-        restrictions: [...parent.restrictions, link],
+        // Joined once, because each change of a role or a revocation narrows the tokens of all open requests again.
+        restrictions: [joined([...parent.restrictions, link])],
         expiresAtSeconds: Math.min(parent.expiresAtSeconds, link.expiresAtSeconds),
       }),
       this.verifyJwt({ ...decoded, signature }, signer, mayWait),
