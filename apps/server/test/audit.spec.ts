@@ -39,6 +39,7 @@ it('records admin requests and denied requests, without tokens and ids', async (
   await put('foreign', 'secret');
   await put('team-eu', 'secret');
   await test.send('POST', '/v1/watch', { token, json: watchesOf('team-a', 'other') });
+  await test.send('POST', '/mcp?ns=private', { token, json: {} });
   await test.send('GET', '/v1/team-a/objects/secret', { token: `${token.slice(0, -43)}${'A'.repeat(43)}` });
   expect(lines('admin')).toMatchObject([
     { actor: 'ops-1', key_id: 'active', ns: 'team-eu', path: '/admin/namespaces/team-eu', outcome: 'ok' },
@@ -49,6 +50,7 @@ it('records admin requests and denied requests, without tokens and ids', async (
     { actor: 'alice', ns: 'foreign', code: 'namespace_denied' },
     { actor: 'alice', ns: 'team-eu', status: 451 },
     { actor: 'alice', ns: 'other', route: '/v1/watch' },
+    { actor: 'alice', ns: 'private', route: '/mcp' },
     { actor: null, ns: 'team-a', code: 'token_bad_signature' },
   ]);
   for (const secret of ['secret', token.slice(-43), ADMIN.slice(-43)]) expect(output).not.toContain(secret);

@@ -63,7 +63,8 @@ export class AuditLog {
       this.write('denied', request, status, adminTargetOf(request));
     } else if (isDenied(request, status)) {
       // Without the id: this node may be outside the regions of the namespace.
-      const ns = access?.otherNamespaces.at(-1)?.ns ?? parametersOf(request).ns ?? '';
+      const ns =
+        access?.otherNamespaces.at(-1)?.ns ?? parametersOf(request).ns ?? mcpNamespaceOf(request) ?? '';
       this.write('denied', request, status, { ns: NAMESPACE_PATTERN.test(ns) ? ns : null });
     } else if (access !== undefined) {
       const isAudited = this.isAudited(request, access);
@@ -144,6 +145,11 @@ function adminTargetOf(request: FastifyRequest): Target {
     path: shortened(path),
     snapshot_id: shortened(query.get('snapshot_id')),
   };
+}
+
+/** A denied request has no parsed query. */
+function mcpNamespaceOf({ raw, routeOptions }: FastifyRequest): string | null {
+  return routeOptions.config?.isMcp ? new URLSearchParams(raw.url?.split('?')[1]).get('ns') : null;
 }
 
 function parametersOf({ params }: FastifyRequest): { readonly ns?: string; readonly id?: string } {
