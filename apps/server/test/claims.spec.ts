@@ -69,6 +69,14 @@ it('needs a token that may read', async () => {
   expect([response.status, response.json()['code']]).toEqual([403, 'operation_denied']);
 });
 
+it('waits only while its token is accepted', async () => {
+  await put('a', {});
+  const engineClaim = jest.spyOn(test.engine, 'claim');
+  const expiring = mint(claims({ ops: OPS, exp: Math.floor(Date.now() / 1_000) + 100 }));
+  expect((await claim({ wait_seconds: 240 }, expiring)).status).toBe(200);
+  expect(engineClaim.mock.calls[0]?.[0].waitMs).toBeLessThanOrEqual(160_000);
+});
+
 it('limits the waiting claims of a token, and ends them when their clients disconnect', async () => {
   const wait = (): { readonly end: () => void } => {
     const json = JSON.stringify({ owner: 'w', ttl: 5, wait_seconds: 60 });

@@ -95,6 +95,20 @@ it('wakes a long-poll, and counts it as a watch', async () => {
   expect(test.engine.followers.size).toBe(0);
 });
 
+it('ends a live read when its token is no longer accepted', async () => {
+  await send('PUT', 'streams/s', { headers: TEXT });
+  // The clock stands still, 10 ms before the end of the tolerated skew.
+  const exp = Math.floor(Date.now() / 1_000) - 60;
+  const clock = jest.spyOn(Date, 'now').mockReturnValue(exp * 1_000 + 59_990);
+  try {
+    const expiring = mint(claims({ exp }));
+    expect((await send('GET', 'streams/s?offset=-1&live=sse', { token: expiring })).status).toBe(200);
+  } finally {
+    clock.mockRestore();
+  }
+  // The deadline is shorter than the 60 s after which every event stream ends.
+}, 45_000);
+
 it('deletes the streams of a namespace with its objects', async () => {
   for (const id of ['a', 'b']) await send('PUT', `streams/${id}`, { headers: TEXT, body: 'x' });
   await send('PUT', 'objects/o', { json: {} });

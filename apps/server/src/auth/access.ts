@@ -1,5 +1,5 @@
 import type { FastifyRequest } from 'fastify';
-import type { Grant, Operation, VerifiedToken } from '#tokens';
+import { CLOCK_SKEW_SECONDS, type Grant, type Operation, type VerifiedToken } from '#tokens';
 
 /** Result of authorizing a request, available before its body is read. */
 export interface Access {
@@ -17,6 +17,12 @@ export interface Access {
 export function accessOf(request: FastifyRequest): Access {
   if (!request.access) throw new Error('an API route declares no capability in its RouteConfig');
   return request.access;
+}
+
+/** Shortens a wait, so that it ends when the token of the request is no longer accepted. */
+export function permittedWaitMs({ capability }: Access, waitMs: number): number {
+  const endMs = ((capability?.expiresAtSeconds ?? Infinity) + CLOCK_SKEW_SECONDS) * 1_000;
+  return Math.min(waitMs, Math.max(0, Math.floor(endMs - Date.now())));
 }
 
 export type CapabilityOperation = Operation;

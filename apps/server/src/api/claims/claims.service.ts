@@ -2,7 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type OperationResult, StateError } from '#contracts';
 import type { Engine } from '#replication';
-import { accessOf, Authorizer } from '../../auth';
+import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { ENGINE } from '../../replication';
 import { EngineWrites, refuseConditions } from '../engine-writes';
@@ -41,7 +41,7 @@ export class ClaimsService {
         'A claim returns objects, but the token does not grant the operation GET. Use a token whose ops claim contains it.',
       );
     }
-    const waitMs = (waitSeconds ?? 0) * 1_000;
+    const waitMs = permittedWaitMs(accessOf(request), (waitSeconds ?? 0) * 1_000);
     const claim = {
       ns,
       filter: liveFilter(ns, filter ?? {}),

@@ -14,7 +14,7 @@ import {
   type StreamResult,
 } from '#contracts';
 import type { Consistency, Engine } from '#replication';
-import { accessOf, Authorizer } from '../../auth';
+import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
@@ -239,7 +239,7 @@ export class StreamsService {
     const end = (): void => changes.end();
     this.authorizer.whileAuthorized(reply).addEventListener('abort', end);
     const leave = await this.engine.followStream({ ns, stream: id, owner: capability?.owner }, changes);
-    const timer = setTimeout(end, forMs);
+    const timer = setTimeout(end, permittedWaitMs(accessOf(request), forMs));
     reply.raw.once('close', end);
     return () => {
       clearTimeout(timer);
