@@ -29,7 +29,7 @@ export function resolveMoment(reader: StateReader, ns: string, moment: PastMomen
   const isPresent = namespace !== undefined && seq >= namespace.commitSeq;
   if (!isPresent && first > 1 && seq < first) return compacted(first);
   // An object that expires after the last command has not expired yet.
-  const timeMs = 'timeMs' in moment ? Math.min(moment.timeMs, lastTsMs) : timeOf(reader, seq);
+  const timeMs = 'timeMs' in moment ? Math.min(moment.timeMs, lastTsMs) : timeOf(reader, ns, seq);
   return { kind: 'moment', seq, timeMs };
 }
 
@@ -112,8 +112,13 @@ function commitsOf(reader: StateReader): Commits {
   };
 }
 
-/** Returns the time of the newest change at or below a commit position; 0 if it is not retained. */
-function timeOf(reader: StateReader, seq: number): number {
+/**
+ * Returns the time of the newest change at or below a commit position; 0 if it is not retained. A namespace that has moved
+ * in has other times at the same positions, so the namespace's own changes take precedence.
+ */
+function timeOf(reader: StateReader, ns: string, seq: number): number {
+  const next = changesOf(reader, ns)(seq, newestChange(reader, ns));
+  if (next?.seq === seq) return next.tsMs;
   const [row] = reader.scan({ gte: commitKey(0, 0), lt: commitKey(seq + 1, 0), reverse: true, limit: 1 });
-  return row ? decodeCommit(row[1]).tsMs : 0;
+  return Math.min(row ? decodeCommit(row[1]).tsMs : 0, next?.tsMs ?? Infinity);
 }

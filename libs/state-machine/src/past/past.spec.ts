@@ -3,9 +3,17 @@
  * results during a random history, and repeat the queries at its end.
  */
 import { decodeUtf8 } from '#codec';
-import { LIMITS, type Operation, QUERY_ORDERS, type QueryRequest, type ReadRequest } from '#contracts';
+import {
+  commitSeq,
+  LIMITS,
+  type Operation,
+  QUERY_ORDERS,
+  type QueryRequest,
+  type ReadRequest,
+} from '#contracts';
 import { applyNext, MemoryStateStore, seededRandom } from '#testkit';
 import { evaluateRead } from '../evaluate-read';
+import { exportRows } from '../portable-rows';
 import type { StateReader } from '../state-reader';
 import { idOfObject } from './object-content';
 
@@ -114,4 +122,24 @@ it('reads only the result and the later changes, until there are too many for an
   writeMuch();
   expect(() => query(request)).toThrow('indexes are not available this far in the past');
   expect(query({ ...request, allowScan: true })).toHaveLength(1);
+});
+
+it('evaluates expiry by the time of its own changes after another namespace has moved in', () => {
+  const moved = { ns: 'agent://moved', generation: 1 };
+  const source = new MemoryStateStore();
+  for (const id of ['a', 'b'])
+    applyNext(source, { kind: 'write', ns: moved.ns, operations: [put(id, 0)] }, 9_000);
+  const own = write([{ ...put('brief', 0), ttlSeconds: 1 } as Operation], 1);
+  applyNext(store, { kind: 'write', ns: 'agent://other', operations: [put('a', 0)] }, 2);
+  write([put('later', 0)], 3);
+  const ownership = { kind: 'ownership', ...moved, seqFloor: commitSeq(2) } as const;
+  applyNext(store, { ...ownership, state: 'loading' }, 9_000);
+  applyNext(
+    store,
+    { kind: 'import', ...moved, rows: exportRows(source, moved.ns, undefined, 1e6).rows },
+    9_000,
+  );
+  applyNext(store, { ...ownership, state: 'owned' }, 9_000);
+  for (const seq of [own, own + 1])
+    expect([...byId(query({ ...ALL, at: { seq } })).keys()]).toEqual(['brief']);
 });
