@@ -139,7 +139,16 @@ export class ForksService {
     return this.inTurn(request, async () => {
       await this.refuseLeavingPin(from, ns);
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-        const plan = await planMerge(this.reads, { ns, from, onConflict, bodyLimitBytes });
+        let refusal: StateError | undefined;
+        const plan = await planMerge(this.reads, { ns, from, onConflict, bodyLimitBytes }).catch(
+          (error: unknown) => {
+            const hasKey = request.headers['idempotency-key'] !== undefined;
+            if (!hasKey || !(error instanceof StateError) || TRANSIENT.has(error.code)) throw error;
+            // The first attempt may have succeeded before the namespaces changed again.
+            refusal = error;
+            return replayOnly(ns);
+          },
+        );
         // A time to live eventually deletes the object that it replaces.
         const deletes = plan.operations.some(
           (one) => one.op !== 'put' || (one.ttlSeconds !== undefined && !one.ifNoneMatch),
@@ -151,6 +160,7 @@ export class ForksService {
           `merge ${from} ${onConflict}`,
         );
         if (results.length > 0) return { commit_seq: commitSeq, ...resultOf('merged', results).counts };
+        if (refusal) throw refusal;
       }
       throw new StateError('overloaded', 'Other clients keep writing the objects of this merge; try again.');
     });
@@ -183,6 +193,12 @@ export class ForksService {
     const { ns, capability } = accessOf(request);
     return this.queue.run(capability?.owner ?? ns, copy);
   }
+}
+
+/** No namespace is its own fork, so this merge has no effect. It only returns the result in its idempotency record. */
+function replayOnly(ns: string): Awaited<ReturnType<typeof planMerge>> {
+  const counts = { added: 0, changed: 0, removed: 0, conflicts: 0 };
+  return { operations: [], merge: { link: { ns, mergedSeq: 0 }, seq: 0, counts } };
 }
 
 async function retried<Result>(run: () => Promise<Result>): Promise<Result> {

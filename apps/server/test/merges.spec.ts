@@ -1,0 +1,33 @@
+import { startTestServer, type TestServer } from './test-server';
+
+/** Goal: a merge is bounded, and its retry is safe. Method: a real server with the real state machine. */
+let test: TestServer;
+beforeAll(async () => {
+  test = await startTestServer({ DEV_MODE: 'true' });
+});
+afterAll(() => test.server.stop());
+
+const put = (ns: string, id: string, json: object) => test.send('PUT', `/v1/${ns}/objects/${id}`, { json });
+const fork = (ns: string) => test.send('POST', `/v1/${ns}/fork`, { json: { to: `${ns}-fork` } });
+const merge = (ns: string, headers: Record<string, string> = {}) =>
+  test.send('POST', `/v1/${ns}/merge`, { json: { from: `${ns}-fork` }, headers });
+
+it('returns the first result to a retry, although both namespaces are in conflict by then', async () => {
+  const key = { 'idempotency-key': 'k' };
+  await fork('retry');
+  await put('retry-fork', 'a', { body: 1 });
+  const first = await merge('retry', key);
+  await put('retry-fork', 'a', { body: 2 });
+  await put('retry', 'a', { body: 3 });
+  const retry = await merge('retry', key);
+  expect([retry.status, retry.text, retry.headers['idempotency-replayed']]).toEqual([
+    200,
+    first.text,
+    'true',
+  ]);
+
+  const other = { 'idempotency-key': 'other' };
+  expect((await merge('retry', other)).json()).toMatchObject({ code: 'merge_conflict' });
+  await put('retry', 'a', { body: 1 });
+  expect((await merge('retry', other)).json()).toMatchObject({ changed: 1 });
+});
