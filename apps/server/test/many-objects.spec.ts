@@ -75,6 +75,13 @@ describe('a deletion by a filter', () => {
     expect(idsOf((await post(`${ns}/query`, {})).json())).toEqual(['kept']);
   });
 
+  it('deletes fewer objects at once if they have many tags', async () => {
+    jest.replaceProperty(LIMITS, 'changedTags', 4 as never);
+    const ns = store('tagged', ['a', 'b', 'c'], { k: 'v', l: 'v' });
+    expect((await post(`${ns}/delete`, {})).json()).toMatchObject({ deleted: 2, more: true });
+    expect((await post(`${ns}/delete`, {})).json()).toMatchObject({ deleted: 1, more: false });
+  });
+
   it('happens once for an idempotency key', async () => {
     const ns = store('once', ['a']);
     const key = { 'idempotency-key': 'k' };

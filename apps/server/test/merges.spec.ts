@@ -1,3 +1,4 @@
+import { LIMITS } from '#contracts';
 import { startTestServer, type TestServer } from './test-server';
 
 /** Goal: a merge is bounded, and its retry is safe. Method: a real server with the real state machine. */
@@ -5,6 +6,7 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ DEV_MODE: 'true' });
 });
+afterEach(() => jest.restoreAllMocks());
 afterAll(() => test.server.stop());
 
 const put = (ns: string, id: string, json: object) => test.send('PUT', `/v1/${ns}/objects/${id}`, { json });
@@ -30,4 +32,17 @@ it('returns the first result to a retry, although both namespaces are in conflic
   expect((await merge('retry', other)).json()).toMatchObject({ code: 'merge_conflict' });
   await put('retry', 'a', { body: 1 });
   expect((await merge('retry', other)).json()).toMatchObject({ changed: 1 });
+});
+
+it('limits the tags of objects whose tags change, on both sides', async () => {
+  jest.replaceProperty(LIMITS, 'changedTags', 4 as never);
+  const tags = { x: '1', y: '1' };
+  for (const id of ['deleted', 'retagged', 'same']) await put('tags', id, { tags });
+  await fork('tags');
+  await test.send('DELETE', '/v1/tags-fork/objects/deleted');
+  await put('tags-fork', 'retagged', { tags: { x: '2' } });
+  await put('tags-fork', 'same', { body: 1, tags });
+  expect((await merge('tags')).json()).toMatchObject({ code: 'payload_too_large' });
+  await put('tags-fork', 'retagged', {});
+  expect((await merge('tags')).json()).toMatchObject({ changed: 2, removed: 1 });
 });

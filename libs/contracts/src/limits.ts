@@ -54,6 +54,8 @@ export const LIMITS = {
   objectsByIds: 1_000,
   /** Objects that one command may delete by a query. */
   deletedObjects: 10_000,
+  /** Tags that a merge or a deletion by a query may add and remove. Each is an index row, and the node waits for all. */
+  changedTags: 100_000,
   /** Erasures of a namespace without a receipt (a byte counts them), and the size of the filter of each as JSON. */
   pendingErasures: 100,
   erasureFilterBytes: 16_384,

@@ -13,7 +13,7 @@ import { buildingPaths } from './fields/field-conditions';
 import { readFieldIndexes } from './fields/field-indexes';
 import { readCopy } from './forks/copy';
 import { readLinks } from './forks/fork-rows';
-import { HeadRow } from './head-row';
+import { HeadRow, readLabelBytes } from './head-row';
 import { ExpiryKind } from './format';
 import { isObjectAt, members } from './json-spans';
 import { expiryRange, headKey, readExpiryKey } from './keys';
@@ -207,7 +207,11 @@ function findMatches(
     isFull: () => matches.length >= limit || bytes >= limitBytes,
     take: (id, { commitSeq, labels, jsonBytes }) => {
       matches.push({ id: decodeUtf8(id), commitSeq });
-      bytes += id.length + labels.length + (readsBodies ? jsonBytes : 0);
+      // Each tag has an index row, so even a short one takes its share of a write.
+      const tagBytes = Math.ceil(
+        (readLabelBytes(labels).tags.length * LIMITS.writeBytes) / LIMITS.changedTags,
+      );
+      bytes += Math.max(tagBytes, id.length + labels.length + (readsBodies ? jsonBytes : 0));
     },
   });
   if (visited.kind === 'rejected') return visited;

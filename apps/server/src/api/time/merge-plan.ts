@@ -103,6 +103,7 @@ class MergePlan {
   /** Only with `fail`. */
   readonly conflicts: NonNullable<ErrorExtras['conflicts']>[number][] = [];
   private contentBytes = 0;
+  private changedTags = 0;
   private listedBytes = 0;
 
   constructor(readonly request: MergeRequest) {}
@@ -122,12 +123,31 @@ class MergePlan {
     if (isConflict && onConflict !== 'theirs') return;
     const operation = theirs.length === 0 ? ({ op: 'delete', id } as const) : this.putOf(id, theirs);
     // With `theirs`, every version is replaced, so a busy object can't delay the merge.
-    const ifMatch = onConflict === 'theirs' ? undefined : headOf(ours).commit_seq;
+    const replaced = headOf(ours);
+    const ifMatch = onConflict === 'theirs' ? undefined : replaced.commit_seq;
     this.operations.push({ ifMatch, ifNoneMatch: ours.length === 0, ...operation });
     this.counts[theirs.length === 0 ? 'removed' : ours.length === 0 ? 'added' : 'changed'] += 1;
-    if (this.operations.length > LIMITS.mergedChanges || this.contentBytes > LIMITS.writeBytes) {
-      const detail = `A merge applies at most ${LIMITS.mergedChanges} changes and ${LIMITS.writeBytes} bytes. Write some of the objects from diff yourself, then merge the rest.`;
-      throw new StateError('payload_too_large', detail, { limit_bytes: LIMITS.writeBytes });
+    this.countTags(replaced, operation.op === 'put' ? operation : {});
+    this.refuseTooLarge();
+  }
+
+  /** If the type or a tag of an object changes, all its index rows are replaced. */
+  private countTags(...versions: readonly [before: ObjectHead, after: ObjectHead]): void {
+    const [before = '', after] = versions.map(({ type, tags }) => JSON.stringify([type, tags]));
+    if (before === after) return;
+    this.contentBytes += versions[0].tags ? before.length : 0;
+    for (const { tags = {} } of versions) this.changedTags += Object.keys(tags).length;
+  }
+
+  private refuseTooLarge(): void {
+    const { mergedChanges, changedTags, writeBytes } = LIMITS;
+    if (
+      this.operations.length > mergedChanges ||
+      this.changedTags > changedTags ||
+      this.contentBytes > writeBytes
+    ) {
+      const detail = `A merge applies at most ${mergedChanges} changes, ${changedTags} changed tags and ${writeBytes} bytes. Write some of the objects from diff yourself, then merge the rest.`;
+      throw new StateError('payload_too_large', detail, { limit_bytes: writeBytes });
     }
   }
 
