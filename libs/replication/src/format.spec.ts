@@ -243,6 +243,7 @@ const SAMPLES: readonly (readonly [name: string, encoded: Uint8Array])[] = [
   ['changes-question-detail', encodeRequest(detailQuestion)],
   ['changes-answer-replaced', encodeChangesResponse(replacedAnswer)],
   ['scan-question-where', encodeRequest(whereQuestion)],
+  ['changes-question-skip', encodeRequest({ ...detailQuestion, skip: 3 })],
 ];
 
 const golden = new Map(

@@ -38,6 +38,7 @@ export {
   firstWatchable,
   newestChange,
   oldestCommit,
+  readChangeParts,
   readChanges,
 } from './read-changes';
 export { digestOfPiece, rowsOfPiece, stateDigest, type StatePiece, StatePieces } from './state-digest';

@@ -16,6 +16,14 @@ export interface ChangesPage {
   readonly through: CommitSeq;
 }
 
+/** Splits a large batch over several pages. A page that ends within a batch doesn't cover its position. */
+export interface BatchParts {
+  /** Events of the batch at `from` that earlier pages contained. */
+  readonly skip: number;
+  /** The size of a page at which it ends even within a batch. */
+  readonly bytes: number;
+}
+
 /**
  * Reads changes of a namespace from `from` (inclusive) on, in order and in whole batches: about `maxBytes`, but at
  * least one batch if there is any. If `from` is before {@link firstAvailable}, returns the retained changes. Each change
@@ -28,13 +36,32 @@ export function readChanges(
   maxBytes: number,
   detail: ReplacedDetail = ReplacedDetail.none,
 ): ChangesPage {
+  return readChangeParts(reader, { ns, from, maxBytes, detail }, { skip: 0, bytes: Infinity });
+}
+
+/** Like {@link readChanges}, for a receiver that limits the size of a page. */
+export function readChangeParts(
+  reader: StateReader,
+  {
+    ns,
+    from,
+    maxBytes,
+    detail = ReplacedDetail.none,
+  }: {
+    readonly ns: string;
+    readonly from: CommitSeq;
+    readonly maxBytes: number;
+    readonly detail?: ReplacedDetail;
+  },
+  parts: BatchParts,
+): ChangesPage {
   const { commitSeq: position } = readApplied(reader);
   const namespace = readNamespace(reader, ns);
   if (!namespace || from > namespace.commitSeq) return { batches: [], through: position };
   const batches: ChangeBatch[] = [];
   let open: { -readonly [Field in keyof ChangeBatch]: ChangeBatch[Field] } | undefined;
   let events: ChangeEvent[] = [];
-  let bytes = 0;
+  let [bytes, partBytes, skipped] = [0, 0, 0];
   // Rows before the start of the history only belong to live objects.
   const gte = changeKey(namespace.number, Math.max(from, firstAvailable(reader, ns)), 0);
   const { lt } = prefixRange(namespacePrefix(Table.changes, namespace.number));
@@ -59,7 +86,10 @@ export function readChanges(
       bytes += EVENT_BYTES + value.length;
       continue;
     }
+    if (seq === from && skipped++ < parts.skip) continue;
+    if (events.length > 0 && partBytes >= parts.bytes) return { batches, through: (seq - 1) as CommitSeq };
     const ended = readEnded(reader, namespace.number, change, detail);
+    partBytes += EVENT_BYTES + value.length + (ended?.row.length ?? 0);
     events.push(eventOf(change, ended, detail));
     bytes += EVENT_BYTES + value.length + (detail === ReplacedDetail.objects ? (ended?.row.length ?? 0) : 0);
   }

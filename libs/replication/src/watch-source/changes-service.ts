@@ -1,5 +1,5 @@
 import type { ChangeBatch, CommitSeq, MemberId } from '#contracts';
-import { firstWatchable, newestChange, readChanges } from '#state-machine';
+import { firstWatchable, newestChange, readChangeParts } from '#state-machine';
 import type { Clock } from '../ports';
 import { decodeChangesRequest, encodeChangesResponse, type ChangesRequest } from './history-messages';
 import { HISTORY_LIMITS } from './history-limits';
@@ -46,10 +46,11 @@ export class ChangesService {
     return newestChange(store, ns) >= from || firstWatchable(store, ns) > from;
   }
 
-  private read(asker: MemberId, { group, ns, from, maxBytes, detail }: ChangesRequest): Uint8Array {
+  private read(asker: MemberId, { group, ns, from, maxBytes, detail, skip }: ChangesRequest): Uint8Array {
     const { store, commitSeq } = this.options.replica(asker, group, ns);
     const bytes = Math.min(maxBytes, HISTORY_LIMITS.pageBytes);
-    const page = readChanges(store, ns, from as CommitSeq, bytes, detail);
+    const parts = { skip: skip ?? 0, bytes: skip === undefined ? Infinity : HISTORY_LIMITS.partBytes };
+    const page = readChangeParts(store, { ns, from: from as CommitSeq, maxBytes: bytes, detail }, parts);
     return encodeChangesResponse({ position: commitSeq, firstAvailable: firstWatchable(store, ns), ...page });
   }
 

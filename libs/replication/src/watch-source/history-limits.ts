@@ -1,7 +1,9 @@
 /** Limits of the requests that nodes send each other for their watchers. */
 export const HISTORY_LIMITS = {
-  /** Largest page that is sent to another node. A single batch is always sent whole. */
+  /** Largest page that is sent to another node, unless a single batch is larger. */
   pageBytes: 1_048_576,
+  /** A batch is sent in parts of this size. JSON can escape a byte of a tag with six, and a part must fit into a frame. */
+  partBytes: 2_097_152,
   /** Maximum number of outstanding page requests of this node. */
   pagesAsked: 32,
   /** Maximum time that a replica waits for a change before it responds without one, in milliseconds. */

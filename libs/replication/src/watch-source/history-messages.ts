@@ -30,6 +30,8 @@ export interface ChangesRequest {
   readonly seen: number;
   /** The part of replaced versions that the changes must contain. Absent in requests of early releases. */
   readonly detail?: ReplacedDetail;
+  /** Events at `from` that the sender already has. Absent if it can't join the parts of a batch. */
+  readonly skip?: number;
 }
 
 /** A page of changes, and the position of the replica that served it. */

@@ -75,10 +75,10 @@ export class RemoteHistory implements ChangeSource {
     { waitMs, seen }: { readonly waitMs: number; readonly seen: CommitSeq },
   ): Promise<ChangesResponse> {
     const group = this.groupOf(request.ns);
-    const question = encodeRequest({ group, ...request, waitMs, seen });
+    const question = encodeRequest({ group, ...request, waitMs, seen, skip: 0 });
     const timeoutMs = waitMs + HISTORY_LIMITS.answerTimeoutMs;
-    const { answer } = await this.client.ask(group, PeerKind.changes, question, timeoutMs);
-    const page = decodeChangesResponse(answer);
+    const { by, answer } = await this.client.ask(group, PeerKind.changes, question, timeoutMs);
+    const page = await this.completed(decodeChangesResponse(answer), by, { group, ...request });
     this.learn(request.ns, page);
     return page;
   }
@@ -107,6 +107,37 @@ export class RemoteHistory implements ChangeSource {
   openScan(ns: string, filter: WatchFilter): ObjectScan {
     const learned = (position: CommitSeq): void => this.noteChange(ns, position);
     return new RemoteScan(this.client, { group: this.groupOf(ns), ns, filter }, learned);
+  }
+
+  /** Requests the remaining parts of a page's last batch. Omits the batch if it has left the history. */
+  private async completed(
+    first: ChangesResponse,
+    holder: MemberId,
+    request: PageRequest & { readonly group: GroupId },
+  ): Promise<ChangesResponse> {
+    const last = first.batches.at(-1);
+    if (last === undefined || last.commitSeq <= first.through) return first;
+    const earlier = first.batches.slice(0, -1);
+    const from = last.commitSeq;
+    let { events } = last;
+    for (;;) {
+      const question = encodeRequest({
+        ...request,
+        from,
+        maxBytes: 0,
+        waitMs: 0,
+        seen: from,
+        skip: events.length,
+      });
+      const part = decodeChangesResponse(
+        await this.client.askOne(holder, PeerKind.changes, question, HISTORY_LIMITS.answerTimeoutMs),
+      );
+      const [batch] = part.batches;
+      if (batch === undefined || part.firstAvailable > from)
+        return { ...part, through: first.through, batches: earlier };
+      events = events.concat(batch.events);
+      if (part.through >= from) return { ...part, batches: [...earlier, { ...batch, events }] };
+    }
   }
 
   private askNext(): void {

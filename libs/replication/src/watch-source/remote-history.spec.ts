@@ -1,0 +1,68 @@
+/**
+ * Goal: a node without a replica reads the same changes as a node with one, even if a commit exceeds a frame. Method: both
+ * ends of the `changes` request, joined by a link that has the frame limit of the transport.
+ */
+import { encodeChangeBatches } from '#codec';
+import { commitSeq, groupId, memberId, type Operation, ReplacedDetail } from '#contracts';
+import { readApplied, readChanges } from '#state-machine';
+import { applyNext, MemoryStateStore } from '#testkit';
+import type { Clock, Network } from '../ports';
+import type { Replica } from '../replica/replica';
+import { ChangesService } from './changes-service';
+import { RemoteHistory } from './remote-history';
+import { ReplicaClient } from './replica-client';
+
+const ns = 'agent://demo';
+const FRAME_BYTES = 16_777_216;
+const IDS = Array.from({ length: 17 }, (_, at) => `${at}`);
+const DELETIONS = { ns, from: commitSeq(IDS.length + 1), maxBytes: 1, detail: ReplacedDetail.objects };
+const NOW = { waitMs: 0, seen: commitSeq(0) };
+
+let store: MemoryStateStore;
+const write = (operations: readonly Operation[]) => applyNext(store, { kind: 'write', ns, operations }, 1);
+const put = (id: string, body: string) =>
+  write([{ op: 'put', id, type: 't', bodyJson: JSON.stringify(body), tags: {}, parents: [] }]);
+
+beforeEach(() => {
+  store = new MemoryStateStore();
+  for (const id of IDS) put(id, 'x'.repeat(1e6));
+  write(IDS.map((id) => ({ op: 'delete', id })));
+  put('later', '');
+});
+
+function remoteHistory(afterResponse = (): unknown => undefined): RemoteHistory {
+  const [reader, holder] = [memberId(1), memberId(2)];
+  const service = new ChangesService({
+    clock: {} as Clock,
+    replica: () => ({ store, commitSeq: readApplied(store).commitSeq }) as unknown as Replica,
+  });
+  const link: Pick<Network, 'connected' | 'request'> = {
+    connected: () => true,
+    request: async (_member, _kind, body) => {
+      const response = await service.serve(reader, body);
+      if (response.length > FRAME_BYTES) throw new Error('the response exceeds the frame limit');
+      afterResponse();
+      return response;
+    },
+  };
+  const client = new ReplicaClient({ member: reader, network: link as Network, holders: () => [holder] });
+  return new RemoteHistory(client, () => groupId(1));
+}
+
+it('reads a commit that exceeds a frame', async () => {
+  const { batches, through } = await remoteHistory().page(DELETIONS, NOW);
+  const local = readChanges(store, ns, DELETIONS.from, 1, DELETIONS.detail);
+  expect([through, batches.map(({ events }) => events.map(({ id }) => id))]).toEqual([local.through, [IDS]]);
+  expect(Buffer.compare(encodeChangeBatches(batches), encodeChangeBatches(local.batches))).toBe(0);
+});
+
+it('returns no part of a commit that is compacted between two requests', async () => {
+  const compact = () =>
+    applyNext(store, { kind: 'compact', retentionMs: 1, retentionCommits: 1, limit: 1e3 }, 1);
+  const page = await remoteHistory(compact).page(DELETIONS, NOW);
+  expect(page).toMatchObject({
+    batches: [],
+    through: DELETIONS.from - 1,
+    firstAvailable: DELETIONS.from + 1,
+  });
+});
