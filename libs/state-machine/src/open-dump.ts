@@ -41,13 +41,13 @@ export function openDump(reader: StateReader, scope: DumpScope = {}): ObjectDump
   const heads = reader.scan(rangeOf(Table.heads))[Symbol.iterator]();
   // Pinned at the same moment as the heads, so that the versions exist even if they are compacted meanwhile.
   const versions = reader.pin(rangeOf(Table.changes));
+  const names = reader.pin(tableRange(Table.namespaceNames));
   // A fork that is completed during the dump was incomplete when the scan was opened.
   const served = new Map(draftNumbers(reader).map((number): [number, boolean] => [number, false]));
   const isShown = (number: number): boolean => {
     let shown = served.get(number);
     if (shown === undefined) {
-      // A namespace without a name was erased after the scan was opened.
-      const name = reader.get(namespaceNameKey(number));
+      const name = names.get(namespaceNameKey(number));
       served.set(number, (shown = name !== undefined && isServed(decodeUtf8(name))));
     }
     return shown;
@@ -72,6 +72,7 @@ export function openDump(reader: StateReader, scope: DumpScope = {}): ObjectDump
   const close = (): void => {
     heads.return?.();
     versions.close();
+    names.close();
   };
   return { next, close };
 }

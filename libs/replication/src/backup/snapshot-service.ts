@@ -122,7 +122,9 @@ export class SnapshotService implements SnapshotOperations {
     if (ns !== undefined && held[0]?.ownership.mayRead(ns) !== true) throw moved();
     // All scans are opened in one turn, so that they show the same moment of this node.
     const dumps = held.map(({ store, ownership }) => {
-      return openDump(store, { ns, isServed: (name) => ownership.mayRead(name) });
+      // A namespace may move while the client reads. Only the group that served it at this moment has its rows.
+      const opened = ownership.copy();
+      return openDump(store, { ns, isServed: (name) => opened.mayRead(name) && routing.mayServe(name) });
     });
     const next = (maxBytes: number): readonly Uint8Array[] => {
       for (let dump = dumps[0]; dump !== undefined; dump = dumps[0]) {

@@ -26,6 +26,11 @@ export class NamespaceOwnership {
     return this.applied.get(ns);
   }
 
+  /** Returns a copy with the states of this moment. */
+  copy(): NamespaceOwnership {
+    return new NamespaceOwnership(this.group, this.applied, this.homeGroups);
+  }
+
   mayRead(ns: string): boolean {
     const state = this.stateOf(ns);
     return state === 'owned' || state === 'frozen';

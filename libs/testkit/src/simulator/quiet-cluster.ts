@@ -11,7 +11,7 @@ interface Driven {
   readonly scheduler: { readonly nowMs: number; after(ms: number, what: string, task: () => void): void };
   readonly quality: { minDelayMs: number; maxDelayMs: number };
   readonly clients: object;
-  readonly membership: { isSound: () => boolean; lose(host: SimHost): void };
+  readonly membership: { isSound: () => boolean; lose(host: SimHost): void; startShards(): void };
   step(): Promise<unknown>;
 }
 
@@ -19,16 +19,18 @@ interface Driven {
 export class QuietCluster {
   readonly run: Driven;
 
-  constructor(seed: number, tuning?: SimulationOptions['tuning']) {
+  constructor(seed: number, tuning?: SimulationOptions['tuning'], shards?: number) {
     this.run = new Simulation({
       seed,
       steps: 1,
       regional: false,
-      sharded: false,
+      sharded: shards !== undefined,
+      shards,
       tuning,
     }) as unknown as Driven;
     Object.assign(this.run.clients, { elected: () => undefined, resumed: () => undefined });
     for (const host of this.run.hosts.values()) host.boot();
+    if (shards !== undefined) this.run.membership.startShards();
   }
 
   /** Runs the simulation until a condition is true; fails after a minute of simulated time. */

@@ -49,6 +49,8 @@ export interface SimulationOptions {
   readonly regional?: boolean;
   /** Whether the cluster has two home groups, and its nodes one or two shards; by default in every seventh seed. */
   readonly sharded?: boolean;
+  /** The number of shards of every node; by default it may change at each start. */
+  readonly shards?: number | undefined;
   readonly tuning?: Partial<NodeTuning>;
   /** Overrides the traits that the seed selects. */
   readonly traits?: readonly Trait[];
@@ -468,7 +470,7 @@ export class Simulation implements World {
     const host = new SimHost({
       identity,
       region,
-      shards: () => (this.homeGroups > 1 && random.chance(0.8) ? 2 : undefined),
+      shards: () => this.options.shards ?? (this.homeGroups > 1 && random.chance(0.8) ? 2 : undefined),
       tuning: {
         ...(this.regions.length > 1 ? REPAIRS : {}),
         ...(this.traits.has('slowSnapshots') ? SMALL_CHUNKS : {}),
