@@ -100,6 +100,7 @@ export class Shards {
   async prepareFolders(): Promise<void> {
     const { dataDir, shards } = this.config;
     if (this.own > 0) return;
+    for (let shard = 1; shard < shards; shard++) await this.keepSnapshots(shard);
     await rm(this.trash, { recursive: true, force: true });
     if (!this.areSeveral) return;
     await nodeFolders.makeFolder(dataDir, SHARDS_FOLDER);
@@ -218,7 +219,17 @@ export class Shards {
     const deleted = join(this.trash, String(shard));
     await mkdir(this.trash, { recursive: true });
     await rename(shardFolder(this.config.dataDir, shard), deleted);
+    if (shard < this.config.shards) await this.keepSnapshots(shard);
     await rm(deleted, { recursive: true });
+  }
+
+  /** A removed shard that will start again still has the only copy of some parts of the node's snapshots. */
+  private async keepSnapshots(shard: number): Promise<void> {
+    const { dataDir } = this.config;
+    const from = { folder: join(this.trash, String(shard)), name: 'snapshots' };
+    if (!existsSync(join(from.folder, from.name))) return;
+    await nodeFolders.makeFolder(join(dataDir, SHARDS_FOLDER), String(shard));
+    await nodeFolders.move(from, { ...from, folder: shardFolder(dataDir, shard) });
   }
 
   private get trash(): string {

@@ -118,13 +118,13 @@ export class NamedSnapshots {
     });
   }
 
-  /** The group leaves this node: deletes its parts from all snapshots. Resolves once their bytes are gone. */
-  async forget(group: GroupId): Promise<void> {
+  /** The group leaves this node: deletes its parts, unless it will return. Resolves once their bytes are gone. */
+  async forget(group: GroupId, willReturn = false): Promise<void> {
     this.queue.cancel((part) => part.group === group);
     for (const gathering of [...this.gathered.values()]) {
       if (gathering.expected.has(group)) this.fail(gathering, new Error(`group ${group} left this node`));
     }
-    await this.options.archive.retain((_, part) => part.group !== group);
+    if (!willReturn) await this.options.archive.retain((_, part) => part.group !== group);
   }
 
   /** Keeps the newest `count` of the snapshots that `isCounted` accepts, and deletes the others that it accepts. */

@@ -42,6 +42,8 @@ export interface NodeSnapshotsOptions {
   readonly leadsMeta: () => boolean;
   /** Whether any shard of this node should hold the group. Its snapshots change shards before its replica does. */
   readonly isPlannedHere: (group: GroupId) => boolean;
+  /** Whether the group belongs in this shard, but an earlier `SHARDS` first takes it to another one of the node. */
+  readonly willReturn: (group: GroupId) => boolean;
   readonly isAwaited: () => Promise<boolean>;
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
   readonly observer: SnapshotObserver;
@@ -127,9 +129,9 @@ export class NodeSnapshots {
     return this.exchange.answer(body);
   }
 
-  /** The group leaves this node: deletes its parts from all snapshots. */
+  /** The group leaves this node: deletes its parts from all snapshots, unless it will return. */
   forget(group: GroupId): Promise<void> {
-    return this.named.forget(group);
+    return this.named.forget(group, this.options.willReturn(group));
   }
 
   /** See {@link NamedSnapshots.forgetBefore}. */

@@ -10,6 +10,7 @@ import { ClusterReconciler } from '../cluster/cluster-reconciler';
 import type { Directory } from '../cluster/directory';
 import { LostNodes } from '../cluster/lost-nodes';
 import type { MetaWriter } from '../cluster/meta-writer';
+import { shardFor, shardOf } from '../cluster/shards';
 import { NodeSnapshots } from '../backup/node-snapshots';
 import type { NodeOptions, NodeTuning } from './node-options';
 import type { ReplicaHost } from '../replica/replica-host';
@@ -67,23 +68,27 @@ export function snapshotsOf(
     readonly holders: (group: GroupId) => readonly MemberId[];
   },
 ): NodeSnapshots {
-  const { snapshots: archive, snapshotPolicy: policy, observer } = options;
+  const { snapshots: archive, snapshotPolicy: policy, observer, address, identity } = options;
   const { driver, directory, writer, admin, placements, forwarding, holders } = parts;
+  const plannedHere = (group: GroupId): readonly MemberId[] => {
+    const { voters = [], learners = [] } = directory.groups.get(group) ?? {};
+    return [...voters, ...learners].filter((member) => directory.isOnThisNode(member));
+  };
   return new NodeSnapshots({
     ...options,
     archive,
     policy,
     driver,
-    region: options.address.region,
+    region: address.region,
     routing: placements.routes,
     forwarding,
     groups: () => directory.groups.keys(),
     holders,
     nameOf: (member) => directory.nodes.get(member)?.name ?? `member ${member}`,
-    isPlannedHere: (group) => {
-      const { voters = [], learners = [] } = directory.groups.get(group) ?? {};
-      return [...voters, ...learners].some((member) => directory.isOnThisNode(member));
-    },
+    isPlannedHere: (group) => plannedHere(group).length > 0,
+    willReturn: (group) =>
+      shardFor(group, address.shards ?? 1) === shardOf(identity.name) &&
+      plannedHere(group).some((member) => member !== identity.member),
     leadsMeta: () => writer.leads,
     isAwaited: async () => {
       const isErasing = [...directory.unsettled()].some(({ scrubbing }) => scrubbing.length > 0);

@@ -31,3 +31,24 @@ test('a dump contains a namespace that moves to another group while the client r
     { ns: 'moving', id: 'a' },
   ]);
 }, 120_000);
+
+test('a shard keeps its snapshots if it hands over a group that will return to it', async () => {
+  const cluster = await twoGroups(2);
+  const shard = cluster.up.find(({ name }) => name === 'node-1/1')!;
+  const { engine, directory } = shard.node!;
+  const replica = () => shard.statuses().find(({ group }) => group === 2);
+  await cluster.until('replica', () => replica()?.configuration.voters.includes(shard.member) === true);
+  const { snapshotId } = await cluster.response(engine.snapshots.take());
+
+  // This is the state of a node whose SHARDS was lowered, and raised again before the shard was removed.
+  const leaving = { ...directory.nodes.get(shard.member)!, state: 'leaving' } as const;
+  await cluster.response(shard.node!['writer'].writeNodes([leaving]));
+  await cluster.until('handover', () => replica() === undefined);
+  await cluster.until('removal', () => directory.nodes.get(shard.member)?.state === 'removed' || !shard.isUp);
+
+  const { snapshots } = await engine.snapshots.manifest();
+  expect(snapshots.find((one) => one.snapshotId === snapshotId)?.parts).toMatchObject([
+    { group: 0 },
+    { group: 2 },
+  ]);
+}, 120_000);
