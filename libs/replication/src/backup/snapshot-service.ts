@@ -120,6 +120,12 @@ export class SnapshotService implements SnapshotOperations {
     const deadlineMs = clock.monotonicMs() + READ_TIMEOUT_MS;
     await Promise.all(held.map((replica) => replica.readLinearizable(() => undefined, deadlineMs)));
     if (ns !== undefined && held[0]?.ownership.mayRead(ns) !== true) throw moved();
+    // For a moment during its move, neither group serves a namespace, and the dump would lack it.
+    const isHandedOver = (name: string): boolean =>
+      driver.get(routing.groupOf(name)) !== undefined &&
+      !held.some(({ ownership }) => ownership.mayRead(name));
+    if (ns === undefined && routing.movingAmong([{ text: '', isPrefix: true }]).some(isHandedOver))
+      throw moved();
     // All scans are opened in one turn, so that they show the same moment of this node.
     const dumps = held.map(({ store, ownership }) => {
       // A namespace may move while the client reads. Only the group that served it at this moment has its rows.

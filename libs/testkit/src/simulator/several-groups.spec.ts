@@ -1,4 +1,4 @@
-import { groupId } from '#contracts';
+import { groupId, type StateError } from '#contracts';
 import { SCALING_LEVEL } from '#replication';
 import { QuietCluster } from './quiet-cluster';
 import type { SimHost } from './sim-host';
@@ -30,6 +30,36 @@ test('a dump contains a namespace that moves to another group while the client r
   expect(objects.map((json) => JSON.parse(Buffer.from(json).toString()) as unknown)).toMatchObject([
     { ns: 'moving', id: 'a' },
   ]);
+}, 120_000);
+
+test('a dump that starts during a move contains the namespace once, or is refused', async () => {
+  const cluster = await twoGroups(1);
+  const host = cluster.up[0]!;
+  const { engine, directory } = host.node!;
+  const to = groupId(directory.homeOf('moving') === 1 ? 2 : 1);
+  await cluster.response(cluster.write(host, 'a', 1, 'moving'));
+  const countObjects = async (): Promise<number> => {
+    const dump = (await engine.snapshots.dump())!;
+    const objects = [...dump.next(1e6), ...dump.next(1e6)];
+    dump.close();
+    return objects.length;
+  };
+  const results: Promise<unknown>[] = [];
+  let startedMs = 0;
+
+  await cluster.response(engine.namespaces.move('moving', to));
+  await cluster.until('move', () => {
+    const { nowMs } = cluster.run.scheduler;
+    if (nowMs >= startedMs + 1) {
+      startedMs = nowMs;
+      results.push(countObjects().catch((error: StateError) => error.code));
+    }
+    return directory.namespaces.get('moving')?.group === to;
+  });
+
+  const outcomes = new Set(await cluster.response(Promise.all(results)));
+  outcomes.delete('not_ready');
+  expect([...outcomes]).toEqual([1]);
 }, 120_000);
 
 test('a shard keeps its snapshots if it hands over a group that will return to it', async () => {
