@@ -3,6 +3,7 @@ import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { ByteWriter } from '#codec';
 import type { WriteSet } from '#state-machine';
+import { GrowingTables } from './growing-tables';
 import type { StateMemory } from './rocks-options';
 
 /** Writes to one state from another thread, one batch at a time. */
@@ -34,6 +35,7 @@ const encoded = new ByteWriter(0);
 /** Returns a writer for a database that this process has opened. */
 export function backgroundWriter(folder: string, memory: StateMemory): BackgroundWriter {
   const status = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  const tables = new GrowingTables(folder);
   let isOpen = false;
   const post = (rows?: Uint8Array<ArrayBuffer>): void => {
     isOpen = rows !== undefined;
@@ -48,6 +50,7 @@ export function backgroundWriter(folder: string, memory: StateMemory): Backgroun
   return {
     start: (writes) => {
       thread ??= startThread();
+      tables.step();
       if (isReady) post(encode(writes));
       return isReady;
     },
