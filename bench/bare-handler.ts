@@ -1,4 +1,5 @@
 import 'reflect-metadata';
+import { executionAsyncResource } from 'node:async_hooks';
 import { Body, Controller, Get, HttpCode, Module, Param, Put } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
@@ -40,7 +41,11 @@ function responseFor(id: string, object: object): string {
 @Module({ controllers: [BareController] })
 class BareModule {}
 
+const keptTicks: object[] = [];
+
 async function main(): Promise<void> {
+  // As in the server's `keepNextTickFast`, so that both get the same from Node.
+  process.nextTick(() => keptTicks.push(executionAsyncResource()));
   const application = await NestFactory.create<NestFastifyApplication>(BareModule, new FastifyAdapter(), {
     logger: false,
   });
