@@ -310,10 +310,16 @@ export class Simulation implements World {
     const groups = this.regionRule.groups();
     const decided = new Map(groups.map((group) => [group, this.rules.decidedIndex(group)]));
     const haveWritten = this.probes();
-    const logTimeMs = this.logTimeMs();
-    // No lease expires while the time of the log stands still, because a leader's clock was minutes ahead.
+    // No lease expires while the time of the log stands still, because a leader's clock was minutes ahead. That node may
+    // still lead for a moment after the faults.
+    let [logTimeMs, standsSinceMs] = [this.logTimeMs(), -Infinity];
+    const isTimeStanding = (): boolean => {
+      const timeMs = this.logTimeMs();
+      if (timeMs !== logTimeMs) [logTimeMs, standsSinceMs] = [timeMs, this.scheduler.nowMs];
+      return this.scheduler.nowMs - standsSinceMs > 0.9 * SETTLE_LIMIT_MS;
+    };
     const haveWorked = (): boolean =>
-      this.workers === undefined || this.logTimeMs() === logTimeMs || this.workers.areDone(this.living());
+      this.workers === undefined || isTimeStanding() || this.workers.areDone(this.living());
     const hasProgressed = (): boolean =>
       haveWritten(this.living()) && haveAppliedThrough(decided, this.rules, this.hosts) && haveWorked();
     await this.until(hasProgressed, deadlineMs);
