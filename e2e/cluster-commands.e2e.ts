@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
 import { agentstate, type CommandResult } from './launcher/agentstate';
 import { Client } from './launcher/client';
-import { freePorts, freePortsInARow } from './launcher/free-ports';
+import { freePorts } from './launcher/free-ports';
 import { Scratch } from './launcher/scratch';
 import { until } from './launcher/until';
 
@@ -91,9 +91,8 @@ describe('npm run cluster', () => {
   }
 
   test('forms, survives a killed node, takes it back, transfers leadership, and stops', async () => {
-    const http = await freePortsInARow();
-    const [admin, peer] = [http + 3, http + 6];
-    const [natsPort = 0] = await freePorts(1);
+    const [http = 0] = await freePorts(10);
+    const [admin, peer, natsPort] = [http + 3, http + 6, http + 9];
     const options = [
       '--data-dir',
       await scratch.folder(),

@@ -6,30 +6,20 @@ const PORTS_PER_WORKER = 4_000;
 /** Each Jest worker has its own ports, because a stopped node must find its port free again. */
 const FIRST_OF_WORKER =
   FIRST_PORT + ((Number(process.env['JEST_WORKER_ID'] ?? 1) - 1) % 3) * PORTS_PER_WORKER;
-/** Enough for three nodes with three ports each. */
-const IN_A_ROW = 9;
 
-/** Returns different free ports of the loopback interface. */
+/** The start is random, so that two test runs on one machine rarely use the same ports. */
+let nextOffset = Math.floor(Math.random() * PORTS_PER_WORKER);
+
+/**
+ * Returns consecutive free ports of the loopback interface. Calls take ports in order and don't repeat them: a port
+ * also looks free while its node is down or has not started yet.
+ */
 export async function freePorts(count: number): Promise<readonly number[]> {
-  const ports = new Set<number>();
-  while (ports.size < count) {
-    const port = randomPort();
-    if (!ports.has(port) && (await isFree(port))) ports.add(port);
-  }
-  return [...ports];
-}
-
-/** Returns the first of several consecutive free ports. */
-export async function freePortsInARow(): Promise<number> {
   for (;;) {
-    const first = randomPort();
-    const free = await Promise.all(Array.from({ length: IN_A_ROW }, (_, at) => isFree(first + at)));
-    if (free.every(Boolean)) return first;
+    if (nextOffset + count > PORTS_PER_WORKER) nextOffset = 0;
+    const ports = Array.from({ length: count }, () => FIRST_OF_WORKER + nextOffset++);
+    if ((await Promise.all(ports.map(isFree))).every(Boolean)) return ports;
   }
-}
-
-function randomPort(): number {
-  return FIRST_OF_WORKER + Math.floor(Math.random() * (PORTS_PER_WORKER - IN_A_ROW));
 }
 
 function isFree(port: number): Promise<boolean> {

@@ -1,6 +1,6 @@
 import { symlink } from 'node:fs/promises';
 import path from 'node:path';
-import { freePorts, freePortsInARow } from '../../e2e/launcher/free-ports';
+import { freePorts } from '../../e2e/launcher/free-ports';
 
 const ROOT = path.join(__dirname, '../..');
 /** Files and folders of the project that the documents use. Data folders are created next to these links. */
@@ -21,14 +21,9 @@ export class TypedProject {
   /** Prepares an empty folder. */
   static async in(folder: string): Promise<TypedProject> {
     for (const part of PARTS) await symlink(path.join(ROOT, part), path.join(folder, part));
-    // First the nine ports of `npm run cluster`, which must be consecutive, then those of other nodes.
-    const first = await freePortsInARow();
-    const free = await freePorts(OTHER_PORTS.length + 1);
-    const ports = new Map([
-      ...CLUSTER_PORTS.map((port, at) => [port, `${first + at}`] as const),
-      ...OTHER_PORTS.map((port, at) => [port, `${free[at]}`] as const),
-    ]);
-    return new TypedProject(folder, ports, free[OTHER_PORTS.length] ?? 0);
+    const [natsPort = 0, ...free] = await freePorts(1 + DOCUMENTED_PORTS.length);
+    const ports = new Map(DOCUMENTED_PORTS.map((port, at) => [port, `${free[at]}`]));
+    return new TypedProject(folder, ports, natsPort);
   }
 
   /** Returns the free port that replaces a documented one. */
@@ -59,5 +54,7 @@ export class TypedProject {
   }
 }
 
+/** `npm run cluster` needs consecutive ports for its three nodes, so the order matters. */
 const CLUSTER_PORTS = ['8081', '8082', '8083', '9091', '9092', '9093', '7401', '7402', '7403'];
 const OTHER_PORTS = ['8084', '9094', '7404', '8080', '9090', '8443', '9443'];
+const DOCUMENTED_PORTS = [...CLUSTER_PORTS, ...OTHER_PORTS];

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { Agent, request, type IncomingHttpHeaders } from 'node:http';
 import { type RequestOptions, request as tlsRequest } from 'node:https';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -50,7 +51,7 @@ class Start {
 
   /** Resolves when the server has requested its engine; it listens by then. */
   static async begin(environment: NodeJS.ProcessEnv = {}): Promise<Start> {
-    const [http, admin] = [await freePort(), await freePort()];
+    const [http = 0, admin = 0] = await twoFreePorts();
     const start = new Start({ http, admin }, environment);
     await Promise.race([start.engineRequested, start.server]);
     return start;
@@ -62,12 +63,13 @@ class Start {
   }
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
+/** Holds both ports at once; otherwise the system could choose the same one twice. */
+async function twoFreePorts(): Promise<number[]> {
+  const servers = [createServer(), createServer()];
+  await Promise.all(servers.map((server) => once(server.listen(0, '127.0.0.1'), 'listening')));
+  const ports = servers.map((server) => (server.address() as AddressInfo).port);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return ports;
 }
 
 function send(
