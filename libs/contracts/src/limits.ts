@@ -46,6 +46,8 @@ export const LIMITS = {
   liveFilterCharacters: 32_768,
   /** JSON paths that the `where` conditions of all watchers of a namespace may compare on one node. */
   watchedPaths: 64,
+  /** Size of the replaced and deleted objects of one commit that these conditions are compared with. */
+  replacedBytes: 67_108_864,
   /** Objects that a query with `where` may read without `allow_scan`. */
   scanObjects: 10_000,
   /** Changes since a past moment up to which a query at that moment can use indexes. */

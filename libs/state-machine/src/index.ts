@@ -36,6 +36,7 @@ export {
   type ChangesPage,
   firstAvailable,
   firstWatchable,
+  limitedDetail,
   newestChange,
   oldestCommit,
   readChangeParts,

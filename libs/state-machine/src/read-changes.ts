@@ -1,4 +1,4 @@
-import { ReplacedDetail, type ChangeBatch, type ChangeEvent, type CommitSeq } from '#contracts';
+import { LIMITS, ReplacedDetail, type ChangeBatch, type ChangeEvent, type CommitSeq } from '#contracts';
 import { changedStreams, ChangeRow, decodeCommit, CommittedChange } from './change-row';
 import { readApplied } from './counters';
 import { ChangeKind, Table } from './format';
@@ -27,7 +27,7 @@ export interface BatchParts {
 /**
  * Reads changes of a namespace from `from` (inclusive) on, in order and in whole batches: about `maxBytes`, but at
  * least one batch if there is any. If `from` is before {@link firstAvailable}, returns the retained changes. Each change
- * contains `detail` of the version that it ended.
+ * contains `detail` of the version that it ended, but only labels once a batch holds {@link LIMITS.replacedBytes}.
  */
 export function readChanges(
   reader: StateReader,
@@ -61,7 +61,7 @@ export function readChangeParts(
   const batches: ChangeBatch[] = [];
   let open: { -readonly [Field in keyof ChangeBatch]: ChangeBatch[Field] } | undefined;
   let events: ChangeEvent[] = [];
-  let [bytes, partBytes, skipped] = [0, 0, 0];
+  let [bytes, partBytes, replacedBytes, skipped] = [0, 0, 0, 0];
   // Rows before the start of the history only belong to live objects.
   const gte = changeKey(namespace.number, Math.max(from, firstAvailable(reader, ns)), 0);
   const { lt } = prefixRange(namespacePrefix(Table.changes, namespace.number));
@@ -71,6 +71,7 @@ export function readChangeParts(
     if (open?.commitSeq !== seq) {
       if (open && bytes >= maxBytes) return { batches, through: open.commitSeq };
       events = [];
+      replacedBytes = 0;
       open = {
         ns,
         commitSeq: seq,
@@ -88,12 +89,21 @@ export function readChangeParts(
     }
     if (seq === from && skipped++ < parts.skip) continue;
     if (events.length > 0 && partBytes >= parts.bytes) return { batches, through: (seq - 1) as CommitSeq };
-    const ended = readEnded(reader, namespace.number, change, detail);
-    partBytes += EVENT_BYTES + value.length + (ended?.row.length ?? 0);
-    events.push(eventOf(change, ended, detail));
-    bytes += EVENT_BYTES + value.length + (detail === ReplacedDetail.objects ? (ended?.row.length ?? 0) : 0);
+    const allowed = limitedDetail(detail, replacedBytes);
+    const ended = readEnded(reader, namespace.number, change, allowed);
+    events.push(eventOf(change, ended, allowed));
+    const endedBytes = ended?.row.length ?? 0;
+    replacedBytes += endedBytes;
+    partBytes += EVENT_BYTES + value.length + endedBytes;
+    bytes += EVENT_BYTES + value.length + endedBytes;
   }
   return { batches, through: position };
+}
+
+/** A batch is held in memory as a whole, and a small commit can delete gigabytes. */
+export function limitedDetail(detail: ReplacedDetail, replacedBytes: number): ReplacedDetail {
+  const isFull = detail === ReplacedDetail.objects && replacedBytes >= LIMITS.replacedBytes;
+  return isFull ? ReplacedDetail.labels : detail;
 }
 
 /** Reads the version that a change ended. It is retained as long as the change. */
@@ -121,7 +131,9 @@ function eventOf(
     const reason = kind === ChangeKind.expired ? 'expired' : 'delete';
     return new CommittedChange(id, labels, reason, labels, object);
   }
-  const replacedLabels = detail === ReplacedDetail.none ? undefined : (ended?.labels ?? null);
+  if (detail === ReplacedDetail.none) return new CommittedChange(id, labels, json);
+  // A copy, because a view would keep the whole row in memory.
+  const replacedLabels = ended ? new Uint8Array(ended.labels) : null;
   return new CommittedChange(id, labels, json, replacedLabels, object);
 }
 

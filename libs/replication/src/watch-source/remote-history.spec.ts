@@ -3,7 +3,15 @@
  * ends of the `changes` request, joined by a link that has the frame limit of the transport.
  */
 import { encodeChangeBatches } from '#codec';
-import { commitSeq, groupId, memberId, type Operation, ReplacedDetail } from '#contracts';
+import {
+  type ChangeBatch,
+  commitSeq,
+  groupId,
+  LIMITS,
+  memberId,
+  type Operation,
+  ReplacedDetail,
+} from '#contracts';
 import { readApplied, readChanges } from '#state-machine';
 import { applyNext, MemoryStateStore } from '#testkit';
 import type { Clock, Network } from '../ports';
@@ -20,8 +28,15 @@ const NOW = { waitMs: 0, seen: commitSeq(0) };
 
 let store: MemoryStateStore;
 const write = (operations: readonly Operation[]) => applyNext(store, { kind: 'write', ns, operations }, 1);
-const put = (id: string, body: string) =>
-  write([{ op: 'put', id, type: 't', bodyJson: JSON.stringify(body), tags: {}, parents: [] }]);
+const putOf = (id: string, body: string): Operation => ({
+  op: 'put',
+  id,
+  type: 't',
+  bodyJson: JSON.stringify(body),
+  tags: {},
+  parents: [],
+});
+const put = (id: string, body: string) => write([putOf(id, body)]);
 
 beforeEach(() => {
   store = new MemoryStateStore();
@@ -65,4 +80,27 @@ it('returns no part of a commit that is compacted between two requests', async (
     through: DELETIONS.from - 1,
     firstAvailable: DELETIONS.from + 1,
   });
+});
+
+it.each(['delete', 'put'] as const)('limits the objects that it holds for one commit of %ss', async (op) => {
+  const ids = Array.from({ length: 100 }, (_, at) => `large-${at}`);
+  for (const id of ids) put(id, 'x'.repeat(1e6));
+  write(ids.map((id) => (op === 'put' ? putOf(id, '') : { op, id })));
+  const request = { ...DELETIONS, from: readApplied(store).commitSeq };
+  const expectLimited = ([batch]: readonly ChangeBatch[]): void => {
+    const { events } = batch!;
+    const labels = events.map((event) => [event.id, (op === 'put' ? event.replaced : event)?.type]);
+    expect(labels).toEqual(ids.map((id) => [id, 't']));
+    const megabytes = events.filter(({ replaced }) => replaced?.object).length;
+    expect(Math.abs(megabytes - LIMITS.replacedBytes / 1e6)).toBeLessThan(4);
+  };
+  expectLimited(readChanges(store, ns, request.from, 1, request.detail).batches);
+  expectLimited((await remoteHistory().page(request, NOW)).batches);
+});
+
+it('counts the versions that it reads for their labels towards the size of a page', () => {
+  for (const id of IDS) put(id, 'x'.repeat(1e6));
+  const from = commitSeq(readApplied(store).commitSeq + 1);
+  for (const id of IDS) put(id, '');
+  expect(readChanges(store, ns, from, 1e6, ReplacedDetail.labels).batches).toHaveLength(1);
 });

@@ -1,5 +1,5 @@
 import { ReplacedDetail, type CommitSeq, type GroupId, type MemberId, type ScannedObject } from '#contracts';
-import { ComparedObject } from '#state-machine';
+import { ComparedObject, limitedDetail } from '#state-machine';
 import type { Arrival, ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
 import { PeerKind } from '../peers/peer-kinds';
 import { HISTORY_LIMITS } from './history-limits';
@@ -121,8 +121,10 @@ export class RemoteHistory implements ChangeSource {
     const from = last.commitSeq;
     let { events } = last;
     for (;;) {
+      const replacedBytes = events.reduce((sum, { replaced }) => sum + (replaced?.object?.length ?? 0), 0);
       const question = encodeRequest({
         ...request,
+        detail: limitedDetail(request.detail, replacedBytes),
         from,
         maxBytes: 0,
         waitMs: 0,
