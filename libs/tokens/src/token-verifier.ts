@@ -248,6 +248,8 @@ function providerKey(
   keys: IssuerKeys,
   mayWait: boolean,
 ): SigningKey {
+  // A request that waits doesn't count as a failure, so forged tokens must not cost a signature check each.
+  if (mayWait && kid === undefined && keys.isFetchQueued) throw new Pending(keys.refresh());
   // A provider with a single key may omit its id (OpenID Connect Core, section 10.1).
   const named = keys.current.filter(({ id }, _, all) => (kid === undefined ? all.length === 1 : id === kid));
   const key = named.find((one) => one.algorithms.includes(alg as string) && one.hasSigned(signed, signature));

@@ -50,6 +50,11 @@ export class IssuerKeys {
     private readonly host: KeysHost,
   ) {}
 
+  /** Whether a fetch was requested and has not started yet. */
+  get isFetchQueued(): boolean {
+    return this.queued !== undefined;
+  }
+
   /**
    * Resolves after a fetch that starts after this call, and never rejects. A running fetch is not enough: it may have
    * started before the provider published the key that the caller needs.
