@@ -70,6 +70,14 @@ test('a token without a jti is revoked by its id, until the revocation is delete
   expect(await outcome(token, 'GET', '/v1/token')).toBe('ok');
 });
 
+test.each([
+  ['is longer than an object id', 'x'.repeat(2_000)],
+  ['has a control character', 'a\nb'],
+])('a subject that %s can be revoked', async (_, sub) => {
+  expect(await outcome(ADMIN, 'PUT', `/admin/revocations/sub/${encodeURIComponent(sub)}`)).toBe('ok');
+  expect(await outcome(mint(claims({ sub })), 'GET', '/v1/token')).toBe('token_revoked');
+});
+
 test.each(['kid/active', 'sub/root'])(
   'administrators cannot lock themselves out by revoking %s',
   async (target) => {

@@ -6,7 +6,6 @@ import type { FastifyRequest } from 'fastify';
 import { StateError } from '#contracts';
 import { accessOf, AccessStore, REVOCATION_KINDS, type RevocationTarget } from '../../auth';
 import { invalidField } from '../../http/errors';
-import { checkId } from '../../http/identifiers';
 import { Describe } from '../openapi';
 import { BODY_ERRORS } from '../parameters';
 import { Valid, wholeNumber } from '../validation';
@@ -100,5 +99,7 @@ function targetOf({ params }: FastifyRequest): RevocationTarget {
   const { kind, value } = params as RevocationTarget;
   if (!REVOCATION_KINDS.includes(kind))
     throw invalidField('kind', `must be one of ${REVOCATION_KINDS.join(', ')}`);
-  return { kind, value: checkId(value, 'value') };
+  // No other limit: each value that a token can carry must be revocable.
+  if (value === '') throw invalidField('value', 'must not be empty');
+  return { kind, value };
 }
