@@ -55,7 +55,9 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
 function coverRetry(state: BatchState, ns: OpenNamespace, id: number): void {
   const key = erasureKey(Table.erasures, ns.number, id);
   const erasure = readRow<Erasure>(state.rows, key);
-  if (erasure?.phase !== 'files') return;
+  // After the receipt, no snapshot has the data any more. The round only has to rewrite the log.
+  if (!erasure) return requestRound(state, state.counters.commitSeq + 1);
+  if (erasure.phase !== 'files') return;
   joinNextRound(state, ns, erasure);
   state.rows.put(key, encodeRow(erasure));
 }
@@ -83,15 +85,20 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
 }
 
 /** Also called after a move: the log of the new group has the rows that were copied before their removal. */
-function joinNextRound({ rows, counters }: BatchState, ns: OpenNamespace, erasure: Erasure): void {
-  const round = readErasureRound(rows);
+function joinNextRound(state: BatchState, ns: OpenNamespace, erasure: Erasure): void {
+  const { rows, counters } = state;
   erasure.filter = undefined;
-  erasure.round = round.number + 1;
+  erasure.round = readErasureRound(rows).number + 1;
   erasure.generation = generationOf(rows, ns.name);
   // Without the whole history in this group, any snapshot may have a matching version that the state no longer has.
   const isComplete = ns.compactedThrough === 0 && counters.historyFloor <= 1 && erasure.generation === 0;
-  const nextSince = Math.min(isComplete ? erasure.since : 0, round.nextSince ?? Infinity);
-  rows.put(ROUND_KEY, encodeRow({ ...round, nextSince }));
+  requestRound(state, isComplete ? erasure.since : 0);
+}
+
+/** The round also deletes the snapshots from the commit position `since` on. */
+function requestRound({ rows }: BatchState, since: number): void {
+  const round = readErasureRound(rows);
+  rows.put(ROUND_KEY, encodeRow({ ...round, nextSince: Math.min(since, round.nextSince ?? Infinity) }));
 }
 
 export function applyErasureRound(

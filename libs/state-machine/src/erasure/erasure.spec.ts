@@ -15,7 +15,7 @@ import {
   ReplacedDetail,
 } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
-import { evaluateRead, exportRows, firstWatchable, readChanges, readNamespace } from '..';
+import { evaluateRead, exportRows, firstWatchable, readApplied, readChanges, readNamespace } from '..';
 import { dueErasure, readErasureRound } from './erasure-rows';
 
 const ns = 'agent://demo';
@@ -203,6 +203,22 @@ it('needs another round if a late retry has put the filter into the log again', 
   expect(erasure()).toHaveProperty('erasure.state', 'queued');
   confirmRound();
   expect(erasure()).toHaveProperty('erasure.state', 'done');
+});
+
+it('rewrites the log again if a retry arrives after the receipt', () => {
+  const request = {
+    kind: 'erasure',
+    ns,
+    filter: BY_TAG,
+    idempotency: { key: 'k', fingerprint: '' },
+  } as const;
+  run(request);
+  takeSteps();
+  confirmRound();
+  expect(readErasureRound(store).nextSince).toBeUndefined();
+  expect(run(request)).toMatchObject({ replayed: true });
+  run({ kind: 'erasureRound', round: 2, nodes: [], costMs: 1 });
+  expect(readErasureRound(store)).toMatchObject({ number: 2, index: readApplied(store).appliedIndex });
 });
 
 it('needs a round of the new group after a move, which also carries streams', () => {
