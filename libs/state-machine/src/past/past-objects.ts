@@ -120,8 +120,9 @@ function* byId(reader: StateReader, page: PastPage): Generator<Candidate> {
   const { search, seq, after } = page;
   const ns = search.namespace.number;
   for (const one of retainedIds(reader, ns, { filter: search.filter, after, reverse: isReverse(page) })) {
-    const { id, head } = one;
-    yield head && head.commitSeq <= seq ? one : candidateOf(id, id, versionAt(reader, ns, id, seq));
+    const { id, head, endedFrom } = one;
+    if (head && head.commitSeq <= seq) yield one;
+    else yield candidateOf(id, id, endedFrom > seq ? undefined : versionAt(reader, ns, id, seq));
   }
 }
 
@@ -149,13 +150,26 @@ interface IdWalk {
   readonly reverse: boolean;
 }
 
+interface RetainedId extends Candidate {
+  /** The versions table has no row of the object before this commit position. */
+  endedFrom: number;
+}
+
 /** Yields every id with a retained version once, with the current head if the object still exists. */
-export function retainedIds(reader: StateReader, ns: number, walk: IdWalk): Iterable<Candidate> {
-  function* live(): Generator<Candidate> {
+export function* retainedIds(reader: StateReader, ns: number, walk: IdWalk): Generator<RetainedId> {
+  function* live(): Generator<RetainedId> {
     for (const { id, value } of idsOf(reader, headSource(ns), { read: { rows: 0 }, ...walk }))
-      yield { id, position: id, head: new HeadRow(value), rows: 2 };
+      yield { id, position: id, head: new HeadRow(value), rows: 2, endedFrom: Infinity };
   }
-  return union([live(), endedIds(reader, ns, walk)], walk.reverse);
+  let last: RetainedId | undefined;
+  for (const one of merged([live(), endedIds(reader, ns, walk)], byPosition(walk.reverse))) {
+    if (last && equalBytes(last.id, one.id)) last.endedFrom = one.endedFrom;
+    else {
+      if (last) yield last;
+      last = one;
+    }
+  }
+  if (last) yield last;
 }
 
 /** Yields the ids of the versions table. A new scan skips the rest of an object with many versions. */
@@ -163,7 +177,7 @@ function* endedIds(
   reader: StateReader,
   ns: number,
   { filter, after, reverse }: IdWalk,
-): Generator<Candidate> {
+): Generator<RetainedId> {
   const prefix = namespacePrefix(Table.versions, ns);
   let gte = versionKey(ns, filter.first, 0);
   let lt = filter.end ? versionKey(ns, filter.end, 0) : prefixRange(prefix).lt;
@@ -175,10 +189,12 @@ function* endedIds(
     if (compareBytes(gte, lt) >= 0) return;
     repeats = 0;
     for (const [key] of reader.scan({ gte, lt, reverse })) {
-      const id = readOrdered(new ByteReader(key, prefix.length));
+      const fields = new ByteReader(key, prefix.length);
+      const id = readOrdered(fields);
       repeats = last && equalBytes(id, last) ? repeats + 1 : 0;
       last = id;
-      if (repeats === 0) yield { id, position: id };
+      // In reverse order, the first row of an object is its newest.
+      if (repeats === 0) yield { id, position: id, endedFrom: reverse ? 0 : fields.u64() };
       else if (repeats === LOOKUP_ROWS) break;
     }
   } while (repeats === LOOKUP_ROWS);

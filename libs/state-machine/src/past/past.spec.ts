@@ -124,6 +124,20 @@ it('reads only the result and the later changes, until there are too many for an
   expect(query({ ...request, allowScan: true })).toHaveLength(1);
 });
 
+it('looks up no versions of objects that were created after the position', () => {
+  const request = { ...ALL, at: { seq: write([put('a', 0)]) } };
+  write(many(1_000));
+  write(many(500));
+  let reads = 0;
+  const counting: StateReader = {
+    get: (key) => (reads++, store.get(key)),
+    pin: (range) => store.pin(range),
+    scan: (range) => (reads++, store.scan(range)),
+  };
+  expect(query(request, counting)).toHaveLength(1);
+  expect(reads).toBeLessThan(30);
+});
+
 it('evaluates expiry by the time of its own changes after another namespace has moved in', () => {
   const moved = { ns: 'agent://moved', generation: 1 };
   const source = new MemoryStateStore();
