@@ -23,6 +23,7 @@ const IDS = ['a', 'ab', 'b'];
 const SECRET = 'SECRET';
 const BY_TAG: ErasureFilter = { tags: { user: SECRET } };
 const BY_BODY: ErasureFilter = { where: [{ text: '$.user', path: ['user'], operator: 'eq', value: SECRET }] };
+const RETRIED: Command = { kind: 'erasure', ns, filter: BY_TAG, idempotency: { key: 'k', fingerprint: '' } };
 const RUNS = { seed: Number(process.env['SEED'] ?? 115), numRuns: Number(process.env['RUNS'] ?? 100) };
 
 let store: MemoryStateStore;
@@ -186,18 +187,12 @@ it('limits the erasures in progress, and completes them in one round', () => {
 });
 
 it('needs another round if a late retry has put the filter into the log again', () => {
-  const request = {
-    kind: 'erasure',
-    ns,
-    filter: BY_TAG,
-    idempotency: { key: 'k', fingerprint: '' },
-  } as const;
-  const { commitSeq: id } = run(request) as Extract<CommandOutcome, { kind: 'done' }>;
+  const { commitSeq: id } = run(RETRIED) as Extract<CommandOutcome, { kind: 'done' }>;
   const erasure = () => evaluateRead(store, { kind: 'erasure', ns, id });
   const node = { member: memberId(1), name: 'n', region: 'r' };
   takeSteps();
   run({ kind: 'erasureRound', round: 1, nodes: [node], costMs: 1 });
-  expect(run(request)).toMatchObject({ commitSeq: id, replayed: true });
+  expect(run(RETRIED)).toMatchObject({ commitSeq: id, replayed: true });
   run({ kind: 'erasureRound', round: 1, nodes: [{ ...node, erasedMs: 5 }], costMs: 1 });
   takeSteps();
   expect(erasure()).toHaveProperty('erasure.state', 'queued');
@@ -206,17 +201,11 @@ it('needs another round if a late retry has put the filter into the log again', 
 });
 
 it('rewrites the log again if a retry arrives after the receipt', () => {
-  const request = {
-    kind: 'erasure',
-    ns,
-    filter: BY_TAG,
-    idempotency: { key: 'k', fingerprint: '' },
-  } as const;
-  run(request);
+  run(RETRIED);
   takeSteps();
   confirmRound();
   expect(readErasureRound(store).nextSince).toBeUndefined();
-  expect(run(request)).toMatchObject({ replayed: true });
+  expect(run(RETRIED)).toMatchObject({ replayed: true });
   run({ kind: 'erasureRound', round: 2, nodes: [], costMs: 1 });
   expect(readErasureRound(store)).toMatchObject({ number: 2, index: readApplied(store).appliedIndex });
 });
