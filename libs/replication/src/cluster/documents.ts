@@ -40,8 +40,9 @@ export const REMOVALS_MARK = 'admin://nodes';
  * - 5: lists and queries in the past; forks and merges;
  *   provenance;
  *   erasures; history that is counted and trimmed by bytes.
+ * - 6: the commands and fields of data format 3.
  */
-export const COMMAND_LEVEL = 5;
+export const COMMAND_LEVEL = 6;
 
 /** A node, identified by its member id. Documents are never deleted, so an id is never given out twice. */
 export interface NodeDocument extends PeerAddress {
