@@ -11,3 +11,4 @@ export * from './streams';
 export * from './search';
 export * from './erasures';
 export * from './conditions';
+export * from './quantities';
