@@ -3,7 +3,7 @@ import { ChangeRow, decodeCommit } from '../change-row';
 import { readApplied } from '../counters';
 import { isEmpty, readOrigin } from '../forks/fork-rows';
 import { changeKey, commitKey, readCommitKey, readPosition } from '../keys';
-import { readNamespace } from '../namespaces';
+import { type NamespaceRow, readNamespace } from '../namespaces';
 import { firstAvailable, newestChange } from '../read-changes';
 import { invalidField, type RejectedRead } from '../rejection';
 import type { StateReader } from '../state-reader';
@@ -26,17 +26,32 @@ export function resolveMoment(reader: StateReader, ns: string, moment: PastMomen
   const first = firstAvailable(reader, ns);
   const seq = 'seq' in moment ? moment.seq : positionAt(reader, ns, moment.timeMs);
   if (seq > newest) return invalidField('at_seq', `is higher than the newest commit position, ${newest}`);
-  const isPresent = namespace !== undefined && seq >= namespace.commitSeq;
-  if (!isPresent && first > 1 && seq < first) return compacted(first);
+  if (first > 1 && seq < first && !isReadableBeforeHistory(reader, namespace, seq)) return compacted(first);
   // An object that expires after the last command has not expired yet.
   const timeMs = 'timeMs' in moment ? Math.min(moment.timeMs, lastTsMs) : timeOf(reader, ns, seq);
   return { kind: 'moment', seq, timeMs };
 }
 
+/**
+ * Whether a position before the retained history shows the present, or the state with which a restore continued. A restore
+ * also skips the positions of the changes that it discards. These are not readable: a client has seen other data there.
+ */
+function isReadableBeforeHistory(
+  reader: StateReader,
+  namespace: NamespaceRow | undefined,
+  seq: number,
+): boolean {
+  const restoredSeq = readApplied(reader).historyFloor - 1;
+  if (seq > 0 && seq === restoredSeq && seq >= (namespace?.compactedThrough ?? 0)) return true;
+  if (namespace === undefined || seq < namespace.commitSeq) return false;
+  return seq >= restoredSeq || seq === namespace.commitSeq || commitsOf(reader)(seq, seq) !== undefined;
+}
+
 /** Rejects a position unless all later changes are retained. At position 0, every namespace is empty. */
 export function refuseCompacted(reader: StateReader, ns: string, seq: number): RejectedRead | undefined {
-  const compactedThrough = readNamespace(reader, ns)?.compactedThrough ?? 0;
-  return seq === 0 || seq >= compactedThrough ? undefined : compacted(firstAvailable(reader, ns));
+  const { compactedThrough = 0, commitSeq = 0 } = readNamespace(reader, ns) ?? {};
+  const isRetained = seq === 0 || seq >= Math.min(compactedThrough, commitSeq);
+  return isRetained ? undefined : compacted(firstAvailable(reader, ns));
 }
 
 function compacted(first: number): RejectedRead {
