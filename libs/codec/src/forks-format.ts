@@ -1,14 +1,16 @@
-import type { ForkCommand, ForkStep, MergeMark } from '#contracts';
+import type { ForkCommand, ForkStep, MergeMark, NamespaceOrigin } from '#contracts';
 import type { ByteReader } from './byte-reader';
 import type { ByteWriter } from './byte-writer';
 import { CodecError } from './codec-error';
 
 /** The codes of FORMAT.md, "Forks". */
-const ForkAction = { link: 1, begin: 2, add: 3, finish: 4 } as const;
+const ForkAction = { link: 1, begin: 2, add: 3, finish: 4, recordingFinish: 5, key: 6 } as const;
+const Stored = { nothing: 0, key: 1, result: 2 } as const;
 
 export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand): void {
   writer.string(ns);
-  writer.u8(ForkAction[step.action]);
+  const isRecording = step.action === 'finish' && step.recordsDeletions;
+  writer.u8(isRecording ? ForkAction.recordingFinish : ForkAction[step.action]);
   if ('draft' in step) {
     writer.u32(step.draft.number);
     writer.string(step.draft.id);
@@ -23,6 +25,10 @@ export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand
     for (const path of step.indexes) writer.string(path);
   } else if (step.action === 'add') {
     writer.varint(step.piece);
+  } else if (step.action === 'key') {
+    writer.string(step.key);
+    writer.string(step.fingerprint);
+    writeStored(writer, step.stores);
   } else {
     writer.string(step.request);
     writer.varint(step.replacedSeq);
@@ -48,10 +54,37 @@ function readStep(reader: ByteReader): ForkStep {
     const source = { ns: reader.string(), seq: reader.varint() };
     return { action: 'begin', id, source, indexes: readList(reader, () => reader.string()) };
   }
+  if (action === ForkAction.key)
+    return { action: 'key', key: reader.string(), fingerprint: reader.string(), stores: readStored(reader) };
   const draft = { number: reader.u32(), id: reader.string() };
   if (action === ForkAction.add) return { action: 'add', draft, piece: reader.varint() };
-  if (action !== ForkAction.finish) throw new CodecError(`unknown fork action ${action}`);
-  return { action: 'finish', draft, request: reader.string(), replacedSeq: reader.varint() };
+  if (action !== ForkAction.finish && action !== ForkAction.recordingFinish)
+    throw new CodecError(`unknown fork action ${action}`);
+  const finish = { action: 'finish', draft, request: reader.string(), replacedSeq: reader.varint() } as const;
+  return action === ForkAction.finish ? finish : { ...finish, recordsDeletions: true };
+}
+
+function writeStored(writer: ByteWriter, stores: 'key' | NamespaceOrigin | undefined): void {
+  if (typeof stores !== 'object') return writer.u8(stores ? Stored.key : Stored.nothing);
+  const { source, seq, copied, request } = stores;
+  writer.u8(Stored.result);
+  writer.string(source.ns);
+  for (const value of [source.seq, seq, copied.objects, copied.streams, copied.bytes]) writer.varint(value);
+  writer.string(request);
+}
+
+function readStored(reader: ByteReader): 'key' | NamespaceOrigin | undefined {
+  const kind = reader.u8();
+  if (kind === Stored.nothing) return undefined;
+  if (kind === Stored.key) return 'key';
+  if (kind !== Stored.result) throw new CodecError(`unknown record ${kind} of a fork`);
+  const next = (): number => reader.varint();
+  return {
+    source: { ns: reader.string(), seq: next() },
+    seq: next(),
+    copied: { objects: next(), streams: next(), bytes: next() },
+    request: reader.string(),
+  };
 }
 
 function readList<Item>(reader: ByteReader, readItem: () => Item): Item[] {

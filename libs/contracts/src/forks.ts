@@ -27,6 +27,18 @@ export type ForkStep =
       readonly draft: DraftName;
       readonly request: string;
       readonly replacedSeq: number;
+      /** Makes compaction record {@link NamespaceOrigin.deleted}. */
+      readonly recordsDeletions?: true | undefined;
+    }
+  /**
+   * Returns the recorded result of a fork request, from the idempotency records of its origin, which is the `ns` of this
+   * step. With `stores`, it first binds the key to this request, or records its result.
+   */
+  | {
+      readonly action: 'key';
+      readonly key: string;
+      readonly fingerprint: string;
+      readonly stores?: 'key' | NamespaceOrigin | undefined;
     };
 
 /** The number of a draft is only unique within a group, and the target may move. The id is random. */
@@ -56,7 +68,15 @@ export interface NamespaceOrigin {
   readonly copied: CopiedTotals;
   /** Identifies the client's request, so that a retry finds its result. */
   readonly request: string;
+  /**
+   * Covers the lifetimes of the objects whose deletion compaction has removed, except for expiries. A merge from a position
+   * within them would miss a deletion. Absent in forks of data format 2.
+   */
+  readonly deleted?: readonly Lifetime[];
 }
+
+/** The commit positions at which an object was created and deleted. */
+export type Lifetime = readonly [created: number, ended: number];
 
 /** The record of a fork in its origin. `mergedSeq` is the fork's position at its last merge, or 0. */
 export interface ForkLink {
@@ -75,6 +95,8 @@ export interface MergeMark {
 export type MergeCounts = Readonly<Record<'added' | 'changed' | 'removed' | 'conflicts', number>>;
 
 export type ForkResult =
+  /** The idempotency key belongs to this request. */
+  | { readonly kind: 'bound' }
   | { readonly kind: 'draft'; readonly number: number; readonly copied: CopiedTotals }
   | { readonly kind: 'forked'; readonly origin: NamespaceOrigin }
   | { readonly kind: 'merged'; readonly counts: MergeCounts };

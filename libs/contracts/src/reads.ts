@@ -132,6 +132,8 @@ export interface DifferencesRequest {
   /** The id to continue behind. */
   readonly after?: string;
   readonly limit: number;
+  /** Returns only the changes that a merge applies, and needs only these in the history. */
+  readonly isForMerge?: true;
 }
 
 /** An exact namespace, or all whose names begin with `text`. */

@@ -1,7 +1,11 @@
-import type { Applied, CommitSeq, CompactCommand, TrimCommand } from '#contracts';
+import type { Applied, CommitSeq, CompactCommand, Lifetime, TrimCommand } from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
 import { ChangeRow, type CommitRow, decodeCommit } from './change-row';
-import { changeKey, commitKey, readCommitKey, readPosition, versionKey } from './keys';
+import { encodeForkRow, readOrigin } from './forks/fork-rows';
+import { withDeleted } from './forks/unmerged-changes';
+import { ChangeKind, Table } from './format';
+import { changeKey, commitKey, namespacePrefix, readCommitKey, readPosition, versionKey } from './keys';
+import { versionOf } from './read-history';
 import { UnservedRows } from './unserved-rows';
 
 /**
@@ -95,13 +99,20 @@ function removeCommits(state: BatchState, ns: OpenNamespace, commits: ReadonlyMa
   const found = [
     ...rows.scan({ gte: changeKey(ns.number, first, 0), lt: changeKey(ns.number, last + 1, 0) }),
   ];
+  const origin = readOrigin(rows, ns.number);
+  const deleted: Lifetime[] = [];
   for (const [key, value] of found) {
     const { seq } = readPosition(key);
     const expected = left.get(seq);
     if (expected === undefined) continue;
     left.set(seq, expected - 1);
-    removeChange(state, ns, seq, key, new ChangeRow(value));
+    const change = new ChangeRow(value);
+    if (origin?.deleted && change.kind === ChangeKind.deleted && change.endedSeq !== 0)
+      deleted.push([versionOf(rows, ns.number, change.endedSeq, change.endedOperation).row.createdSeq, seq]);
+    removeChange(state, ns, seq, key, change);
   }
+  if (origin && deleted.length > 0)
+    rows.put(namespacePrefix(Table.origins, ns.number), encodeForkRow(withDeleted(origin, deleted)));
   for (const [seq, { changes, bytes }] of commits) {
     const missing = left.get(seq) ?? 0;
     if (missing !== 0) {

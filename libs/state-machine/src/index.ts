@@ -11,6 +11,7 @@ export {
   nextErasingNamespace,
   readErasureRound,
 } from './erasure/erasure-rows';
+export { isCompactedVersion } from './forks/unmerged-changes';
 export { hasIdempotencyRecord } from './idempotency';
 export { STATE_FORMAT_VERSION, UnknownStateFormat } from './format';
 export { type NamespaceRow, namespacesAfter, readNamespace } from './namespaces';
@@ -30,6 +31,8 @@ export type { ObjectConditions } from './object-filter';
 export { type Digest, formatTime, readProvenance } from './object-row';
 export { Overlay, keyString, type PendingWrite, RowCache } from './overlay';
 export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
+export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './recorded-rows';
+export { RowsOfNamespace } from './rows-of-namespace';
 export { skipPositions } from './skip-positions';
 export { type ObjectScan, openScan } from './object-scan';
 export {

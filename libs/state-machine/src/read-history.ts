@@ -8,7 +8,7 @@ import { changeKey, headKey, versionKey } from './keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
 import { formatTime, readProvenance } from './object-row';
 import { resolveMoment } from './past/moments';
-import type { StateReader } from './state-reader';
+import type { KeyRange, StateReader } from './state-reader';
 import { decodeVersionEntry } from './version-index';
 
 type GetRequest = Extract<ReadRequest, { kind: 'get' }>;
@@ -102,8 +102,22 @@ function* versions(
 export function versionAt(reader: StateReader, ns: number, id: Uint8Array, seq: number): Version | undefined {
   const head = readHead(reader, ns, id);
   if (head && head.commitSeq <= seq) return versionOf(reader, ns, head.commitSeq, head.operation);
-  const range = { gte: versionKey(ns, id, 0), lt: versionKey(ns, id, seq + 1), reverse: true, limit: 1 };
-  for (const [key, value] of reader.scan(range)) {
+  return firstEnded(reader, ns, {
+    gte: versionKey(ns, id, 0),
+    lt: versionKey(ns, id, seq + 1),
+    reverse: true,
+  });
+}
+
+/** Returns the oldest retained version of an object. */
+export function oldestVersion(reader: StateReader, ns: number, id: Uint8Array): Version | undefined {
+  const newest = Number.MAX_SAFE_INTEGER - 1;
+  const ended = firstEnded(reader, ns, { gte: versionKey(ns, id, 0), lt: versionKey(ns, id, newest) });
+  return ended ?? versionAt(reader, ns, id, newest);
+}
+
+function firstEnded(reader: StateReader, ns: number, range: KeyRange): Version | undefined {
+  for (const [key, value] of reader.scan({ limit: 1, ...range })) {
     const at = new ByteReader(key, key.length - SEQUENCE_BYTES).u64() as CommitSeq;
     return versionOf(reader, ns, at, decodeVersionEntry(value).operation);
   }

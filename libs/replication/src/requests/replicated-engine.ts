@@ -104,6 +104,10 @@ export class ReplicatedEngine implements Engine {
     return this.options.snapshots;
   }
 
+  get commandLevel(): number {
+    return this.options.directory.commandLevel;
+  }
+
   get instance(): string {
     return instanceOf(this.options.identity);
   }
@@ -121,6 +125,13 @@ export class ReplicatedEngine implements Engine {
     this.refuseWhenDraining();
     const { routing, driver, log, clock, directory } = this.options;
     if (command.kind === 'streams' && directory.commandLevel < STREAMS_LEVEL) throw upgradePending();
+    // Until every node supports these records, only its target recognizes the retry of a fork.
+    if (
+      command.kind === 'fork' &&
+      command.step.action === 'key' &&
+      directory.commandLevel < FORK_RECORDS_LEVEL
+    )
+      return { kind: 'done', commitSeq: 0 as CommitSeq, results: [] };
     routing.refuseOutside(command.ns);
     const replica = driver.get(routing.groupOf(command.ns));
     if (replica?.mayWrite(command.ns) !== true || !routing.knows(command.ns)) {
@@ -281,6 +292,9 @@ export class ReplicatedEngine implements Engine {
     }
     return this.routed(request.ns, timeoutMs, (group, leftMs) => {
       const holder = driver.get(group);
+      // An older node would return expiries as deletions.
+      const isForMerge = request.kind === 'differences' && request.isForMerge;
+      if (!holder && isForMerge && directory.commandLevel < FORK_RECORDS_LEVEL) throw upgradePending();
       return holder === undefined
         ? forwarding.read(group, request, consistency, leftMs)
         : readFrom(holder, request, { consistency, timeoutMs: leftMs, clock, driver });
@@ -468,6 +482,8 @@ function supported(command: ClientCommand, level: number): ClientCommand {
   if (level < FORKS_LEVEL && (command.kind === 'fork' || 'merge' in command)) throw upgradePending();
   if (level < PROVENANCE_LEVEL && 'provenance' in command && command.provenance)
     return supported({ ...command, provenance: undefined }, level);
+  if (command.kind === 'fork' && command.step.action === 'finish' && level < FORK_RECORDS_LEVEL)
+    return { ...command, step: { ...command.step, recordsDeletions: undefined } };
   if (command.kind !== 'write' || level < 2) return command;
   const { kind, ns, operations, idempotency, fence, provenance, merge } = command;
   const countsHistory = level < HISTORY_LEVEL ? undefined : true;
@@ -492,6 +508,8 @@ const PROVENANCE_LEVEL = 5;
 const STREAMS_LEVEL = 4;
 /** The level from which on whole namespaces can be read in the past, forked and merged. */
 const FORKS_LEVEL = 5;
+/** The level from which on origins record the keys of forks, and forks record their compacted deletions. */
+const FORK_RECORDS_LEVEL = 6;
 /** The level from which on objects have a start time and can be claimed. */
 const CLAIM_LEVEL = 3;
 

@@ -1,10 +1,11 @@
-import type { CommandView } from '#codec';
+import { type CommandView, encodeUtf8 } from '#codec';
 import type { Applied, CommitSeq, DraftName, ForkCommand, ForkResult, ForkStep, MergeMark } from '#contracts';
 import { checkFence } from '../apply-write';
 import { type BatchState, emptyNamespace, type OpenNamespace } from '../batch-state';
 import { encodeStreamsChange } from '../change-row';
 import { type FieldIndex, newFieldIndex } from '../fields/field-indexes';
 import { Table } from '../format';
+import { applyOnce } from '../idempotency';
 import { changeKey, namespacePrefix } from '../keys';
 import { parseSingularPath } from '../query/singular-path';
 import { rejected, unchanged } from '../rejection';
@@ -55,7 +56,25 @@ export function applyFork(state: BatchState, { ns, step, entries }: ForkCommand,
     }
     case 'finish':
       return finish(state, ns, step, tsMs);
+    case 'key':
+      return applyKey(state, ns, step, tsMs);
   }
+}
+
+/** A fork has two idempotency records: one from its start, and one with its result. An outcome without results is not stored. */
+function applyKey(
+  state: BatchState,
+  ns: string,
+  { key, fingerprint, stores }: Extract<ForkStep, { action: 'key' }>,
+  tsMs: number,
+): Applied {
+  const once = (name: string, ...results: readonly ForkResult[]): Applied =>
+    applyOnce(state, { ns, idempotency: { key: name, fingerprint } }, tsMs, () => done(state, ...results));
+  const bound = stores ? once(key, { kind: 'bound' }) : once(key);
+  if (bound.outcome.kind === 'rejected') return bound;
+  // No client can send a key with a line break.
+  const resultKey = `\nfork ${state.digest(encodeUtf8(key))}`;
+  return typeof stores === 'object' ? once(resultKey, { kind: 'forked', origin: stores }) : once(resultKey);
 }
 
 /** Gives the target's name to the draft. Earlier rows of the target become a discarded draft. */
@@ -92,7 +111,10 @@ function finish(
   rows.put(changeKey(ns.number, seq, 0), encodeStreamsChange({ tsMs, prevCommitSeq }, []));
   state.commit(ns, seq, tsMs, 1);
   const origin = { source: fork.source, seq, copied: fork.copied, request: step.request };
-  rows.put(namespacePrefix(Table.origins, ns.number), encodeForkRow(origin));
+  rows.put(
+    namespacePrefix(Table.origins, ns.number),
+    encodeForkRow(step.recordsDeletions ? { ...origin, deleted: [] } : origin),
+  );
   const changes = [{ ns: name, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams: [] }];
   return { ...done(state, { kind: 'forked', origin }), changes };
 }

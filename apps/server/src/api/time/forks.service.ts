@@ -16,17 +16,13 @@ import { accessOf, Authorizer, type CapabilityOperation } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import {
-  EngineWrites,
-  idempotencyKeyOf,
-  refuseConditions,
-  refuseParameters,
-  WRITE_TIMEOUT,
-} from '../engine-writes';
+import { EngineWrites, refuseConditions, refuseParameters, WRITE_TIMEOUT } from '../engine-writes';
 import { momentOf } from '../parameters';
 import { rejection } from '../responses';
 import { CopyQueue } from './copy-queue';
-import { planMerge } from './merge-plan';
+import { type ForkKeys, forkKeys } from './fork-keys';
+import { inheritedSettings } from './inherited-settings';
+import { type MergeRequest, type PlannedMerge, planMerge } from './merge-plan';
 import { PastReads } from './past-reads';
 import type { ForkDto, MergeDto, MergeView } from './time.dto';
 
@@ -66,13 +62,14 @@ export class ForksService {
     );
     if (to === ns) throw invalidField('to', 'must differ from the namespace in the path');
     this.authorize(request, 'PUT', to);
-    const key = idempotencyKeyOf(request.headers, () => Buffer.from(JSON.stringify([ns, moment])));
-    const requestId = key ? `${key.fingerprint} ${key.key}` : randomUUID();
+    const keys = forkKeys(request, to, moment);
     return this.inTurn(request, async () => {
       const target = await this.reads.timeline(to);
-      if (target.origin?.request === requestId) {
+      const isRetry = target.origin !== undefined && keys.isRetryOf(target.origin);
+      const first = isRetry ? target.origin : await this.record(ns, keys);
+      if (first) {
         reply.header('idempotency-replayed', 'true');
-        return target.origin;
+        return first;
       }
       if (!target.isEmpty)
         throw new StateError(
@@ -82,8 +79,27 @@ export class ForksService {
       // The fork replaces the history of an emptied namespace.
       if (target.newest.seq > 0) this.authorize(request, 'DELETE', to);
       const { seq } = (await this.reads.timeline(ns, moment)).at;
-      return this.copy({ ns, seq }, to, { request: requestId, replacedSeq: target.newest.seq });
+      await this.record(ns, keys, 'key');
+      const origin = await this.copy({ ns, seq }, to, {
+        request: keys.request,
+        replacedSeq: target.newest.seq,
+      });
+      // The fork is complete. Without this record, its target recognizes a retry.
+      await this.record(ns, keys, origin).catch((error: unknown) => {
+        if (!(error instanceof StateError)) throw error;
+      });
+      return origin;
     });
+  }
+
+  /** Returns the result that the origin has recorded for a key. Throws if the key belongs to another request. */
+  private async record(
+    ns: string,
+    { idempotency }: ForkKeys,
+    stores?: 'key' | NamespaceOrigin,
+  ): Promise<NamespaceOrigin | undefined> {
+    const [result] = idempotency ? await this.step(ns, { action: 'key', stores, ...idempotency }) : [];
+    return result?.kind === 'forked' ? result.origin : undefined;
   }
 
   private async copy(
@@ -93,7 +109,14 @@ export class ForksService {
   ): Promise<NamespaceOrigin> {
     const { namespaces } = this.engine;
     const configured = await namespaces.get(source.ns);
-    if (configured) await namespaces.inherit(to, configured);
+    if (configured) {
+      const settings = inheritedSettings(
+        configured.settings,
+        (await namespaces.get(to))?.settings,
+        this.config,
+      );
+      await namespaces.inherit(to, { ...configured, settings });
+    }
     await this.refuseLeavingPin(source.ns, to);
     // Before the first read, so that the receipt of a concurrent erasure names the fork.
     await this.step(source.ns, { action: 'link', fork: to });
@@ -112,7 +135,8 @@ export class ForksService {
       this.refuseOverQuota(to, resultOf('draft', added).copied);
       cursor = page.nextCursor;
     } while (cursor !== undefined);
-    return resultOf('forked', await this.step(to, { action: 'finish', draft, ...finish })).origin;
+    const last = { action: 'finish', draft, recordsDeletions: true, ...finish } as const;
+    return resultOf('forked', await this.step(to, last)).origin;
   }
 
   private async step(
@@ -137,10 +161,9 @@ export class ForksService {
     this.authorize(request, 'GET', from);
     this.authorize(request, 'GET', ns);
     return this.inTurn(request, async () => {
-      await this.refuseLeavingPin(from, ns);
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
         let refusal: StateError | undefined;
-        const plan = await planMerge(this.reads, { ns, from, onConflict, bodyLimitBytes }).catch(
+        const plan = await this.plan(request, { ns, from, onConflict, bodyLimitBytes }).catch(
           (error: unknown) => {
             const hasKey = request.headers['idempotency-key'] !== undefined;
             if (!hasKey || !(error instanceof StateError) || TRANSIENT.has(error.code)) throw error;
@@ -149,11 +172,6 @@ export class ForksService {
             return replayOnly(ns);
           },
         );
-        // A time to live eventually deletes the object that it replaces.
-        const deletes = plan.operations.some(
-          (one) => one.op !== 'put' || (one.ttlSeconds !== undefined && !one.ifNoneMatch),
-        );
-        if (deletes) this.authorize(request, 'DELETE', ns);
         const { commitSeq, results } = await this.writes.merge(
           exchange,
           { ns, ...plan },
@@ -164,6 +182,17 @@ export class ForksService {
       }
       throw new StateError('overloaded', 'Other clients keep writing the objects of this merge; try again.');
     });
+  }
+
+  private async plan(request: FastifyRequest, merge: MergeRequest): Promise<PlannedMerge> {
+    await this.refuseLeavingPin(merge.from, merge.ns);
+    const plan = await planMerge(this.reads, merge);
+    // A time to live eventually deletes the object that it replaces.
+    const deletes = plan.operations.some(
+      (one) => one.op !== 'put' || (one.ttlSeconds !== undefined && !one.ifNoneMatch),
+    );
+    if (deletes) this.authorize(request, 'DELETE', merge.ns);
+    return plan;
   }
 
   /** Data of a pinned namespace may only reach a namespace that is already stored within the same regions. */
@@ -196,7 +225,7 @@ export class ForksService {
 }
 
 /** No namespace is its own fork, so this merge has no effect. It only returns the result in its idempotency record. */
-function replayOnly(ns: string): Awaited<ReturnType<typeof planMerge>> {
+function replayOnly(ns: string): PlannedMerge {
   const counts = { added: 0, changed: 0, removed: 0, conflicts: 0 };
   return { operations: [], merge: { link: { ns, mergedSeq: 0 }, seq: 0, counts } };
 }

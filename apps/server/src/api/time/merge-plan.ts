@@ -8,7 +8,7 @@ import {
   StateError,
   type Tags,
 } from '#contracts';
-import { fieldsOf, hasSameContent, NO_OBJECT } from '#state-machine';
+import { fieldsOf, findValue, hasSameContent, isCompactedVersion, NO_OBJECT } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import type { Difference, PastReads } from './past-reads';
 import type { Resolution } from './time.dto';
@@ -16,7 +16,7 @@ import type { Resolution } from './time.dto';
 /** Bytes of complete objects in the error. Further versions have only `id`, `ns` and `commit_seq`. */
 const LISTED_BYTES = 262_144;
 
-interface MergeRequest {
+export interface MergeRequest {
   readonly ns: string;
   readonly from: string;
   readonly onConflict: Resolution;
@@ -24,18 +24,20 @@ interface MergeRequest {
   readonly bodyLimitBytes: number;
 }
 
+export interface PlannedMerge {
+  readonly operations: readonly Operation[];
+  readonly merge: MergeMark;
+}
+
 /**
  * Plans a three-way merge. The base is the fork itself at its creation or last merge, so only the fork needs its history.
  * The operations are conditional on the versions that were compared.
  */
-export async function planMerge(
-  reads: PastReads,
-  request: MergeRequest,
-): Promise<{ readonly operations: readonly Operation[]; readonly merge: MergeMark }> {
+export async function planMerge(reads: PastReads, request: MergeRequest): Promise<PlannedMerge> {
   const { ns, from } = request;
   // Read first, so that the fork's position is not older than its last merge.
   const [link] = (await reads.read({ kind: 'forks', ns, from, limit: 1 }, 'forks')).forks;
-  const { origin, newest } = await reads.timeline(from);
+  const { origin, oldest, newest } = await reads.timeline(from);
   if (origin?.source.ns !== ns || link?.ns !== from)
     throw invalidField(
       'from',
@@ -46,16 +48,13 @@ export async function planMerge(
     fromSeq: Math.max(origin.seq, link.mergedSeq),
     toSeq: newest.seq,
     limit: LIMITS.objectsByIds,
-  };
-  const plan = new MergePlan(request);
+    isForMerge: true,
+  } as const;
+  const plan = new MergePlan(request, oldest.seq);
   let after: string | undefined;
   do {
     const { found, next } = await reads.differences({ ...range, after }).catch(explainCompacted);
-    await compareAll(
-      reads,
-      plan,
-      found.filter((change) => !isExpiry(change)),
-    );
+    await compareAll(reads, plan, found);
     after = next;
   } while (after !== undefined);
   const { operations, counts, conflicts } = plan;
@@ -68,15 +67,13 @@ export async function planMerge(
 }
 
 function explainCompacted(error: unknown): never {
-  if (!(error instanceof StateError) || error.code !== 'compacted') throw error;
-  const detail =
-    'The history of the fork no longer has all its unmerged changes. Compare both with diff, and write the objects.';
-  throw new StateError('compacted', detail, error.extras);
+  throw error instanceof StateError && error.code === 'compacted' ? compacted(error.extras) : error;
 }
 
-/** An expiry is not a change of the fork: the origin may have renewed the object. */
-function isExpiry({ before, after }: Difference): boolean {
-  return after.length === 0 && Date.parse(headOf(before).expires_at ?? '') <= Date.now();
+function compacted(extras: ErrorExtras): StateError {
+  const detail =
+    'The history of the fork no longer has all its unmerged changes. Compare both with diff, and write the objects.';
+  return new StateError('compacted', detail, extras);
 }
 
 /** Reads the origin's versions, in halves if they exceed a page. */
@@ -106,10 +103,14 @@ class MergePlan {
   private changedTags = 0;
   private listedBytes = 0;
 
-  constructor(readonly request: MergeRequest) {}
+  constructor(
+    readonly request: MergeRequest,
+    private readonly firstAvailable: number,
+  ) {}
 
   compare({ id, before: base, after: theirs }: Difference, ours: Uint8Array): void {
     if (hasSameContent(ours, theirs)) return;
+    if (isCompactedVersion(base)) throw compacted({ first_available: this.firstAvailable });
     const { onConflict } = this.request;
     const isConflict = !hasSameContent(ours, base);
     if (isConflict) this.counts.conflicts += 1;
@@ -205,7 +206,9 @@ interface ObjectHead {
   readonly commit_seq?: CommitSeq;
 }
 
-/** An object that doesn't exist has no fields. */
+/** Parses an object except for its body. An object that doesn't exist has no fields. */
 function headOf(json: Uint8Array): ObjectHead {
-  return json.length === 0 ? {} : (JSON.parse(decodeUtf8(json)) as ObjectHead);
+  const body = json.length === 0 ? undefined : findValue(json, 0, ['body']);
+  if (!body) return {};
+  return JSON.parse(`${decodeUtf8(json, 0, body.start)}0${decodeUtf8(json, body.end)}`) as ObjectHead;
 }
