@@ -1,4 +1,4 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { nkeys } from '@nats-io/transport-node';
@@ -65,6 +65,17 @@ async function expectRejection(server: NatsServer, proof: Proof, secret: string)
   }
 }
 
+/** Signs the claims of an operator, account or user, as `nsc` does. */
+function natsJwt(issuer: nkeys.KeyPair, subject: nkeys.KeyPair, claims: object): string {
+  const text = [
+    { typ: 'JWT', alg: 'ed25519-nkey' },
+    { iat: 1, iss: issuer.getPublicKey(), sub: subject.getPublicKey(), nats: { version: 2, ...claims } },
+  ]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
+    .join('.');
+  return `${text}.${Buffer.from(issuer.sign(Buffer.from(text))).toString('base64url')}`;
+}
+
 /** Goal: every supported authentication method gives access to a real NATS server, and invalid credentials do not. */
 describe('a node and a NATS server', () => {
   let folder: string;
@@ -108,6 +119,64 @@ describe('a node and a NATS server', () => {
       { credentials: { kind: 'nkey', seed: seedOf(stranger) } },
       seedOf(stranger),
     );
+  });
+
+  test('that requires a .creds file', async () => {
+    const [operator, account] = [nkeys.createOperator(), nkeys.createAccount()];
+    const unlimited = { subs: -1, data: -1, payload: -1 };
+    const accountJwt = natsJwt(operator, account, { type: 'account', limits: { conn: -1, ...unlimited } });
+    const config = path.join(folder, 'nats.conf');
+    await writeFile(
+      config,
+      `operator: ${natsJwt(operator, operator, { type: 'operator' })}\nresolver: MEMORY\n` +
+        `resolver_preload: { ${account.getPublicKey()}: ${accountJwt} }\n`,
+    );
+    server = await NatsServer.start(['--config', config]);
+    const userOf = (issuer: nkeys.KeyPair): [Proof, string] => {
+      const user = nkeys.createUser();
+      const seed = Buffer.from(user.getSeed()).toString();
+      const block = (name: string, text: string) =>
+        `-----BEGIN ${name}-----\r\n${text}\r\n------END ${name}------\r\n`;
+      const jwt = natsJwt(issuer, user, { type: 'user', ...unlimited });
+      const creds = `${block('NATS USER JWT', jwt)}\r\n${block('USER NKEY SEED', seed)}`;
+      return [{ credentials: { kind: 'creds', creds } }, seed];
+    };
+    await expectDelivery(server, userOf(account)[0]);
+    await expectRejection(server, ...userOf(nkeys.createAccount()));
+  });
+
+  test('that denies publishing', async () => {
+    const config = path.join(folder, 'nats.conf');
+    const permissions = 'permissions: { publish: ["other"], subscribe: [">"] }';
+    await writeFile(
+      config,
+      `authorization { users: [ { user: node, password: ${PASSWORD}, ${permissions} } ] }\n`,
+    );
+    server = await NatsServer.start(['--config', config]);
+    const logger = new Lines();
+    const bus = open(server, { credentials: { kind: 'user', user: 'node', password: PASSWORD } }, logger);
+    try {
+      await until('the connection', () => bus.carries('default'));
+      for (let event = 0; event < 20; event++) bus.publish(TOPIC, Buffer.from('event'));
+      await until('the fallback to peer links', () => !bus.carries('default'));
+    } finally {
+      await bus.close();
+    }
+    expect(logger.text.trim().split('\n')).toEqual([
+      expect.stringContaining('NATS connected'),
+      expect.stringContaining('NATS denied a subject'),
+    ]);
+  });
+
+  test('with the documented password and configuration', async () => {
+    const deploy = path.join(__dirname, '../deploy/nats');
+    const [, prefix] = /NATS_PASSWORD="(.*)\$\(openssl/.exec(await readFile(`${deploy}/README.md`, 'utf8'))!;
+    // Random digits that begin like a number with an exponent.
+    const password = `${prefix}80e1fa`;
+    const config = path.join(folder, 'nats.conf');
+    await writeFile(config, (await readFile(`${deploy}/one-region.conf`, 'utf8')).replace(/^http: .*$/m, ''));
+    server = await NatsServer.start(['--config', config], { NATS_PASSWORD: password });
+    await expectDelivery(server, { credentials: { kind: 'user', user: 'agentstate', password } });
   });
 
   test('that uses TLS and requires a certificate', async () => {

@@ -1,6 +1,8 @@
 import {
   connect,
+  credsAuthenticator,
   nkeyAuthenticator,
+  PermissionViolationError,
   type Msg,
   type NatsConnection,
   type NodeConnectionOptions,
@@ -45,7 +47,8 @@ export type NatsCredentials =
   | { readonly kind: 'none' }
   | { readonly kind: 'user'; readonly user: string; readonly password: string }
   | { readonly kind: 'token'; readonly token: string }
-  | { readonly kind: 'nkey'; readonly seed: string };
+  | { readonly kind: 'nkey'; readonly seed: string }
+  | { readonly kind: 'creds'; readonly creds: string };
 
 export interface NatsLogger {
   info(fields: object, message: string): void;
@@ -212,9 +215,27 @@ export class NatsBus implements WatchBus {
       if (this.closing || this.connection !== connection) return;
       if (status.type === 'disconnect') this.disconnected();
       else if (status.type === 'reconnect') void this.connected();
-      else if (status.type === 'error')
-        this.options.logger.warn({ err: status.error }, 'NATS server reported an error');
+      else if (status.type === 'error') this.reportedError(status.error);
     }
+  }
+
+  private reportedError(error: Error): void {
+    if (!(error instanceof PermissionViolationError)) {
+      return this.options.logger.warn({ reason: error.message }, 'NATS server reported an error');
+    }
+    const placement = placementIn(error.subject);
+    if (error.subject !== `${this.prefix()}.${PROBE_SUBJECT}`) this.refused(placement, error);
+  }
+
+  /** Stops using NATS for a placement until the next connection, and logs that once. */
+  private refused(placement: string, { message: reason }: Error): void {
+    if (this.refusedPlacements.has(placement)) return;
+    this.refusedPlacements.add(placement);
+    this.options.logger.warn(
+      { reason, placement },
+      'NATS denied a subject; watch events of this placement use peer links',
+    );
+    this.notifyChange();
   }
 
   private async connected(): Promise<void> {
@@ -268,12 +289,7 @@ export class NatsBus implements WatchBus {
         return opened === undefined ? this.options.onForged() : subscriber.onMessage(opened);
       }
       subscriber.refused = true;
-      this.refusedPlacements.add(placement);
-      this.options.logger.warn(
-        { err: error, placement },
-        'NATS denied a subscription; watch events of this placement use peer links',
-      );
-      this.notifyChange();
+      this.refused(placement, error);
     };
     subscriber.subscription = connection.subscribe(subscriber.subject, { callback });
   }
@@ -308,6 +324,10 @@ export class NatsBus implements WatchBus {
       ...(usesTls && { tls: { caFile: tls?.caPath, certFile: tls?.certPath, keyFile: tls?.keyPath } }),
       ...(credentials.kind === 'user' && { user: credentials.user, pass: credentials.password }),
       ...(credentials.kind === 'token' && { token: credentials.token }),
+      ...(credentials.kind === 'creds' && {
+        // The client's parser needs LF at the end of every line.
+        authenticator: credsAuthenticator(Buffer.from(`${credentials.creds.replaceAll('\r', '')}\n`)),
+      }),
       ...(credentials.kind === 'nkey' && {
         authenticator: nkeyAuthenticator(new TextEncoder().encode(credentials.seed)),
       }),
