@@ -104,6 +104,21 @@ test('a ratio samples some new traces, and all that clients have sampled', async
   );
 });
 
+/** Goal: a clean stop loses no counts. Method: stop a node with a quota before its first periodic export. */
+test('a stop exports the metrics a last time', async () => {
+  const environment = { ...receiver.environment('grpc'), QUOTA_OBJECTS: '10' };
+  await Cluster.with({ nodes: 1, environment }, async (cluster) => {
+    const node = await cluster.leader();
+    await put(node);
+    receiver.metrics.length = 0;
+    expect(await node.terminate()).toMatchObject({ code: 0 });
+    expect(node.output).not.toContain('OpenTelemetry reported a problem');
+    await until('the last export', () =>
+      receiver.metrics.some(({ name }) => name === 'agentstate_ops_total'),
+    );
+  });
+});
+
 /** Goal: injected variables never stop a node. Method: start, write and stop with values that can't work. */
 test.each<Record<string, string>>([
   { OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc', OTEL_EXPORTER_OTLP_TIMEOUT: '100', ...SOON },

@@ -101,6 +101,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   /** Stops accepting connections and writes. Nest destroys this part first, before the engine. */
   onModuleDestroy(): void {
     this.lifecycle.isDraining = true;
+    this.metrics.engine.stopReading();
     const cut = setTimeout(() => this.servers.destroyConnections(), REQUEST_GRACE_MS);
     this.closed = this.close().finally(() => clearTimeout(cut));
   }

@@ -103,7 +103,12 @@ export class EngineMetrics implements EngineObserver {
   }
 
   readQuotas(report: () => Promise<readonly QuotaReport[]>): void {
-    registerQuotaMetrics(this.registry, report);
+    registerQuotaMetrics(this.registry, () => (this.gauges ? report() : Promise.resolve([])));
+  }
+
+  /** Stops reading the engine, whose files are about to be closed. Counters and histograms stay available. */
+  stopReading(): void {
+    this.gauges = undefined;
   }
 
   walSynced(seconds: number, batchBytes: number): void {
