@@ -1,4 +1,4 @@
-import { chmodSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { serve } from '../src/bootstrap';
@@ -64,7 +64,8 @@ describe('the data folder', () => {
 
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
-    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":4}');
-    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 4');
+    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":5}');
+    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 5');
+    expect(readdirSync(DATA_DIR)).toEqual(['node.json']);
   });
 });

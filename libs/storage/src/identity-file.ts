@@ -7,9 +7,11 @@ import { UnknownFolderFormat } from './generation-pointer';
 
 const FILE = 'node.json';
 const INCARNATION_FILE = 'incarnation';
-const FORMAT = 2;
-/** Earlier versions must not open a node with several home groups: they would look for all namespaces in the first. */
-const FORMAT_WITH_HOME_GROUPS = 3;
+/**
+ * The version of this file stands for the whole data folder, because every release reads it before any data. Raise it
+ * with every change of the log, the commands or the rows: an earlier release would take them for corruption.
+ */
+const FORMAT = 4;
 /** Format 1 had no checksum. */
 const FORMAT_WITHOUT_CHECKSUM = 1;
 
@@ -51,21 +53,39 @@ export class IdentityFile implements IdentityStore {
 
   /** Rejects with `StateCorruption` or `UnknownFolderFormat`. */
   async load(): Promise<NodeIdentity | undefined> {
+    return (await this.read())?.identity;
+  }
+
+  save(identity: NodeIdentity): Promise<void> {
+    const record = { format: FORMAT, checksum: checksumOf(identity), ...identity };
+    return this.replace(join(this.folder, FILE), `${JSON.stringify(record, undefined, 2)}\n`);
+  }
+
+  /** Rejects with `UnknownFolderFormat` if a later release has used the folder. Changes nothing. */
+  async refuseNewerFormat(): Promise<void> {
+    await this.read().catch((error: unknown) => {
+      if (error instanceof UnknownFolderFormat) throw error;
+    });
+  }
+
+  /** Makes earlier releases refuse the folder. Returns whether they could open it until now. */
+  async upgradeFormat(): Promise<boolean> {
+    const stored = await this.read();
+    if (stored === undefined || stored.format === FORMAT) return false;
+    await this.save(stored.identity);
+    return true;
+  }
+
+  private async read(): Promise<{ readonly format: number; readonly identity: NodeIdentity } | undefined> {
     const path = join(this.folder, FILE);
     const text = await readIfThere(path);
     if (text === undefined) return undefined;
     const { format, checksum, ...identity } = parse(path, text);
-    if (format === FORMAT_WITHOUT_CHECKSUM && checksum === undefined) return identity;
-    if (format !== FORMAT && format !== FORMAT_WITH_HOME_GROUPS)
-      throw new UnknownFolderFormat(path, format, FORMAT_WITH_HOME_GROUPS);
+    if (format === FORMAT_WITHOUT_CHECKSUM && checksum === undefined) return { format, identity };
+    if (!(format > FORMAT_WITHOUT_CHECKSUM && format <= FORMAT))
+      throw new UnknownFolderFormat(path, format, FORMAT);
     if (checksum !== checksumOf(identity)) throw new StateCorruption(path, 'checksum mismatch');
-    return identity;
-  }
-
-  save(identity: NodeIdentity): Promise<void> {
-    const format = (identity.homeGroups ?? 1) > 1 ? FORMAT_WITH_HOME_GROUPS : FORMAT;
-    const record = { format, checksum: checksumOf(identity), ...identity };
-    return this.replace(join(this.folder, FILE), `${JSON.stringify(record, undefined, 2)}\n`);
+    return { format, identity };
   }
 
   /** Whether a node has stored anything in the folder, even if its identity is missing. */

@@ -55,6 +55,7 @@ export class Storage {
   /** Locks the data folder, and completes a restore or quarantine that was interrupted. */
   static async open(context: StorageContext): Promise<Storage> {
     const { config, logger } = context;
+    await new IdentityFile(config.dataDir).refuseNewerFormat();
     await prepareDataFolder(config.dataDir, logger);
     const lock = await lockFolder(config.dataDir);
     const storage = new Storage(context, lock);
@@ -84,6 +85,12 @@ export class Storage {
     const { config, metrics, logger, shards } = this.context;
     this.identity = identity;
     await this.identities.claimFolders(identity);
+    if (await this.identities.upgradeFormat()) {
+      logger.info(
+        { folder: config.dataDir },
+        'upgraded the format of the data folder; earlier releases refuse it',
+      );
+    }
     // In a cluster, other nodes have an intact copy. A single node continues with the data that it can still read.
     const onCorruption = (error: Error): void => {
       if (!this.isOnlyCopy(identity)) return this.fail(error);

@@ -42,7 +42,7 @@ function leader(connected: readonly number[]): { admission: Admission; written: 
   return { admission, written };
 }
 
-const question = (name: string, incarnation: string, region = 'r'): Uint8Array => {
+const question = (name: string, incarnation: string, region = 'r', commandLevel = 5): Uint8Array => {
   const asked: JoinRequest = {
     name: name as NodeName,
     incarnation,
@@ -50,6 +50,7 @@ const question = (name: string, incarnation: string, region = 'r'): Uint8Array =
     host: 'h',
     port: 1,
     httpUrl: '',
+    commandLevel,
   };
   return encodeBody(asked);
 };
@@ -95,4 +96,10 @@ describe('a node that requests membership', () => {
     await expect(admission.admit(question(name, 'new'))).rejects.toBeInstanceOf(StateError);
     expect(written).toEqual([]);
   });
+});
+
+test('a node of an earlier release than all members is refused', async () => {
+  const { admission, written } = leader([2]);
+  await expect(admission.admit(question('node-4', 'disk-4', 'r', 4))).rejects.toThrow('Upgrade node-4 first');
+  expect(written).toEqual([]);
 });

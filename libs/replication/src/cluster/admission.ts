@@ -79,8 +79,9 @@ export class Admission {
     const { directory } = this.options;
     const members = [...directory.nodes.values()].filter(({ state }) => state !== 'removed');
     const isScaled = directory.homeGroups > 1 || members.some((one) => shardOf(one.name) > 0);
-    if (isScaled && commandLevel < SCALING_LEVEL) {
-      throw new StateError('conflict', `This cluster uses several groups or shards. Upgrade ${name} first.`);
+    // The log may contain commands that the node would take for corruption.
+    if (commandLevel < Math.max(directory.commandLevel, isScaled ? SCALING_LEVEL : 1)) {
+      throw new StateError('conflict', `This cluster runs a later release. Upgrade ${name} first.`);
     }
     if (shardOf(name) > 0 && directory.commandLevel < SCALING_LEVEL) {
       throw new StateError(
