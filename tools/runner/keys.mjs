@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { EnvFile } from './env-file.mjs';
 import { Failure } from './failure.mjs';
 
 const USAGE = `usage: npm run keys [-- --file .env] [-- --next]
@@ -11,15 +11,18 @@ Adds missing keys to an environment file: CAP_KEY_ACTIVE, CAP_KEY_NEXT and CLUST
 /** Generates the keys of a deployment. Prints their ids, but never the keys. */
 export function makeKeys(options) {
   const { file, promote } = readOptions(options);
-  const settings = new Settings(file);
-  if (promote) settings.promote();
-  settings.addIfMissing('CAP_KEY_ACTIVE_ID', newKeyId);
-  settings.addIfMissing('CAP_KEY_ACTIVE', newKey);
-  settings.addIfMissing('CAP_KEY_NEXT_ID', newKeyId);
-  settings.addIfMissing('CAP_KEY_NEXT', newKey);
-  settings.addIfMissing('CLUSTER_SECRET', newKey);
+  const settings = new EnvFile(file);
+  if (promote) promoteNextKey(settings);
+  const isSet = (name) => (settings.valueOf(name) ?? settings.valueOf(`${name}_FILE`)) !== undefined;
+  for (const [key, defaultId] of Object.entries({ CAP_KEY_ACTIVE: 'active', CAP_KEY_NEXT: 'next' })) {
+    // The tokens of an existing key without an id carry the server's default id.
+    if (!isSet(`${key}_ID`)) settings.set(`${key}_ID`, isSet(key) ? defaultId : newKeyId());
+    if (!isSet(key)) settings.set(key, newKey());
+  }
+  if (!isSet('CLUSTER_SECRET')) settings.set('CLUSTER_SECRET', newKey());
   settings.write();
-  const ids = `active ${settings.valueOf('CAP_KEY_ACTIVE_ID')}, next ${settings.valueOf('CAP_KEY_NEXT_ID')}`;
+  const idOf = (key) => settings.valueOf(`${key}_ID`) ?? 'in a file';
+  const ids = `active ${idOf('CAP_KEY_ACTIVE')}, next ${idOf('CAP_KEY_NEXT')}`;
   process.stdout.write(`${file} has the keys: ${ids}\n`);
   return 0;
 }
@@ -40,39 +43,11 @@ const newKey = () => randomBytes(32).toString('base64');
 /** A readable, unique id: the date and a few random characters. */
 const newKeyId = () => `key-${new Date().toISOString().slice(0, 10)}-${randomBytes(3).toString('hex')}`;
 
-/** An environment file. Keeps its comments and the order of its lines. */
-class Settings {
-  constructor(file) {
-    this.file = file;
-    this.lines = existsSync(file) ? readFileSync(file, 'utf8').trimEnd().split('\n') : [];
-  }
-
-  valueOf(name) {
-    return this.lines.find((line) => line.startsWith(`${name}=`))?.slice(name.length + 1) || undefined;
-  }
-
-  addIfMissing(name, make) {
-    if (this.valueOf(name) === undefined) this.set(name, make());
-  }
-
-  promote() {
-    const [id, key] = [this.valueOf('CAP_KEY_NEXT_ID'), this.valueOf('CAP_KEY_NEXT')];
-    if (id === undefined || key === undefined) throw new Failure(`${this.file} has no next key to promote.`);
-    this.set('CAP_KEY_ACTIVE_ID', id);
-    this.set('CAP_KEY_ACTIVE', key);
-    this.set('CAP_KEY_NEXT_ID', '');
-    this.set('CAP_KEY_NEXT', '');
-  }
-
-  set(name, value) {
-    const at = this.lines.findIndex((line) => line.startsWith(`${name}=`));
-    if (at >= 0) this.lines[at] = `${name}=${value}`;
-    else this.lines.push(`${name}=${value}`);
-  }
-
-  /** Makes the file readable for its owner only. */
-  write() {
-    writeFileSync(this.file, `${this.lines.join('\n')}\n`, { mode: 0o600 });
-    chmodSync(this.file, 0o600);
-  }
+function promoteNextKey(settings) {
+  const key = settings.valueOf('CAP_KEY_NEXT');
+  if (key === undefined) throw new Failure(`${settings.file} has no next key to promote.`);
+  settings.set('CAP_KEY_ACTIVE_ID', settings.valueOf('CAP_KEY_NEXT_ID') ?? 'next');
+  settings.set('CAP_KEY_ACTIVE', key);
+  settings.set('CAP_KEY_NEXT_ID', '');
+  settings.set('CAP_KEY_NEXT', '');
 }
