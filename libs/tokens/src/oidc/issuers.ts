@@ -3,7 +3,7 @@ import { isObject, isTextList, LIST_ENTRIES } from '../grants';
 /** An entry of `OIDC_ISSUERS`; docs/reference/identity.md describes the fields. */
 export interface Issuer {
   readonly url: string;
-  readonly audience: string;
+  readonly audiences: readonly string[];
   readonly jwksUri?: string;
   readonly subjectClaim: string;
   readonly subjectPrefix: string;
@@ -68,7 +68,7 @@ function issuerOf(fields: Fields): Issuer {
   const refreshSeconds = count('refresh_seconds', 1, 3_600) ?? 60;
   return fields.complete({
     url: fields.required('issuer', SECURE_URL, isSecureUrl),
-    audience: fields.required('audience', 'a string', isText),
+    audiences: [fields.required('audience', 'a string or a list of strings', isAudience)].flat(),
     jwksUri: fields.optional('jwks_uri', SECURE_URL, isSecureUrl),
     subjectClaim: text('subject_claim') ?? 'sub',
     subjectPrefix: text('subject_prefix') ?? '',
@@ -118,6 +118,8 @@ function sourceOf(fields: Fields, name: keyof typeof LIST_ENTRIES): ValueSource 
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
+const isAudience = (value: unknown): value is string | string[] =>
+  isText(value) || (isFilled(value) && value.every(isText));
 const isFilled = (value: unknown): value is unknown[] => Array.isArray(value) && value.length > 0;
 const invalid = (path: string, problem: string): RangeError =>
   new RangeError(`OIDC_ISSUERS${path} ${problem}.`);

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { grantJson } from '../grants';
 import { parseIssuers } from './issuers';
 import { mappedPermissions } from './mapping';
@@ -23,17 +24,45 @@ test.each([
   expect(mapped({ rules: [{ when, roles: ['r'] }] }, claims).roles).toEqual(isMet ? ['r'] : []);
 });
 
-test('placeholders skip values that could reach other namespaces', () => {
-  const { grants } = mapped(
-    { rules: [{ ns: ['t/{teams}/*'], ops: ['GET'] }] },
-    { teams: ['a', '*', 'b/c', '', '$&', 1, 'd'] },
-  );
-  expect(grants.map(grantJson)).toEqual([{ ns: ['t/a/*', 't/d/*'], ops: ['GET'] }]);
+const namespacesOf = (template: string, teams: unknown[]) =>
+  mapped({ rules: [{ ns: [template], ops: ['GET'] }] }, { teams }).grants.flatMap((one) => grantJson(one).ns);
+
+test.each([
+  ['ann', 'ann'],
+  ['a:b', 'a:b'],
+  ['auth0~7C7', 'auth0~7C7'],
+  ['auth0|7', 'auth0~7C7:'],
+  ['ann@example.com', 'ann~40example.com:'],
+  ['repo:acme/app:ref:refs/heads/main', 'repo:acme~2Fapp:ref:refs~2Fheads~2Fmain:'],
+  ['~ü*$&', '~7E~C3~BC~2A~24~26:'],
+  ['agent:', 'agent~3A:'],
+])('the value %j becomes the segment %j of a namespace', (value, segment) => {
+  expect(namespacesOf('t/{teams}/*', [value, '', 1, '\ud83d'])).toEqual([`t/${segment}/*`]);
 });
 
-test('a placeholder does not become the scheme of other namespaces', () => {
-  const { grants } = mapped({ rules: [{ ns: ['{teams}/*'], ops: ['GET'] }] }, { teams: ['agent:', 'a:b'] });
-  expect(grants.map(grantJson)).toEqual([{ ns: ['a:b/*'], ops: ['GET'] }]);
+test('different values never share a namespace, and an encoded value can be decoded', () => {
+  const value = fc.string({ unit: fc.constantFrom(...'a~7C|/:*é'), minLength: 1, maxLength: 4 });
+  const property = fc.property(fc.uniqueArray(value, { minLength: 40, maxLength: 60 }), (values) => {
+    const segments = namespacesOf('t/{teams}', values).map((ns) => ns.slice(2));
+    for (const segment of segments) expect(segment).toMatch(/^[A-Za-z0-9._:~-]+$/);
+    const decoded = segments.map((one) =>
+      one.endsWith(':') ? decodeURIComponent(one.slice(0, -1).replaceAll('~', '%')) : one,
+    );
+    expect(decoded).toEqual(values);
+  });
+  fc.assert(property, { seed: 1, numRuns: 30 });
+});
+
+test('roles are not encoded', () => {
+  expect(mapped({ rules: [{ roles: ['{groups}'] }] }, { groups: ['a', '/b'] }).roles).toEqual(['a']);
+});
+
+test('client_id stands for the audience only in a token without aud', () => {
+  const issuer = { audience: ['job', 'app'] };
+  expect(mapped(issuer, { aud: undefined, client_id: 'app' }).subject).toBe('ann');
+  expect(() => mapped(issuer, { aud: 'elsewhere', client_id: 'app' })).toThrow('the claim aud');
+  expect(() => mapped(issuer, { aud: undefined, client_id: 'other' })).toThrow('its client_id is not');
+  expect(() => mapped(issuer, { aud: undefined })).toThrow('no claim aud');
 });
 
 test('a rule can copy claims; without its claim for regions it grants nothing', () => {
