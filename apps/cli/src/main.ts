@@ -1,8 +1,10 @@
 import { createInterface } from 'node:readline';
+import { cleanVariables } from './environment';
 import { runProgram } from './program';
 
 // Data, snapshots and keys must only be readable by the current user.
 process.umask(0o077);
+cleanVariables(process.env);
 
 function ask(question: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });

@@ -1,6 +1,7 @@
 import { executionAsyncResource } from 'node:async_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { unquoted } from '#contracts';
 import { serve } from './bootstrap';
 import { StartError, readConfig } from './config';
 import { endAtOnce } from './end-at-once';
@@ -27,7 +28,7 @@ export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const) process.on(signal, () => undefined);
   }
   try {
-    const shards = environment['SHARDS'] || String(defaultShards(readConfig(environment)));
+    const shards = unquoted(environment['SHARDS'] ?? '') || String(defaultShards(readConfig(environment)));
     const server = await serve({ ...environment, SHARDS: shards });
     setTimeout(dropStartGarbage, START_GARBAGE_DELAY_MS).unref();
     leave = () => {

@@ -1,4 +1,5 @@
 export { ConfigModule, ENVIRONMENT, SERVER_CONFIG } from './config.module';
+export { configWarnings } from './config-warnings';
 export { FileWatch } from './file-watch';
 export { memoryBudget } from './memory-budget';
 export { capabilityKeyFiles, readCapabilityKeys, readConfig } from './read-config';

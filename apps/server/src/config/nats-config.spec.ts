@@ -39,7 +39,7 @@ describe('NATS configuration', () => {
     [{ NATS_URL: 'nats://u:p@a', NATS_TOKEN: 't' }, 'Set only one of them'],
     [{ NATS_TOKEN: 't' }, 'NATS_TOKEN has no effect without NATS_URL'],
     [{ NATS_URL, NATS_TLS_CERT_PATH: '/c' }, 'NATS_TLS_KEY_PATH must be a path'],
-    [{ NATS_URL, NATS_JETSTREAM: '1' }, 'NATS_JETSTREAM is not a variable'],
+    [{ NATS_URL, NATS_CREDS: '/etc/nats/secret.creds' }, 'NATS_CREDS must be the content of a .creds file'],
   ])('rejects %j', (environment, why) => {
     expect(() => read(environment)).toThrow(why);
     expect(() => read(environment)).not.toThrow('secret.');

@@ -28,21 +28,24 @@ function credentialsGiven(
   read: Read,
 ): { readonly variable: string; readonly credentials: NatsCredentials } | undefined {
   const [user, password] = [read('NATS_USER'), read('NATS_PASSWORD')];
-  const [token, seed] = [read('NATS_TOKEN'), read('NATS_NKEY_SEED')];
+  const [token, seed, creds] = [read('NATS_TOKEN'), read('NATS_NKEY_SEED'), read('NATS_CREDS')];
   if ((user === undefined) !== (password === undefined)) {
     const missing = user === undefined ? 'NATS_USER' : 'NATS_PASSWORD';
     throw new StartError(
       `${missing} is not set, but NATS_USER and NATS_PASSWORD are required together. Set both or neither.`,
     );
   }
-  if ([user, token, seed].filter((one) => one !== undefined).length > 1) {
-    throw new StartError('Set only one of NATS_USER with NATS_PASSWORD, NATS_TOKEN and NATS_NKEY_SEED.');
+  if ([user, token, seed, creds].filter((one) => one !== undefined).length > 1) {
+    throw new StartError(
+      'Set only one of NATS_USER with NATS_PASSWORD, NATS_TOKEN, NATS_NKEY_SEED and NATS_CREDS.',
+    );
   }
   if (user !== undefined && password !== undefined) {
     return { variable: 'NATS_USER', credentials: { kind: 'user', user, password } };
   }
   if (token !== undefined) return { variable: 'NATS_TOKEN', credentials: { kind: 'token', token } };
   if (seed !== undefined) return { variable: 'NATS_NKEY_SEED', credentials: { kind: 'nkey', seed } };
+  if (creds !== undefined) return { variable: 'NATS_CREDS', credentials: { kind: 'creds', creds } };
   return undefined;
 }
 

@@ -1,6 +1,7 @@
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { configWarnings } from './config-warnings';
 import { readConfig } from './read-config';
 import { StartError } from './start-error';
 import { FILE_VARIABLES, VARIABLES } from './variables';
@@ -97,12 +98,13 @@ describe('readConfig', () => {
     ['HTTP_PORT', '99999'],
     ['HTTP_PORT', '80 80'],
     ['ADMIN_PORT', '-1'],
-    ['ADMIN_ON_API_PORT', 'yes'],
-    ['DEV_MODE', 'TRUE'],
+    ['ADMIN_ON_API_PORT', 'maybe'],
+    ['SNAPSHOT_INTERVAL', '500ms'],
+    ['HISTORY_RETENTION_SECONDS', '1M'],
     ['REGION', 'us west'],
     ['NODE_ID', '-x'],
     ['HTTP_HOST', 'http://x'],
-    ['MAX_BODY_BYTES', '1MiB'],
+    ['MAX_BODY_BYTES', '1M'],
     ['MAX_BODY_BYTES', '0'],
     ['MAX_BODY_BYTES', '8388609'],
     ['RATE_LIMIT_QPS', '1.5'],
@@ -111,7 +113,7 @@ describe('readConfig', () => {
     ['RAFT_HEARTBEAT_MS', ''.padEnd(20, '9')],
     ['LOG_LEVEL', 'loud'],
     ['CORS_ORIGINS', 'https://a.example,localhost'],
-    ['CORS_ORIGINS', 'https://a.example/'],
+    ['CORS_ORIGINS', 'https://a.example/path'],
     ['CLUSTER_NODES', 'node-1@host:7400'],
     ['CLUSTER_JOIN', 'host'],
     ['NATS_URL', 'http://x'],
@@ -126,7 +128,7 @@ describe('readConfig', () => {
 
   it('limits bodies to the size that fits into one frame between nodes', () => {
     expect(readConfig({ ...DEV, MAX_BODY_BYTES: '8388608' }).maxBodyBytes).toBe(8_388_608);
-    expect(VARIABLES.MAX_BODY_BYTES.form).toBe('a whole number from 1 to 8388608');
+    expect(VARIABLES.MAX_BODY_BYTES.form).toContain('from 1 to 8388608 bytes');
   });
 
   it('never includes a secret in an error', () => {
@@ -166,10 +168,12 @@ describe('readConfig', () => {
     'CORS_ORIGINS_ALLOWED',
     'DATA_DIRECTORY',
     'DEFAULT_REPLICA_COUNT',
-  ])('rejects the unknown variable %s', (name) => {
-    expect(startErrorOf({ ...DEV, [name]: '1' })).toMatch(
-      new RegExp(`^${name} is not a variable of this server`),
-    );
+    'BACKUP_DIR',
+  ])('starts with the unknown variable %s, and warns', (name) => {
+    expect(readConfig({ ...DEV, [name]: '1' })).toEqual(readConfig(DEV));
+    expect(configWarnings({ ...DEV, [name]: '1' })).toEqual([
+      expect.stringMatching(new RegExp(`^${name} is not a variable of this server`)),
+    ]);
   });
 
   it('ignores variables of other programs', () => {
@@ -196,7 +200,7 @@ describe('readConfig', () => {
       NODE_NAME: 'worker-1',
       API_KEY: 'x',
     };
-    expect(readConfig({ ...DEV, ...rest }).devMode).toBe(true);
+    expect(configWarnings({ ...DEV, ...rest })).toEqual([]);
   });
 
   it('rejects variables of features that this version does not support', () => {
@@ -213,6 +217,61 @@ describe('readConfig', () => {
   it('checks variables that depend on each other', () => {
     expect(startErrorOf({ ...DEV, RAFT_HEARTBEAT_MS: '500' })).toMatch(/^RAFT_ELECTION_TIMEOUT_MS must be/);
     expect(startErrorOf({ ...DEV, HTTP_PORT: '9090' })).toMatch(/^ADMIN_PORT must differ/);
+  });
+});
+
+describe('values as people type them', () => {
+  const CLEAN = {
+    DEV_MODE: 'true',
+    DATA_DIR: join(homedir(), 'no-such-node'),
+    HTTP_PORT: '8081',
+    REGION: 'eu',
+    LOG_LEVEL: 'warn',
+    CAP_KEY_ACTIVE: GUIDE_KEY,
+    CORS_ORIGINS: 'https://a.example,https://b.example',
+    MEMORY_LIMIT_BYTES: '1073741824',
+    HISTORY_RETENTION_SECONDS: '259200',
+    RAFT_ELECTION_TIMEOUT_MS: '2000',
+    NATS_URL: '',
+  };
+
+  it.each(['%s\r', ' %s ', '"%s"', "'%s'\r"])('are the same in the form %j', (form) => {
+    const typed = Object.entries(CLEAN).map(([name, value]) => [name, form.replace('%s', value)] as const);
+    expect(readConfig(Object.fromEntries(typed))).toEqual(readConfig(CLEAN));
+  });
+
+  it.each([
+    ['DEV_MODE', '1'],
+    ['DEV_MODE', 'TRUE'],
+    ['DATA_DIR', '~/no-such-node'],
+    ['LOG_LEVEL', 'WARN'],
+    ['CORS_ORIGINS', 'https://a.example/, https://B.example,'],
+    ['MEMORY_LIMIT_BYTES', '1GiB'],
+    ['HISTORY_RETENTION_SECONDS', '3d'],
+    ['RAFT_ELECTION_TIMEOUT_MS', '2s'],
+  ])('include %s=%s', (name, value) => {
+    expect(readConfig({ ...CLEAN, [name]: value })).toEqual(readConfig(CLEAN));
+  });
+
+  it('keep the secret of a cluster as it is, with a warning', () => {
+    const environment = { ...DEV, CLUSTER_SECRET: `"${'x'.repeat(32)}"` };
+    expect(readConfig(environment).clusterSecret).toBe(environment.CLUSTER_SECRET);
+    expect(configWarnings(environment)).toEqual([expect.stringMatching(/^CLUSTER_SECRET has quotes/)]);
+  });
+
+  it('find a node that an earlier release created in a folder with a CR', () => {
+    const meant = join(mkdtempSync(join(tmpdir(), 'agentstate-')), 'data');
+    const environment = { ...DEV, DATA_DIR: `${meant}\r` };
+    const createNode = (folder: string) => {
+      mkdirSync(folder);
+      writeFileSync(join(folder, 'node.json'), '');
+    };
+    expect(readConfig(environment).dataDir).toBe(meant);
+    createNode(`${meant}\r`);
+    expect(readConfig(environment).dataDir).toBe(`${meant}\r`);
+    expect(configWarnings(environment)).toEqual([expect.stringContaining('rename the folder')]);
+    createNode(meant);
+    expect(startErrorOf(environment)).toContain('is ambiguous');
   });
 });
 

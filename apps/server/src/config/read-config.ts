@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { LIMITS } from '#contracts';
 import { isLoopback } from '../http/local-requests';
 import { SERVER_LIMITS } from '../http/server-limits';
@@ -6,16 +5,9 @@ import type { CapabilityKey, ServerConfig, TlsFiles } from './server-config';
 import { StartError } from './start-error';
 import { availableBytes } from './memory-budget';
 import { natsConfig } from './nats-config';
-import { refuseUnknownVariables } from './unknown-variables';
-import {
-  FILE_VARIABLES,
-  MAX_HOME_GROUPS,
-  SECRET_VARIABLES,
-  VARIABLES,
-  type Read,
-  type ValueOf,
-  type VariableName,
-} from './variables';
+import { dataDirOf } from './data-dir';
+import { filePathOf, reader } from './read-variable';
+import { MAX_HOME_GROUPS, VARIABLES, type Read } from './variables';
 
 const KEY_VARIABLES = ['CAP_KEY_ACTIVE_ID', 'CAP_KEY_ACTIVE', 'CAP_KEY_NEXT_ID', 'CAP_KEY_NEXT'] as const;
 
@@ -24,7 +16,6 @@ const KEY_VARIABLES = ['CAP_KEY_ACTIVE_ID', 'CAP_KEY_ACTIVE', 'CAP_KEY_NEXT_ID',
  * write them that way. Throws a {@link StartError} that names the variable, its format and an example.
  */
 export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
-  refuseUnknownVariables(environment);
   const read = reader(environment);
   const devMode = read('DEV_MODE') ?? false;
   const nodeId = read('NODE_ID') ?? 'node-1';
@@ -33,7 +24,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
   const self = clusterNodes.find(({ name }) => name === nodeId);
   const shards = read('SHARDS') ?? 1;
   const config: ServerConfig = {
-    dataDir: read('DATA_DIR') ?? './data',
+    dataDir: dataDirOf(environment),
     region: read('REGION') ?? self?.region ?? 'local',
     nodeId,
     devMode,
@@ -84,8 +75,11 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     walRetentionBytes: read('WAL_RETENTION_BYTES') ?? 1_073_741_824,
     snapshotIntervalSeconds: read('SNAPSHOT_INTERVAL') ?? 86_400,
     snapshotKeep: read('SNAPSHOT_KEEP') ?? 7,
+    requestedSnapshotKeep: read('SNAPSHOT_KEEP') ?? 0,
     backupTargets: backupTargets(read),
     backupIntervalSeconds: read('BACKUP_INTERVAL') ?? 60,
+    backupTimeoutSeconds: read('BACKUP_TIMEOUT') ?? 60,
+    backupPathStyle: read('BACKUP_PATH_STYLE'),
     backupRetentionSeconds: read('BACKUP_RETENTION_SECONDS') ?? 2_592_000,
     raftHeartbeatMs: read('RAFT_HEARTBEAT_MS') ?? 100,
     raftElectionTimeoutMs: read('RAFT_ELECTION_TIMEOUT_MS') ?? 1_000,
@@ -102,7 +96,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
 
 /** Paths of the files that signing keys are read from; empty if all keys are set directly. */
 export function capabilityKeyFiles(environment: NodeJS.ProcessEnv): readonly string[] {
-  return KEY_VARIABLES.flatMap((name) => environment[`${name}_FILE`] || []);
+  return KEY_VARIABLES.flatMap((name) => filePathOf(environment, name) ?? []);
 }
 
 /** Reads only the signing keys. Throws like {@link readConfig}, and also if there is no key or issuer. */
@@ -142,36 +136,6 @@ function defaultQuota(read: Read): ServerConfig['defaultQuota'] {
     streams: read('QUOTA_STREAMS'),
   };
   return Object.values(quota).some((limit) => limit !== undefined) ? quota : undefined;
-}
-
-function reader(environment: NodeJS.ProcessEnv): Read {
-  return <Name extends VariableName>(name: Name) => {
-    const text = textOf(environment, name);
-    if (text === undefined || text === '') return undefined;
-    const variable = VARIABLES[name];
-    const value = variable.parse(text) as ValueOf<Name> | undefined;
-    if (value === undefined) {
-      const shown = SECRET_VARIABLES.includes(name) ? 'its value' : JSON.stringify(text.slice(0, 80));
-      throw new StartError(
-        `${name} must be ${variable.form}, not ${shown}. Example: ${name}=${variable.example}`,
-      );
-    }
-    return value;
-  };
-}
-
-function textOf(environment: NodeJS.ProcessEnv, name: VariableName): string | undefined {
-  const filePath = FILE_VARIABLES.includes(name) ? environment[`${name}_FILE`] : undefined;
-  if (!filePath) return environment[name];
-  if (environment[name]) throw new StartError(`${name} and ${name}_FILE are both set. Set only one of them.`);
-  try {
-    return readFileSync(filePath, 'utf8').trim();
-  } catch (error) {
-    const example = `${name}_FILE=/run/secrets/${name.toLowerCase()}`;
-    throw new StartError(`${name}_FILE must be the path of a readable file. Example: ${example}`, {
-      cause: error,
-    });
-  }
 }
 
 function tokenSigners(

@@ -111,11 +111,17 @@ export interface ServerConfig {
   readonly walRetentionBytes: number;
   /** Seconds between two scheduled snapshots; 0 disables them. */
   readonly snapshotIntervalSeconds: number;
-  /** Number of scheduled snapshots to keep, and of requested ones; 0 keeps all while the disk has space. */
+  /** Number of scheduled snapshots to keep; 0 keeps all while the disk has space. */
   readonly snapshotKeep: number;
+  /** Number of requested snapshots to keep; 0 keeps all. */
+  readonly requestedSnapshotKeep: number;
   /** Where each region's backups are stored; empty if there are none. */
   readonly backupTargets: ReadonlyMap<string, Location>;
   readonly backupIntervalSeconds: number;
+  /** Time for one request to S3, including its body and its retries. */
+  readonly backupTimeoutSeconds: number;
+  /** Whether URLs of S3 have the bucket in their path. `undefined`: only with a custom endpoint. */
+  readonly backupPathStyle: boolean | undefined;
   /** Time for which every moment can be restored; 0 keeps all backups. */
   readonly backupRetentionSeconds: number;
   readonly raftHeartbeatMs: number;

@@ -1,9 +1,8 @@
-import { StartError } from './start-error';
 import { FILE_VARIABLES, VARIABLES } from './variables';
 
 /**
- * Prefixes that only this server uses. An unknown variable with one of them is a mistake, however little it resembles
- * a known name. Prefixes that other programs share are left out: `HTTP_` (`HTTP_PROXY`), `NODE_` (`NODE_ENV`) and
+ * Prefixes of this server's variables. An unknown variable with one of them may be a mistake, however little it
+ * resembles a known name. Prefixes that many programs share are left out: `HTTP_` (`HTTP_PROXY`), `NODE_` (`NODE_ENV`) and
  * `ADMIN_`.
  */
 const OWN_PREFIXES = [
@@ -46,18 +45,20 @@ const KNOWN: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Rejects unknown variables that are meant for this server. Other programs share the environment, so only names with
- * one of the server's prefixes, or within one typo of a known name, are rejected.
+ * Returns a warning for each unknown variable that may be meant for this server: names with one of its prefixes, or
+ * within one typo of a known name. None stops the start, because other programs share the environment.
  */
-export function refuseUnknownVariables(environment: NodeJS.ProcessEnv): void {
-  for (const name of Object.keys(environment).sort()) {
-    if (KNOWN.has(name)) continue;
-    const intended = closest(name);
-    const hasOwnPrefix = OWN_PREFIXES.some((prefix) => name.startsWith(prefix)) && !SERVICE_LINK.test(name);
-    if (!hasOwnPrefix && intended === undefined) continue;
-    const hint = intended === undefined ? ' Unset it.' : ` Did you mean ${intended} (${describe(intended)})?`;
-    throw new StartError(`${name} is not a variable of this server.${hint}`);
-  }
+export function unknownVariables(environment: NodeJS.ProcessEnv): readonly string[] {
+  return Object.keys(environment)
+    .sort()
+    .flatMap((name) => {
+      if (KNOWN.has(name)) return [];
+      const intended = closest(name);
+      const hasOwnPrefix = OWN_PREFIXES.some((prefix) => name.startsWith(prefix)) && !SERVICE_LINK.test(name);
+      if (!hasOwnPrefix && intended === undefined) return [];
+      const hint = intended === undefined ? '' : ` Did you mean ${intended} (${describe(intended)})?`;
+      return `${name} is not a variable of this server and is ignored.${hint}`;
+    });
 }
 
 function describe(name: string): string {

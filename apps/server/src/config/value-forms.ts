@@ -1,6 +1,13 @@
+import { homedir } from 'node:os';
 import { parseLocation, type Location } from '#backup';
 import { parseEntryName, type EntryName, type BalancerMode } from '#replication';
-import { NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import {
+  NAMESPACE_PATTERN,
+  RESERVED_NAMESPACE_PREFIX,
+  parseBytes,
+  parseDurationMs,
+  parseSwitch,
+} from '#contracts';
 import { type Issuer, parseIssuers } from '#tokens';
 import { StartError } from './start-error';
 import type { ClusterNode, HostAndPort, LogLevel } from './server-config';
@@ -13,23 +20,57 @@ export interface ValueForm<Value> {
   readonly form: string;
   readonly example: string;
   readonly parse: (text: string) => Value | undefined;
+  /** Quotes and spaces may be part of the value, so `parse` gets them too. */
+  readonly isVerbatim?: true;
 }
 
 const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$/;
 const HOST_PATTERN =
   /^(?:[A-Za-z0-9_](?:[A-Za-z0-9._-]{0,251}[A-Za-z0-9])?\.?|\[[0-9A-Fa-f:.]+\]|[0-9A-Fa-f:.]*:[0-9A-Fa-f:.]*)$/;
-const LOG_LEVELS: readonly string[] = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'];
 
 /** An integer written in digits only, within inclusive bounds. */
 export function wholeNumber(low: number, high: number, example: number): ValueForm<number> {
   return {
     form: `a whole number from ${low} to ${high}`,
     example: String(example),
-    parse: (text) => {
-      if (!/^\d{1,16}$/.test(text)) return undefined;
-      const value = Number(text);
-      return value >= low && value <= high ? value : undefined;
-    },
+    parse: (text) => within(low, high, /^\d{1,16}$/.test(text) ? Number(text) : undefined),
+  };
+}
+
+/** A number of bytes, within inclusive bounds. */
+export function size(low: number, high: number, example: string): ValueForm<number> {
+  return {
+    form: `a size from ${low} to ${high} bytes, as a whole number or with a unit such as MiB or GB`,
+    example,
+    parse: (text) => within(low, high, parseBytes(text)),
+  };
+}
+
+/** A whole number of `unit`, within inclusive bounds. */
+export function duration(
+  unit: 'seconds' | 'milliseconds',
+  low: number,
+  high: number,
+  example: string,
+): ValueForm<number> {
+  const unitMs = unit === 'seconds' ? 1_000 : 1;
+  return {
+    form: `a duration from ${low} to ${high} ${unit}, as a whole number or with a unit (ms, s, m, h, d)`,
+    example,
+    parse: (text) => within(low, high, (parseDurationMs(text, unitMs) ?? NaN) / unitMs),
+  };
+}
+
+function within(low: number, high: number, value: number | undefined): number | undefined {
+  return value !== undefined && Number.isInteger(value) && value >= low && value <= high ? value : undefined;
+}
+
+/** One of some lowercase words, typed in any case. */
+export function oneOf<Word extends string>(words: readonly Word[], example: Word): ValueForm<Word> {
+  return {
+    form: `one of ${words.join(', ')}`,
+    example,
+    parse: (text) => words.find((word) => word === text.toLowerCase()),
   };
 }
 
@@ -49,7 +90,7 @@ export const issuers: ValueForm<readonly Issuer[]> = {
 export const flag: ValueForm<boolean> = {
   form: 'true or false',
   example: 'true',
-  parse: (text) => (text === 'true' ? true : text === 'false' ? false : undefined),
+  parse: parseSwitch,
 };
 
 export function name(what: string, example: string): ValueForm<string> {
@@ -70,8 +111,13 @@ export const namespace: ValueForm<string> = {
 export const path: ValueForm<string> = {
   form: 'a path',
   example: '/var/lib/agentstate',
-  parse: (text) => (text.includes('\0') ? undefined : text),
+  parse: (text) => (text.includes('\0') ? undefined : withHome(text)),
 };
+
+/** Expands a leading `~`, which shells do, but environment files and service managers don't. */
+export function withHome(text: string): string {
+  return text.replace(/^~(?=\/|$)/, () => homedir());
+}
 
 export const host: ValueForm<string> = {
   form: 'a host name or address, without a port',
@@ -79,17 +125,12 @@ export const host: ValueForm<string> = {
   parse: (text) => (HOST_PATTERN.test(text) ? text : undefined),
 };
 
-export const logLevel: ValueForm<LogLevel> = {
-  form: `one of ${LOG_LEVELS.join(', ')}`,
-  example: 'info',
-  parse: (text) => (LOG_LEVELS.includes(text) ? (text as LogLevel) : undefined),
-};
+export const logLevel = oneOf<LogLevel>(
+  ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'],
+  'info',
+);
 
-export const balancerMode: ValueForm<BalancerMode> = {
-  form: 'one of all, leaders, off',
-  example: 'leaders',
-  parse: (text) => (['all', 'leaders', 'off'] as const).find((mode) => mode === text),
-};
+export const balancerMode = oneOf<BalancerMode>(['all', 'leaders', 'off'], 'leaders');
 
 /** Standard or URL-safe base64 of at least 32 bytes. */
 export const signingKey: ValueForm<Buffer> = {
@@ -102,7 +143,9 @@ export const signingKey: ValueForm<Buffer> = {
   },
 };
 
+/** Verbatim, because nodes of every release must derive the same keys from one setting. */
 export const secret: ValueForm<string> = {
+  isVerbatim: true,
   form: 'a random secret of 32 to 1024 bytes, the same on every node',
   example: 'the output of: openssl rand -hex 32',
   parse: (text) => {
@@ -121,9 +164,10 @@ export function claim(what: string, example: string): ValueForm<string> {
 
 export function natsText(what: string): ValueForm<string> {
   return {
+    isVerbatim: true,
     form: `${what} of the NATS server, 1 to 1024 characters`,
     example: 'agentstate',
-    parse: (text) => (text.length <= 1_024 ? text : undefined),
+    parse: (text) => (text.length <= 1_024 ? text.replace(/\r$/, '') : undefined),
   };
 }
 
@@ -132,6 +176,16 @@ export const nkeySeed: ValueForm<string> = {
   form: 'the seed of a NATS user, beginning with SU',
   example: 'the output of: nk -gen user',
   parse: (text) => (/^SU[A-Z2-7]{56}$/.test(text) ? text : undefined),
+};
+
+/** The content of a `.creds` file: the JWT of a NATS user, followed by its seed. */
+export const natsCreds: ValueForm<string> = {
+  form: 'the content of a .creds file, with the JWT and the seed of a NATS user',
+  example: 'the output of: nsc generate creds',
+  parse: (text) =>
+    /BEGIN NATS USER JWT-+\s+\S+\s+-[^]*BEGIN USER NKEY SEED-+\s+SU[A-Z2-7]{56}\s+-/.test(text)
+      ? text
+      : undefined,
 };
 
 export function url(protocols: readonly string[], example: string): ValueForm<string> {
@@ -146,7 +200,7 @@ export const advertisedUrl: ValueForm<string> = {
   form: 'an http or https URL without a path, or "off"',
   example: 'https://node-1.example.com:8080',
   parse: (text) => {
-    if (text === 'off') return '';
+    if (text.toLowerCase() === 'off') return '';
     return /^https?:\/\/[^/@?#]+\/?$/.test(text) && URL.canParse(text) ? new URL(text).origin : undefined;
   },
 };
@@ -158,7 +212,9 @@ export const corsOrigin: ValueForm<string> = {
     if (text === '*') return text;
     if (!URL.canParse(text)) return undefined;
     const { protocol, origin } = new URL(text);
-    return (protocol === 'http:' || protocol === 'https:') && origin === text ? text : undefined;
+    return (protocol === 'http:' || protocol === 'https:') && origin === text.replace(/\/$/, '').toLowerCase()
+      ? origin
+      : undefined;
   },
 };
 
@@ -185,7 +241,7 @@ export const backupTarget: ValueForm<{ readonly region: string; readonly locatio
   example: 'us-west-2=s3://agentstate-backups/production',
   parse: (text) => {
     const [, region = '', place = ''] = /^([^=]+)=(.+)$/.exec(text) ?? [];
-    const location = NAME_PATTERN.test(region) ? parseLocation(place) : undefined;
+    const location = NAME_PATTERN.test(region) ? parseLocation(withHome(place)) : undefined;
     return location && { region, location };
   },
 };
@@ -196,13 +252,16 @@ export const entryName: ValueForm<EntryName> = {
   parse: parseEntryName,
 };
 
-/** A comma-separated list with at least one item; whitespace around items is ignored. */
+/** A comma-separated list with at least one item; whitespace around items and a final comma are ignored. */
 export function list<Item>(item: ValueForm<Item>): ValueForm<readonly Item[]> {
   return {
     form: `a comma-separated list, each ${item.form}`,
     example: item.example,
     parse: (text) => {
-      const items = text.split(',').map((part) => item.parse(part.trim()));
+      const items = text
+        .replace(/,$/, '')
+        .split(',')
+        .map((part) => item.parse(part.trim()));
       return items.some((parsed) => parsed === undefined) ? undefined : (items as Item[]);
     },
   };
