@@ -1,4 +1,8 @@
 import { createHmac, randomUUID, sign } from 'node:crypto';
+import {
+  discoverOAuthProtectedResourceMetadata,
+  extractWWWAuthenticateParams,
+} from '@modelcontextprotocol/client';
 import { Client, deriveToken } from '#client';
 import { agentstate } from './launcher/agentstate';
 import { AUDIENCE, IdentityProvider, providerKey } from './launcher/identity-provider';
@@ -60,6 +64,31 @@ function forged(header: object, claims: object = {}, signatureOf = signer()): st
   const text = `${encode({ alg: 'RS256', kid: KEY.kid, ...header })}.${encode({ ...valid, ...claims })}`;
   return `${text}.${signatureOf(text).toString('base64url')}`;
 }
+
+test('subjects with other characters get namespaces of their own', async () => {
+  await start();
+  const token = forged({}, { sub: 'auth0|7' });
+  expect([await put(token, 'home-auth0~7C7:'), await put(token, 'home-auth0~7C7')]).toEqual([
+    'ok',
+    'namespace_denied',
+  ]);
+});
+
+test('an MCP client discovers the provider, also behind a gateway', async () => {
+  await start();
+  const refused = await fetch(`${node.url}/mcp?ns=home-alice`, { method: 'POST' });
+  expect(refused.status).toBe(401);
+  const { resourceMetadataUrl } = extractWWWAuthenticateParams(refused);
+  const expected = { resource: `${node.url}/mcp`, authorization_servers: [provider.url] };
+  expect(await (await fetch(resourceMetadataUrl!)).json()).toMatchObject(expected);
+  expect(await discoverOAuthProtectedResourceMetadata(`${node.url}/mcp?ns=home-alice`)).toMatchObject(
+    expected,
+  );
+  const headers = { 'x-forwarded-proto': 'https', 'x-forwarded-host': 'state.example.com' };
+  expect(await (await fetch(resourceMetadataUrl!, { headers })).json()).toMatchObject({
+    resource: 'https://state.example.com/mcp',
+  });
+});
 
 test('rejects algorithm confusion, a wrong audience and other forgeries', async () => {
   await start();

@@ -5,10 +5,11 @@ import { registerOpenApi } from './api/openapi';
 import { RequestValidationPipe } from './api/validation';
 import { AppModule, type EngineModule } from './app.module';
 import { Authorizer } from './auth';
-import { type ServerConfig, readConfig } from './config';
+import { type ServerConfig, configWarnings, readConfig } from './config';
 import { Edge } from './edge';
 import { consoleFiles, consoleUrl } from './http/console-files';
 import { ProblemFilter } from './http/errors';
+import { serveResourceMetadata } from './http/resource-metadata';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { ENGINE, ReplicationModule } from './replication';
 import { startErrorOf } from './storage';
@@ -42,6 +43,7 @@ export async function serve(
   const edge = new Edge(config, logger, shards);
   // Scripts wait for the lines about the start, so only the first shard logs them.
   const startLog = shards.own === 0 ? logger : undefined;
+  for (const warning of configWarnings(environment)) startLog?.warn(warning);
   try {
     // Listening comes before opening the data, so a port conflict fails early and probes respond during a long start.
     const { httpPort, adminPort } = await edge.listen();
@@ -96,6 +98,7 @@ async function createApplication(
   nest.useGlobalPipes(new RequestValidationPipe());
   registerOpenApi(nest);
   void servers.fastify.register(consoleFiles);
+  serveResourceMetadata(servers.fastify, edge.config.oidcIssuers);
   await nest.init();
   await servers.fastify.ready();
   return nest;
