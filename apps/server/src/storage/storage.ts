@@ -34,6 +34,8 @@ import type { Shards } from '../shards/shards';
 export interface NodeData {
   readonly log: Log;
   readonly stores: RocksStateStores;
+  /** Temporary states, in which named snapshots are rewritten. */
+  readonly scratch: RocksStateStores;
   readonly snapshots: Archive;
 }
 
@@ -99,11 +101,9 @@ export class Storage {
     };
     const { blockCacheBytes, writeBufferBytes } = memoryBudget(config.memoryLimitBytes);
     const shares = Math.max(DEFAULT_STATE_MEMORY.shares, groupsPerShard(identity, config));
-    const stores = new RocksStateStores({
-      folder: join(config.dataDir, 'groups'),
-      memory: { cacheBytes: blockCacheBytes, writeBufferBytes, shares },
-      onCorruption,
-    });
+    const memory = { cacheBytes: blockCacheBytes, writeBufferBytes, shares };
+    const stores = new RocksStateStores({ folder: join(config.dataDir, 'groups'), memory, onCorruption });
+    const scratch = new RocksStateStores({ folder: join(config.dataDir, 'groups', 'scratch'), memory });
     this.log = await openLog({
       dir: join(config.dataDir, 'wal'),
       segmentBytes: config.walSegmentBytes,
@@ -121,7 +121,7 @@ export class Storage {
     shards.handle({
       deleteSnapshots: (ids) => snapshots.retain(({ snapshotId }) => !ids.includes(snapshotId)),
     });
-    return { log: this.log, stores, snapshots };
+    return { log: this.log, stores, scratch, snapshots };
   }
 
   /**
