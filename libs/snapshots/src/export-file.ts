@@ -6,7 +6,7 @@ import { decodeManifest, encodeManifest } from './manifest';
 import { completed, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
 
 /** Version of the frame of an exported snapshot; its parts have their own version. */
-export const EXPORT_FORMAT_VERSION = 1;
+export const EXPORT_FORMAT_VERSION = 2;
 const MAGIC = Uint8Array.from([0x41, 0x53, 0x45, 0x58, 0x50, 0x4f, 0x52, 0x54]);
 const HEAD_BYTES = 16;
 const COPY_BYTES = 1024 * 1024;

@@ -5,7 +5,7 @@ import { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 import { expectDistinct, expectRecord } from './record-rules';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
-export const MANIFEST_FORMAT_VERSION = 1;
+export const MANIFEST_FORMAT_VERSION = 2;
 export const MANIFEST_NAME = 'MANIFEST';
 const HEAD = /^agentstate-snapshots (\d+) ([0-9a-f]{8})\n/;
 
@@ -25,7 +25,7 @@ export function decodeManifest(bytes: Uint8Array, path: string): readonly Snapsh
   const head = HEAD.exec(Buffer.from(bytes.subarray(0, lineEnd)).toString('latin1'));
   if (head === null) throw new SnapshotCorruption(path, 'invalid first line of the manifest');
   const version = Number(head[1]);
-  if (version !== MANIFEST_FORMAT_VERSION) {
+  if (version < 1 || version > MANIFEST_FORMAT_VERSION) {
     throw new SnapshotFormatUnsupported(path, version, MANIFEST_FORMAT_VERSION);
   }
   const body = bytes.subarray(lineEnd);
