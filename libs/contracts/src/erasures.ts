@@ -1,5 +1,5 @@
 import type { Provenance, Tags } from './changes';
-import type { MemberId } from './identifiers';
+import type { GroupId, MemberId } from './identifiers';
 import type { IdRange, WhereCondition } from './conditions';
 
 /** The conditions of a query. */
@@ -18,6 +18,29 @@ export interface ErasureStepCommand {
   readonly id: number;
   readonly limit: number;
   readonly limitBytes: number;
+  /** From command level 6 on. */
+  readonly report?: ErasureReport | undefined;
+}
+
+/** Results of the nodes that the leader records in an erasure. */
+export interface ErasureReport {
+  /** The nodes that must rewrite their named snapshots. A step with this field removes no rows. */
+  readonly snapshots?: readonly NodeConfirmation[] | undefined;
+  /** Replaces the recorded list. */
+  readonly givenUp: readonly GivenUp[];
+}
+
+/** Restore points of a group that were lost because data had to leave its files. */
+export interface GivenUp {
+  /**
+   * `roll_forward`: the moments between two named snapshots. `backup`: the last moments before the log was cut, which a
+   * failing target did not accept. `snapshot`: a corrupt part, which could not be rewritten.
+   */
+  readonly kind: 'roll_forward' | 'backup' | 'snapshot';
+  readonly group: GroupId;
+  readonly fromMs?: number | undefined;
+  readonly toMs: number;
+  readonly snapshotId?: string | undefined;
 }
 
 /** A node, and the time at which it confirmed that its files are free of the erased data. */
@@ -52,4 +75,5 @@ export interface ErasureStatus {
   readonly objects: number;
   readonly versions: number;
   readonly nodes: readonly NodeConfirmation[];
+  readonly givenUp?: readonly GivenUp[] | undefined;
 }

@@ -9,6 +9,7 @@ export { cannotBegin, hasEnded } from './cluster/groups-in-use';
 export { Node } from './node/node';
 export { parseEntryName, withoutSkipped, type EntryName } from './replica/entry-name';
 export type { NodeObserver, NodeOptions, NodeTuning } from './node/node-options';
+export type { BackupPort } from './backup/backup-port';
 export type { SnapshotPolicy } from './backup/node-snapshots';
 export type { ReplicaStatus } from './node/node-status';
 export {

@@ -3,6 +3,7 @@ import type { RaftConfig } from '#raft';
 import type { Digest } from '#state-machine';
 import type { WatchLimits, WatchObserver } from '#watch';
 import type { SnapshotArchive } from '../backup/archive';
+import type { BackupPort } from '../backup/backup-port';
 import type { SnapshotPolicy } from '../backup/node-snapshots';
 import type { SnapshotPrefix } from '../backup/snapshot-operations';
 import type { Introductions } from '../cluster/formation';
@@ -25,6 +26,8 @@ export interface NodeOptions {
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
   readonly stores: StateStores;
+  /** Temporary states, in which named snapshots are rewritten. */
+  readonly scratch?: StateStores;
   readonly network: Network;
   /** Sends requests to addresses outside of the peer links; absent on a single node. */
   readonly introductions: Introductions | undefined;
@@ -38,6 +41,7 @@ export interface NodeOptions {
    * none is left.
    */
   readonly forgetBackups?: ((group: GroupId, before: LogIndex) => Promise<boolean>) | undefined;
+  readonly backups?: BackupPort | undefined;
   /** The address of this node for the others; the cluster is updated when it changes. */
   readonly address: NodeAddress;
   /** Peer addresses by node name from this node's configuration. They override the addresses in the documents. */
@@ -91,6 +95,8 @@ export interface NodeObserver {
   clockOff?(offsetMs: number): void;
   /** Replicas that should be equal differ; operators must be alerted. */
   statesDiffer?(what: string): void;
+  /** A named snapshot was deleted or rewritten, or restore points were given up. */
+  restorePointsChanged?(what: string, fields: object): void;
   /** An error that the node tolerates. */
   warning(what: string, error: Error): void;
 }

@@ -511,6 +511,7 @@ export class Node {
     if (this.isReleased || this.driver.get(replica.group) !== replica) return;
     // A state that is being installed would outlive the replica.
     if (this.building.has(replica.group)) return;
+    if (this.options.backups?.saveLog(replica.group, replica.applied) === 'waiting') return;
     this.host.destroy(replica).catch((error: unknown) => this.options.onFatal(error as Error));
   }
 
