@@ -50,7 +50,7 @@ export class Resharding implements OnApplicationBootstrap {
     try {
       // The log of a moved group starts with its copy, so older snapshots and backups can't be rolled forward past it.
       if (this.hasMovedGroups && (await snapshots.manifest()).snapshots.length > 0)
-        await snapshots.take('auto');
+        await snapshots.take('base');
     } finally {
       this.show(true, `${this.config.shards} running`);
     }

@@ -15,6 +15,8 @@ export interface SnapshotObserver {
   mismatch(what: string): void;
   /** Whether snapshots hold more of the log than its limit or the disk allows; called when that changes. */
   logHeld(isHeld: boolean): void;
+  /** A snapshot was deleted or rewritten. */
+  changed(what: string, fields: object): void;
   warning(what: string, error: Error): void;
 }
 
@@ -124,13 +126,15 @@ export class NamedSnapshots {
     for (const gathering of [...this.gathered.values()]) {
       if (gathering.expected.has(group)) this.fail(gathering, new Error(`group ${group} left this node`));
     }
-    if (!willReturn) await this.options.archive.retain((_, part) => part.group !== group);
-  }
-
-  /** Keeps the newest `count` of the snapshots that `isCounted` accepts, and deletes the others that it accepts. */
-  async keepNewest(count: number, isCounted: (record: SnapshotRecord) => boolean): Promise<void> {
-    const removed = new Set(this.records().filter(isCounted).slice(0, -count));
-    if (removed.size > 0) await this.options.archive.retain((record) => !removed.has(record));
+    if (willReturn) return;
+    const held = this.records().filter(({ parts }) => parts.some((part) => part.group === group));
+    await this.options.archive.retain((_, part) => part.group !== group);
+    const snapshotIds = held.map(({ snapshotId }) => snapshotId);
+    if (held.length > 0)
+      this.options.observer.changed('deleted the snapshot parts of a group that left this node', {
+        group,
+        snapshotIds,
+      });
   }
 
   /**

@@ -11,15 +11,14 @@ import { LogHold } from './log-hold';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PartExchange } from './part-exchange';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
+import { expiredSnapshots, type SnapshotRetention } from './snapshot-retention';
 import { SnapshotSchedule } from './snapshot-schedule';
 import { SnapshotService } from './snapshot-service';
 
 /** A node's settings for named snapshots. */
-export interface SnapshotPolicy {
+export interface SnapshotPolicy extends SnapshotRetention {
   /** Interval of scheduled snapshots; 0 disables them. */
   readonly intervalMs: number;
-  /** Number of scheduled snapshots to keep, and of requested ones; 0 keeps all. */
-  readonly keep: number;
   /** Size that the log may reach while snapshots need it, before a newer one is taken. */
   readonly logBytes: number;
 }
@@ -174,15 +173,22 @@ export class NodeSnapshots {
     void this.removeOld();
   }
 
-  /** Deletes the oldest snapshots of each kind; on a nearly full disk, all but the newest, before writes fail. */
   private async removeOld(): Promise<void> {
-    const { policy, observer, log } = this.options;
-    const isScheduled = ({ snapshotId }: SnapshotRecord): boolean => snapshotId.startsWith('auto-');
+    const { archive, policy, observer, log } = this.options;
+    const isDiskFull = log.space() === 'low';
+    const expired = expiredSnapshots(archive.records(), policy, isDiskFull).map(
+      ({ snapshotId }) => snapshotId,
+    );
+    if (expired.length === 0) return;
+    const reason = isDiskFull ? 'the disk is nearly full' : 'newer ones have reached SNAPSHOT_KEEP';
+    const deleted: string[] = [];
     try {
-      if (log.space() === 'low') await this.named.keepNewest(1, () => true);
-      if (policy.keep === 0) return;
-      await this.named.keepNewest(policy.keep, isScheduled);
-      await this.named.keepNewest(policy.keep, (record) => !isScheduled(record));
+      await archive.retain(({ snapshotId }) => {
+        if (expired.includes(snapshotId)) deleted.push(snapshotId);
+        return !expired.includes(snapshotId);
+      });
+      for (const snapshotId of new Set(deleted))
+        observer.changed(`deleted the snapshot ${snapshotId}: ${reason}`, { snapshotId });
     } catch (error) {
       observer.warning('old snapshots could not be deleted', error as Error);
     }

@@ -32,6 +32,9 @@ export interface DumpStream {
 /** Prefix of a snapshot's id: `snap` for requested ones, `auto` for those of the schedule. */
 export type SnapshotPrefix = 'snap' | 'auto';
 
+/** A `base` is taken outside of the schedule, when the log no longer continues the earlier snapshots. */
+export type SnapshotKind = SnapshotPrefix | 'base';
+
 /** Operators' requests about snapshots, available on every node. */
 export interface SnapshotOperations {
   /**
@@ -39,7 +42,7 @@ export interface SnapshotOperations {
    * contains the parts of groups that are only on other nodes. Rejects with `no_leader`, `overloaded`, `storage_full`,
    * `not_ready` (it failed) or `timeout` (it may still complete).
    */
-  take(prefix?: SnapshotPrefix): Promise<SnapshotRecord>;
+  take(kind?: SnapshotKind): Promise<SnapshotRecord>;
   /**
    * Trims this node's log as far as the snapshot contains it and RocksDB has persisted it. Resolves with the deleted
    * segments. Rejects with `not_found`, or with `conflict` if the snapshot belongs to another log.

@@ -21,9 +21,11 @@ import type {
   DumpStream,
   HeldGroup,
   NodeManifest,
+  SnapshotKind,
   SnapshotOperations,
   SnapshotPrefix,
 } from './snapshot-operations';
+import { snapshotIdOf } from './snapshot-retention';
 import { whileLeaderless } from '../replica/leader-patience';
 
 export interface SnapshotServiceOptions {
@@ -52,13 +54,13 @@ const READ_TIMEOUT_MS = 10_000;
 export class SnapshotService implements SnapshotOperations {
   constructor(private readonly options: SnapshotServiceOptions) {}
 
-  async take(prefix: SnapshotPrefix = 'snap'): Promise<SnapshotRecord> {
+  async take(kind: SnapshotKind = 'snap'): Promise<SnapshotRecord> {
     const { log, clock, driver, snapshots, exchange, newSnapshotId } = this.options;
     if (log.space() === 'low') {
       throw new StateError('storage_full', 'The disk is nearly full: there is no room for a snapshot.');
     }
     const groups = this.allGroups();
-    const snapshotId = newSnapshotId(prefix);
+    const snapshotId = snapshotIdOf(kind, newSnapshotId);
     const command: SnapshotCommand = { kind: 'snapshot', snapshotId, createdMs: clock.wallMs(), groups };
     const published = snapshots.published(snapshotId, TAKING_TIMEOUT_MS);
     // Awaited below. If naming the snapshot fails before that, this rejection must not stay unhandled.

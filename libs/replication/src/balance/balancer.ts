@@ -155,7 +155,7 @@ export class Balancer {
   /** A snapshot can't be rolled forward past a move to a group that it lacks, once that group's log is trimmed. */
   private async coverNewGroups(): Promise<void> {
     const { snapshots } = this.options;
-    if (this.hasAddedGroup && (await snapshots.manifest()).snapshots.length > 0) await snapshots.take('auto');
+    if (this.hasAddedGroup && (await snapshots.manifest()).snapshots.length > 0) await snapshots.take('base');
     this.hasAddedGroup = false;
   }
 

@@ -100,6 +100,7 @@ export function snapshotsOf(
       taken: (result, seconds) => observer.snapshotTaken?.(result, seconds),
       mismatch: (what) => observer.statesDiffer?.(what),
       logHeld: (isHeld) => observer.logHeld?.(isHeld),
+      changed: (what, fields) => observer.restorePointsChanged?.(what, fields),
       warning: (what, error) => observer.warning(what, error),
     },
   });

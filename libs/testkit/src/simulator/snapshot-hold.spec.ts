@@ -117,7 +117,7 @@ describe('the number of retained snapshots', () => {
 
   test('a single retained snapshot is always the newest', async () => {
     const host = new LoneNode(SEED, SEGMENT_BYTES, {
-      snapshotPolicy: { intervalMs: 0, keep: 1, logBytes: LARGE },
+      snapshotPolicy: { intervalMs: 0, keep: 1, keepRequested: 1, logBytes: LARGE },
     });
     const run = await booted(host);
     for (let count = 0; count < 3; count++) {
@@ -131,7 +131,7 @@ describe('the number of retained snapshots', () => {
   });
 
   test('scheduled snapshots do not replace requested ones', async () => {
-    const snapshotPolicy = { intervalMs: 0, keep: 1, logBytes: LARGE };
+    const snapshotPolicy = { intervalMs: 0, keep: 1, keepRequested: 1, logBytes: LARGE };
     const host = new LoneNode(SEED, SEGMENT_BYTES, { snapshotPolicy });
     const run = await booted(host);
     for (const prefix of ['snap', 'auto', 'auto', 'snap', 'auto'] as const) {

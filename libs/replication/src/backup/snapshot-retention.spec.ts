@@ -1,0 +1,33 @@
+import type { SnapshotRecord } from './archive';
+import { expiredSnapshots, type SnapshotRetention } from './snapshot-retention';
+
+function expired(ids: string, retention: SnapshotRetention, isDiskFull = false): string {
+  const records = ids
+    .split(' ')
+    .map((snapshotId, createdMs) => ({ snapshotId, createdMs }) as SnapshotRecord);
+  return expiredSnapshots(records, retention, isDiskFull)
+    .map(({ snapshotId }) => snapshotId)
+    .join(' ');
+}
+
+/** Goal: a node deletes only the snapshots that its settings name. */
+describe('the retention of snapshots', () => {
+  it('keeps requested ones unless they have a limit, also on a nearly full disk', () => {
+    const ids = 'snap-1 auto-2 snap-3 auto-4 snap-5';
+    expect(expired(ids, { keep: 1 })).toBe('auto-2');
+    expect(expired(ids, { keep: 1 }, true)).toBe('auto-2 auto-4');
+    expect(expired(ids, { keep: 2, keepRequested: 2 })).toBe('snap-1');
+    expect(expired(ids, { keep: 2, keepRequested: 2 }, true)).toBe('snap-1 auto-2 snap-3 auto-4');
+    expect(expired(ids, { keep: 0 })).toBe('');
+  });
+
+  it('lets bases displace only each other', () => {
+    expect(expired('auto-1 snap-2 auto-3-base auto-4-base auto-5-base', { keep: 2, keepRequested: 2 })).toBe(
+      'auto-3-base',
+    );
+  });
+
+  it('deletes a base together with the next scheduled one', () => {
+    expect(expired('auto-1-base auto-2 auto-3-base auto-4 auto-5', { keep: 2 })).toBe('auto-1-base auto-2');
+  });
+});
