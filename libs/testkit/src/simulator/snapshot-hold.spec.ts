@@ -90,7 +90,7 @@ describe('the number of retained snapshots', () => {
 
   test('older snapshots are deleted with their files and their log, also after a crash', async () => {
     const host = new LoneNode(SEED, SEGMENT_BYTES, {
-      snapshotPolicy: { intervalMs: 0, keep: KEEP, logBytes: LARGE },
+      snapshotPolicy: { intervalMs: 0, keep: KEEP, keepRequested: KEEP, logBytes: LARGE },
     });
     let run = await booted(host);
     const taken: SnapshotRecord[] = [];
@@ -147,15 +147,15 @@ describe('the number of retained snapshots', () => {
     for (let count = 0; count < 4; count++) await host.drive(take(run));
     expect(idsOf(run)).toHaveLength(4);
     await host.crash(true);
-    host.snapshotPolicy = { intervalMs: 0, keep: KEEP, logBytes: LARGE };
+    host.snapshotPolicy = { intervalMs: 0, keep: KEEP, keepRequested: KEEP, logBytes: LARGE };
     expect(idsOf(await booted(host))).toEqual(idsOf(run).slice(-KEEP));
   });
 
-  test('on a nearly full disk, only the newest snapshot is retained', async () => {
+  test('on a nearly full disk, only the newest scheduled snapshot is retained', async () => {
     const host = new LoneNode(SEED, SEGMENT_BYTES);
     const run = await booted(host);
     await host.drive(put(run, 20));
-    for (let count = 0; count < 4; count++) await host.drive(take(run));
+    for (let count = 0; count < 4; count++) await host.drive(run.node.engine.snapshots.take('auto'));
     const newest = idsOf(run).slice(-1);
     host.disk.capacityBytes = host.disk.usedBytes + LIMITS_OF_A_RUN.log.lowWaterBytes / 2;
     await until(host, 'the removal of the others', () => idsOf(run).length === 1);
