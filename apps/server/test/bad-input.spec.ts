@@ -252,7 +252,7 @@ describe('a request path', () => {
         body: 'x',
         headers: { 'content-type': 'text/plain' },
       });
-      expect([path, response.status, response.json().code]).toEqual([path, 404, 'not_found']);
+      expect([path, response.status, response.json().code]).toEqual([path, 404, 'unknown_route']);
     }
   });
 
@@ -280,7 +280,7 @@ describe('a request path', () => {
   it.each(['GET', 'POST', 'PUT', 'DELETE'])('under /admin that is unknown is 404: %s', async (method) => {
     for (const path of ['/admin/snapshot/x', '/admin/none', '/admin/']) {
       const response = await test.send(method, path);
-      expect([path, response.status, response.json().code]).toEqual([path, 404, 'not_found']);
+      expect([path, response.status, response.json().code]).toEqual([path, 404, 'unknown_route']);
     }
   });
 

@@ -83,9 +83,7 @@ describe('ADMIN_ON_API_PORT=false', () => {
       const port = test.server.adminPort;
       expect((await test.send('GET', '/metrics')).status).toBe(404);
       expect((await test.send('GET', '/metrics', { port })).status).toBe(200);
-      expect((await test.send('GET', '/admin/manifest')).json().detail).toBe(
-        'This path does not exist. Check the URL.',
-      );
+      expect((await test.send('GET', '/admin/manifest')).json().code).toBe('unknown_route');
       expect((await test.send('GET', '/admin/manifest', { port })).status).toBe(200);
     } finally {
       await test.server.stop();

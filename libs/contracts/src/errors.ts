@@ -15,6 +15,7 @@ export const ERROR_CODES = [
   'operation_denied',
   'producer_fenced',
   'not_found',
+  'unknown_route',
   'method_not_allowed',
   'unsupported_media_type',
   'fence_stale',

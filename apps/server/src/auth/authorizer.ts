@@ -193,7 +193,7 @@ export class Authorizer {
     if (ns.startsWith(RESERVED_NAMESPACE_PREFIX)) {
       throw new StateError(
         'namespace_denied',
-        `Namespaces that start with ${RESERVED_NAMESPACE_PREFIX} are reserved. Use another name.`,
+        `The operation ${operation} is denied on ${ns}, because namespaces that start with ${RESERVED_NAMESPACE_PREFIX} are reserved. Use another name.`,
       );
     }
     if (capability) this.checkCapability(capability, operation, ns);
@@ -228,11 +228,11 @@ export class Authorizer {
     throw ns === undefined || grants.some(hasNamespace)
       ? new StateError(
           'operation_denied',
-          `The token does not grant the operation ${operation}. Use a token whose ops claim or role contains it.`,
+          `The token does not grant the operation ${operation} on ${ns === undefined ? 'any namespace' : `the namespace ${ns}`}. Use a token whose ops claim or role contains it.`,
         )
       : new StateError(
           'namespace_denied',
-          'The token does not grant this namespace. Use a token whose ns claim or role covers it.',
+          `The token does not grant the namespace ${ns}, which the operation ${operation} needs. Use a token whose ns claim or role covers it.`,
         );
   }
 

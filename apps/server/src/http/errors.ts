@@ -24,11 +24,23 @@ export class MethodNotAllowed extends StateError {
   }
 }
 
+const UNKNOWN_ROUTE =
+  'No route has this path. Check the URL. If a gateway decodes %2F, use a tilde path such as /v1/~/agent~3A~2F~2Fdemo/objects.';
+
+/** The error for a path without a route. It differs from `not_found`, so that no client takes it for a missing object. */
+export function unknownRoute(): StateError {
+  return new StateError('unknown_route', UNKNOWN_ROUTE);
+}
+
 /** Renders an error. `requestId` lets an operator find the request in the log. */
 export function problemOf(error: StateError, requestId: string): Problem {
   const { status, title } = STATUS_TABLE[error.code];
   const { retry_after: retryAfter, ...members } = error.extras;
-  const headers: [string, string][] = [['content-type', PROBLEM_CONTENT_TYPE]];
+  const headers: [string, string][] = [
+    ['content-type', PROBLEM_CONTENT_TYPE],
+    // The response to a HEAD has no body with the code.
+    ['x-agentstate-error', error.code],
+  ];
   if (retryAfter !== undefined || RETRYABLE_STATUSES.has(status)) {
     headers.push(['retry-after', String(Math.max(1, Math.ceil(retryAfter ?? RETRY_AFTER_SECONDS_DEFAULT)))]);
   }
@@ -72,6 +84,7 @@ export const STATUS_TABLE: Readonly<Record<ErrorCode, { readonly status: number;
     operation_denied: { status: 403, title: 'The operation is denied' },
     producer_fenced: { status: 403, title: 'The producer was replaced' },
     not_found: { status: 404, title: 'Not found' },
+    unknown_route: { status: 404, title: 'The path does not exist' },
     method_not_allowed: { status: 405, title: 'The method is not allowed' },
     unsupported_media_type: { status: 415, title: 'The content type is not supported' },
     fence_stale: { status: 409, title: 'The fencing token is stale' },
@@ -107,7 +120,7 @@ export const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([429, 503]);
 /** Errors raised by Fastify itself, by status. Nest forwards them with no other reliable property. */
 const BY_STATUS: Readonly<Record<number, readonly [code: ErrorCode, detail: string]>> = {
   400: ['invalid_request', 'The request is malformed. Check its path, length and encoding.'],
-  404: ['not_found', 'This path does not exist. Check the URL.'],
+  404: ['unknown_route', UNKNOWN_ROUTE],
   413: ['payload_too_large', 'The body is too large. Send a smaller one.'],
   414: ['invalid_request', 'The path is too long. Use shorter ids.'],
   415: [

@@ -15,6 +15,7 @@ import { type RequestHookOptions, registerRequestHooks } from './request-hooks';
 import { HTTP_SERVER_OPTIONS, SERVER_LIMITS, limitServer } from './server-limits';
 import { respondWhileStarting } from './starting-responses';
 import { nativeStreamUrl } from './stream-urls';
+import { percentEncodedUrl } from './tilde-paths';
 import type { TlsMaterial } from './tls';
 
 type Handler = (message: IncomingMessage, response: ServerResponse) => void;
@@ -70,7 +71,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     clientErrorHandler,
     genReqId: requestIdOf,
     requestIdHeader: false,
-    rewriteUrl: ({ url = '' }) => nativeStreamUrl(url, config.streamsNamespace),
+    rewriteUrl: ({ url = '' }) => nativeStreamUrl(percentEncodedUrl(url), config.streamsNamespace),
     bodyLimit: config.maxBodyBytes,
     return503OnClosing: false,
     routerOptions: {

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { LIMITS, NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX, StateError } from '#contracts';
-import { invalidField } from './errors';
+import { LIMITS, NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import { invalidField, unknownRoute } from './errors';
 import { isWellFormed } from './json-text';
 
 /** Control characters (C0, DEL and C1), not allowed in ids and types. */
@@ -44,7 +44,7 @@ export function idError(id: unknown): string | undefined {
 /** Returns a required path segment. */
 export function pathParameter(params: unknown, name: 'ns' | 'id' | 'key' | 'node_id'): string {
   const value = (params as Record<string, string | undefined>)[name];
-  if (value === undefined) throw new StateError('not_found', 'This path does not exist. Check the URL.');
+  if (value === undefined) throw unknownRoute();
   return value;
 }
 

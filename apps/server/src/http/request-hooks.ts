@@ -8,7 +8,7 @@ import type { Authorizer, CapabilityOperation } from '../auth';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
 import type { ApiOperation } from '../metrics';
-import { MethodNotAllowed, invalidField } from './errors';
+import { MethodNotAllowed, invalidField, unknownRoute } from './errors';
 import { writableOf } from './http2';
 import { LocalRequests } from './local-requests';
 
@@ -86,7 +86,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
     const foreign = local?.refusal(request);
     if (foreign && !PROBES.test(request.routeOptions.url ?? '')) return done(foreign);
     if (!request.is404) return done();
-    done(wrongMethod(routes, request) ?? unknownPath());
+    done(wrongMethod(routes, request) ?? unknownRoute());
   });
 
   reportResponses(fastify, options.onResponse);
@@ -104,7 +104,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
       const isServedHere = isOnAdminPort(request.raw)
         ? isProbe || isOperator
         : !isOperator || config.adminOnApiPort;
-      if (!isServedHere) return done(unknownPath());
+      if (!isServedHere) return done(unknownRoute());
       if (!isProbe && !mayConnect(config, request)) return done(certificateMissing());
       if (capability === undefined) return done();
       try {
@@ -229,10 +229,6 @@ function wrongMethod(routes: RouteTable, request: FastifyRequest): MethodNotAllo
   return methods.length > 0 ? new MethodNotAllowed(methods) : undefined;
 }
 
-function unknownPath(): StateError {
-  return new StateError('not_found', 'This path does not exist. Check the URL.');
-}
-
 /** Methods of each resource, used to distinguish a wrong method from an unknown path. */
 class RouteTable {
   private readonly routes: { readonly methods: Set<string>; readonly segments: readonly string[] }[] = [];
@@ -266,9 +262,9 @@ const LOCALHOST = /^https?:\/\/(?:localhost|127\.0\.0\.1|\[::1\])(?::\d{1,5})?$/
 const PREFLIGHT_SECONDS = '600';
 const ALLOWED_METHODS = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 const ALLOWED_HEADERS =
-  'authorization, content-type, if-match, if-none-match, if-resource, if-fence, idempotency-key, last-event-id, x-request-id, x-actor, traceparent, stream-ttl, stream-expires-at, stream-closed, stream-seq, stream-forked-from, stream-fork-offset, stream-fork-sub-offset, producer-id, producer-epoch, producer-seq, mcp-protocol-version, mcp-session-id, mcp-method, mcp-name';
+  'authorization, content-type, if-match, if-none-match, if-resource, if-resource-encoded, if-fence, idempotency-key, last-event-id, x-request-id, x-actor, traceparent, stream-ttl, stream-expires-at, stream-closed, stream-seq, stream-forked-from, stream-fork-offset, stream-fork-sub-offset, producer-id, producer-epoch, producer-seq, mcp-protocol-version, mcp-session-id, mcp-method, mcp-name';
 const EXPOSED_HEADERS =
-  'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, X-AgentState-Leader, X-AgentState-Leader-Instance, X-AgentState-Instance, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
+  'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, X-AgentState-Leader, X-AgentState-Leader-Instance, X-AgentState-Instance, X-AgentState-Error, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
 
 /**
  * Implements CORS (Fetch standard) for the configured origins. Clients authenticate with bearer tokens, not cookies.

@@ -37,7 +37,7 @@ export class AdminController {
 
 function notSupported(): StateError {
   return new StateError(
-    'not_found',
-    'This version does not support this admin request. Check the path and the version.',
+    'unknown_route',
+    'This version has no admin request with this path. Check the path and the version.',
   );
 }
