@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import sys
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
@@ -84,6 +85,25 @@ class Background:
             return
         self._task.cancel()
         await asyncio.wait({self._task})
+
+
+async def within(seconds: float, work: Coroutine[Any, Any, Value]) -> Value:
+    """Like ``asyncio.wait_for``, which before Python 3.12 ignores a cancellation that coincides with the result."""
+    if sys.version_info >= (3, 11):
+        async with asyncio.timeout(seconds):
+            return await work
+    task = asyncio.ensure_future(work)
+    try:
+        done, _ = await asyncio.wait({task}, timeout=seconds)
+    finally:
+        if not task.done():
+            task.cancel()
+            await asyncio.wait({task})
+        if not task.cancelled():
+            task.exception()  # After a cancellation, the loop would log it as unhandled.
+    if not done and task.cancelled():
+        raise asyncio.TimeoutError
+    return task.result()
 
 
 def has_running_loop() -> bool:

@@ -6,26 +6,35 @@ A forked child inherits the parent's sockets, and its locks in whatever state th
 from __future__ import annotations
 
 import os
+import weakref
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
 Value = TypeVar("Value")
 
 _forks = 0
+_kept: weakref.WeakSet[object] = weakref.WeakSet()
+_inherited: list[object] = []
 
 
-def _count_fork() -> None:
+def _after_fork() -> None:
     global _forks
     _forks += 1
+    _inherited.extend(_kept)
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_count_fork)
+    os.register_at_fork(after_in_child=_after_fork)
 
 
 def current_process() -> tuple[int, int]:
     """Identifies this process. The id alone can be that of a dead ancestor, and servers in C fork without the hook."""
     return os.getpid(), _forks
+
+
+def keep_in_children(value: object) -> None:
+    """Prevents the garbage collector of a forked child from finalizing the value, which could wait for a held lock."""
+    _kept.add(value)
 
 
 class PerProcess(Generic[Value]):

@@ -8,6 +8,8 @@ import time
 from pathlib import Path
 from typing import Protocol
 
+from ._per_process import current_process
+
 
 class Checkpoint(Protocol):
     """Stores the position of a watch across restarts.
@@ -58,18 +60,19 @@ class CheckpointWriter:
         self._interval = interval
         self._saved_at = 0.0
         self._unsaved: int | None = None
+        self._process = current_process()
 
     def processed(self, position: int) -> None:
         """Records that all events up to the position are processed."""
         if self._checkpoint is None:
             return
-        self._unsaved = position
+        self._unsaved, self._process = position, current_process()
         if time.monotonic() - self._saved_at >= self._interval:
             self.flush()
 
     def flush(self) -> None:
-        """Saves the newest position if it is not saved yet."""
-        if self._checkpoint is None or self._unsaved is None:
+        """Saves the newest position if it is not saved yet. A forked child leaves its parent's position to the parent."""
+        if self._checkpoint is None or self._unsaved is None or self._process != current_process():
             return
         position, self._unsaved = self._unsaved, None
         self._checkpoint.save(position)

@@ -12,8 +12,10 @@ from types import TracebackType
 
 from . import _calls
 from ._async_transport import AsyncTransport
+from ._per_loop import Background, Signal, has_running_loop
+from ._per_process import current_process
 from ._transport import Transport
-from .errors import AgentStateError, ApiError, ConflictError, LeaseHeldError, LeaseLostError
+from .errors import AgentStateError, ApiError, ConfigurationError, ConflictError, LeaseHeldError, LeaseLostError
 from .models import ClaimRecord, LeaseRecord, StoredObject
 from .options import ClaimOptions, LeaseOptions
 
@@ -34,6 +36,19 @@ class _Held:
         self._next_renewal = requested + ttl_seconds / _RENEWALS_PER_TTL
         self.lost: AgentStateError | None = None
         self.is_released = False
+        self._process = current_process()
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this is the copy in a forked child. Only the parent renews and releases the lease."""
+        return self._process != current_process()
+
+    def refuse_wait_if_inherited(self) -> None:
+        """Raises in a forked child, where a wait for the loss would never end."""
+        if self.is_inherited:
+            raise ConfigurationError(
+                f"the lease {self.record.key} belongs to the parent process; wait for its loss there"
+            )
 
     def until_renewal(self) -> float:
         """Returns the seconds until the next renewal."""
@@ -88,17 +103,25 @@ class _LeaseView:
 
     @property
     def is_held(self) -> bool:
-        """Whether the lease is neither lost nor released."""
-        return self._held.lost is None and not self._held.is_released
+        """Whether the lease is neither lost nor released. ``False`` in a forked child: its parent holds the lease."""
+        self._keep_renewing()
+        return self._held.lost is None and not self._held.is_released and not self._held.is_inherited
 
     def raise_if_lost(self) -> None:
         """Raises the reason if the lease is lost. Call it before each step of other work that depends on the lease."""
+        self._keep_renewing()
         if self._held.lost is not None:
             raise self._held.lost
 
+    def _keep_renewing(self) -> None:
+        """Resumes renewals that have stopped. Those of a thread never do."""
+
 
 class Lease(_LeaseView):
-    """A held lease, renewed by a thread. Writes with ``lease=lease`` succeed only while it is held."""
+    """A held lease, renewed by a thread. Writes with ``lease=lease`` succeed only while it is held.
+
+    A forked child can write with its parent's lease, but neither renews nor releases it.
+    """
 
     def __init__(self, transport: Transport, ns: str, held: _Held, ttl_seconds: float) -> None:
         self._transport = transport
@@ -112,11 +135,12 @@ class Lease(_LeaseView):
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until the lease is lost. Returns ``False`` if the timeout, in seconds, ends first."""
+        self._held.refuse_wait_if_inherited()
         return self._lost.wait(timeout)
 
     def release(self) -> None:
         """Releases the lease, so that other clients can acquire it at once. Also succeeds if it was already lost."""
-        if self._held.is_released:
+        if self._held.is_released or self._held.is_inherited:
             return
         self._held.is_released = True
         self._released.set()
@@ -155,27 +179,31 @@ class Lease(_LeaseView):
 
 
 class AsyncLease(_LeaseView):
-    """A held lease, renewed by a task. Writes with ``lease=lease`` succeed only while it is held."""
+    """A held lease, renewed by a task. Writes with ``lease=lease`` succeed only while it is held.
+
+    After the end of its event loop, its next use in another loop resumes the renewals, unless it has expired.
+    """
 
     def __init__(self, transport: AsyncTransport, ns: str, held: _Held, ttl_seconds: float) -> None:
         self._transport = transport
         self._ns = ns
         self._held = held
         self._ttl = ttl_seconds
-        self._lost = asyncio.Event()
-        self._task = asyncio.create_task(self._renew(), name=f"agentstate lease {held.record.key}")
+        self._lost = Signal()
+        self._renewals = self._start_renewals()
 
     async def wait_lost(self) -> None:
         """Waits until the lease is lost."""
+        self._held.refuse_wait_if_inherited()
+        self._keep_renewing()
         await self._lost.wait()
 
     async def release(self) -> None:
         """Releases the lease, so that other clients can acquire it at once. Also succeeds if it was already lost."""
-        if self._held.is_released:
+        if self._held.is_released or self._held.is_inherited:
             return
         self._held.is_released = True
-        self._task.cancel()
-        await asyncio.wait({self._task})
+        await self._renewals.stop()
         if self._held.lost is None:
             try:
                 await self._transport.run(_calls.release(self._ns, self._held.record))
@@ -183,6 +211,7 @@ class AsyncLease(_LeaseView):
                 pass  # The lease was already lost.
 
     async def __aenter__(self) -> AsyncLease:
+        self._keep_renewing()
         return self
 
     async def __aexit__(
@@ -190,9 +219,22 @@ class AsyncLease(_LeaseView):
     ) -> None:
         await self.release()
 
+    def _start_renewals(self) -> Background:
+        return Background(self._renew(), f"agentstate lease {self.key}")
+
+    def _keep_renewing(self) -> None:
+        held = self._held
+        if not self._renewals.is_stranded or held.lost is not None or held.is_released or held.is_inherited:
+            return
+        if held.remaining() <= 0:
+            held.expire()
+            self._lost.set()
+        elif has_running_loop():
+            self._renewals = self._start_renewals()
+
     async def _renew(self) -> None:
         held = self._held
-        while True:
+        while not held.is_released:
             await asyncio.sleep(held.until_renewal())
             remaining = held.remaining()
             if remaining <= 0:
