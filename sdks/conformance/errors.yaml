@@ -7,6 +7,7 @@
     - [401, token_expired, AuthenticationError, {}]
     - [403, operation_denied, PermissionDeniedError, {}]
     - [404, not_found, NotFoundError, {}]
+    - [404, unknown_route, UnknownRouteError, {}]
     - [405, method_not_allowed, InvalidRequestError, {}]
     - [415, unsupported_media_type, InvalidRequestError, {}]
     - [409, conflict, ConflictError, {}]
@@ -56,7 +57,7 @@
     - call: get
       id: task-1
       error:
-        type: NotFoundError
+        type: UnknownRouteError
         status: 404
         code: ''
 

@@ -5,10 +5,12 @@ import { isDeepStrictEqual } from 'node:util';
  * Returns the first difference between a request and a step, or `undefined`. `captured` stores header values for
  * comparisons in later steps.
  */
-export function mismatch({ server, request, query, json, text, headers = {} }, seen, captured) {
+export function mismatch({ server, request, path, query, json, text, headers = {} }, seen, captured) {
   if (server !== undefined && server !== seen.server) return `expected server ${server}, not ${seen.server}`;
   const url = new URL(seen.url, 'http://node');
-  if (request !== undefined && request !== `${seen.method} ${url.pathname}`) return `expected ${request}`;
+  if (request !== undefined && request !== `${seen.method} ${ordinaryPath(url.pathname)}`)
+    return `expected ${request}`;
+  if (path !== undefined && path !== seen.url.split('?')[0]) return `expected the path ${path}`;
   if (query !== undefined && !isDeepStrictEqual(Object.fromEntries(url.searchParams), query)) {
     return `expected the query ${JSON.stringify(query)}`;
   }
@@ -24,6 +26,13 @@ export function mismatch({ server, request, query, json, text, headers = {} }, s
   }
   return undefined;
 }
+
+/** Converts a tilde path to the ordinary spelling, in which most cases are written. */
+const ordinaryPath = (path) =>
+  path.replace(
+    /^(\/\w+)\/~(\/.*)/,
+    (_, root, rest) => root + rest.replaceAll('~', '%').replaceAll('%7E', '~'),
+  );
 
 function headerMismatch(value, expected, captured) {
   if (expected === null) return value === undefined ? undefined : 'expected no value';

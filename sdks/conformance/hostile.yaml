@@ -118,7 +118,7 @@
     - call: get
       id: task-1
       error:
-        type: NotFoundError
+        type: UnknownRouteError
         status: 404
 
 - name: an endless line in a watch is cut off

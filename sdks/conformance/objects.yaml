@@ -139,14 +139,6 @@
   steps: []
   calls:
     - call: get
-      id: ..
-      error:
-        type: ConfigurationError
-    - call: get
-      id: '.'
-      error:
-        type: ConfigurationError
-    - call: get
       id: ''
       error:
         type: ConfigurationError

@@ -1,9 +1,11 @@
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { percentEncodedUrl } from '../../server/src/http/tilde-paths';
 import { runProgram } from '../src/program';
 
 export interface ReceivedRequest {
   readonly method?: string;
+  /** In the ordinary spelling, as a node routes it. */
   readonly url?: string;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -25,7 +27,8 @@ export class ScriptedNode {
     const chunks: Buffer[] = [];
     request.on('data', (chunk: Buffer) => chunks.push(chunk));
     request.on('end', () => {
-      const { method, url, headers } = request;
+      const { method, headers } = request;
+      const url = percentEncodedUrl(request.url ?? '');
       this.received.push({ method, url, headers, body: Buffer.concat(chunks).toString() });
       response.writeHead(this.reply.status, { 'content-type': 'application/json', ...this.reply.headers });
       response.end(this.reply.text);

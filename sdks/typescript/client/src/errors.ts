@@ -88,6 +88,8 @@ export class AuthenticationError extends ApiError {}
 export class PermissionDeniedError extends ApiError {}
 /** 404: there is no such object. */
 export class NotFoundError extends ApiError {}
+/** 404 `unknown_route`, or the 404 of a gateway: the path reached no route. The object may exist. */
+export class UnknownRouteError extends ApiError {}
 /** 409: the request conflicts with the current state. */
 export class ConflictError extends ApiError {}
 /** 409 `fence_stale`: another owner holds the lease now. Stop the work that the lease protects. */
@@ -138,7 +140,7 @@ export class RateLimitedError extends ApiError {}
 export class RegionNotAllowedError extends ApiError {}
 /** 503: the node is temporarily unavailable. The request had no effect. */
 export class UnavailableError extends ApiError {}
-/** 504, 408: the outcome is unknown. A retry with the same idempotency key returns it. */
+/** 502, 504, 408: the outcome is unknown. A retry with the same idempotency key returns it. */
 export class OutcomeUnknownError extends ApiError {}
 /** 507: the disk is too full for writes, or a quota is reached. Reads and deletes still work. */
 export class StorageFullError extends ApiError {}
@@ -149,6 +151,8 @@ export class ServerError extends ApiError {}
 export class ConnectionError extends AgentStateError {}
 /** No response in time, also after retries. A write may or may not have been applied. */
 export class TimeoutError extends ConnectionError {}
+/** The TLS handshake failed because of a certificate, and the request was not sent. Only other endpoints are tried. */
+export class CertificateError extends ConnectionError {}
 /** A response that no node sends: a redirect, invalid JSON, an endless line. Check the proxies and the endpoint. */
 export class ProtocolError extends AgentStateError {}
 /** The length or digest of a file differs from that of the original. The file may be incomplete. */
@@ -186,12 +190,13 @@ const BY_CODE: Readonly<Record<string, ApiErrorClass>> = {
   lease_lost: LeaseLostError,
   merge_conflict: MergeConflictError,
   namespace_not_empty: NamespaceNotEmptyError,
+  not_found: NotFoundError,
 };
 const BY_STATUS: Readonly<Record<number, ApiErrorClass>> = {
   400: InvalidRequestError,
   401: AuthenticationError,
   403: PermissionDeniedError,
-  404: NotFoundError,
+  404: UnknownRouteError,
   405: InvalidRequestError,
   408: OutcomeUnknownError,
   409: ConflictError,
@@ -202,6 +207,7 @@ const BY_STATUS: Readonly<Record<number, ApiErrorClass>> = {
   422: IdempotencyKeyReusedError,
   429: RateLimitedError,
   451: RegionNotAllowedError,
+  502: OutcomeUnknownError,
   503: UnavailableError,
   504: OutcomeUnknownError,
   507: StorageFullError,
@@ -217,7 +223,8 @@ export function apiError(problem: Problem): ApiError {
 }
 
 function messageOf({ status, code, detail, request_id: requestId }: Problem): string {
-  const text = detail ?? 'the response does not come from an AgentState node; check the endpoint';
+  const advice = status >= 502 && status <= 504 ? 'that the gateway reaches a running node' : 'the endpoint';
+  const text = detail ?? `the response does not come from an AgentState node; check ${advice}`;
   return `${status} ${code ?? ''}${code === undefined ? '' : ': '}${text}${
     requestId === undefined ? '' : ` (request ${requestId})`
   }`;

@@ -6,12 +6,8 @@ export function randomId(): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-/** URL parsers resolve `.` and `..` as path segments even when they are encoded (WHATWG URL, section 4.4). */
+/** Encodes an id for a path. The transport protects the ids `.` and `..` from URL parsers. */
 export function encodedId(id: string): string {
-  if (id === '' || id === '.' || id === '..') {
-    throw new ConfigurationError(
-      `${JSON.stringify(id)} cannot be used as an id in a request path; use another id`,
-    );
-  }
+  if (id === '') throw new ConfigurationError('"" cannot be used as an id in a request path; use another id');
   return encodeURIComponent(id);
 }

@@ -4,6 +4,7 @@ export {
   AgentStateError,
   ApiError,
   AuthenticationError,
+  CertificateError,
   CompactedError,
   ConfigurationError,
   ConflictError,
@@ -31,6 +32,7 @@ export {
   StorageFullError,
   TimeoutError,
   UnavailableError,
+  UnknownRouteError,
 } from './errors.js';
 export type { Fence } from './lease/fence.js';
 export { Lease, type LeaseRecord } from './lease/lease.js';

@@ -65,6 +65,8 @@ export interface ClientOptions {
   readonly fetch?: typeof globalThis.fetch;
   /** The maximum size of a response in bytes. Default 256 MiB. */
   readonly maxResponseBytes?: number;
+  /** Receives a warning, once for each outage, when a call has reached no node for a second. Default: `console.warn`. */
+  readonly warn?: (message: string) => void;
 }
 
 /** The options with their defaults. */
@@ -80,6 +82,7 @@ export interface Settings {
   readonly followLeader: boolean;
   readonly fetch: typeof globalThis.fetch;
   readonly maxResponseBytes: number;
+  readonly warn: (message: string) => void;
 }
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080';
@@ -105,6 +108,8 @@ export function settingsOf(options: ClientOptions): Settings {
     followLeader: options.followLeader ?? !isBrowser(),
     fetch: fetchOf(options.fetch),
     maxResponseBytes: options.maxResponseBytes ?? 256 * 1024 * 1024,
+    // eslint-disable-next-line no-console -- The only output that every runtime has.
+    warn: options.warn ?? ((message) => console.warn(message)),
   };
 }
 

@@ -18,6 +18,7 @@ from .errors import (
     AgentStateError,
     ApiError,
     AuthenticationError,
+    CertificateError,
     CompactedError,
     ConfigurationError,
     ConflictError,
@@ -43,6 +44,7 @@ from .errors import (
     StorageFullError,
     TimeoutError,
     UnavailableError,
+    UnknownRouteError,
 )
 from .forks import Difference, DiffOptions, Fork, ForkOptions, ForkOrigin, Merge, MergeOptions, TimedPosition, Timeline
 from .lease import AsyncClaimed, AsyncLease, Claimed, Lease
@@ -126,6 +128,7 @@ __all__ = [
     "BatchResult",
     "BookmarkEvent",
     "CallOptions",
+    "CertificateError",
     "ChangeEvent",
     "Checkpoint",
     "ClaimOptions",
@@ -216,6 +219,7 @@ __all__ = [
     "Token",
     "TokenLimits",
     "UnavailableError",
+    "UnknownRouteError",
     "VectorSettings",
     "Version",
     "Watch",

@@ -4,15 +4,32 @@ from __future__ import annotations
 
 import email.utils
 import json
+import ssl
 import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 from urllib.parse import urljoin, urlsplit
 
-from .errors import AgentStateError, ConnectionError, ProtocolError, TimeoutError, api_error
+from .errors import (
+    AgentStateError,
+    CertificateError,
+    ConnectionError,
+    ProtocolError,
+    TimeoutError,
+    UnknownRouteError,
+    api_error,
+)
 
 # Limit for the body of an error response. Nodes send far less.
 MAX_PROBLEM_BYTES = 1024 * 1024
+# Nodes without the code ``unknown_route`` report an unknown path as ``not_found``, with one of these texts.
+_OLDER_UNKNOWN_ROUTES = (
+    "This path does not exist. Check the URL.",
+    "This version does not support this admin request. Check the path and the version.",
+    "There is nothing at this path.",
+    "This admin request is not supported by this version.",
+)
+_TRUST = "set SSL_CERT_FILE to the PEM file of its authority"
 
 
 class Request(NamedTuple):
@@ -55,7 +72,7 @@ def redirect_error(endpoint: str, headers: Mapping[str, str]) -> ProtocolError:
 
 def response_error(status: int, headers: Mapping[str, str], content: bytes) -> AgentStateError:
     """Returns the error for a response without a 2xx status. The status and headers override the fields of the body."""
-    problem = _problem_of(content)
+    problem = _problem_of(headers, content)
     problem["status"] = status
     if "x-request-id" in headers:
         problem["request_id"] = headers["x-request-id"]
@@ -65,12 +82,30 @@ def response_error(status: int, headers: Mapping[str, str], content: bytes) -> A
     return api_error(problem)
 
 
-def _problem_of(content: bytes) -> dict[str, Any]:
+def is_older_nodes_unknown_route(method: str, error: Exception) -> bool:
+    """Whether the error is the response to an unknown path from a node that has no tilde paths."""
+    if not isinstance(error, UnknownRouteError):
+        return False
+    if method == "HEAD":
+        return not error.code and error.request_id is not None
+    return error.problem.get("detail") in _OLDER_UNKNOWN_ROUTES
+
+
+def _problem_of(headers: Mapping[str, str], content: bytes) -> dict[str, Any]:
     try:
         problem = json.loads(content)
     except ValueError:
-        return {}
-    return problem if isinstance(problem, dict) and isinstance(problem.get("code"), str) else {}
+        problem = None
+    if not isinstance(problem, dict) or not isinstance(problem.get("code"), str):
+        code = headers.get("x-agentstate-error")
+        return {} if code is None else {"code": code, "detail": "the response has no description"}
+    if problem["code"] != "not_found":
+        return problem
+    if problem.get("detail") in _OLDER_UNKNOWN_ROUTES:
+        return {**problem, "code": "unknown_route"}
+    # The JSON of a gateway can have this code, too.
+    is_nodes = "x-agentstate-node" in headers or (problem.get("status") == 404 and "detail" in problem)
+    return problem if is_nodes else {}
 
 
 def _retry_after(header: str | None) -> float | None:
@@ -92,7 +127,28 @@ def timeout_error(endpoint: str, seconds: float) -> TimeoutError:
 
 def connection_error(endpoint: str, error: Exception) -> ConnectionError:
     """Returns the error for a failed connection."""
-    return ConnectionError(f"no response from {endpoint} ({str(error) or type(error).__name__})")
+    reason = str(error) or type(error).__name__
+    cause: BaseException | None = error
+    while cause is not None and not isinstance(cause, ssl.SSLError):
+        cause = cause.__cause__ or cause.__context__
+    advice = None if cause is None or not endpoint.startswith("https:") else _certificate_advice(cause)
+    if advice is not None:
+        return CertificateError(f"certificate error at {endpoint} ({cause}); {advice}")
+    return ConnectionError(f"no response from {endpoint} ({reason})")
+
+
+def _certificate_advice(error: ssl.SSLError) -> str | None:
+    """Returns ``None`` if no certificate is the cause."""
+    text = str(error)
+    if not isinstance(error, ssl.SSLCertVerificationError):
+        is_rejected = "ALERT" in text and ("CERTIFICATE" in text or "UNKNOWN_CA" in text)
+        advice = 'the node requires a client certificate of its authority; pass an "http" client that sends one'
+        return advice if is_rejected else None
+    if "expired" in text or "not yet valid" in text:
+        return f"renew the node's certificate or correct the clock, and {_TRUST}"
+    if "mismatch" in text:
+        return f"use a host name that the certificate lists, and {_TRUST}"
+    return f"to trust the node, {_TRUST}"
 
 
 def size_error(max_bytes: int) -> ProtocolError:

@@ -21,8 +21,11 @@ from ._answers import (
 from ._attempts import Attempts
 from ._calls import Call, Positions
 from ._endpoint_pool import EndpointPool, PooledEndpoint
-from ._http import new_async_client
+from ._http import AsyncConnections, AsyncHttpOption
 from ._leaders import LEADER_TIMEOUT, Leader, Leaders
+from ._outage import Outage
+from ._per_loop import PerLoop, within
+from ._tilde_paths import Spelling
 from .errors import AgentStateError, ConnectionError, ProtocolError
 from .options import Retry, Settings
 
@@ -59,24 +62,24 @@ class AsyncOpenStream:
 
 
 class AsyncTransport:
-    """Sends the requests of all views of a client, in one event loop."""
+    """Sends the requests of all views of a client, in any event loop."""
 
-    def __init__(self, settings: Settings, session: Positions | None, http: httpx2.AsyncClient | None) -> None:
+    def __init__(self, settings: Settings, session: Positions | None, http: AsyncHttpOption) -> None:
         self.settings = settings
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
         self._leaders = Leaders(settings.follow_leader)
-        self._probes: set[asyncio.Task[None]] = set()
-        self._owned = http is None
-        self._http = http or new_async_client()
+        self._probes: PerLoop[set[asyncio.Task[None]]] = PerLoop(set)
+        self._outage = Outage()
+        self._connections = AsyncConnections(http)
 
     async def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
-        for probe in self._probes:
+        probes = self._probes.get()
+        for probe in probes:
             probe.cancel()
-        await asyncio.gather(*self._probes, return_exceptions=True)
-        if self._owned:
-            await self._http.aclose()
+        await asyncio.gather(*probes, return_exceptions=True)
+        await self._connections.close()
 
     async def run(self, call: Call[Result]) -> Result:
         """Sends a call and returns its parsed result."""
@@ -94,10 +97,11 @@ class AsyncTransport:
             try:
                 return await self._attempt_leader_first(endpoint, request, timeout)
             except asyncio.TimeoutError:
-                delay = attempts.failed(endpoint, timeout_error(endpoint.url, timeout))
+                pauses = attempts.pauses(endpoint, timeout_error(endpoint.url, timeout), self._outage)
             except AgentStateError as error:
-                delay = attempts.failed(endpoint, error)
-            await asyncio.sleep(delay)
+                pauses = attempts.pauses(endpoint, error, self._outage)
+            for pause in pauses:
+                await asyncio.sleep(pause)
 
     async def once(self, request: Request, timeout: float) -> Answer:
         """Sends a request to one node, once, with a timeout in seconds."""
@@ -105,7 +109,7 @@ class AsyncTransport:
         endpoint = attempts.endpoint()
         seconds = min(timeout, self.settings.timeout)
         try:
-            return await asyncio.wait_for(self._attempt(endpoint, request), seconds)
+            return await within(seconds, self._attempt(endpoint, request))
         except asyncio.TimeoutError:
             attempts.failed(endpoint, timeout_error(endpoint.url, seconds))
             raise
@@ -122,8 +126,9 @@ class AsyncTransport:
                 response = await self._start(endpoint, request, silence)
                 return AsyncOpenStream(response, endpoint, self._pool)
             except AgentStateError as error:
-                delay = attempts.failed(endpoint, error)
-            await asyncio.sleep(delay)
+                pauses = attempts.pauses(endpoint, error, self._outage)
+            for pause in pauses:
+                await asyncio.sleep(pause)
 
     async def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
         """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
@@ -131,20 +136,22 @@ class AsyncTransport:
         if leader is not None:
             seconds = min(timeout, LEADER_TIMEOUT + request.wait)
             try:
-                return await asyncio.wait_for(self._attempt(leader, request), seconds)
+                return await within(seconds, self._attempt(leader, request))
             except (asyncio.TimeoutError, AgentStateError) as error:
                 if not leader.drop_after(error):
                     raise
-        return await asyncio.wait_for(self._attempt(endpoint, request), timeout)
+        return await within(timeout, self._attempt(endpoint, request))
 
     def _start_probe(self, leader: Leader) -> None:
         probe = asyncio.create_task(self._probe(leader))
-        self._probes.add(probe)
-        probe.add_done_callback(self._probes.discard)
+        probes = self._probes.get()
+        probes.add(probe)
+        probe.add_done_callback(probes.discard)
 
     async def _probe(self, leader: Leader) -> None:
         try:
-            response = await self._http.send(leader.probe(), stream=True, follow_redirects=False, auth=None)
+            http = await self._connections.client()
+            response = await http.send(leader.probe(), stream=True, follow_redirects=False, auth=None)
             await response.aclose()
             leader.probed(response.headers)
         except Exception:  # Includes the errors of a client that was closed in the meantime.
@@ -159,6 +166,16 @@ class AsyncTransport:
         return Answer(response.status_code, response.headers, content)
 
     async def _start(self, endpoint: PooledEndpoint, request: Request, read_timeout: float) -> httpx2.Response:
+        spelling = Spelling(endpoint, request)
+        while True:
+            try:
+                return await self._exchange(endpoint, spelling.path, request, read_timeout)
+            except AgentStateError as error:
+                spelling.fall_back(error)
+
+    async def _exchange(
+        self, endpoint: PooledEndpoint, path: str, request: Request, read_timeout: float
+    ) -> httpx2.Response:
         timeout = httpx2.Timeout(self.settings.timeout, read=read_timeout)
         # The key of a lease may have any characters.
         headers = httpx2.Headers(request.headers, encoding="utf-8")
@@ -167,17 +184,23 @@ class AsyncTransport:
         token = self.settings.token()
         if token is not None:
             headers["authorization"] = f"Bearer {token}"
+        http = await self._connections.client()
         try:
-            built = self._http.build_request(
-                request.method, endpoint.url + request.path, headers=headers, content=request.content, timeout=timeout
+            built = http.build_request(
+                request.method, endpoint.url + path, headers=headers, content=request.content, timeout=timeout
             )
-            response = await self._http.send(built, stream=True, follow_redirects=False, auth=None)
+            response = await http.send(built, stream=True, follow_redirects=False, auth=None)
         except httpx2.TimeoutException:
             raise timeout_error(endpoint.url, read_timeout) from None
         except httpx2.HTTPError as error:
             raise connection_error(endpoint.url, error) from error
+        except RuntimeError as error:
+            if not self._connections.may_be_stale:
+                raise
+            raise connection_error(endpoint.url, error) from error
         if 200 <= response.status_code < 300:
             self._pool.succeeded(endpoint, response.headers.get("x-agentstate-region"))
+            self._outage.end()
             self._leaders.learn(request, endpoint, response.headers)
             return response
         try:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Collection
+import time
+from collections.abc import Collection, Iterator
 
 from ._endpoint_pool import EndpointPool, PooledEndpoint
-from .errors import ApiError, ConnectionError, RegionNotAllowedError, UnavailableError
+from ._outage import Outage
+from .errors import ApiError, CertificateError, ConnectionError, RegionNotAllowedError, UnavailableError
 from .options import Retry
 
-# After 408 and 504, the outcome is unknown, and the idempotency key makes a retry safe. 429 and 503 had no effect.
-_RETRIED = frozenset({408, 429, 503, 504})
+# After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect.
+_RETRIED = frozenset({408, 429, 502, 503, 504})
 
 
 def backoff(retry: int, options: Retry) -> float:
@@ -24,7 +26,7 @@ def is_transient(error: Exception) -> bool:
 
     Watches, workers and live reads then continue.
     """
-    return isinstance(error, ConnectionError) or (
+    return (isinstance(error, ConnectionError) and not isinstance(error, CertificateError)) or (
         isinstance(error, ApiError) and (error.status in (408, 429) or error.status >= 500)
     )
 
@@ -36,6 +38,7 @@ class Attempts:
         self._pool = pool
         self._retry = retry
         self._retries = 0
+        self._started = time.monotonic()
         self._rejected_by: set[PooledEndpoint] = set()
         self._allowed_regions: Collection[str] | None = None
 
@@ -46,14 +49,21 @@ class Attempts:
         assert endpoint is not None, "a client has at least one endpoint"
         return endpoint
 
+    def pauses(self, endpoint: PooledEndpoint, error: Exception, outage: Outage) -> Iterator[float]:
+        """Like ``failed``, but returns the delay in parts, so that a warning can appear between them."""
+        return outage.pauses(self.failed(endpoint, error), error, endpoint.url, self._started)
+
     def failed(self, endpoint: PooledEndpoint, error: Exception) -> float:
         """Returns the seconds until the next attempt, or raises the error if it is final."""
-        if isinstance(error, (ConnectionError, UnavailableError)):
+        if isinstance(error, (ConnectionError, UnavailableError)) or (
+            isinstance(error, ApiError) and error.status == 502
+        ):
             self._pool.failed(endpoint)
-        if isinstance(error, RegionNotAllowedError):
-            # The node is healthy, and another region may serve the request: retry there without a delay.
+        if isinstance(error, (RegionNotAllowedError, CertificateError)):
+            # This node fails again, but another one may serve the request: retry there without a delay.
             self._rejected_by.add(endpoint)
-            self._allowed_regions = error.problem.get("allowed_regions")
+            if isinstance(error, RegionNotAllowedError):
+                self._allowed_regions = error.problem.get("allowed_regions")
             if self._pool.pick(self._rejected_by, self._allowed_regions) is None:
                 raise error
             return 0.0

@@ -21,6 +21,8 @@ class PooledEndpoint:
     region: str | None
     failures: int = 0
     cooldown_ends: float = 0.0
+    ordinary_paths_until: float = 0.0
+    """Until this time, the endpoint gets no tilde paths, because its node is too old for them."""
 
 
 class EndpointPool:

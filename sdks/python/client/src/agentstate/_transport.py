@@ -24,8 +24,11 @@ from ._answers import (
 from ._attempts import Attempts
 from ._calls import Call, Positions
 from ._endpoint_pool import EndpointPool, PooledEndpoint
-from ._http import new_client
+from ._http import Connections, HttpOption
 from ._leaders import LEADER_TIMEOUT, Leader, Leaders
+from ._outage import Outage
+from ._per_process import current_process, keep_in_children
+from ._tilde_paths import Spelling
 from .errors import AgentStateError, ConnectionError, ProtocolError
 from .options import Retry, Settings
 
@@ -33,18 +36,23 @@ Result = TypeVar("Result")
 
 
 class OpenStream:
-    """An open stream."""
+    """An open stream. A forked child shares its socket, and therefore neither interrupts nor closes it."""
 
     def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
         self._response = response
         self._endpoint = endpoint
         self._pool = pool
         self.content_type: str = response.headers.get("content-type", "")
+        self._chunks = response.iter_bytes()
+        self._process = current_process()
+        keep_in_children(self)
 
     def chunks(self) -> Iterator[bytes]:
         """Yields the received bytes. Raises ``ConnectionError`` when the stream ends, even without an error."""
         try:
-            yield from self._response.iter_bytes()
+            # `yield from` would close the connection together with this generator, in any process.
+            while (chunk := next(self._chunks, None)) is not None:
+                yield chunk
         except httpx2.TimeoutException:
             raise ConnectionError("no data on the watch connection for too long") from None
         except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
@@ -53,6 +61,8 @@ class OpenStream:
 
     def interrupt(self) -> None:
         """Wakes a thread that reads the stream."""
+        if self._process != current_process():
+            return
         network = self._response.extensions.get("network_stream")
         raw = network.get_extra_info("socket") if network is not None else None
         if raw is not None:
@@ -67,24 +77,24 @@ class OpenStream:
 
     def close(self) -> None:
         """Closes the stream and frees its connection."""
-        self._response.close()
+        if self._process == current_process():
+            self._response.close()
 
 
 class Transport:
-    """Sends the requests of all views of a client. Several threads can share it."""
+    """Sends the requests of all views of a client. Threads and forked processes can share it."""
 
-    def __init__(self, settings: Settings, session: Positions | None, http: httpx2.Client | None) -> None:
+    def __init__(self, settings: Settings, session: Positions | None, http: HttpOption) -> None:
         self.settings = settings
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
         self._leaders = Leaders(settings.follow_leader)
-        self._owned = http is None
-        self._http = http or new_client()
+        self._outage = Outage()
+        self._connections = Connections(http)
 
     def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
-        if self._owned:
-            self._http.close()
+        self._connections.close()
 
     def run(self, call: Call[Result]) -> Result:
         """Sends a call and returns its parsed result."""
@@ -101,8 +111,9 @@ class Transport:
             try:
                 return self._attempt_leader_first(endpoint, request)
             except AgentStateError as error:
-                delay = attempts.failed(endpoint, error)
-            time.sleep(delay)
+                pauses = attempts.pauses(endpoint, error, self._outage)
+            for pause in pauses:
+                time.sleep(pause)
 
     def once(self, request: Request, timeout: float) -> Answer:
         """Sends a request to one node, once, with a timeout in seconds."""
@@ -123,8 +134,9 @@ class Transport:
                 response = self._start(endpoint, request, silence)
                 return OpenStream(response, endpoint, self._pool)
             except AgentStateError as error:
-                delay = attempts.failed(endpoint, error)
-            time.sleep(delay)
+                pauses = attempts.pauses(endpoint, error, self._outage)
+            for pause in pauses:
+                time.sleep(pause)
 
     def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request) -> Answer:
         """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
@@ -144,7 +156,8 @@ class Transport:
 
     def _probe(self, leader: Leader) -> None:
         try:
-            response = self._http.send(leader.probe(), stream=True, follow_redirects=False, auth=None)
+            http = self._connections.client()
+            response = http.send(leader.probe(), stream=True, follow_redirects=False, auth=None)
             response.close()
             leader.probed(response.headers)
         except Exception:  # Includes the errors of a client that was closed in the meantime.
@@ -160,6 +173,14 @@ class Transport:
         return Answer(response.status_code, response.headers, content)
 
     def _start(self, endpoint: PooledEndpoint, request: Request, read_timeout: float) -> httpx2.Response:
+        spelling = Spelling(endpoint, request)
+        while True:
+            try:
+                return self._exchange(endpoint, spelling.path, request, read_timeout)
+            except AgentStateError as error:
+                spelling.fall_back(error)
+
+    def _exchange(self, endpoint: PooledEndpoint, path: str, request: Request, read_timeout: float) -> httpx2.Response:
         timeout = httpx2.Timeout(min(self.settings.timeout, read_timeout), read=read_timeout)
         # The key of a lease may have any characters.
         headers = httpx2.Headers(request.headers, encoding="utf-8")
@@ -168,17 +189,19 @@ class Transport:
         token = self.settings.token()
         if token is not None:
             headers["authorization"] = f"Bearer {token}"
+        http = self._connections.client()
         try:
-            built = self._http.build_request(
-                request.method, endpoint.url + request.path, headers=headers, content=request.content, timeout=timeout
+            built = http.build_request(
+                request.method, endpoint.url + path, headers=headers, content=request.content, timeout=timeout
             )
-            response = self._http.send(built, stream=True, follow_redirects=False, auth=None)
+            response = http.send(built, stream=True, follow_redirects=False, auth=None)
         except httpx2.TimeoutException:
             raise timeout_error(endpoint.url, read_timeout) from None
         except httpx2.HTTPError as error:
             raise connection_error(endpoint.url, error) from error
         if 200 <= response.status_code < 300:
             self._pool.succeeded(endpoint, response.headers.get("x-agentstate-region"))
+            self._outage.end()
             self._leaders.learn(request, endpoint, response.headers)
             return response
         try:

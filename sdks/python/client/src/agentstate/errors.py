@@ -43,6 +43,10 @@ class NotFoundError(ApiError):
     """404: there is no such object."""
 
 
+class UnknownRouteError(ApiError):
+    """404 ``unknown_route``, or the 404 of a gateway: the path reached no route. The object may exist."""
+
+
 class ConflictError(ApiError):
     """409: the request conflicts with the current state."""
 
@@ -121,7 +125,7 @@ class UnavailableError(ApiError):
 
 
 class OutcomeUnknownError(ApiError):
-    """504, 408: the outcome is unknown. A retry with the same idempotency key returns it."""
+    """502, 504, 408: the outcome is unknown. A retry with the same idempotency key returns it."""
 
 
 class StorageFullError(ApiError):
@@ -138,6 +142,10 @@ class ConnectionError(AgentStateError):
 
 class TimeoutError(ConnectionError):
     """No response in time, also after retries. A write may or may not have been applied."""
+
+
+class CertificateError(ConnectionError):
+    """The TLS handshake failed because of a certificate, and the request was not sent. Only other endpoints are tried."""
 
 
 class ProtocolError(AgentStateError):
@@ -185,12 +193,13 @@ _BY_CODE: dict[str, type[ApiError]] = {
     "lease_lost": LeaseLostError,
     "merge_conflict": MergeConflictError,
     "namespace_not_empty": NamespaceNotEmptyError,
+    "not_found": NotFoundError,
 }
 _BY_STATUS: dict[int, type[ApiError]] = {
     400: InvalidRequestError,
     401: AuthenticationError,
     403: PermissionDeniedError,
-    404: NotFoundError,
+    404: UnknownRouteError,
     405: InvalidRequestError,
     408: OutcomeUnknownError,
     409: ConflictError,
@@ -201,6 +210,7 @@ _BY_STATUS: dict[int, type[ApiError]] = {
     422: IdempotencyKeyReusedError,
     429: RateLimitedError,
     451: RegionNotAllowedError,
+    502: OutcomeUnknownError,
     503: UnavailableError,
     504: OutcomeUnknownError,
     507: StorageFullError,
@@ -215,7 +225,8 @@ def api_error(problem: dict[str, Any]) -> ApiError:
 
 def _message(problem: dict[str, Any]) -> str:
     code = problem.get("code")
-    text = problem.get("detail", "the response does not come from an AgentState node; check the endpoint")
+    advice = "that the gateway reaches a running node" if 502 <= problem["status"] <= 504 else "the endpoint"
+    text = problem.get("detail", f"the response does not come from an AgentState node; check {advice}")
     request = problem.get("request_id")
     return (
         f"{problem['status']} {f'{code}: ' if code else ''}{text}"

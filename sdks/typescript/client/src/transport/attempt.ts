@@ -1,7 +1,10 @@
-import { apiError, ConnectionError, type Problem, ProtocolError, TimeoutError } from '../errors.js';
+import { apiError, ConnectionError, ProtocolError, TimeoutError } from '../errors.js';
 import type { Settings } from '../options.js';
+import { certificateError } from './certificates.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
-import { bodyText, discard, retryAfterSeconds } from './response-body.js';
+import { problemOf } from './problems.js';
+import { bodyText, discard } from './response-body.js';
+import { sendWithTildePath } from './tilde-paths.js';
 import { reasonOf } from './waiting.js';
 
 /** A request without its endpoint. */
@@ -24,10 +27,20 @@ const MAX_PROBLEM_BYTES = 1024 * 1024;
  *
  * Redirects are not followed: nodes never send them, and the token must not reach another server.
  */
-export async function attempt(
+export function attempt(
   settings: Settings,
   endpoint: PooledEndpoint,
-  { method, path, headers, body }: OutgoingRequest,
+  request: OutgoingRequest,
+  signal: AbortSignal,
+): Promise<Response> {
+  return sendWithTildePath(endpoint, request, (path) => send(settings, endpoint, path, request, signal));
+}
+
+async function send(
+  settings: Settings,
+  endpoint: PooledEndpoint,
+  path: string,
+  { method, headers, body }: OutgoingRequest,
   signal: AbortSignal,
 ): Promise<Response> {
   let response: Response;
@@ -56,7 +69,12 @@ export function connectionError(endpoint: PooledEndpoint, error: unknown, signal
   if (error instanceof ProtocolError || error instanceof ConnectionError) return error;
   const { cause } = error as { readonly cause?: { readonly code?: string; readonly message?: string } };
   const reason = cause?.code ?? cause?.message ?? (error instanceof Error ? error.message : 'unknown');
-  return new ConnectionError(`no response from ${endpoint.url} (${String(reason)})`, { cause: error });
+  // Bun has the code in the error itself.
+  const { code } = error as { readonly code?: unknown };
+  return (
+    certificateError(endpoint.url, typeof code === 'string' ? code : String(reason), error) ??
+    new ConnectionError(`no response from ${endpoint.url} (${String(reason)})`, { cause: error })
+  );
 }
 
 export const timeoutError = (endpoint: PooledEndpoint, timeoutMs: number): TimeoutError =>
@@ -70,27 +88,7 @@ async function errorOf(endpoint: PooledEndpoint, response: Response, signal: Abo
     if (error instanceof ProtocolError) return apiError({ status: response.status });
     return connectionError(endpoint, error, signal);
   }
-  return apiError({ ...problemOf(text), ...headerFields(response) });
-}
-
-/** The status and headers override the fields of the body. */
-function headerFields({ status, headers }: Response): Problem {
-  const retryAfter = retryAfterSeconds(headers.get('retry-after'));
-  const requestId = headers.get('x-request-id');
-  return {
-    status,
-    ...(requestId !== null && { request_id: requestId }),
-    ...(retryAfter !== undefined && { retry_after: retryAfter }),
-  };
-}
-
-function problemOf(text: string): Partial<Problem> {
-  try {
-    const problem = JSON.parse(text) as Partial<Problem> | null;
-    return typeof problem?.code === 'string' ? problem : {};
-  } catch {
-    return {};
-  }
+  return apiError(problemOf(response, text));
 }
 
 function redirectMessage(endpoint: PooledEndpoint, response: Response): string {

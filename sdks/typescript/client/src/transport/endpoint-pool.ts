@@ -11,6 +11,8 @@ export interface PooledEndpoint {
   failures: number;
   /** The end of the cooldown, by the pool's clock. */
   cooldownEndsMs: number;
+  /** Until this time, the endpoint gets no tilde paths, because its node is too old for them. */
+  ordinaryPathsUntilMs: number;
 }
 
 /** Selects the node for a request: the client's region first, nodes with recent failures last. */
@@ -27,6 +29,7 @@ export class EndpointPool {
       region: configured,
       failures: 0,
       cooldownEndsMs: 0,
+      ordinaryPathsUntilMs: 0,
     }));
   }
 

@@ -89,7 +89,14 @@ export class Leaders {
   }
 }
 
-const UNVERIFIED = { failures: 0, cooldownEndsMs: 0, writes: 0, verifyAtMs: 0, verifiedUntilMs: 0 };
+const UNVERIFIED = {
+  failures: 0,
+  cooldownEndsMs: 0,
+  ordinaryPathsUntilMs: 0,
+  writes: 0,
+  verifyAtMs: 0,
+  verifiedUntilMs: 0,
+};
 
 /** Only writes that the server deduplicates go to a leader, because each may be sent again to an endpoint. */
 const isWrite = ({ headers }: OutgoingRequest): boolean =>

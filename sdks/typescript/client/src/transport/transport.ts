@@ -1,6 +1,7 @@
 import {
   AgentStateError,
   ApiError,
+  CertificateError,
   CHECK_ENDPOINT,
   ConnectionError,
   ProtocolError,
@@ -11,8 +12,9 @@ import type { Settings } from '../options.js';
 import { attempt, connectionError, type OutgoingRequest, timeoutError } from './attempt.js';
 import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
 import { LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
+import { Outage } from './outage.js';
 import { bodyBytes, bodyText } from './response-body.js';
-import { backoffMs, wait } from './waiting.js';
+import { backoffMs } from './waiting.js';
 
 /** A successful response. */
 export interface Answer {
@@ -47,17 +49,19 @@ interface Exchange<Result> {
   readonly streams: boolean;
 }
 
-/** After 408 and 504, the outcome is unknown, and the idempotency key makes a retry safe. 429 and 503 had no effect. */
-const RETRIED = new Set([408, 429, 503, 504]);
+/** After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect. */
+const RETRIED = new Set([408, 429, 502, 503, 504]);
 
 /** Selects a node for each request and retries where that is safe. All views of a client share one transport. */
 export class Transport {
   private readonly pool: EndpointPool;
   private readonly leaders: Leaders;
+  private readonly outage: Outage;
 
   constructor(private readonly settings: Settings) {
     this.pool = new EndpointPool(settings.endpoints, settings.region);
     this.leaders = new Leaders(settings);
+    this.outage = new Outage(settings.warn);
   }
 
   send(request: OutgoingRequest, signal?: AbortSignal): Promise<Answer> {
@@ -109,6 +113,7 @@ export class Transport {
     const rejectedBy = new Set<PooledEndpoint>();
     let allowedRegions: readonly string[] | undefined;
     let retries = 0;
+    const startMs = Date.now();
     for (;;) {
       // If no endpoint qualifies, the best of all is used.
       const endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
@@ -116,13 +121,14 @@ export class Transport {
       try {
         const result = await this.attemptLeaderFirst(endpoint, { ...exchange, request: authorized });
         exchange.onEndpoint?.(endpoint);
+        this.outage.end();
         return result;
       } catch (error) {
         this.recordFailure(endpoint, error);
-        if (error instanceof RegionNotAllowedError) {
-          // The node is healthy, and another region may serve the request: retry there without a delay.
+        if (error instanceof RegionNotAllowedError || error instanceof CertificateError) {
+          // This node fails again, but another one may serve the request: retry there without a delay.
           rejectedBy.add(endpoint);
-          allowedRegions = error.problem.allowed_regions;
+          if (error instanceof RegionNotAllowedError) allowedRegions = error.problem.allowed_regions;
           if (this.pool.pick(rejectedBy, allowedRegions) === undefined) throw error;
           continue;
         }
@@ -130,7 +136,7 @@ export class Transport {
         const delayMs = this.delayMs(error, retries);
         if (delayMs === undefined) throw error;
         retries++;
-        await wait(delayMs, exchange.signal);
+        await this.outage.pause(delayMs, { error, url: endpoint.url, startMs }, exchange.signal);
       }
     }
   }
@@ -163,7 +169,9 @@ export class Transport {
   }
 
   private recordFailure(endpoint: PooledEndpoint, error: unknown): void {
-    if (error instanceof ConnectionError || error instanceof UnavailableError) this.pool.failed(endpoint);
+    const isBadGateway = error instanceof ApiError && error.status === 502;
+    if (error instanceof ConnectionError || error instanceof UnavailableError || isBadGateway)
+      this.pool.failed(endpoint);
   }
 
   /** Falling back from the leader to the endpoint is part of one attempt, so a leader's address never fails a write. */
@@ -221,7 +229,7 @@ export class Transport {
 
 /** Whether a later attempt may succeed although all retries have failed. Watches, workers and live reads then continue. */
 export const isTransient = (error: unknown): boolean =>
-  error instanceof ConnectionError ||
+  (error instanceof ConnectionError && !(error instanceof CertificateError)) ||
   (error instanceof ApiError && (error.status === 408 || error.status === 429 || error.status >= 500));
 
 const isRetried = (error: unknown): boolean =>
