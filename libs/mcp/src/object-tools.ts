@@ -34,7 +34,11 @@ const CONDITIONS = {
 };
 
 function writeOptions(version: number | undefined, lease: WriteOptions['lease'], call: Call): WriteOptions {
-  return { lease, signal: call.signal, ...(version === 0 ? { ifNoneMatch: '*' } : { ifMatch: version }) };
+  return {
+    signal: call.signal,
+    ...(lease && { lease }),
+    ...(version === 0 ? { ifNoneMatch: '*' } : version !== undefined && { ifMatch: version }),
+  };
 }
 
 /** Returns an object or, if it doesn't fit into a result, the part of its JSON that starts at `offset`. */

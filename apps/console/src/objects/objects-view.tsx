@@ -69,7 +69,7 @@ async function findObjects(
   const { ns, q = '', at } = route;
   const { filter, words } = parseFilter(q);
   if (!words || filter.prefix === undefined) {
-    const query = { order: orderOf(route), prefix: words || undefined, ...filter };
+    const query = { order: orderOf(route), ...(words && { prefix: words }), ...filter };
     const page = await firstPage(client.query(ns, query, { atSeq: at, pageSize: ROWS, ...options }));
     if (!words || page.items.length > 0 || options.cursor || at !== undefined) return page;
   }
