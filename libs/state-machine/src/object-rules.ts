@@ -33,7 +33,10 @@ export function ttlError(seconds: unknown): string | undefined {
 /** RFC 3339, section 5.6, but only with upper-case letters and with `T` between date and time. */
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?(?:Z|[+-]\d{2}:\d{2})$/;
 
-/** Parses a time into milliseconds since 1970; returns `undefined` if it is invalid or earlier. */
+/**
+ * Parses the time in a patch into milliseconds since 1970; returns `undefined` if it is invalid or earlier. The results
+ * are fixed, because logs are replayed. Input is read with `readTime`.
+ */
 export function parseTime(time: unknown): number | undefined {
   const ms = typeof time === 'string' && RFC_3339.test(time) ? Date.parse(time) : NaN;
   return ms >= 0 ? ms : undefined;

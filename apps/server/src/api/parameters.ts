@@ -1,9 +1,8 @@
 import { applyDecorators } from '@nestjs/common';
 import { ApiProperty } from '@nestjs/swagger';
 import { IsOptional, IsString, Length } from 'class-validator';
-import { type ErrorCode, LIMITS, commitSeq, type PastMoment } from '#contracts';
+import { type ErrorCode, LIMITS, commitSeq, type PastMoment, readTime } from '#contracts';
 import type { Consistency, Engine } from '#replication';
-import { parseTime } from '#state-machine';
 import { invalidField } from '../http/errors';
 import { NAMESPACE, type Parameter } from './openapi';
 import { FastValidator, Valid, wholeNumber } from './validation';
@@ -93,9 +92,8 @@ export function momentOf(
 ): PastMoment | undefined {
   if (typeof at !== 'string') return typeof seq === 'number' ? { seq } : undefined;
   if (typeof seq === 'number') throw invalidField(field, `cannot be combined with ${field}_seq`);
-  // A plus sign that was not percent-encoded arrives as a space.
-  const timeMs = parseTime(at.replace(' ', '+'));
-  if (timeMs === undefined) throw invalidField(field, TIME_REASON);
+  const { timeMs, reason } = readTime(at);
+  if (reason !== undefined) throw invalidField(field, reason);
   return { timeMs };
 }
 
@@ -158,6 +156,11 @@ export const FENCE_HEADERS: readonly Parameter[] = [
     name: 'If-Resource',
     description: 'Key of the lease that must be held; requires If-Fence',
     example: 'task-1',
+  },
+  {
+    name: 'If-Resource-Encoded',
+    description: 'The key with percent-encoding, instead of If-Resource; for keys with a space at an end',
+    example: 'task-1%20',
   },
   { name: 'If-Fence', description: 'Fencing token of the lease', type: 'integer', example: 12 },
 ];

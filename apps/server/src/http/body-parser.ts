@@ -1,8 +1,8 @@
 import { isAscii, isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { mediaTypeOf, StateError } from '#contracts';
+import { decodeText, mediaTypeOf, StateError } from '#contracts';
 import { http2StreamOf } from './http2';
-import { parseJson } from './json-text';
+import { invalidJson, parseJson } from './json-text';
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -152,10 +152,16 @@ function readBody(
 /** Treats an empty body as absent, because some clients send a content type with every `DELETE`. */
 function bytesToJson(bytes: Buffer): unknown {
   if (bytes.length === 0) return undefined;
-  if (isAscii(bytes)) return parseJson(bytes.toString('latin1'));
-  if (!isUtf8(bytes))
-    throw new StateError('invalid_json', 'The body is not valid UTF-8. Encode the JSON as UTF-8.');
-  return parseJson(bytes.toString('utf8'));
+  // In UTF-16, one of the first two bytes is zero.
+  if (bytes[0] !== 0 && bytes[1] !== 0) {
+    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'));
+    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'));
+  }
+  try {
+    return parseJson(decodeText(bytes));
+  } catch (error) {
+    throw invalidJson(error);
+  }
 }
 
 function tooLarge({ bytes, name }: BodyLimit): StateError {

@@ -15,7 +15,10 @@ export interface FieldSource {
   readonly rows:
     | { readonly kind: 'values'; readonly prefixes: readonly Uint8Array[] }
     | { readonly kind: 'span'; readonly range: KeyRange };
-  /** Conditions that hold for every row, so that objects need not be read to evaluate them. */
+  /**
+   * Conditions that select the rows, so that they don't count as a scan. They are still evaluated for each object,
+   * because neighbouring integers beyond 2^53 share their rows.
+   */
   readonly covered: ReadonlySet<WhereCondition>;
 }
 
@@ -84,11 +87,11 @@ function spanOf(ns: number, index: FieldIndex, about: readonly WhereCondition[])
     const at = fieldKey(ns, index.number, bytes, NO_ID);
     // Values are only ordered within their type.
     const kind = fieldKey(ns, index.number, kindBytes(bound), NO_ID);
-    // Rows contain only the beginning of long strings. Strings with the same beginning are therefore always included,
-    // for every operator.
-    const isAfter = isExact
-      ? operator === 'gt' || operator === 'lte'
-      : operator === 'lt' || operator === 'lte';
+    // Rows contain only the beginning of long strings, and the nearest double of large integers. The rows of such a
+    // bound are therefore always included, for every operator.
+    const isLarge = typeof bound === 'number' && Math.abs(bound) > Number.MAX_SAFE_INTEGER;
+    const isAfter =
+      isExact && !isLarge ? operator === 'gt' || operator === 'lte' : operator === 'lt' || operator === 'lte';
     const edge = isAfter ? prefixEnd(at) : at;
     const isLower = operator === 'gt' || operator === 'gte';
     gte = later(gte, isLower ? edge : kind);

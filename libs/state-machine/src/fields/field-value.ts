@@ -23,7 +23,7 @@ const NUMBER_BYTES = 8;
 /** A value, encoded so that its bytes have the order of the index. */
 export interface FieldValue {
   readonly bytes: Uint8Array;
-  /** Whether no other value has the same bytes. `false` for long strings, objects and arrays. */
+  /** Whether no other double, string or literal has the same bytes. `false` for long strings, objects and arrays. */
   readonly isExact: boolean;
 }
 

@@ -1,4 +1,4 @@
-import { LIMITS } from '#contracts';
+import { compareNumbers, isNumber, JsonNumber, LIMITS } from '#contracts';
 import {
   isJsonObject,
   type JsonObject,
@@ -168,7 +168,8 @@ class PatchedDocument {
   }
 
   private copy(value: unknown, level = 0): unknown {
-    if (typeof value !== 'object' || value === null || !this.mayVisit(level)) return value;
+    if (typeof value !== 'object' || value === null || value instanceof JsonNumber) return value;
+    if (!this.mayVisit(level)) return value;
     if (Array.isArray(value)) {
       this.effort.visitsLeft -= value.length;
       return this.isExhausted ? value : value.map((item) => this.copy(item, level + 1));
@@ -184,6 +185,8 @@ class PatchedDocument {
   /** Compares as defined in RFC 6902, section 4.6: members in any order, numbers by value. */
   private equal(left: unknown, right: unknown, level = 0): boolean {
     if (left === right) return true;
+    if (isNumber(left) || isNumber(right))
+      return isNumber(left) && isNumber(right) && compareNumbers(left, right) === 0;
     if (typeof left !== 'object' || typeof right !== 'object' || left === null || right === null)
       return false;
     if (!this.mayVisit(level)) return false;

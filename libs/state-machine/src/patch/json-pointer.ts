@@ -1,3 +1,5 @@
+import { JsonNumber } from '#contracts';
+
 /** A parsed JSON Pointer (RFC 6901): the member names and array indexes that lead to a value. */
 export type JsonPointer = readonly string[];
 
@@ -22,7 +24,9 @@ export function arrayIndex(token: string): number | undefined {
 export type JsonObject = Record<string, unknown>;
 
 export function isJsonObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return (
+    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof JsonNumber)
+  );
 }
 
 /** Sets a member. Also works for `__proto__`, where an assignment would set the prototype. */

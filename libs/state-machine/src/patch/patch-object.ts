@@ -4,8 +4,11 @@ import {
   type ErrorCode,
   type ErrorExtras,
   type FieldError,
+  JsonNumber,
   LIMITS,
+  parseExactJson,
   type PutOperation,
+  stringifyExactJson,
   type Tags,
 } from '#contracts';
 import type { ChangeRow } from '../change-row';
@@ -63,12 +66,13 @@ function evaluate(
   { id, version, command, view, effort, hasSchedule }: PatchRequest,
   current: CurrentObject,
 ): PatchedObject {
-  const patch: unknown = JSON.parse(decodeUtf8(command, view.patch.start, view.patch.end));
+  const patch = parseExactJson(decodeUtf8(command, view.patch.start, view.patch.end));
   const visible = hasSchedule ? current : { ...current, schedule: {} };
   const changed =
     view.format === 'merge' ? merged(visible, patch) : patched(visible, patch, version.commitSeq, effort);
   if (changed.kind === 'refused') return changed;
   const { document } = changed;
+  if (isJsonObject(document)) roundFields(document);
   const errors = validate(document, hasSchedule);
   if (errors.length > 0) {
     const reasons = errors.map(({ field, reason }) => `${field}: ${reason}`).join('; ');
@@ -80,6 +84,12 @@ function evaluate(
     return tooLarge(limitBytes);
   const schedule = hasSchedule ? scheduleOf(document as JsonObject) : scheduleOf(current.schedule);
   return makePut(id, document as JsonObject, { parents: current.parents, schedule, limitBytes });
+}
+
+/** Only the body keeps its numbers as written: a time to live of `60.0` is 60. */
+function roundFields(document: JsonObject): void {
+  for (const [field, value] of Object.entries(document))
+    if (field !== 'body' && value instanceof JsonNumber) setMember(document, field, value.double);
 }
 
 /** Without an explicit number of attempts, the patch has removed it. */
@@ -128,7 +138,7 @@ function readObject({ json, body, labels }: ChangeRow): CurrentObject {
 
 function parseBody({ bodyJson }: CurrentObject): unknown {
   try {
-    return JSON.parse(bodyJson);
+    return parseExactJson(bodyJson);
   } catch (cause) {
     throw new Error('stored body is not valid JSON', { cause });
   }
@@ -200,7 +210,8 @@ function validate(document: unknown, hasSchedule: boolean): FieldError[] {
 }
 
 function nestsDeeperThan(value: unknown, levels: number): boolean {
-  if (typeof value !== 'object' || value === null || value instanceof UntouchedBody) return false;
+  if (typeof value !== 'object' || value === null) return false;
+  if (value instanceof UntouchedBody || value instanceof JsonNumber) return false;
   if (levels === 0) return true;
   for (const member of Array.isArray(value) ? value : Object.values(value)) {
     if (typeof member === 'object' && nestsDeeperThan(member, levels - 1)) return true;
@@ -220,7 +231,7 @@ function makePut(
   { parents, schedule, limitBytes }: KeptFields,
 ): PatchedObject {
   const body = memberOf(document, 'body') ?? null;
-  const bodyJson = body instanceof UntouchedBody ? body.json : JSON.stringify(body);
+  const bodyJson = body instanceof UntouchedBody ? body.json : stringifyExactJson(body);
   const type = (memberOf(document, 'type') ?? 'object') as string;
   const tags = (memberOf(document, 'tags') ?? {}) as Tags;
   const ttlSeconds = (memberOf(document, 'ttl_seconds') ?? undefined) as number | undefined;
@@ -235,6 +246,7 @@ function makePut(
  */
 function bytesLeft(value: unknown, bytes: number): number {
   if (typeof value === 'string') return bytes - value.length - 2;
+  if (value instanceof JsonNumber) return bytes - value.text.length;
   if (typeof value !== 'object' || value === null) return bytes - 1;
   let left = bytes - 2;
   if (Array.isArray(value)) {

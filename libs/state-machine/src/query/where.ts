@@ -1,6 +1,18 @@
 import { compareUtf8, decodeUtf8 } from '#codec';
-import { type FieldError, LIMITS, type WhereCondition, type WhereOperator } from '#contracts';
+import {
+  compareNumbers,
+  type FieldError,
+  isNumber,
+  isWithinDoubles,
+  LIMITS,
+  parseExactJson,
+  stringifyExactJson,
+  type WhereCondition,
+  type WhereOperator,
+  withDoubles,
+} from '#contracts';
 import { findValue, isContainerAt } from '../json-spans';
+import { isJsonObject } from '../patch/json-pointer';
 import { parseSingularPath } from './singular-path';
 
 export type ParsedWhere =
@@ -14,18 +26,19 @@ const OPERATORS = ['eq', 'ne', 'gt', 'gte', 'lt', 'lte', 'in', 'exists'] as cons
  * must hold.
  */
 export function parseWhere(where: unknown): ParsedWhere {
-  if (typeof where !== 'object' || where === null || Array.isArray(where))
-    return malformed('where', 'must be an object that maps paths to values');
+  if (!isJsonObject(where)) return malformed('where', 'must be an object that maps paths to values');
   const conditions: WhereCondition[] = [];
   for (const [text, wanted] of Object.entries(where)) {
     const field = `where.${text.slice(0, 100)}`;
     const parsed = parseSingularPath(text);
     if (parsed.kind === 'malformed')
       return malformed(field, `is not a singular JSONPath: at character ${parsed.at}, ${parsed.reason}`);
-    for (const [operator, value] of operatorsOf(wanted)) {
+    for (const [operator, written] of operatorsOf(wanted)) {
+      const value = withDoubles(written);
       const reason = conditionError(operator, value);
       if (reason !== undefined) return malformed(field, reason);
-      conditions.push({ text, path: parsed.path, operator: operator as WhereOperator, value });
+      const exact = isWithinDoubles(written) ? {} : { valueJson: stringifyExactJson(written) };
+      conditions.push({ text, path: parsed.path, operator: operator as WhereOperator, value, ...exact });
     }
   }
   if (conditions.length > LIMITS.whereConditions)
@@ -35,7 +48,7 @@ export function parseWhere(where: unknown): ParsedWhere {
 
 /** A plain value is a shorthand for `eq`. */
 function operatorsOf(wanted: unknown): readonly (readonly [string, unknown])[] {
-  if (typeof wanted !== 'object' || wanted === null || Array.isArray(wanted)) return [['eq', wanted]];
+  if (!isJsonObject(wanted)) return [['eq', wanted]];
   const entries = Object.entries(wanted);
   return entries.length > 0 ? entries : [['', undefined]];
 }
@@ -74,15 +87,24 @@ const PARSE_COST = 16;
  */
 export function meets(json: Uint8Array, start: number, conditions: readonly WhereCondition[]): boolean {
   return conditions.every((condition) =>
-    holds(valueOf(json, start, condition), condition.operator, condition.value),
+    holds(valueOf(json, start, condition), condition.operator, operandOf(condition)),
   );
+}
+
+const EXACT_OPERANDS = new WeakMap<WhereCondition, unknown>();
+
+/** Returns the operand with its exact integers, which is parsed once for all objects. */
+function operandOf(condition: WhereCondition): unknown {
+  if (condition.valueJson === undefined) return condition.value;
+  if (!EXACT_OPERANDS.has(condition)) EXACT_OPERANDS.set(condition, parseExactJson(condition.valueJson));
+  return EXACT_OPERANDS.get(condition);
 }
 
 function valueOf(json: Uint8Array, start: number, condition: WhereCondition): unknown {
   const span = findValue(json, start, condition.path);
   if (span === undefined) return undefined;
   const isParsed = !isContainerAt(json, span.start) || comparesContainers(condition);
-  return isParsed ? JSON.parse(decodeUtf8(json, span.start, span.end)) : CONTAINER;
+  return isParsed ? parseExactJson(decodeUtf8(json, span.start, span.end)) : CONTAINER;
 }
 
 /** An object, as returned by a GET, that many filters compare. Each value is found and parsed once for all of them. */
@@ -97,7 +119,9 @@ export class ComparedObject {
   }
 
   meets(conditions: readonly WhereCondition[]): boolean {
-    return conditions.every((condition) => holds(this.value(condition), condition.operator, condition.value));
+    return conditions.every((condition) =>
+      holds(this.value(condition), condition.operator, operandOf(condition)),
+    );
   }
 
   private value(condition: WhereCondition): unknown {
@@ -140,13 +164,14 @@ function holds(found: unknown, operator: WhereOperator, value: unknown): boolean
 
 /** Returns NaN if the values have no order; every comparison with NaN is false. */
 function order(left: unknown, right: unknown): number {
-  if (typeof left === 'number' && typeof right === 'number') return left - right;
+  if (isNumber(left) && isNumber(right)) return compareNumbers(left, right);
   return typeof left === 'string' && typeof right === 'string' ? compareUtf8(left, right) : NaN;
 }
 
 /** Compares members in any order and numbers by value. Both values come from JSON with limited depth. */
 function equal(left: unknown, right: unknown): boolean {
   if (left === right) return true;
+  if (isNumber(left) || isNumber(right)) return order(left, right) === 0;
   if (typeof left !== 'object' || typeof right !== 'object' || left === null || right === null) return false;
   if (Array.isArray(left) !== Array.isArray(right)) return false;
   const keys = Object.keys(left);

@@ -3,18 +3,12 @@ import {
   type PatchOperation,
   type Preconditions,
   type PutOperation,
+  readTime,
   StateError,
+  stringifyExactJson,
   type Tags,
 } from '#contracts';
-import {
-  attemptsError,
-  notBeforeError,
-  parseJsonPatch,
-  parseTime,
-  tagsError,
-  ttlError,
-  typeError,
-} from '#state-machine';
+import { attemptsError, parseJsonPatch, parseTime, tagsError, ttlError, typeError } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import { idError } from '../../http/identifiers';
 import { FastValidator } from '../validation';
@@ -29,7 +23,7 @@ export const PUT_FIELD_RULES = {
   body: () => undefined,
   tags: tagsError,
   ttl_seconds: ttlError,
-  not_before: notBeforeError,
+  not_before: (value: unknown) => readTime(value).reason,
   attempts: attemptsError,
   parents: (value: unknown) =>
     Array.isArray(value) && value.length <= LIMITS.parents && value.every(isParent)
@@ -71,11 +65,11 @@ export function putOf(
     op: 'put',
     id,
     type: (fields['type'] as string | null | undefined) ?? 'object',
-    bodyJson: fields['body'] === undefined ? 'null' : JSON.stringify(fields['body']),
+    bodyJson: fields['body'] === undefined ? 'null' : stringifyExactJson(fields['body']),
     tags: (fields['tags'] as Tags | null | undefined) ?? NO_TAGS,
     ttlSeconds: (fields['ttl_seconds'] as number | null | undefined) ?? undefined,
     parents: (fields['parents'] as readonly string[] | null | undefined) ?? NO_PARENTS,
-    notBeforeMs: parseTime(fields['not_before']),
+    notBeforeMs: typeof fields['not_before'] === 'string' ? readTime(fields['not_before']).timeMs : undefined,
     attempts: (fields['attempts'] as number | null | undefined) ?? undefined,
     ifMatch: preconditions.ifMatch,
     ifNoneMatch: preconditions.ifNoneMatch,
@@ -103,7 +97,12 @@ export function readPatch(format: PatchOperation['format'], patch: unknown, fiel
   if (format === 'json') {
     const parsed = parseJsonPatch(patch);
     if (parsed.kind === 'malformed') throw invalidField(`${field}${parsed.error.field}`, parsed.error.reason);
-    return JSON.stringify(patch);
+    (patch as Members[]).forEach((step, at) => {
+      if (step['op'] !== 'add' && step['op'] !== 'replace') return;
+      if (step['path'] === '/not_before') normalizeTime(step, 'value', `${field}[${at}].value`);
+      if (step['path'] === '') normalizeTime(step['value'], 'not_before', `${field}[${at}].value.not_before`);
+    });
+    return stringifyExactJson(patch);
   }
   if (typeof patch !== 'object' || patch === null || Array.isArray(patch))
     throw invalidField(field || 'body', 'a merge patch must be a JSON object');
@@ -113,5 +112,17 @@ export function readPatch(format: PatchOperation['format'], patch: unknown, fiel
       `${field && `${field}.`}${unknown.slice(0, 128)}`,
       'cannot be patched; use type, body, tags, ttl_seconds, not_before or attempts',
     );
-  return JSON.stringify(patch);
+  normalizeTime(patch, 'not_before', `${field && `${field}.`}not_before`);
+  return stringifyExactJson(patch);
+}
+
+type Members = Record<string, unknown>;
+
+/** Rewrites a time in a patch as RFC 3339, the only form that the state machine of every release reads. */
+function normalizeTime(parent: unknown, name: string, field: string): void {
+  const text = (parent as Members | null)?.[name];
+  if (typeof text !== 'string') return;
+  const { timeMs, reason } = readTime(text);
+  if (reason !== undefined) throw invalidField(field, reason);
+  if (parseTime(text) !== timeMs) (parent as Members)[name] = new Date(timeMs).toISOString();
 }

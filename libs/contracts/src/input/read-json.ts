@@ -1,0 +1,49 @@
+import { LIMITS } from '../limits';
+import { withWrittenNumbers } from './exact-json';
+import { scanJson } from './json-scan';
+import { findSyntaxError } from './json-syntax';
+import { decodeText, InputError, positionIn } from './read-text';
+
+interface ReadJsonOptions {
+  /**
+   * Keeps numbers as written, as `JsonNumber`: all of them, or those inside members with these names. Other numbers are
+   * doubles.
+   */
+  readonly exact?: true | ReadonlySet<string>;
+  /** The line of the file at which the text begins. */
+  readonly firstLine?: number;
+}
+
+/**
+ * Reads JSON that a person saved, typed or sent, in any encoding that `decodeText` supports. `__proto__` is an ordinary
+ * key. Throws an {@link InputError} with the line, the column and the cause. It never quotes the input, which may be
+ * secret.
+ */
+export function readJson(
+  input: Uint8Array | string,
+  { exact, firstLine = 1 }: ReadJsonOptions = {},
+): unknown {
+  let text = typeof input === 'string' ? input : decodeText(input);
+  if (text.charCodeAt(0) === 0xfeff) text = text.slice(1);
+  const position = (offset: number): string =>
+    positionIn('\n'.repeat(firstLine - 1) + text, firstLine - 1 + offset);
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    const { offset, cause } = findSyntaxError(text);
+    throw new InputError(`${position(offset)}: ${cause}`);
+  }
+  const scan = scanJson(text);
+  if (scan.depth > LIMITS.jsonDepth)
+    throw new JsonLimitError(`must not be nested deeper than ${LIMITS.jsonDepth} levels`);
+  const huge = scan.numbers.find(([start, end]) => !Number.isFinite(Number(text.slice(start, end))));
+  if (huge)
+    throw new JsonLimitError(
+      `${position(huge[0])}: the number is out of range: most programs read it as Infinity. Write it as a string.`,
+    );
+  return exact ? withWrittenNumbers(value, text, scan, exact === true ? undefined : exact) : value;
+}
+
+/** Valid JSON that exceeds the limit of nesting or the range of doubles. */
+export class JsonLimitError extends InputError {}
