@@ -78,6 +78,7 @@ const streamOperation = fc.oneof(
     ttlSeconds: optional(fc.maxSafeNat()),
     expiresAtMs: optional(fc.maxSafeNat()),
     isClosed: fc.boolean(),
+    sourceEpoch: optional(fc.maxSafeNat()),
     data: fc.uint8Array(),
     fork: optional(
       fc.record({ source: wellFormed, offset: optional(fc.maxSafeNat()), subOffset: fc.maxSafeNat() }),
@@ -89,6 +90,7 @@ const streamOperation = fc.oneof(
     contentType: wellFormed,
     data: fc.uint8Array(),
     isLast: fc.boolean(),
+    idempotency: optional(idempotency),
     seq: optional(wellFormed),
     producer: optional(fc.record({ id: wellFormed, epoch: fc.maxSafeNat(), seq: fc.maxSafeNat() })),
   }),
@@ -134,6 +136,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
       kind: fc.constant('remove' as const),
       ns,
       objects: versions,
+      streams: fc.array(wellFormed, { maxLength: 3 }),
       hasMore: fc.boolean(),
       fence,
       idempotency,

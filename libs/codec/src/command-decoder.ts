@@ -140,8 +140,10 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
     CommandFlag.countsHistory |
     CommandFlag.provenance,
   [CommandKind.erasure]: CommandFlag.idempotency | CommandFlag.provenance,
+  [CommandKind.erasureOfKeys]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.lease]: CommandFlag.idempotency,
   [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
+  [CommandKind.removeStreams]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.claim]: CommandFlag.idempotency | CommandFlag.provenance,
 };
 
@@ -165,8 +167,8 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   } else if (kind === CommandKind.lease) {
     const { idempotency } = guards;
     view = { kind: 'lease', tsMs, idempotency, ...readLease(reader) };
-  } else if (kind === CommandKind.remove) {
-    view = { tsMs, ...guards, ...readRemove(reader) };
+  } else if (kind === CommandKind.remove || kind === CommandKind.removeStreams) {
+    view = { tsMs, ...guards, ...readRemove(kind, reader) };
   } else if (kind === CommandKind.claim) {
     const { idempotency, provenance } = guards;
     view = { tsMs, idempotency, provenance, ...readClaim(reader) };
@@ -220,8 +222,10 @@ const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.write,
   CommandKind.lease,
   CommandKind.remove,
+  CommandKind.removeStreams,
   CommandKind.claim,
   CommandKind.erasure,
+  CommandKind.erasureOfKeys,
   CommandKind.streams,
   CommandKind.fork,
 ]);
@@ -279,8 +283,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       return { command, tsMs };
     }
     case 'remove': {
-      const { kind, ns, objects, hasMore } = view;
-      return { command: { kind, ns, objects, hasMore, ...presentGuards(view) }, tsMs };
+      const { kind, ns, objects, streams, hasMore } = view;
+      return { command: { kind, ns, objects, streams, hasMore, ...presentGuards(view) }, tsMs };
     }
     case 'claim': {
       const { kind, ns, owner, ttlMs, candidates } = view;
@@ -373,7 +377,7 @@ function readSnapshot(reader: ByteReader): SnapshotCommand {
   return { kind: 'snapshot', snapshotId, createdMs, groups };
 }
 
-function readRemove(reader: ByteReader): RemoveCommand {
+function readRemove(kind: number, reader: ByteReader): RemoveCommand {
   const ns = reader.string();
   const hasMore = reader.u8() !== 0;
   const objects: RemoveCommand['objects'][number][] = [];
@@ -381,7 +385,10 @@ function readRemove(reader: ByteReader): RemoveCommand {
     const commitSeq = reader.varint() as CommitSeq;
     objects.push({ id: reader.string(), commitSeq });
   }
-  return { kind: 'remove', ns, objects, hasMore };
+  if (kind === CommandKind.remove) return { kind: 'remove', ns, objects, hasMore };
+  const streams: string[] = [];
+  for (let count = reader.varint(); count > 0; count--) streams.push(reader.string());
+  return { kind: 'remove', ns, objects, streams, hasMore };
 }
 
 function readIndexes(reader: ByteReader): IndexesCommand {

@@ -122,7 +122,9 @@ function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {
 }
 
 function encodeHistoryCommand(command: HistoryCommand, tsMs: number): Uint8Array {
-  const writer = begin(CommandKind[command.kind], tsMs, 1, command.kind === 'erasure' ? command : NO_GUARDS);
+  const isErasure = command.kind === 'erasure';
+  const kind = isErasure && command.digestsKeys ? CommandKind.erasureOfKeys : CommandKind[command.kind];
+  const writer = begin(kind, tsMs, 1, isErasure ? command : NO_GUARDS);
   writeHistoryCommand(writer, command);
   return writer.finish();
 }
@@ -193,10 +195,10 @@ function encodeLease(command: LeaseCommand, tsMs: number): Uint8Array {
 }
 
 function encodeRemove(command: RemoveCommand, tsMs: number): Uint8Array {
-  const { ns, objects, hasMore } = command;
+  const { ns, objects, streams, hasMore } = command;
   let bodyBytes = 2 + sizedLength(ns.length) + varintLength(objects.length);
   for (const { id, commitSeq } of objects) bodyBytes += varintLength(commitSeq) + stringLength(id);
-  const writer = begin(CommandKind.remove, tsMs, bodyBytes, command);
+  const writer = begin(streams ? CommandKind.removeStreams : CommandKind.remove, tsMs, bodyBytes, command);
   writer.string(ns);
   writer.u8(hasMore ? 1 : 0);
   writer.varint(objects.length);
@@ -204,6 +206,8 @@ function encodeRemove(command: RemoveCommand, tsMs: number): Uint8Array {
     writer.varint(commitSeq);
     writer.string(id);
   }
+  if (streams) writer.varint(streams.length);
+  for (const id of streams ?? []) writer.string(id);
   return writer.finish();
 }
 

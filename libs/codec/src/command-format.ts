@@ -22,6 +22,7 @@ export const CommandKind = {
   remove: 8,
   claim: 7,
   streams: 9,
+  removeStreams: 11,
   fork: 48,
   snapshot: 16,
   ownership: 24,
@@ -34,6 +35,7 @@ export const CommandKind = {
   erasure: 41,
   erasureStep: 42,
   erasureRound: 43,
+  erasureOfKeys: 44,
 } as const;
 export const OperationKind = { put: 1, delete: 2, patch: 3, check: 4 } as const;
 

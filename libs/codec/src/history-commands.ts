@@ -31,6 +31,13 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
       return { kind: 'trim', ns: reader.string(), retentionBytes: reader.varint(), ...readLimits(reader) };
     case CommandKind.erasure:
       return { kind: 'erasure', ns: reader.string(), filter: parseFilter(reader.string()) };
+    case CommandKind.erasureOfKeys:
+      return {
+        kind: 'erasure',
+        ns: reader.string(),
+        filter: parseFilter(reader.string()),
+        digestsKeys: true,
+      };
     case CommandKind.erasureStep:
       return { kind: 'erasureStep', ns: reader.string(), id: reader.varint(), ...readLimits(reader) };
     case CommandKind.erasureRound:

@@ -5,8 +5,18 @@ import { CodecError } from './codec-error';
 
 /** The operations of FORMAT.md, "Operations on streams". */
 const Kind = { create: 1, append: 2, delete: 3, touch: 4 } as const;
+/** Added to the kind if an idempotency key follows the id. */
+const WITH_KEY = 0x80;
 /** Flags of a create. */
-const CreateFlag = { closed: 1, contentType: 2, ttl: 4, expiry: 8, fork: 16, forkOffset: 32 } as const;
+const CreateFlag = {
+  closed: 1,
+  contentType: 2,
+  ttl: 4,
+  expiry: 8,
+  fork: 16,
+  forkOffset: 32,
+  epoch: 64,
+} as const;
 /** Flags of an append. */
 const AppendFlag = { last: 1, seq: 2, producer: 4 } as const;
 
@@ -25,8 +35,13 @@ export function writeStreams(writer: ByteWriter, { ns, operations }: StreamsComm
   writer.string(ns);
   writer.varint(operations.length);
   for (const operation of operations) {
-    writer.u8(Kind[operation.op]);
+    const { idempotency } = operation;
+    writer.u8(Kind[operation.op] | (idempotency ? WITH_KEY : 0));
     writer.string(operation.id);
+    if (idempotency) {
+      writer.string(idempotency.key);
+      writer.string(idempotency.fingerprint);
+    }
     if (operation.op === 'create') writeCreate(writer, operation);
     else if (operation.op === 'append') writeAppend(writer, operation);
   }
@@ -38,26 +53,33 @@ export function readStreams(reader: ByteReader): StreamsCommand {
   for (let count = reader.varint(); count > 0; count--) {
     const kind = reader.u8();
     const id = reader.string();
-    if (kind === Kind.create) operations.push(readCreate(reader, id));
-    else if (kind === Kind.append) operations.push(readAppend(reader, id));
-    else if (kind === Kind.delete) operations.push({ op: 'delete', id });
-    else if (kind === Kind.touch) operations.push({ op: 'touch', id });
-    else throw new CodecError(`unknown operation ${kind} on a stream`);
+    const idempotency = kind & WITH_KEY ? { key: reader.string(), fingerprint: reader.string() } : undefined;
+    const operation = readOperation(reader, kind & ~WITH_KEY, id);
+    operations.push(idempotency ? { idempotency, ...operation } : operation);
   }
   return { kind: 'streams', ns, operations };
+}
+
+function readOperation(reader: ByteReader, kind: number, id: string): StreamOperation {
+  if (kind === Kind.create) return readCreate(reader, id);
+  if (kind === Kind.append) return readAppend(reader, id);
+  if (kind === Kind.delete) return { op: 'delete', id };
+  if (kind === Kind.touch) return { op: 'touch', id };
+  throw new CodecError(`unknown operation ${kind} on a stream`);
 }
 
 type Operation<Name extends StreamOperation['op']> = Extract<StreamOperation, { op: Name }>;
 
 function writeCreate(writer: ByteWriter, operation: Operation<'create'>): void {
-  const { contentType, ttlSeconds, expiresAtMs, isClosed, data, fork } = operation;
+  const { contentType, ttlSeconds, expiresAtMs, isClosed, data, fork, sourceEpoch } = operation;
   writer.u8(
     (isClosed ? CreateFlag.closed : 0) |
       (contentType === undefined ? 0 : CreateFlag.contentType) |
       (ttlSeconds === undefined ? 0 : CreateFlag.ttl) |
       (expiresAtMs === undefined ? 0 : CreateFlag.expiry) |
       (fork === undefined ? 0 : CreateFlag.fork) |
-      (fork?.offset === undefined ? 0 : CreateFlag.forkOffset),
+      (fork?.offset === undefined ? 0 : CreateFlag.forkOffset) |
+      (sourceEpoch === undefined ? 0 : CreateFlag.epoch),
   );
   if (contentType !== undefined) writer.string(contentType);
   if (ttlSeconds !== undefined) writer.varint(ttlSeconds);
@@ -67,6 +89,7 @@ function writeCreate(writer: ByteWriter, operation: Operation<'create'>): void {
     if (fork.offset !== undefined) writer.varint(fork.offset);
     writer.varint(fork.subOffset);
   }
+  if (sourceEpoch !== undefined) writer.varint(sourceEpoch);
   writer.sized(data);
 }
 
@@ -83,7 +106,9 @@ function readCreate(reader: ByteReader, id: string): Operation<'create'> {
     fork = { source, offset, subOffset: reader.varint() };
   }
   const isClosed = (flags & CreateFlag.closed) !== 0;
-  return { op: 'create', id, contentType, ttlSeconds, expiresAtMs, isClosed, data: reader.sized(), fork };
+  const sourceEpoch = flags & CreateFlag.epoch ? reader.varint() : undefined;
+  const data = reader.sized();
+  return { op: 'create', id, contentType, ttlSeconds, expiresAtMs, isClosed, data, fork, sourceEpoch };
 }
 
 function writeAppend(writer: ByteWriter, operation: Operation<'append'>): void {

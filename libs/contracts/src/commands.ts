@@ -1,4 +1,4 @@
-import type { CommitSeq, GroupId } from './identifiers';
+import type { CommitSeq, GroupId, IdempotencyKey } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { ChangeBatch, Provenance, Tags } from './changes';
 import type { ForkCommand, ForkResult, MergeMark } from './forks';
@@ -83,13 +83,6 @@ export interface Fence {
   readonly token: number;
 }
 
-/** Ensures that a command is executed at most once, even if a client sends it repeatedly. */
-export interface IdempotencyKey {
-  readonly key: string;
-  /** A digest of the request, at most 64 characters. The same key with another digest is rejected. */
-  readonly fingerprint: string;
-}
-
 /** Operations on one namespace. Either all take effect, at one commit position, or none does. */
 export interface WriteCommand {
   readonly kind: 'write';
@@ -138,6 +131,8 @@ export interface RemoveCommand {
   readonly ns: string;
   /** At most `LIMITS.deletedObjects`. */
   readonly objects: readonly ObjectVersion[];
+  /** Ids of streams to delete instead of objects: at most `LIMITS.streamOperations`. Needs `RETRIES_LEVEL`. */
+  readonly streams?: readonly string[] | undefined;
   /** Whether the query matches further objects. Part of the outcome, so that a retry returns it too. */
   readonly hasMore: boolean;
   readonly provenance?: Provenance | undefined;
@@ -167,6 +162,8 @@ export interface ErasureCommand {
   readonly kind: 'erasure';
   readonly ns: string;
   readonly filter: ErasureFilter;
+  /** Replaces every idempotency key of the namespace with its digest, and erases rejections. Needs `RETRIES_LEVEL`. */
+  readonly digestsKeys?: true;
   readonly idempotency?: IdempotencyKey;
   readonly provenance?: Provenance | undefined;
 }
@@ -329,6 +326,8 @@ export type CommandOutcome =
       readonly detail: string;
       readonly extras?: ErrorExtras;
       readonly replayed?: true;
+      /** An erasure has replaced the outcome of the first execution with this one. */
+      readonly erased?: true;
     };
 
 /** The results of applying one log entry. */

@@ -32,3 +32,10 @@ function checked(value: number, name: string): number {
   if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${name} out of range: ${value}`);
   return value;
 }
+
+/** Ensures that a command is executed at most once, even if a client sends it repeatedly. */
+export interface IdempotencyKey {
+  readonly key: string;
+  /** A digest of the request, at most 64 characters. The same key with another digest is rejected. */
+  readonly fingerprint: string;
+}

@@ -1,4 +1,5 @@
 import type { ErrorCode, ErrorExtras } from './errors';
+import type { IdempotencyKey } from './identifiers';
 
 /**
  * Operations on streams of one namespace. Each has its own result: a refused one doesn't affect the others. Leaders
@@ -10,7 +11,16 @@ export interface StreamsCommand {
   readonly operations: readonly StreamOperation[];
 }
 
-export type StreamOperation = CreateStream | AppendToStream | DeleteStream | TouchStream;
+export type StreamOperation = (CreateStream | AppendToStream | DeleteStream | TouchStream) & {
+  /** Needs {@link RETRIES_LEVEL}. */
+  readonly idempotency?: IdempotencyKey | undefined;
+};
+
+/**
+ * The command level from which on operations on streams have idempotency keys and epochs, a removal includes streams,
+ * and an erasure replaces idempotency keys with their digests.
+ */
+export const RETRIES_LEVEL = 6;
 
 /** Creates a stream, or confirms that it exists with this configuration. */
 export interface CreateStream {
@@ -26,6 +36,11 @@ export interface CreateStream {
   /** The first content; may be empty. JSON messages each end with a comma. */
   readonly data: Uint8Array;
   readonly fork?: ForkOrigin | undefined;
+  /**
+   * If present, the stream begins an epoch of its own; see {@link StreamPlace}. The value is the epoch in the client's
+   * offset of the fork, or 0. Needs {@link RETRIES_LEVEL}.
+   */
+  readonly sourceEpoch?: number | undefined;
 }
 
 /** The part of another stream that a fork begins with. */
@@ -79,6 +94,10 @@ export type StreamResult =
       readonly contentType: string;
       /** The end of the stream. */
       readonly tail: number;
+      /** The epoch of its last byte; absent for 0. */
+      readonly epoch?: number;
+      /** This is the result of an earlier operation with the same idempotency key. */
+      readonly replayed?: true;
       readonly isClosed: boolean;
       /** The producer's highest accepted sequence number. */
       readonly producerSeq?: number;
@@ -88,7 +107,22 @@ export type StreamResult =
       readonly code: ErrorCode;
       readonly detail: string;
       readonly extras?: ErrorExtras;
+      readonly replayed?: true;
     };
+
+/** Reads a stream, with about `maxBytes` of its data from an offset on. */
+export interface StreamRequest {
+  readonly kind: 'stream';
+  readonly ns: string;
+  readonly id: string;
+  readonly from: string;
+  readonly maxBytes: number;
+  /**
+   * In a text stream, the data begins with the character that the offset divides, and omits a last character whose
+   * remaining bytes can still follow.
+   */
+  readonly wholeCharacters?: boolean;
+}
 
 /** A stream's configuration and a part of its data. */
 export interface StreamPage {
@@ -108,25 +142,31 @@ export interface StreamPage {
   readonly isAtEnd: boolean;
   /** Whether it will never have more. */
   readonly isLast: boolean;
+  /** Reads of whole characters only: the byte before the data is a carriage return. */
+  readonly followsCarriageReturn?: true;
   /** Feeds only: the commit position of the namespace's newest change that an erasure has affected. */
   readonly erasedThrough?: number | undefined;
 }
 
 /**
- * The offset of a position as clients see it: offsets sort like the positions. The first part is always 0. Existing
- * clients and tests of the protocol expect two parts.
+ * The content of an offset. A stream begins a new epoch when it is created and when it is restored, because other bytes
+ * may have had the same positions before. An epoch is named by a commit position, so it is never used again.
  */
-export function streamOffset(position: number): string {
-  return `${OFFSET_START}${String(position).padStart(16, '0')}`;
+export interface StreamPlace {
+  /** The epoch in which the byte before the position was appended; 0 at the beginning, and for data of older releases. */
+  readonly epoch: number;
+  readonly position: number;
 }
 
-const OFFSET_START = '0000000000000000_';
+/** The offset of a position as clients see it. Offsets sort like the positions. */
+export function streamOffset(position: number, epoch = 0): string {
+  return `${String(epoch).padStart(16, '0')}_${String(position).padStart(16, '0')}`;
+}
 
-/** Returns the position of an offset; `undefined` if no stream has such an offset. */
-export function streamPosition(offset: string): number | undefined {
-  const digits = offset.startsWith(OFFSET_START) ? offset.slice(OFFSET_START.length) : '';
-  const position = /^\d{16}$/.test(digits) ? Number(digits) : NaN;
-  return Number.isSafeInteger(position) ? position : undefined;
+/** Reverses {@link streamOffset}; `undefined` if no stream has such an offset. */
+export function streamPlace(offset: string): StreamPlace | undefined {
+  const [, epoch = NaN, position = NaN] = /^(\d{16})_(\d{16})$/.exec(offset)?.map(Number) ?? [];
+  return Number.isSafeInteger(epoch) && Number.isSafeInteger(position) ? { epoch, position } : undefined;
 }
 
 /** The media type of a content type, in lower case and without parameters. */
@@ -139,6 +179,10 @@ export function mediaTypeOf(contentType: string): string {
 /** Streams of this type consist of JSON messages, whose boundaries are preserved. */
 export function isJsonStream(contentType: string): boolean {
   return mediaTypeOf(contentType) === 'application/json';
+}
+
+export function isPlainText(contentType: string): boolean {
+  return mediaTypeOf(contentType).startsWith('text/');
 }
 
 /** Offsets that clients may send for the beginning and the end of every stream. */
