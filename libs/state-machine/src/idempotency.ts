@@ -10,9 +10,11 @@ import {
 import { type Applied, type CommandOutcome, type CommitSeq, type IdempotencyKey, LIMITS } from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
 import { readApplied } from './counters';
+import { requestedRound, ROUND_KEY } from './erasure/erasure-rows';
 import { ExpiryKind, NO_VALUE } from './format';
 import { expiryKey, idempotencyRecordKey, recordOrderKey, recordTotalsKey } from './keys';
-import { readNamespace } from './namespaces';
+import { type NamespaceRow, readNamespace } from './namespaces';
+import type { Digest } from './object-row';
 import { rejected, unchanged } from './rejection';
 import type { StateReader } from './state-reader';
 
@@ -57,6 +59,9 @@ export function applyOnce(
 ): Applied {
   if (!idempotency) return run();
   const known = findOutcome(state, ns, idempotency, tsMs);
+  // The retry has put the erased data into the log again. No snapshot has it.
+  if (known?.outcome.kind === 'rejected' && known.outcome.erased)
+    state.rows.put(ROUND_KEY, requestedRound(state.rows, state.counters.commitSeq + 1));
   if (known) return known;
   const applied = run();
   const { outcome } = applied;
@@ -68,25 +73,33 @@ export function applyOnce(
 }
 
 /** Whether a command with this key was applied in the last 24 hours. */
-export function hasIdempotencyRecord(reader: StateReader, ns: string, key: string): boolean {
-  const number = readNamespace(reader, ns)?.number;
-  const row = number === undefined ? undefined : reader.get(idempotencyRecordKey(number, encodeUtf8(key)));
-  return row !== undefined && decodeRecord(row).expiresAtMs > readApplied(reader).lastTsMs;
+export function hasIdempotencyRecord(reader: StateReader, ns: string, key: string, digest?: Digest): boolean {
+  const namespace = readNamespace(reader, ns);
+  const record = namespace && findRecord(reader, namespace, encodeUtf8(key), digest);
+  return record !== undefined && record.expiresAtMs > readApplied(reader).lastTsMs;
 }
 
-function findOutcome(
+function findRecord(
+  reader: StateReader,
+  ns: NamespaceRow,
+  key: Uint8Array,
+  digest?: Digest,
+): RecordRow | undefined {
+  let row = reader.get(idempotencyRecordKey(ns.number, key));
+  if (ns.erasedThrough !== undefined && digest)
+    row ??= reader.get(idempotencyRecordKey(ns.number, erasedKey(digest, key)));
+  return row && decodeRecord(row);
+}
+
+/** Returns the response to a command whose key was used before; `undefined` for a new key. */
+export function findOutcome(
   state: BatchState,
   ns: string,
   { key, fingerprint }: IdempotencyKey,
   tsMs: number,
 ): Applied | undefined {
   const namespace = state.namespace(ns);
-  if (!namespace) return undefined;
-  const keyBytes = encodeUtf8(key);
-  let row = state.rows.get(idempotencyRecordKey(namespace.number, keyBytes));
-  if (namespace.erasedThrough !== undefined)
-    row ??= state.rows.get(idempotencyRecordKey(namespace.number, erasedKey(state, keyBytes)));
-  const record = row && decodeRecord(row);
+  const record = namespace && findRecord(state.rows, namespace, encodeUtf8(key), state.digest);
   if (!record || record.expiresAtMs <= tsMs) return undefined;
   if (record.fingerprint !== fingerprint) {
     const detail = 'the idempotency key was used with another payload in the last 24 hours';
@@ -169,7 +182,7 @@ export function eraseRecord(
 ): void {
   let totals = dropRecord(state, ns.number, keyBytes, row, readTotals(state.rows, ns.number));
   if (replacement) {
-    const key = erasedKey(state, keyBytes);
+    const key = erasedKey(state.digest, keyBytes);
     const expired = state.rows.get(idempotencyRecordKey(ns.number, key));
     if (expired) totals = dropRecord(state, ns.number, key, expired, totals);
     const record = { ...decodeRecord(row), outcome: encodeOutcome(replacement) };
@@ -182,9 +195,13 @@ export function eraseRecord(
   state.rows.put(recordTotalsKey(ns.number), encodeTotals(totals));
 }
 
-/** Begins with a zero byte, which no client can send. */
-function erasedKey({ digest }: BatchState, key: Uint8Array): Uint8Array {
-  return key[0] === 0 ? key : encodeUtf8(`\0${digest(key)}`);
+/** A digest begins with a zero byte, which no client can send. */
+export function isDigest(key: Uint8Array): boolean {
+  return key[0] === 0;
+}
+
+function erasedKey(digest: Digest, key: Uint8Array): Uint8Array {
+  return isDigest(key) ? key : encodeUtf8(`\0${digest(key)}`);
 }
 
 function setTimer(state: BatchState, ns: number, totals: RecordTotals, timerMs: number): RecordTotals {

@@ -1,3 +1,4 @@
+import { encodeUtf8 } from '#codec';
 import {
   type Applied,
   type ChangeBatch,
@@ -9,7 +10,7 @@ import {
 } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch-state';
 import { Table } from '../format';
-import { applyOnce } from '../idempotency';
+import { applyOnce, findOutcome } from '../idempotency';
 import { namespacePrefix } from '../keys';
 import { rejected, unchanged } from '../rejection';
 import {
@@ -20,6 +21,7 @@ import {
   isRoundOpen,
   readErasureRound,
   readRow,
+  requestedRound,
   ROUND_KEY,
   statusOf,
 } from './erasure-rows';
@@ -29,26 +31,40 @@ import { RemovalStep } from './removal-step';
 export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: number): Applied {
   const { rows, counters } = state;
   const ns = state.namespace(command.ns) ?? state.createNamespace(command.ns);
+  const known = command.digestsKeys && findErasure(state, command, tsMs);
   // No idempotency record stores this rejection, so that a retry can succeed.
-  if (pendingOf(state, ns) >= LIMITS.pendingErasures) {
+  if (!known && pendingOf(state, ns) >= LIMITS.pendingErasures) {
     const detail = `the namespace has ${LIMITS.pendingErasures} erasures in progress; wait for their receipts, and combine filters with "in"`;
     return rejected('rate_limited', detail, { retry_after: 60 });
   }
-  const applied = applyOnce(state, command, tsMs, () => {
-    const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
-    const { filter, provenance } = command;
-    ns.historyBytes ??= 0;
-    addPending(state, ns, 1);
-    const erasure: Erasure = {
-      ...{ id, filter, provenance, startedMs: tsMs, phase: 'objects', from: '', since: id },
-      ...{ objects: 0, versions: 0, deletedMs: 0, round: 0, generation: 0 },
-    };
-    rows.put(erasureKey(Table.erasures, ns.number, id), encodeRow(erasure));
-    return unchanged({ kind: 'done', commitSeq: id, results: [{ kind: 'checked', commitSeq: id }] });
-  });
+  const applied =
+    known ??
+    applyOnce(state, command, tsMs, () => {
+      const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
+      const { filter, provenance, digestsKeys } = command;
+      ns.historyBytes ??= 0;
+      addPending(state, ns, 1);
+      const erasure: Erasure = {
+        ...{ id, filter, provenance, startedMs: tsMs, phase: 'objects', from: '', since: id },
+        ...{ objects: 0, versions: 0, deletedMs: 0, round: 0, generation: 0, digestsKeys },
+      };
+      rows.put(erasureKey(Table.erasures, ns.number, id), encodeRow(erasure));
+      return unchanged({ kind: 'done', commitSeq: id, results: [{ kind: 'checked', commitSeq: id }] });
+    });
   if (applied.outcome.kind === 'done' && applied.outcome.replayed)
     coverRetry(state, ns, applied.outcome.commitSeq);
   return applied;
+}
+
+/** Older releases stored the record of an erasure under a line break and the digest of its key. */
+function findErasure(
+  state: BatchState,
+  { ns, idempotency }: ErasureCommand,
+  tsMs: number,
+): Applied | undefined {
+  if (!idempotency) return undefined;
+  const older = { ...idempotency, key: `\n${state.digest(encodeUtf8(idempotency.key))}` };
+  return findOutcome(state, ns, idempotency, tsMs) ?? findOutcome(state, ns, older, tsMs);
 }
 
 /** A retry puts the filter into the log again, possibly behind the entry that opened the round of its erasure. */
@@ -97,8 +113,7 @@ function joinNextRound(state: BatchState, ns: OpenNamespace, erasure: Erasure): 
 
 /** The round also deletes the snapshots from the commit position `since` on. */
 function requestRound({ rows }: BatchState, since: number): void {
-  const round = readErasureRound(rows);
-  rows.put(ROUND_KEY, encodeRow({ ...round, nextSince: Math.min(since, round.nextSince ?? Infinity) }));
+  rows.put(ROUND_KEY, requestedRound(rows, since));
 }
 
 export function applyErasureRound(

@@ -16,6 +16,8 @@ export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'star
   phase: (typeof PHASES)[number];
   /** Dropped before the files are rewritten, because it often names the erased person. */
   filter?: ErasureFilter | undefined;
+  /** See `ErasureCommand`. */
+  readonly digestsKeys?: true | undefined;
   objects: number;
   versions: number;
   /** No state before this commit position contains erased data. */
@@ -76,6 +78,12 @@ export function readRow<Row>(reader: StateReader, key: Uint8Array): Row | undefi
 
 export function readErasureRound(reader: StateReader): ErasureRound {
   return readRow<ErasureRound>(reader, ROUND_KEY) ?? NO_ROUND;
+}
+
+/** Returns the row of the rounds with a request for one more, which covers the snapshots from the position `since` on. */
+export function requestedRound(reader: StateReader, since: number): Uint8Array {
+  const round = readErasureRound(reader);
+  return encodeRow({ ...round, nextSince: Math.min(since, round.nextSince ?? Infinity) });
 }
 
 export function isRoundOpen({ number, confirmed }: ErasureRound): boolean {

@@ -169,6 +169,23 @@ it('erases the id from leases and idempotency records, and a retry does not brin
   expect(allRows()).not.toContain('gone');
 });
 
+it('keeps no idempotency key, and rewrites the log again after the retry of an erased write', () => {
+  write('put', put(SECRET, 'x'));
+  write('refused', { ...put(SECRET, 'x'), ifNoneMatch: true });
+  write('never written', { op: 'delete', id: `${SECRET}-2` });
+  write(`check-${SECRET}`, { op: 'check', id: SECRET }, put('a', 'x'));
+  write('unrelated', { op: 'delete', id: 'b' });
+  run({ kind: 'erasure', ns, filter: { prefix: SECRET }, digestsKeys: true });
+  takeSteps();
+  confirmRound();
+  expect(allRows()).not.toContain(SECRET);
+  expect(write(`check-${SECRET}`, put('a', 'y'))).toMatchObject({ kind: 'done', replayed: true });
+  expect(write('unrelated', put('a', 'y'))).toMatchObject({ code: 'not_found', replayed: true });
+  expect(readErasureRound(store).nextSince).toBeUndefined();
+  expect(write('refused', put(SECRET, 'x'))).toMatchObject({ code: 'gone' });
+  expect(readErasureRound(store).nextSince).toBe(readApplied(store).commitSeq + 1);
+});
+
 it('spares objects that were created after the request', () => {
   start(BY_TAG);
   write('later', put('a', SECRET));

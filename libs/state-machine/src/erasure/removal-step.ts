@@ -13,7 +13,7 @@ import type { BatchState, OpenNamespace } from '../batch-state';
 import { ChangeRow, decodeCommit, encodeCommit, withoutEnded } from '../change-row';
 import { Table } from '../format';
 import { HeadRow } from '../head-row';
-import { eraseRecord, outcomeOfRecord } from '../idempotency';
+import { eraseRecord, isDigest, outcomeOfRecord } from '../idempotency';
 import { findValue } from '../json-spans';
 import { changeKey, commitKey, headKey, joinKey, namespacePrefix, prefixRange, versionKey } from '../keys';
 import { ObjectFilter } from '../object-filter';
@@ -43,7 +43,6 @@ const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
  * Marks record the erased ids and deletions until the idempotency records that refer to them are found.
  */
 export class RemovalStep {
-  private readonly filter: ObjectFilter;
   private readonly where: readonly WhereCondition[];
   private spentBytes = 0;
 
@@ -52,8 +51,8 @@ export class RemovalStep {
     private readonly ns: OpenNamespace,
     private readonly erasure: Erasure,
     private readonly step: ErasureStepCommand & { readonly tsMs: number },
+    private readonly filter = new ObjectFilter(erasure.filter ?? {}),
   ) {
-    this.filter = new ObjectFilter(erasure.filter ?? {});
     this.where = erasure.filter?.where ?? [];
   }
 
@@ -191,20 +190,40 @@ export class RemovalStep {
     if (!this.headOf(id)) dropLease(this.state, this.ns.number, id);
   }
 
-  /** Rejections name objects in quotes. The key of a deletion's record may name one, too. */
-  private checkRecord([key, value]: Row): void {
+  /** Any key may name an erased object, also that of a record which doesn't show the object of its request. */
+  private checkRecord([row, value]: Row): void {
+    const key = row.subarray(PREFIX_BYTES);
     const outcome = outcomeOfRecord(value);
+    const { digestsKeys } = this.erasure;
     const erase = (replacement?: CommandOutcome): void =>
-      eraseRecord(this.state, this.ns, [key.subarray(PREFIX_BYTES), value], replacement);
+      eraseRecord(this.state, this.ns, [key, value], replacement);
+    const gone = (first: 'applied' | 'refused'): CommandOutcome => {
+      const detail = `the request with this idempotency key was ${first}, and its result has been erased since`;
+      return { kind: 'rejected', code: 'gone', detail, ...(digestsKeys && { erased: true }) };
+    };
     if (outcome.kind === 'rejected') {
-      if (outcome.detail.match(QUOTED)?.some((name) => this.markOf(name) > 0)) erase();
+      // Rejections name objects in quotes.
+      if (outcome.detail.match(QUOTED)?.some((name) => this.isErasedId(name)))
+        return erase(digestsKeys && gone('refused'));
     } else if (outcome.results.some((result) => this.isErased(result, outcome.commitSeq))) {
       this.erasure.since = Math.min(this.erasure.since, outcome.commitSeq);
-      const detail =
-        'the request with this idempotency key was applied, and its result has been erased since';
-      erase({ kind: 'rejected', code: 'gone', detail });
-    } else if (this.markOf(`${outcome.commitSeq}`) > 0) {
-      erase(outcome);
+      return erase(gone('applied'));
+    } else if (!digestsKeys && this.markOf(`${outcome.commitSeq}`) > 0) {
+      return erase(outcome);
+    }
+    if (digestsKeys && !isDigest(key)) erase(outcome);
+  }
+
+  /** `name` is an id as JSON. A filter on ids alone also covers those that were never written. */
+  private isErasedId(name: string): boolean {
+    if (this.markOf(name) > 0) return true;
+    const { digestsKeys, filter: { type, tags = {} } = {} } = this.erasure;
+    if (!digestsKeys || type !== undefined || Object.keys(tags).length + this.where.length > 0) return false;
+    try {
+      return this.filter.matchesId(encodeUtf8(JSON.parse(name) as string));
+    } catch {
+      // The quotes belong to other text.
+      return false;
     }
   }
 
