@@ -35,6 +35,7 @@ import { chooseAccessPath, countObjects, residualFilters } from './query/query-p
 import { readHistory, readPast } from './read-history';
 import { readNamespaces } from './read-namespaces';
 import { readSegments } from './read-segments';
+import { readSinceRestore } from './restores';
 import type { StateReader } from './state-reader';
 import { readFeed } from './streams/read-feed';
 import { listStreams, readStream } from './streams/read-stream';
@@ -52,7 +53,7 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'get':
       return request.at ? readPast(reader, request, request.at) : readObject(reader, request.ns, request.id);
     case 'history':
-      return readHistory(reader, request);
+      return readSinceRestore(reader, request, (page) => readHistory(reader, page));
     case 'timeline':
       return readTimeline(reader, request);
     case 'differences':
@@ -62,7 +63,7 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'forks':
       return { kind: 'forks', forks: readLinks(reader, request) };
     case 'explain':
-      return explainQuery(reader, request.query);
+      return readSinceRestore(reader, request.query, (query) => explainQuery(reader, query));
     case 'indexes':
       return readIndexes(reader, request.ns);
     case 'stream':
@@ -75,14 +76,14 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readErasure(reader, request.ns, request.id);
     case 'leases':
     case 'streamList':
-      return readNamedRows(reader, request);
+      return readSinceRestore(reader, request, (page) => readNamedRows(reader, page));
     case 'commits':
       return readCommits(reader, request);
     case 'lease':
       return readLease(reader, request.ns, request.key);
     case 'list':
     case 'query':
-      return readPage(reader, request).outcome;
+      return readSinceRestore(reader, request, (page) => readPage(reader, page).outcome);
     case 'count':
       return countMatches(reader, request.query);
     case 'matches':
@@ -92,7 +93,7 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'namespaces':
       return readNamespaces(reader, request);
     case 'segments':
-      return readSegments(reader, request);
+      return readSinceRestore(reader, request, (page) => readSegments(reader, page));
   }
 }
 

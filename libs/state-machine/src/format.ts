@@ -8,6 +8,7 @@ export const Table = {
   namespaceNames: 0x03,
   ownerships: 0x04,
   erasureRound: 0x05,
+  restores: 0x06,
   heads: 0x10,
   versions: 0x11,
   changes: 0x12,

@@ -2,7 +2,6 @@ import { ByteReader, ByteWriter, encodeUtf8 } from '#codec';
 import {
   LIMITS,
   mediaTypeOf,
-  streamOffset,
   type AppendToStream,
   type ProducerPosition,
   type StreamResult,
@@ -10,6 +9,7 @@ import {
 import type { BatchState } from '../batch-state';
 import { Table } from '../format';
 import { joinKey, namespacePrefix } from '../keys';
+import { offsetAt } from './epochs';
 import { refused, resultOf } from './results';
 import type { StreamRow } from './stream-row';
 import { extended, storeStream, type StreamsPlace, withData } from './stored-streams';
@@ -34,7 +34,7 @@ export function appendToStream(
     if (data.length === 0 && isLast && !producer) return resultOf('repeated', stream);
     return refused('conflict', `stream ${JSON.stringify(id)} is closed`, {
       closed: true,
-      next_offset: streamOffset(stream.tail),
+      next_offset: offsetAt(stream, stream.tail),
     });
   }
   if (data.length > 0 && mediaTypeOf(operation.contentType) !== mediaTypeOf(stream.contentType))

@@ -1,6 +1,15 @@
-import type { Applied, CommitSeq, StreamOperation, StreamResult, StreamsCommand } from '#contracts';
+import type {
+  Applied,
+  CommitSeq,
+  RemoveCommand,
+  StreamOperation,
+  StreamResult,
+  StreamsCommand,
+} from '#contracts';
+import { checkFence } from '../apply-write';
 import type { BatchState } from '../batch-state';
 import { encodeStreamsChange } from '../change-row';
+import { applyOnce } from '../idempotency';
 import { changeKey, positionBytes } from '../keys';
 import { unchanged } from '../rejection';
 import { appendToStream } from './append-to-stream';
@@ -19,8 +28,9 @@ export function applyStreams(state: BatchState, { ns, operations }: StreamsComma
   const prevCommitSeq = state.namespace(ns)?.commitSeq ?? (0 as CommitSeq);
   const changed = new Set<string>();
   const results = operations.map((operation, index) => {
-    const result = applyOperation({ state, ns, seq, tsMs }, operation, index);
-    if (result.kind === 'stream' && result.effect !== 'repeated') changed.add(operation.id);
+    const result = applyOperationOnce({ state, ns, seq, tsMs }, operation, index);
+    if (result.kind === 'stream' && result.effect !== 'repeated' && !result.replayed)
+      changed.add(operation.id);
     return result;
   });
   const namespace = state.namespace(ns);
@@ -33,6 +43,30 @@ export function applyStreams(state: BatchState, { ns, operations }: StreamsComma
     outcome: { kind: 'done', commitSeq: seq, results },
     changes: [{ ns, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams }],
   };
+}
+
+/** Deletes the streams of a removal, and counts those that existed. */
+export function removeStreams(state: BatchState, command: RemoveCommand, tsMs: number): Applied {
+  const { ns, streams = [], hasMore } = command;
+  const stale = checkFence(state, command, state.namespace(ns)?.number ?? state.counters.nextNamespace, tsMs);
+  if (stale) return stale;
+  const operations = streams.map((id) => ({ op: 'delete', id }) as const);
+  const { changes } = applyStreams(state, { kind: 'streams', ns, operations }, tsMs);
+  const result = { kind: 'removed', count: changes[0]?.streams?.length ?? 0, hasMore } as const;
+  return { outcome: { kind: 'done', commitSeq: state.counters.commitSeq, results: [result] }, changes };
+}
+
+/** Each operation has its own idempotency record, because a command combines those of many clients. */
+function applyOperationOnce(place: StreamsPlace, operation: StreamOperation, index: number): StreamResult {
+  const { state, ns, seq, tsMs } = place;
+  const { idempotency } = operation;
+  if (!idempotency) return applyOperation(place, operation, index);
+  const { outcome } = applyOnce(state, { ns, idempotency }, tsMs, () =>
+    unchanged({ kind: 'done', commitSeq: seq, results: [applyOperation(place, operation, index)] }),
+  );
+  const result =
+    outcome.kind === 'done' ? (outcome.results[0] as StreamResult) : refused(outcome.code, outcome.detail);
+  return outcome.replayed ? { ...result, replayed: true } : result;
 }
 
 function applyOperation(place: StreamsPlace, operation: StreamOperation, index: number): StreamResult {

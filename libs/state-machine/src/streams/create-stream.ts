@@ -7,6 +7,7 @@ import {
   type StreamResult,
 } from '#contracts';
 import type { BatchState } from '../batch-state';
+import { epochsFrom, isOfOtherData } from './epochs';
 import { lengthOfMessages } from './json-messages';
 import { blocked, refused, resultOf } from './results';
 import { isBoundary, piecesFrom } from './stream-data';
@@ -41,12 +42,14 @@ export function createStream(place: StreamsPlace, operation: CreateStream, key: 
   const begun = fork === undefined ? NO_FORK : beginFork(place, operation, fork);
   if ('kind' in begun) return begun;
   const namespace = state.namespace(place.ns) ?? state.createNamespace(place.ns);
+  const tail = begun.inherited.at(-1)?.end ?? 0;
   const created: StreamRow = {
     ...{ key, isClosed, isGone: false, lastSeq: '', forks: 0, producers: 0 },
     ...begun,
     contentType: operation.contentType ?? begun.contentType,
     ...ownExpiry(operation, tsMs),
-    tail: begun.inherited.at(-1)?.end ?? 0,
+    tail,
+    epochs: epochsFrom(begun, tail, operation.sourceEpoch === undefined ? undefined : place.seq),
   };
   const stream = extended(withData(state, namespace.number, created, data), tsMs);
   storeStream(state, namespace.number, { id, stream });
@@ -64,7 +67,7 @@ function ownExpiry({ ttlSeconds, expiresAtMs }: CreateStream, tsMs: number): Exp
 }
 
 /** The properties that a fork takes over from its source, or the defaults of a stream without one. */
-type Beginning = Expiry & Pick<StreamRow, 'contentType' | 'origin' | 'depth' | 'inherited'>;
+type Beginning = Expiry & Pick<StreamRow, 'contentType' | 'origin' | 'depth' | 'inherited' | 'epochs'>;
 
 const NO_FORK: Beginning = {
   contentType: '',
@@ -73,12 +76,13 @@ const NO_FORK: Beginning = {
   origin: undefined,
   depth: 0,
   inherited: [],
+  epochs: [],
 };
 
 /** Checks where a fork begins, and counts it at its source. */
 function beginFork(
   { state, ns, tsMs }: StreamsPlace,
-  { contentType }: CreateStream,
+  { contentType, sourceEpoch: epoch }: CreateStream,
   { source: id, offset: wanted, subOffset }: ForkOrigin,
 ): Beginning | Extract<StreamResult, { kind: 'refused' }> {
   const name = `stream ${JSON.stringify(id)}, the source of the fork,`;
@@ -95,6 +99,12 @@ function beginFork(
       `${name} is the last of ${LIMITS.streamForks} forks of each other; copy it instead`,
     );
   const offset = wanted ?? source.tail;
+  if (
+    wanted !== undefined &&
+    epoch !== undefined &&
+    isOfOtherData(state.rows, source, { epoch, position: offset })
+  )
+    return refused('compacted', `Stream-Fork-Offset: ${name} no longer has the data before this offset`);
   if (offset > source.tail || !isBoundary(state.rows, number, source, offset))
     return refused('invalid_request', `Stream-Fork-Offset: ${name} does not have this offset`);
   const end = subOffset === 0 ? offset : endOfSubOffset(state, number, source, { offset, subOffset });
@@ -108,6 +118,7 @@ function beginFork(
     origin: { source: id, offset, subOffset },
     depth: source.depth + 1,
     inherited: dataUpTo(source, end),
+    epochs: source.epochs,
   };
 }
 

@@ -18,7 +18,7 @@ import { readNamespace } from '../namespaces';
 import { formatTime } from '../object-row';
 import { PAGE_SCAN_ROWS } from '../query/matches';
 import { invalidField } from '../rejection';
-import { newestChange, readChanges } from '../read-changes';
+import { firstAvailable, newestChange, readChanges } from '../read-changes';
 import type { StateReader } from '../state-reader';
 
 type FeedRequest = Extract<ReadRequest, { kind: 'feed' }>;
@@ -37,19 +37,23 @@ const NO_ID = new Uint8Array(0);
 
 /**
  * Reads a page of a namespace's feed: its objects and their changes as messages of the Durable State format. If the
- * history no longer has all changes after `from`, the feed sends a reset, and begins again.
+ * history no longer has all changes after `from`, or was restored since, the feed sends a reset, and begins again.
  */
 export function readFeed(reader: StateReader, { ns, from, maxBytes }: FeedRequest): ReadOutcome {
-  const newest = newestChange(reader, ns);
+  const newest = feedEnd(reader, ns);
   const place = placeOf(from, newest);
   if (place === undefined)
     return invalidField('offset', 'must be -1, now or a Stream-Next-Offset of this feed');
   const messages = new Messages();
-  const next =
-    place.after === undefined
-      ? (addChanges(messages, reader, ns, place.seq, maxBytes) ??
-        addObjects(messages.control('reset'), reader, ns, { seq: newest, after: NO_ID }, maxBytes))
-      : addObjects(messages, reader, ns, { seq: place.seq, after: place.after }, maxBytes);
+  const { seq, after } = place;
+  let next: Place | undefined;
+  // A client at position 0 has no objects that could be outdated.
+  if (seq === 0 || (seq <= newest && seq >= firstAvailable(reader, ns) - 1)) {
+    next = after
+      ? addObjects(messages, reader, ns, { seq, after }, maxBytes)
+      : addChanges(messages, reader, ns, seq, maxBytes);
+  }
+  next ??= addObjects(messages.control('reset'), reader, ns, { seq: newest, after: NO_ID }, maxBytes);
   const page: StreamPage = {
     ...{ kind: 'stream', incarnation: 'feed', contentType: 'application/json' },
     ...{ start: encodeOffset(place), next: encodeOffset(next), data: messages.parts },
@@ -62,6 +66,15 @@ export function readFeed(reader: StateReader, { ns, from, maxBytes }: FeedReques
 /** The commit position after which the changes follow for a reader at this offset; 0 at the start. */
 export function feedPosition(offset: string): CommitSeq {
   return (decodeOffset(offset)?.seq ?? 0) as CommitSeq;
+}
+
+/**
+ * The position of a client that is up to date. After a restore it lies behind the skipped positions, so that no offset
+ * from before the restore continues: even a client at the newest change may lack objects that changed while it read.
+ */
+function feedEnd(reader: StateReader, ns: string): CommitSeq {
+  const newest = newestChange(reader, ns);
+  return newest === 0 ? newest : (Math.max(newest, firstAvailable(reader, ns) - 1) as CommitSeq);
 }
 
 function placeOf(offset: string, newest: CommitSeq): Place | undefined {
@@ -78,8 +91,7 @@ function addChanges(
   seq: number,
   maxBytes: number,
 ): Place | undefined {
-  const newest = newestChange(reader, ns);
-  if (seq === newest) return { seq };
+  if (seq === feedEnd(reader, ns)) return { seq };
   if (seq < (readNamespace(reader, ns)?.erasedThrough ?? 0)) return undefined;
   const { batches } = readChanges(reader, ns, (seq + 1) as CommitSeq, maxBytes, ReplacedDetail.labels);
   const [first] = batches;

@@ -1,26 +1,31 @@
 import { ByteReader, decodeUtf8 } from '#codec';
 import {
+  isPlainText,
   LIMITS,
   STREAM_END,
   STREAM_START,
-  streamOffset,
-  streamPosition,
+  streamPlace,
   type ReadOutcome,
   type ReadRequest,
+  type StreamRequest,
 } from '#contracts';
 import { readApplied } from '../counters';
-import { Table } from '../format';
+import { NO_VALUE, Table } from '../format';
 import { namespacePrefix, prefixRange } from '../keys';
 import { readNamespace } from '../namespaces';
-import { invalidField } from '../rejection';
+import { invalidField, type RejectedRead } from '../rejection';
 import type { StateReader } from '../state-reader';
-import { isBoundary, piecesFrom } from './stream-data';
-import { decodeStream, isUnexpired, readStreamRow } from './stream-row';
+import { bytesBefore, dropEnd, unfinishedLength } from './characters';
+import { isOfOtherData, offsetAt } from './epochs';
+import { isBoundary, type Piece, piecesFrom } from './stream-data';
+import { decodeStream, isUnexpired, readStreamRow, type StreamRow } from './stream-row';
+
+const CARRIAGE_RETURN = 0x0d;
 
 /** Reads a stream and a page of its data. The page ends early after many small appends. */
 export function readStream(
   reader: StateReader,
-  { ns, id, from, maxBytes }: Extract<ReadRequest, { kind: 'stream' }>,
+  { ns, id, from, maxBytes, wholeCharacters }: StreamRequest,
 ): ReadOutcome {
   const number = readNamespace(reader, ns)?.number;
   const stream = number === undefined ? undefined : readStreamRow(reader, number, id);
@@ -30,25 +35,46 @@ export function readStream(
     const detail = `stream ${JSON.stringify(id)} was deleted, but other streams were forked from it`;
     return { kind: 'rejected', code: 'gone', detail };
   }
-  const start = from === STREAM_START ? 0 : from === STREAM_END ? stream.tail : streamPosition(from);
-  if (start === undefined || start > stream.tail || !isBoundary(reader, number, stream, start))
-    return invalidField('offset', 'must be -1, now or a Stream-Next-Offset of this stream');
+  const start = startOf(reader, number, stream, from);
+  if (typeof start !== 'number') return start;
+  const read = (position: number): Iterable<Piece> => piecesFrom(reader, number, stream, position);
+  const { contentType, tail, isClosed, ttlSeconds, expiresAtMs } = stream;
+  const isText = wholeCharacters === true && isPlainText(contentType);
+  const before = isText ? bytesBefore(read, start) : NO_VALUE;
+  const first = start - unfinishedLength([before]);
   const data: Uint8Array[] = [];
-  let end = start;
-  for (const { bytes } of piecesFrom(reader, number, stream, start)) {
-    const isFull = end - start + bytes.length > maxBytes || data.length >= LIMITS.streamPageAppends;
-    if (isFull && data.length > 0) break;
+  let end = first;
+  for (const { bytes } of read(first)) {
+    const isFull = end - first + bytes.length > maxBytes || data.length >= LIMITS.streamPageAppends;
+    if (isFull && end - first > (isText ? unfinishedLength(data) : 0)) break;
     data.push(bytes);
     end += bytes.length;
   }
-  const { contentType, tail, isClosed, ttlSeconds, expiresAtMs } = stream;
+  const isLast = end === tail && isClosed;
+  const held = isText && !isLast ? unfinishedLength(data) : 0;
+  dropEnd(data, held);
   return {
     ...{ kind: 'stream', incarnation: incarnationOf(stream.key), contentType },
-    ...{ start: streamOffset(start), next: streamOffset(end), data },
-    ...{ isAtEnd: end === tail, isLast: end === tail && isClosed },
+    ...{ start: offsetAt(stream, start), next: offsetAt(stream, Math.max(start, end - held)), data },
+    ...{ isAtEnd: end === tail, isLast },
+    ...(before.at(-1) === CARRIAGE_RETURN ? { followsCarriageReturn: true } : {}),
     ...(ttlSeconds === undefined ? {} : { ttlSeconds }),
     ...(expiresAtMs === 0 ? {} : { expiresAtMs }),
   };
+}
+
+function startOf(reader: StateReader, ns: number, stream: StreamRow, offset: string): number | RejectedRead {
+  if (offset === STREAM_START) return 0;
+  if (offset === STREAM_END) return stream.tail;
+  const place = streamPlace(offset);
+  if (place && isOfOtherData(reader, stream, place)) {
+    const detail =
+      'the stream was restored or created again, and no longer has the data before this offset; read it from offset -1';
+    return { kind: 'rejected', code: 'compacted', detail };
+  }
+  if (place && place.position <= stream.tail && isBoundary(reader, ns, stream, place.position))
+    return place.position;
+  return invalidField('offset', 'must be -1, now or a Stream-Next-Offset of this stream');
 }
 
 function incarnationOf(key: Uint8Array): string {

@@ -1,15 +1,22 @@
 import type { ErrorCode, ErrorExtras, StreamResult } from '#contracts';
+import { epochAt } from './epochs';
 import type { StreamRow } from './stream-row';
 
 type Effect = Extract<StreamResult, { kind: 'stream' }>['effect'];
 
-export function resultOf(
-  effect: Effect,
-  { contentType, tail, isClosed }: StreamRow,
-  producerSeq?: number,
-): StreamResult {
+export function resultOf(effect: Effect, stream: StreamRow, producerSeq?: number): StreamResult {
+  const { contentType, tail, isClosed } = stream;
+  const epoch = epochAt(stream, tail);
   const producer = producerSeq === undefined ? {} : { producerSeq };
-  return { kind: 'stream', effect, contentType, tail, isClosed, ...producer };
+  return {
+    kind: 'stream',
+    effect,
+    contentType,
+    tail,
+    isClosed,
+    ...(epoch === 0 ? {} : { epoch }),
+    ...producer,
+  };
 }
 
 export function refused(

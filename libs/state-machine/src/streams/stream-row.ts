@@ -29,6 +29,8 @@ export interface StreamRow {
   readonly depth: number;
   /** The data before the stream's own: each part ends at `end` and belongs to the stream `key`. */
   readonly inherited: readonly InheritedData[];
+  /** In order: the bytes behind the position `from` were appended in this epoch. Those before the first have epoch 0. */
+  readonly epochs: readonly { readonly epoch: number; readonly from: number }[];
 }
 
 export interface InheritedData {
@@ -38,16 +40,19 @@ export interface InheritedData {
 
 /** Length of {@link StreamRow.key}: a commit position and an operation. */
 const KEY_BYTES = 10;
-const Flag = { closed: 1, gone: 2, ttl: 4, fork: 8 } as const;
+const Flag = { closed: 1, gone: 2, ttl: 4, fork: 8, epochs: 16 } as const;
 
 export function encodeStream(row: StreamRow): Uint8Array {
-  const { key, contentType, ttlSeconds, origin, inherited } = row;
-  const writer = new ByteWriter(64 + contentType.length + inherited.length * (KEY_BYTES + 8));
+  const { key, contentType, ttlSeconds, origin, inherited, epochs } = row;
+  const writer = new ByteWriter(
+    64 + contentType.length + (inherited.length + epochs.length) * (KEY_BYTES + 8),
+  );
   writer.u8(
     (row.isClosed ? Flag.closed : 0) |
       (row.isGone ? Flag.gone : 0) |
       (ttlSeconds === undefined ? 0 : Flag.ttl) |
-      (origin === undefined ? 0 : Flag.fork),
+      (origin === undefined ? 0 : Flag.fork) |
+      (epochs.length === 0 ? 0 : Flag.epochs),
   );
   writer.u48(row.expiresAtMs);
   writer.raw(key);
@@ -67,6 +72,11 @@ export function encodeStream(row: StreamRow): Uint8Array {
   for (const part of inherited) {
     writer.raw(part.key);
     writer.varint(part.end);
+  }
+  if (epochs.length > 0) writer.varint(epochs.length);
+  for (const { epoch, from } of epochs) {
+    writer.varint(epoch);
+    writer.varint(from);
   }
   return writer.finish();
 }
@@ -91,12 +101,15 @@ export function decodeStream(bytes: Uint8Array): StreamRow {
   const inherited: InheritedData[] = [];
   for (let count = reader.varint(); count > 0; count--)
     inherited.push({ key: reader.raw(KEY_BYTES), end: reader.varint() });
+  const epochs: StreamRow['epochs'][number][] = [];
+  for (let count = flags & Flag.epochs ? reader.varint() : 0; count > 0; count--)
+    epochs.push({ epoch: reader.varint(), from: reader.varint() });
   reader.expectEnd('a stream row');
   const isClosed = (flags & Flag.closed) !== 0;
   const isGone = (flags & Flag.gone) !== 0;
   return {
     ...{ key, contentType, tail, isClosed, isGone, ttlSeconds, expiresAtMs, lastSeq },
-    ...{ forks, producers, origin, depth, inherited },
+    ...{ forks, producers, origin, depth, inherited, epochs },
   };
 }
 

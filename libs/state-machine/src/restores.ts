@@ -1,0 +1,76 @@
+// Lets reads that continue from before a restore notice it. See FORMAT.md, "Restores".
+import { ByteReader, ByteWriter } from '#codec';
+import type { ReadOutcome, ReadRequest } from '#contracts';
+import { Table } from './format';
+import { commitKey } from './keys';
+import { readNamespace } from './namespaces';
+import type { RejectedRead } from './rejection';
+import type { StateReader } from './state-reader';
+
+/** A restore has discarded the commit positions between these two, both exclusive. */
+interface Restore {
+  readonly restoredTo: number;
+  readonly continuedAt: number;
+}
+
+const RESTORES_KEY = Uint8Array.of(Table.restores);
+
+/** Returns the restores of a group, oldest first. */
+export function readRestores(reader: StateReader): readonly Restore[] {
+  const row = reader.get(RESTORES_KEY);
+  const restores: Restore[] = [];
+  for (const bytes = row && new ByteReader(row); bytes && bytes.remaining > 0;)
+    restores.push({ restoredTo: bytes.u64(), continuedAt: bytes.u64() });
+  return restores;
+}
+
+/** Returns the row of the restores with one more. */
+export function restoresRow(
+  reader: StateReader,
+  added: Restore,
+): readonly [key: Uint8Array, value: Uint8Array] {
+  const restores = [...readRestores(reader), added];
+  const writer = new ByteWriter(restores.length * 16);
+  for (const { restoredTo, continuedAt } of restores) {
+    writer.u64(restoredTo);
+    writer.u64(continuedAt);
+  }
+  return [RESTORES_KEY, writer.finish()];
+}
+
+/** Rejects a `min_seq` whose write the state will never have, although it has passed that position. */
+export function refuseDiscarded(reader: StateReader, ns: string, seq: number): RejectedRead | undefined {
+  if (!readRestores(reader).some(({ restoredTo, continuedAt }) => restoredTo < seq && seq < continuedAt))
+    return undefined;
+  // A namespace that has moved in has the positions of another group.
+  const namespace = readNamespace(reader, ns);
+  if (namespace && (namespace.commitSeq === seq || reader.get(commitKey(seq, namespace.number))))
+    return undefined;
+  const detail = `a restore has discarded commit position ${seq}; read again without min_seq`;
+  return { kind: 'rejected', code: 'compacted', detail };
+}
+
+type PagedRequest = Extract<ReadRequest, { readonly limit: number }> & { readonly cursor?: string };
+
+/**
+ * Reads a page, unless its cursor is older than the last restore: the earlier pages may contain discarded data. In a
+ * restored group, each cursor therefore ends with a dot and the position of that restore.
+ */
+export function readSinceRestore<Request extends PagedRequest>(
+  reader: StateReader,
+  request: Request,
+  read: (request: Request) => ReadOutcome,
+): ReadOutcome {
+  const [, cursor, issuedAt = 0] = /^(.*?)(?:\.(\d{1,16}))?$/s.exec(request.cursor ?? '') ?? [];
+  const isFirst = request.cursor === undefined;
+  const outcome = read(isFirst ? request : { ...request, cursor });
+  if (outcome.kind !== 'page' || (isFirst && outcome.nextCursor === undefined)) return outcome;
+  const restoredAt = readRestores(reader).at(-1)?.continuedAt;
+  if (restoredAt === undefined) return outcome;
+  if (!isFirst && Number(issuedAt) < restoredAt) {
+    const detail = 'the data was restored after this cursor was returned; begin again with the first page';
+    return { kind: 'rejected', code: 'compacted', detail };
+  }
+  const { nextCursor } = outcome;
+  return nextCursor === undefined ? outcome : { ...outcome, nextCursor: `${nextCursor}.${restoredAt}` };
+}
