@@ -147,6 +147,8 @@ export interface LeaderHint {
 
 /** The server's interface to the engine. It uses only plain data, so that the engine can run in another thread. */
 export interface Engine {
+  /** The highest level of commands that every node of the cluster supports. */
+  readonly commandLevel: number;
   /**
    * Resolves after the command is committed by a quorum, synced to its disks and applied here. Rejects with a
    * `StateError`: `no_leader`, `overloaded`, `storage_full` or `draining` if nothing was written, `timeout` if the

@@ -4,10 +4,9 @@ import {
   isJsonStream,
   LIMITS,
   StateError,
-  streamPosition,
+  streamPlace,
   type AppendToStream,
   type CreateStream,
-  type ForkOrigin,
   type ProducerPosition,
 } from '#contracts';
 import { parseTime, toMessages } from '#state-machine';
@@ -38,7 +37,7 @@ export async function readCreate(
     readonly typeOf: (id: string) => Promise<string | undefined>;
   },
 ): Promise<CreateStream> {
-  const fork = readFork(headers, ns, streamsNamespace);
+  const { fork, sourceEpoch } = readFork(headers, ns, streamsNamespace);
   const given = text(headers, 'content-type');
   let contentType = given !== undefined && /^[\w-]+\/[\w-]/.test(given) ? given : undefined;
   if (contentType === undefined && fork === undefined) contentType = DEFAULT_TYPE;
@@ -46,7 +45,7 @@ export async function readCreate(
   if (contentType === undefined && fork !== undefined && body.length > 0)
     contentType = await typeOf(fork.source);
   return {
-    ...{ op: 'create', id, contentType, fork, ...readExpiry(headers) },
+    ...{ op: 'create', id, contentType, fork, sourceEpoch, ...readExpiry(headers) },
     isClosed: isClosing(headers),
     data: body.length === 0 ? body : dataOf(body, contentType ?? DEFAULT_TYPE),
   };
@@ -92,12 +91,12 @@ function readFork(
   headers: IncomingHttpHeaders,
   ns: string,
   streamsNamespace: string,
-): ForkOrigin | undefined {
+): Pick<CreateStream, 'fork' | 'sourceEpoch'> {
   const path = headers['stream-forked-from'];
   const offset = headers['stream-fork-offset'];
   const subOffset = headers['stream-fork-sub-offset'];
   if (path === undefined) {
-    if (offset === undefined && subOffset === undefined) return undefined;
+    if (offset === undefined && subOffset === undefined) return { sourceEpoch: 0 };
     throw invalidField(
       'stream-forked-from',
       'is required with stream-fork-offset and stream-fork-sub-offset',
@@ -107,14 +106,15 @@ function readFork(
   if (source === undefined) throw invalidField('stream-forked-from', 'must be the path of a stream');
   if (source.ns !== ns)
     throw invalidField('stream-forked-from', 'must be a stream of the same namespace; copy the data instead');
-  const position = offset === undefined ? undefined : streamPosition(String(offset));
-  if (offset !== undefined && position === undefined)
+  const place = offset === undefined ? undefined : streamPlace(String(offset));
+  if (offset !== undefined && place === undefined)
     throw invalidField('stream-fork-offset', 'must be a Stream-Next-Offset of the source');
-  return {
+  const fork = {
     source: checkId(source.id, 'stream-forked-from'),
-    offset: position,
+    offset: place?.position,
     subOffset: subOffset === undefined ? 0 : wholeNumber('stream-fork-sub-offset', subOffset),
   };
+  return { fork, sourceEpoch: place?.epoch ?? 0 };
 }
 
 const PRODUCER_HEADERS = ['producer-id', 'producer-epoch', 'producer-seq'] as const;

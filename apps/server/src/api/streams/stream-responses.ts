@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify';
-import { isJsonStream, mediaTypeOf, StateError, type StreamPage, type StreamResult } from '#contracts';
+import { isJsonStream, isPlainText, StateError, type StreamPage, type StreamResult } from '#contracts';
 
 const OPEN = Buffer.from('[');
 const CLOSE = Buffer.from(']');
@@ -50,25 +50,25 @@ export function nextCursor(given: string | undefined, nowMs: number): string {
 }
 
 /** Encodes a page as server-sent events: its data, if any, and its position. */
-export function eventsOf(page: StreamPage, cursor: string): Buffer {
+export function eventsOf(page: StreamPage, cursor: string, encoding: 'utf8' | 'base64'): Buffer {
   const position = {
     streamNextOffset: page.next,
     ...(page.isLast ? { streamClosed: true } : { streamCursor: cursor }),
     ...(page.isAtEnd ? { upToDate: true } : {}),
   };
   const control = `event: control\ndata:${JSON.stringify(position)}\n\n`;
-  if (page.data.length === 0) return Buffer.from(control);
-  const content = contentOf(page).toString(isTextStream(page.contentType) ? 'utf8' : 'base64');
+  let content = page.data.length === 0 ? '' : contentOf(page).toString(encoding);
+  // The carriage return has already ended this line.
+  if (page.followsCarriageReturn && content.startsWith('\n')) content = content.slice(1);
+  if (content === '') return Buffer.from(control);
   // A line break would end the field, and could begin an event that the server has not sent. Clients remove one space.
-  const lines = content.replace(/^( ?)|(?:\r\n|\r|\n)( ?)/g, (_, first?: string, next?: string) =>
-    next === undefined ? `data:${first}${first}` : `\ndata:${next}${next}`,
-  );
+  const lines = `data:${content.split(/\r\n?|\n/).join('\ndata:')}`.replace(/(^|\n)data: /g, '$1data:  ');
   return Buffer.from(`event: data\n${lines}\n\n${control}`);
 }
 
-/** Whether events carry the content as text. Other content is encoded in base64. */
+/** Whether events can carry the content as text. Other content is encoded in base64. */
 export function isTextStream(contentType: string): boolean {
-  return mediaTypeOf(contentType).startsWith('text/') || isJsonStream(contentType);
+  return isPlainText(contentType) || isJsonStream(contentType);
 }
 
 /** Sets the headers of a refused operation, and throws its error. */

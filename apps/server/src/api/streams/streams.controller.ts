@@ -3,6 +3,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Describe, NAMESPACE, type Parameter } from '../openapi';
+import { IDEMPOTENCY_HEADERS } from '../parameters';
 import { StreamsService } from './streams.service';
 
 /** Query parameters of a read; used only for the documentation. */
@@ -15,6 +16,12 @@ class StreamParameters {
 
   @ApiProperty({ required: false, description: 'The Stream-Cursor of the previous live response' })
   cursor?: string;
+
+  @ApiProperty({
+    required: false,
+    description: 'With live=sse: base64 also encodes text, and so keeps every byte',
+  })
+  encoding?: string;
 }
 
 const PATH: readonly Parameter[] = [
@@ -59,8 +66,17 @@ export class StreamsController {
     summary: 'Create a stream, or confirm that it exists',
     status: 201,
     path: PATH,
-    headers: CREATE_HEADERS,
-    errors: ['not_found', 'conflict', 'payload_too_large', 'overloaded', 'storage_full', 'quota_exceeded'],
+    headers: [...CREATE_HEADERS, ...IDEMPOTENCY_HEADERS],
+    errors: [
+      'not_found',
+      'conflict',
+      'compacted',
+      'idempotency_key_reused',
+      'payload_too_large',
+      'overloaded',
+      'storage_full',
+      'quota_exceeded',
+    ],
   })
   create(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
     return this.streams.create({ request, reply });
@@ -72,12 +88,13 @@ export class StreamsController {
     summary: 'Append to a stream, close it, or both',
     status: 204,
     path: PATH,
-    headers: APPEND_HEADERS,
+    headers: [...APPEND_HEADERS, ...IDEMPOTENCY_HEADERS],
     errors: [
       'producer_fenced',
       'not_found',
       'conflict',
       'gone',
+      'idempotency_key_reused',
       'payload_too_large',
       'overloaded',
       'storage_full',
@@ -97,7 +114,7 @@ export class StreamsController {
     empty: 'The long-poll has ended without data',
     path: PATH,
     query: StreamParameters,
-    errors: ['not_found', 'gone', 'too_many_watchers'],
+    errors: ['not_found', 'gone', 'compacted', 'too_many_watchers'],
   })
   get(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
     return this.streams.get({ request, reply });
@@ -105,7 +122,13 @@ export class StreamsController {
 
   @Delete()
   @RouteConfig({ capability: 'DELETE', operation: 'stream_delete', hasRawBody: true })
-  @Describe({ summary: 'Delete a stream', status: 204, path: PATH, errors: ['not_found', 'gone'] })
+  @Describe({
+    summary: 'Delete a stream',
+    status: 204,
+    path: PATH,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: ['not_found', 'gone', 'idempotency_key_reused'],
+  })
   remove(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
     return this.streams.remove({ request, reply });
   }

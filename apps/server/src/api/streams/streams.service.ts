@@ -1,7 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { encodeCommand } from '#codec';
 import {
   LIMITS,
+  RETRIES_LEVEL,
   StateError,
   streamOffset,
   STREAM_END,
@@ -11,6 +13,7 @@ import {
   type ReadRequest,
   type StreamOperation,
   type StreamPage,
+  type StreamRequest,
   type StreamResult,
 } from '#contracts';
 import type { Consistency, Engine } from '#replication';
@@ -19,7 +22,7 @@ import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { refuseConditions } from '../engine-writes';
+import { idempotencyKeyOf, refuseConditions } from '../engine-writes';
 import { rejection } from '../responses';
 import { EventStream } from '../watch/event-stream';
 import { StreamChanges } from './stream-changes';
@@ -50,7 +53,7 @@ interface Exchange {
 }
 
 /** A stream, or the feed of a namespace if there is no id. */
-type Readable = Pick<StreamName, 'ns'> & Partial<StreamName>;
+type Readable = Pick<StreamName, 'ns'> & Partial<StreamName> & Pick<StreamRequest, 'wholeCharacters'>;
 
 /** Serves streams by the Durable Streams protocol. */
 @Injectable()
@@ -75,7 +78,7 @@ export class StreamsService {
       { headers: request.headers, body },
       { streamsNamespace, typeOf },
     );
-    const result = await this.write(name, operation, reply);
+    const result = await this.write(name, operation, { request, reply });
     const isNew = result.effect === 'created';
     if (isNew) reply.header('location', `${request.protocol}://${request.host}${request.originalUrl}`);
     reply.header('content-type', result.contentType);
@@ -85,7 +88,7 @@ export class StreamsService {
   async append({ request, reply }: Exchange): Promise<void> {
     const name = this.begin({ request, reply });
     const operation = readAppend(name.id, request.headers, request.body as Buffer);
-    const result = await this.write(name, operation, reply);
+    const result = await this.write(name, operation, { request, reply });
     const { producer, data } = operation;
     if (producer) reply.header('producer-epoch', String(producer.epoch));
     if (producer) reply.header('producer-seq', String(result.producerSeq));
@@ -96,7 +99,7 @@ export class StreamsService {
 
   async remove({ request, reply }: Exchange): Promise<void> {
     const name = this.begin({ request, reply });
-    await this.write(name, { op: 'delete', id: name.id }, reply);
+    await this.write(name, { op: 'delete', id: name.id }, { request, reply });
     reply.status(204).send();
   }
 
@@ -115,13 +118,15 @@ export class StreamsService {
     const query = request.query as Partial<Record<string, string>>;
     for (const [parameter, value] of Object.entries(query))
       if (typeof value !== 'string') throw invalidField(parameter, 'must be sent once');
-    const { offset, live, cursor } = query;
+    const { offset, live, cursor, encoding } = query;
     if (live !== undefined && live !== 'long-poll' && live !== 'sse')
       throw invalidField('live', 'must be long-poll or sse');
     if (live !== undefined && offset === undefined) throw invalidField('offset', 'is required with live');
-    const page = await this.read(name, offset ?? STREAM_START);
+    const wholeCharacters = live === 'sse' && encoding !== 'base64';
+    const page = await this.read({ wholeCharacters, ...name }, offset ?? STREAM_START);
     this.touch(name, page);
-    if (live === 'sse') return this.sendEvents(name, page, { request, reply }, cursor);
+    if (live === 'sse')
+      return this.sendEvents({ wholeCharacters, ...name }, page, { request, reply }, cursor);
     if (live === 'long-poll') return this.poll(name, page, { request, reply }, cursor);
     if (offset === STREAM_END) reply.header('cache-control', 'no-store');
     else if (this.isUnchanged(page, { request, reply })) return void reply.status(304).send();
@@ -183,7 +188,8 @@ export class StreamsService {
     { request, reply }: Exchange,
     cursor: string | undefined,
   ): Promise<void> {
-    if (!isTextStream(first.contentType)) reply.header('stream-sse-data-encoding', 'base64');
+    const encoding = name.wholeCharacters && isTextStream(first.contentType) ? 'utf8' : 'base64';
+    if (encoding === 'base64') reply.header('stream-sse-data-encoding', encoding);
     const stream = new EventStream(reply, { 'content-type': 'text/event-stream' });
     const changes = new StreamChanges();
     const stop = await this.follow(name, changes, { request, reply }, EVENTS_MS);
@@ -191,7 +197,7 @@ export class StreamsService {
       // Read again, because the stream may have changed before this node followed it.
       let page: StreamPage | undefined = first.isAtEnd ? await this.read(name, first.start) : first;
       while (page !== undefined) {
-        const isFlushed = stream.write(eventsOf(page, nextCursor(cursor, Date.now())));
+        const isFlushed = stream.write(eventsOf(page, nextCursor(cursor, Date.now()), encoding));
         if (page.isLast) return;
         if (!isFlushed) await drained(stream, reply);
         const seq = page.isAtEnd ? await changes.next() : undefined;
@@ -261,11 +267,17 @@ export class StreamsService {
   }
 
   /** Reads a page of a stream that includes the change at `seq`, or all changes so far. */
-  private async read({ ns, id }: Readable, from: string, seq?: CommitSeq): Promise<StreamPage> {
+  private async read(
+    { ns, id, wholeCharacters }: Readable,
+    from: string,
+    seq?: CommitSeq,
+  ): Promise<StreamPage> {
     const consistency: Consistency = seq === undefined ? LINEARIZABLE : { kind: 'stale', minSeq: seq };
     const maxBytes = LIMITS.streamPageBytes;
-    const request: ReadRequest =
-      id === undefined ? { kind: 'feed', ns, from, maxBytes } : { kind: 'stream', ns, id, from, maxBytes };
+    const request: ReadRequest | StreamRequest =
+      id === undefined
+        ? { kind: 'feed', ns, from, maxBytes }
+        : { kind: 'stream', ns, id, from, maxBytes, wholeCharacters };
     const { outcome } = await this.engine.read(request, { consistency, timeoutMs: TIMEOUT_MS });
     if (outcome.kind === 'stream') return outcome;
     if (outcome.kind === 'rejected') throw rejection(outcome);
@@ -275,11 +287,18 @@ export class StreamsService {
   private async write(
     { ns }: StreamName,
     operation: StreamOperation,
-    reply: FastifyReply,
+    { request, reply }: Exchange,
   ): Promise<Extract<StreamResult, { kind: 'stream' }>> {
-    const outcome = await this.commit(ns, operation);
+    const requested = (): Uint8Array => encodeCommand({ kind: 'streams', ns, operations: [operation] }, 0);
+    const idempotency = idempotencyKeyOf(request.headers, requested);
+    const isSupported = this.engine.commandLevel >= RETRIES_LEVEL;
+    const outcome = await this.commit(
+      ns,
+      isSupported ? { idempotency, ...operation } : withoutEpoch(operation),
+    );
     if (outcome.kind === 'rejected') throw rejection(outcome);
     const [result] = outcome.results;
+    if (result && 'replayed' in result) reply.header('idempotency-replayed', 'true');
     if (result?.kind === 'refused') refuse(reply, result);
     if (result?.kind !== 'stream') throw new Error('the engine returned no result for a stream');
     return result;
@@ -300,8 +319,11 @@ export class StreamsService {
     }
   }
 
-  private respond(reply: FastifyReply, { tail, isClosed }: Extract<StreamResult, { kind: 'stream' }>): void {
-    reply.header('stream-next-offset', streamOffset(tail));
+  private respond(
+    reply: FastifyReply,
+    { tail, epoch, isClosed }: Extract<StreamResult, { kind: 'stream' }>,
+  ): void {
+    reply.header('stream-next-offset', streamOffset(tail, epoch));
     if (isClosed) reply.header('stream-closed', 'true');
     reply.send();
   }
@@ -320,7 +342,12 @@ export class StreamsService {
   }
 }
 
+function withoutEpoch(operation: StreamOperation): StreamOperation {
+  return operation.op === 'create' ? { ...operation, sourceEpoch: undefined } : operation;
+}
+
 function isRepeatable(operation: StreamOperation): boolean {
+  if (operation.idempotency) return true;
   if (operation.op !== 'append') return operation.op !== 'delete';
   return operation.producer !== undefined || operation.data.length === 0;
 }
