@@ -88,10 +88,11 @@ describe('the settings of a fork', () => {
   });
 
   it('are those of the origin where it is stricter', async () => {
-    const stricter = {
-      ...{ audit: 'all', quota: { objects: 49, bytes: 1e6 }, replicas: 5, historyBytes: 999_999 },
+    const stricter: Partial<NamespaceSettings> = {
+      audit: 'all',
+      ...{ quota: { objects: 49, bytes: 1e6 }, replicas: 5, historyBytes: 999_999 },
       ...{ maxQps: 1_000, maxBytes: 1_000, retention: { seconds: 60, commits: 9 }, indexes: ['$.n'] },
-    } as const;
+    };
     expect(await inherited('strict', stricter)).toEqual({ ...NO_SETTINGS, ...stricter });
   });
 });

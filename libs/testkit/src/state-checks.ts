@@ -44,6 +44,7 @@ function outcomeText(outcome: CommandOutcome): string {
         return `${result.effect}@${result.tail}`;
       case 'refused':
         return result.code;
+      case 'bound':
       case 'draft':
       case 'forked':
       case 'merged':

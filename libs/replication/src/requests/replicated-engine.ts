@@ -13,6 +13,7 @@ import { encodeCommand } from '#codec';
 import type { StreamReader, WatchHandle, WatchHub, WatchRequest, WatchSink } from '#watch';
 import { refuseWhenFull } from '../node/disk-space';
 import type { Driver } from '../replica/driver';
+import { EXACT_NUMBERS_LEVEL, withDoubleNumbers } from './double-numbers';
 import type {
   AccessDocuments,
   ClusterOperations,
@@ -199,7 +200,8 @@ export class ReplicatedEngine implements Engine {
   private encode(command: ClientCommand): Uint8Array {
     const { directory, clock } = this.options;
     if (directory.commandLevel < CLAIM_LEVEL && hasSchedule(command)) throw upgradePending();
-    const bytes = encodeCommand(supported(command, directory.commandLevel), clock.wallMs());
+    const readable = directory.commandLevel < EXACT_NUMBERS_LEVEL ? withDoubleNumbers(command) : command;
+    const bytes = encodeCommand(supported(readable, directory.commandLevel), clock.wallMs());
     if (bytes.length > LIMITS.writeBytes) throw tooLarge(bytes.length, LIMITS.writeBytes);
     return bytes;
   }

@@ -5,6 +5,7 @@ import {
   LIMITS,
   type MergeMark,
   type Operation,
+  parseExactJson,
   StateError,
   type Tags,
 } from '#contracts';
@@ -189,7 +190,7 @@ class MergePlan {
       return { id, ns, commit_seq };
     }
     this.listedBytes += json.length;
-    return JSON.parse(decodeUtf8(json));
+    return parseExactJson(decodeUtf8(json));
   }
 }
 
