@@ -1,7 +1,13 @@
 import type { IncomingMessage } from 'node:http';
 import { type ArgumentsHost, Catch, type ExceptionFilter, HttpException, Inject } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { type ErrorCode, type ErrorExtras, type FieldError, StateError } from '#contracts';
+import {
+  type ErrorCode,
+  type ErrorExtras,
+  type FieldError,
+  StateError,
+  stringifyExactJson,
+} from '#contracts';
 import { LOGGER, type Logger } from '../logging';
 import { http2StreamOf } from './http2';
 
@@ -46,7 +52,7 @@ export function problemOf(error: StateError, requestId: string): Problem {
   }
   if (status === 401) headers.push(['www-authenticate', 'Bearer']);
   if (error instanceof MethodNotAllowed) headers.push(['allow', error.allowedMethods.join(', ')]);
-  const json = JSON.stringify({
+  const json = stringifyExactJson({
     type: `urn:agentstate:error:${error.code}`,
     title,
     status,

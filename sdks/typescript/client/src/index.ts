@@ -34,6 +34,7 @@ export {
   UnavailableError,
   UnknownRouteError,
 } from './errors.js';
+export { JsonNumber, parseJson, stringifyJson } from './json.js';
 export type { Fence } from './lease/fence.js';
 export { Lease, type LeaseRecord } from './lease/lease.js';
 export type { LeaseOptions } from './lease/options.js';

@@ -67,6 +67,11 @@ export interface ClientOptions {
   readonly maxResponseBytes?: number;
   /** Receives a warning, once for each outage, when a call has reached no node for a second. Default: `console.warn`. */
   readonly warn?: (message: string) => void;
+  /**
+   * Returns each number that JavaScript would print differently, such as `1.0` or a 64-bit id, as a `JsonNumber`. For
+   * programs that show or copy the data of others. Default false: integers beyond 2^53 are `bigint`, others `number`.
+   */
+  readonly exactNumbers?: boolean;
 }
 
 /** The options with their defaults. */
@@ -83,6 +88,7 @@ export interface Settings {
   readonly fetch: typeof globalThis.fetch;
   readonly maxResponseBytes: number;
   readonly warn: (message: string) => void;
+  readonly exactNumbers: boolean;
 }
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080';
@@ -110,6 +116,7 @@ export function settingsOf(options: ClientOptions): Settings {
     maxResponseBytes: options.maxResponseBytes ?? 256 * 1024 * 1024,
     // eslint-disable-next-line no-console -- The only output that every runtime has.
     warn: options.warn ?? ((message) => console.warn(message)),
+    exactNumbers: options.exactNumbers ?? false,
   };
 }
 

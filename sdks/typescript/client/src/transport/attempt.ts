@@ -60,7 +60,7 @@ async function send(
     discard(response);
     throw new ProtocolError(redirectMessage(endpoint, response));
   }
-  throw await errorOf(endpoint, response, signal);
+  throw await errorOf(settings, endpoint, response, signal);
 }
 
 /** The error of `fetch` only says that it failed; its cause has the reason. */
@@ -80,7 +80,12 @@ export function connectionError(endpoint: PooledEndpoint, error: unknown, signal
 export const timeoutError = (endpoint: PooledEndpoint, timeoutMs: number): TimeoutError =>
   new TimeoutError(`no response from ${endpoint.url} within ${timeoutMs} ms`);
 
-async function errorOf(endpoint: PooledEndpoint, response: Response, signal: AbortSignal): Promise<Error> {
+async function errorOf(
+  settings: Settings,
+  endpoint: PooledEndpoint,
+  response: Response,
+  signal: AbortSignal,
+): Promise<Error> {
   let text: string;
   try {
     text = await bodyText(response, MAX_PROBLEM_BYTES);
@@ -88,7 +93,7 @@ async function errorOf(endpoint: PooledEndpoint, response: Response, signal: Abo
     if (error instanceof ProtocolError) return apiError({ status: response.status });
     return connectionError(endpoint, error, signal);
   }
-  return apiError(problemOf(response, text));
+  return apiError(problemOf(response, text, settings.exactNumbers));
 }
 
 function redirectMessage(endpoint: PooledEndpoint, response: Response): string {

@@ -1,4 +1,5 @@
 import { type Problem, UnknownRouteError } from '../errors.js';
+import { parseJson } from '../json.js';
 import { retryAfterSeconds } from './response-body.js';
 
 /** Nodes without the code `unknown_route` report an unknown path as `not_found`, with one of these texts. */
@@ -10,11 +11,11 @@ const OLDER_UNKNOWN_ROUTES: ReadonlySet<string | undefined> = new Set([
 ]);
 
 /** Describes an error response. The status and headers override the fields of the body. */
-export function problemOf({ status, headers }: Response, text: string): Problem {
+export function problemOf({ status, headers }: Response, text: string, exactNumbers: boolean): Problem {
   const retryAfter = retryAfterSeconds(headers.get('retry-after'));
   const requestId = headers.get('x-request-id');
   return {
-    ...fieldsOf(headers, text),
+    ...fieldsOf(headers, parsed(text, exactNumbers)),
     status,
     ...(requestId !== null && { request_id: requestId }),
     ...(retryAfter !== undefined && { retry_after: retryAfter }),
@@ -28,8 +29,7 @@ export function isOlderNodesUnknownRoute(method: string, error: unknown): boolea
   return OLDER_UNKNOWN_ROUTES.has(error.problem.detail);
 }
 
-function fieldsOf(headers: Headers, text: string): Partial<Problem> {
-  const fields = parsed(text);
+function fieldsOf(headers: Headers, fields: Partial<Problem> | null): Partial<Problem> {
   if (typeof fields?.code !== 'string') {
     const code = headers.get('x-agentstate-error');
     return code === null ? {} : { code, detail: 'the response has no description' };
@@ -42,9 +42,9 @@ function fieldsOf(headers: Headers, text: string): Partial<Problem> {
     : {};
 }
 
-function parsed(text: string): Partial<Problem> | null {
+function parsed(text: string, exactNumbers: boolean): Partial<Problem> | null {
   try {
-    return JSON.parse(text) as Partial<Problem> | null;
+    return parseJson(text, exactNumbers) as Partial<Problem> | null;
   } catch {
     return null;
   }

@@ -8,6 +8,7 @@ import {
   RegionNotAllowedError,
   UnavailableError,
 } from '../errors.js';
+import { parseJson } from '../json.js';
 import type { Settings } from '../options.js';
 import { attempt, connectionError, type OutgoingRequest, timeoutError } from './attempt.js';
 import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
@@ -64,6 +65,9 @@ export class Transport {
     this.outage = new Outage(settings.warn);
   }
 
+  /** Parses JSON with the client's treatment of numbers. */
+  readonly parseJson = (text: string): unknown => parseJson(text, this.settings.exactNumbers);
+
   send(request: OutgoingRequest, signal?: AbortSignal): Promise<Answer> {
     const { maxResponseBytes } = this.settings;
     return this.run({
@@ -73,7 +77,7 @@ export class Transport {
       read: async (response) => {
         const { status, headers } = response;
         const text = status === 204 ? '' : await bodyText(response, maxResponseBytes);
-        return { status, headers, json: text === '' ? undefined : parsed(text) };
+        return { status, headers, json: text === '' ? undefined : parsed(text, this.settings) };
       },
     });
   }
@@ -235,9 +239,9 @@ export const isTransient = (error: unknown): boolean =>
 const isRetried = (error: unknown): boolean =>
   error instanceof ConnectionError || (error instanceof ApiError && RETRIED.has(error.status));
 
-function parsed(text: string): unknown {
+function parsed(text: string, { exactNumbers }: Settings): unknown {
   try {
-    return JSON.parse(text);
+    return parseJson(text, exactNumbers);
   } catch {
     throw new ProtocolError(`the response is not valid JSON; ${CHECK_ENDPOINT}`);
   }
