@@ -71,7 +71,8 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     clientErrorHandler,
     genReqId: requestIdOf,
     requestIdHeader: false,
-    rewriteUrl: ({ url = '' }) => nativeStreamUrl(percentEncodedUrl(url), config.streamsNamespace),
+    rewriteUrl: (message) =>
+      nativeStreamUrl(percentEncodedUrl(message.url ?? ''), config.streamsNamespace, message),
     bodyLimit: config.maxBodyBytes,
     return503OnClosing: false,
     routerOptions: {
