@@ -3,7 +3,7 @@ import type { ErrorCode, ErrorExtras } from './errors';
 import type { Tags } from './changes';
 import type { Lease, ObjectVersion } from './commands';
 import type { CopyRequest, ForkLink, NamespaceOrigin } from './forks';
-import type { StreamPage } from './streams';
+import type { StreamPage, StreamRequest } from './streams';
 import type { ErasureStatus } from './erasures';
 import type { IdRange, WhereCondition } from './conditions';
 
@@ -83,14 +83,7 @@ export type ReadRequest =
   /** The number of objects that match a query. Its order, limit and fields have no effect. */
   | { readonly kind: 'count'; readonly ns: string; readonly query: QueryRequest }
   | { readonly kind: 'explain'; readonly ns: string; readonly query: QueryRequest }
-  /** A stream, with about `maxBytes` of its data from an offset on. */
-  | {
-      readonly kind: 'stream';
-      readonly ns: string;
-      readonly id: string;
-      readonly from: string;
-      readonly maxBytes: number;
-    }
+  | StreamRequest
   /** The objects of a namespace and their changes, as a stream of messages in the Durable State format. */
   | { readonly kind: 'feed'; readonly ns: string; readonly from: string; readonly maxBytes: number }
   /** The ids of a namespace's streams, in order. */

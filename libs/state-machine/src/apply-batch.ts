@@ -17,7 +17,7 @@ import { applyOnce } from './idempotency';
 import { COUNTERS_KEY } from './keys';
 import { type Digest, ObjectRowBuilder } from './object-row';
 import type { StateReader, WriteSet } from './state-reader';
-import { applyStreams } from './streams/apply-streams';
+import { applyStreams, removeStreams } from './streams/apply-streams';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
 
 /**
@@ -85,7 +85,9 @@ export class ApplyBatch {
       case 'lease':
         return applyOnce(state, view, tsMs, () => applyLease(state, view, tsMs));
       case 'remove':
-        return applyOnce(state, view, tsMs, () => applyRemove(state, view, tsMs));
+        return applyOnce(state, view, tsMs, () =>
+          (view.streams ? removeStreams : applyRemove)(state, view, tsMs),
+        );
       case 'claim':
         return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, this.builder));
       case 'streams':

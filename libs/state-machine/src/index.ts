@@ -33,7 +33,8 @@ export { Overlay, keyString, type PendingWrite, RowCache } from './overlay';
 export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './recorded-rows';
 export { RowsOfNamespace } from './rows-of-namespace';
-export { skipPositions } from './skip-positions';
+export { refuseDiscarded } from './restores';
+export { markRestored, skipPositions } from './skip-positions';
 export { type ObjectScan, openScan } from './object-scan';
 export {
   type ChangesPage,

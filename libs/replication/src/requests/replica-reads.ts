@@ -1,5 +1,5 @@
-import type { ObjectVersion, ReadRequest } from '#contracts';
-import { evaluateRead } from '#state-machine';
+import { type ObjectVersion, type ReadRequest, StateError } from '#contracts';
+import { evaluateRead, refuseDiscarded } from '#state-machine';
 import { moved } from '../errors';
 import type { Clock } from '../ports';
 import type { Driver } from '../replica/driver';
@@ -53,6 +53,10 @@ export async function readFrom(
     await replica.readLinearizable(() => undefined, deadlineMs);
   } else if (consistency.minSeq !== undefined) {
     await replica.whenReached(consistency.minSeq, deadlineMs);
+    // A replica that was removed in the meantime has no state to read.
+    const isHere = driver.get(replica.group) === replica && replica.ownership.mayRead(request.ns);
+    const discarded = isHere ? refuseDiscarded(replica.reader, request.ns, consistency.minSeq) : undefined;
+    if (discarded) throw new StateError(discarded.code, discarded.detail);
   }
   if (!isPaged) return evaluate();
   return readAllParts(request, (part) => driver.pageTurns.run(request.ns, deadlineMs, () => evaluate(part)));
