@@ -3,9 +3,9 @@ export interface Terminal {
   readonly environment: NodeJS.ProcessEnv;
   /**
    * Writes results to stdout, which carries nothing else, so that it can be piped. Returns `false` if the caller must
-   * wait for `drain`.
+   * wait for `drain`. Control characters are escaped, so a `colour` is given as its ANSI number.
    */
-  out(text: string): unknown;
+  out(text: string, colour?: number): unknown;
   /** Writes errors, notes and progress to stderr. */
   err(text: string): void;
   /** Whether stdout is a terminal, so that output may be colored. */
