@@ -11,6 +11,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# Replaces the name of the chart in names and labels.
+nameOverride: ''
 # Default: the name of the release.
 fullnameOverride: ''
 
@@ -27,6 +29,8 @@ env:
   # AUDIT_DATA_ACCESS: writes
 # Additional variables in the format of a container's `env`, for example credentials from a secret.
 extraEnv: []
+# Sets NATS_URL; see docs/how-to/use-nats.md.
+natsUrl: ''
 
 # Keys of the nodes. The chart stores them in a secret that `helm uninstall` keeps. An empty value stands for the stored
 # one; the first installation generates CAP_KEY_ACTIVE and CLUSTER_SECRET. Tools that only render the chart (helm
@@ -52,8 +56,15 @@ cluster:
   domain: ''
   # All releases of the cluster with their regions: the same list in each release. It replaces env.REGION.
   releases: {}
-  # Join the other releases, which are already running, instead of forming a new cluster with them.
+  # true: join the other releases, which are already running, instead of forming a new cluster with them. To join nodes
+  # that aren't in `releases`, list some of them: 'node-1.example.com:7400,node-2.example.com:7400'.
   join: false
+  # Number of nodes of each release that form the cluster; the others join it. 0: three, or all if there are fewer.
+  firstMembers: 0
+  # Initial members that aren't in `releases`, separated by commas: name=host:7400@region.
+  otherMembers: ''
+  # Sets DEFAULT_REPLICAS.
+  defaultReplicas: ''
   # Create a load balancer for port 7400 of each node. Needed if other regions can't reach the addresses of pods.
   loadBalancers:
     enabled: false
@@ -67,6 +78,25 @@ persistence:
   size: 10Gi
   # Empty: the default storage class.
   storageClass: ''
+  accessModes: [ReadWriteOnce]
+  # The persistentVolumeClaimRetentionPolicy of the StatefulSet. By default, Kubernetes keeps the volumes.
+  retentionPolicy: {}
+
+# A CronJob that requests named snapshots at fixed times; env.SNAPSHOT_KEEP limits their number. Nodes also take
+# snapshots without it, every env.SNAPSHOT_INTERVAL.
+snapshots:
+  enabled: false
+  schedule: '17 * * * *'
+  # Default: the image of the nodes.
+  image:
+    repository: ''
+    tag: ''
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+    limits:
+      memory: 256Mi
 
 resources:
   requests:
@@ -99,15 +129,20 @@ service:
   # NodePort and LoadBalancer publish the API port without /admin and /metrics.
   type: ClusterIP
   port: 8080
+  # Publishes /admin and /metrics on this port, with any type. 0: port 9090, and only with ClusterIP.
+  adminPort: 0
   annotations: {}
 
-# Route of the Gateway API to /v1, created if there are parentRefs. With tls.enabled, the gateway also needs a
+# Route of the Gateway API to /v1 and /mcp, created if there are parentRefs. With tls.enabled, the gateway also needs a
 # BackendTLSPolicy for the service.
 httpRoute:
   parentRefs: []
   hostnames: []
+  # Also route /ui, the console.
+  console: false
 
-# With tls.enabled, the controller must use HTTPS for the service. Most controllers have an annotation for this.
+# An Ingress for /v1 and /mcp. The chart sets the annotations for ingress-nginx. Other controllers must not buffer
+# responses, and with tls.enabled they must use HTTPS for the service.
 ingress:
   enabled: false
   className: ''
@@ -115,6 +150,11 @@ ingress:
   annotations: {}
   # Serve HTTPS with the certificate in the secret <hostname>-tls.
   tls: false
+  # Also route /ui, the console.
+  console: false
+
+podDisruptionBudget:
+  enabled: true
 
 networkPolicy:
   enabled: true
@@ -131,6 +171,8 @@ monitoring:
     serviceMonitor: false
     rules: false
     labels: {}
+    # Time between scrapes of the ServiceMonitor, such as 15s. Default: that of Prometheus.
+    interval: ''
     # Value of the label `cluster` on all metrics, by which the alerts tell clusters apart. Default: cluster.domain, or
     # <namespace>/<name of the release>.
     cluster: ''
@@ -143,6 +185,8 @@ monitoring:
 # Time between announcing the shutdown and SIGTERM. In this time the node transfers its leadership, and load balancers
 # stop sending requests.
 preStopSeconds: 10
+# At least preStopSeconds + 10. 0: preStopSeconds + 30.
+terminationGracePeriodSeconds: 0
 
 podAnnotations: {}
 podLabels: {}
@@ -150,6 +194,8 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ''
 affinity: {}
+# Without `affinity`: `soft` prefers a machine of its own for each node, and `hard` requires one.
+podAntiAffinity: ''
 # Spread the nodes over zones and machines. DoNotSchedule leaves a node pending instead of breaking the rule.
 topologySpreadConstraints:
   - topologyKey: topology.kubernetes.io/zone

@@ -50,7 +50,7 @@ export PYTHONPATH=$WORK/python
 for version in $KUBERNETES_VERSIONS; do
   python3 deploy/test/schemas.py kinds "$WORK/schemas/$version" \
     "$WORK/python/kubernetes_validate/kubernetes-json-schema/$version-local-strict" \
-    configmap-v1 ingress-networking-v1 networkpolicy-networking-v1 pod-v1 poddisruptionbudget-policy-v1 \
+    configmap-v1 cronjob-batch-v1 ingress-networking-v1 networkpolicy-networking-v1 pod-v1 poddisruptionbudget-policy-v1 \
     secret-v1 service-v1 serviceaccount-v1 statefulset-apps-v1
 done
 operator=$(module_folder "$PROMETHEUS_OPERATOR")/example/prometheus-operator-crd
@@ -94,6 +94,30 @@ for values in '' "$CHART"/ci/*-values.yaml; do
 done
 grep -x '  WATCH_BUFFER_BYTES: "10485760"' "$WORK/everything-values.yaml" >/dev/null || fail 'a number is written in another form'
 
+# Fails unless the chart, rendered with a values file, contains each text.
+expect_rendered() {
+  local name=$1-values.yaml text
+  shift
+  for text in "$@"; do grep -qF -- "$text" "$WORK/$name" || fail "$name has no effect: $text is missing"; done
+}
+expect_rendered everything 'path: /mcp' 'value: /mcp' 'value: /ui'
+expect_rendered oidc 'path: /.well-known/oauth-protected-resource'
+expect_rendered members 'app.kubernetes.io/name: state' 'NATS_URL: "nats://' 'DEFAULT_REPLICAS: "5"' ReadWriteOncePod \
+  'whenScaled: Delete' 'port: 9191' 'interval: 45s' 'kind: CronJob' 'terminationGracePeriodSeconds: 77' requiredDuringScheduling
+must_fail 'a disruption budget that is switched off' grep -q 'kind: PodDisruptionBudget' "$WORK/members-values.yaml"
+must_fail 'a console that is not switched on' grep -q 'path: /ui' "$WORK/everything-values.yaml"
+
+log "values of earlier releases"
+# `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed chart.
+cp -rL "$CHART" "$WORK/reused"
+for values in deploy/test/released-values/*.yaml; do
+  cp "$values" "$WORK/reused/values.yaml"
+  for chart in "$CHART" "$WORK/reused"; do
+    helm template agentstate "$chart" -f "$values" --set ingress.enabled=true >"$WORK/released.yaml"
+    validate v1.34.0 "$WORK/released.yaml"
+  done
+done
+
 log "members"
 mkdir "$WORK/stub"
 # shellcheck disable=SC2016 # expanded by the program
@@ -126,6 +150,10 @@ own=$(members agentstate-eu $domain eu-west-1 0),$(members agentstate-eu agentst
 expect_members "$own,$others" agentstate-eu-0 -f "$CHART/ci/regions-values.yaml"
 expect_members "$own,$others joins agentstate-us-2.$domain:7400" agentstate-eu-0 -f "$CHART/ci/regions-values.yaml" \
   --set cluster.join=true
+expect_members "$(members agentstate $peers local 0 1),other-0=other-0.example.com:7400@us-west-2" agentstate-0 \
+  -f "$CHART/ci/members-values.yaml" --set fullnameOverride=agentstate
+expect_members "$(members agentstate $peers ap-southeast-1 0) joins a:7400" agentstate-0 \
+  -f "$CHART/ci/join-values.yaml" --set cluster.join=a:7400
 
 log "documented commands"
 # Runs all commands of the page. Only `helm` does something: it renders the chart with the same options.

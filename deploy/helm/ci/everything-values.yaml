@@ -27,6 +27,7 @@ httpRoute:
     - name: public
       namespace: gateways
   hostnames: [agentstate.example.com]
+  console: true
 ingress:
   enabled: true
   className: traefik

@@ -10,3 +10,5 @@ oidc:
           ns: ['admin://global']
           ops: [ADMIN]
         - roles: ['{groups}']
+ingress:
+  enabled: true

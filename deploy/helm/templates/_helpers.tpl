@@ -1,11 +1,20 @@
+{{/*
+`helm upgrade --reuse-values` keeps the values of the installed chart, which lack the groups that were added since.
+Templates read such groups as `(.Values.group).name`, which is empty instead of an error.
+*/}}
+
+{{- define "agentstate.name" -}}
+{{- .Values.nameOverride | default .Chart.Name | trunc 63 | trimSuffix "-" }}
+{{- end }}
+
 {{/* At most 45 characters, because the pod name, which adds the ordinal, is also the node id. */}}
 {{- define "agentstate.fullname" -}}
 {{- if .Values.fullnameOverride }}
 {{- .Values.fullnameOverride | trunc 45 | trimSuffix "-" }}
-{{- else if contains .Chart.Name .Release.Name }}
+{{- else if contains (include "agentstate.name" .) .Release.Name }}
 {{- .Release.Name | trunc 45 | trimSuffix "-" }}
 {{- else }}
-{{- printf "%s-%s" .Release.Name .Chart.Name | trunc 45 | trimSuffix "-" }}
+{{- printf "%s-%s" .Release.Name (include "agentstate.name" .) | trunc 45 | trimSuffix "-" }}
 {{- end }}
 {{- end }}
 
@@ -15,7 +24,7 @@
 {{- end }}
 
 {{- define "agentstate.selectorLabels" -}}
-app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/name: {{ include "agentstate.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
@@ -31,7 +40,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end }}
 
 {{- define "agentstate.region" -}}
-{{ get .Values.cluster.releases (include "agentstate.fullname" .) | default .Values.env.REGION | default "local" }}
+{{ get (.Values.cluster.releases | default dict) (include "agentstate.fullname" .) | default .Values.env.REGION | default "local" }}
 {{- end }}
 
 {{- define "agentstate.secretName" -}}
@@ -54,24 +63,45 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- .Values.serviceAccount.name | default (include "agentstate.fullname" .) }}
 {{- end }}
 
+{{/* Variables in `env` that the chart replaces with its own values. */}}
+{{- define "agentstate.replacedVariables" -}}
+^(DATA_DIR|NODE_ID|CAP_KEY_.*|CLUSTER_NODES|CLUSTER_SECRET.*)$
+{{- end }}
+
+{{/* The path prefixes that a route forwards, as JSON. Takes the chart's context and the values of the route. */}}
+{{- define "agentstate.publicPaths" -}}
+{{- $paths := list "/v1" "/mcp" }}
+{{- if (.root.Values.oidc).issuers }}{{ $paths = append $paths "/.well-known/oauth-protected-resource" }}{{ end }}
+{{- if .route.console }}{{ $paths = append $paths "/ui" }}{{ end }}
+{{- toJson $paths }}
+{{- end }}
+
 {{/* Rejects combinations of values that the schema can't describe. */}}
 {{- define "agentstate.check" -}}
 {{- $name := include "agentstate.fullname" . }}
-{{- if and .Values.oidc.only (not .Values.oidc.issuers) }}
+{{- if and (.Values.oidc).only (not (.Values.oidc).issuers) }}
 {{- fail "oidc.only requires oidc.issuers. Add your identity provider." }}
 {{- end }}
+{{- if and (.Values.oidc).only (.Values.snapshots).enabled }}
+{{- fail "snapshots.enabled needs a signing key, which oidc.only removes. Use env.SNAPSHOT_INTERVAL instead." }}
+{{- end }}
+{{- with .Values.terminationGracePeriodSeconds }}
+{{- if lt (int .) (add $.Values.preStopSeconds 10 | int) }}
+{{- fail "terminationGracePeriodSeconds must be at least preStopSeconds plus the 10 s that a stop can take." }}
+{{- end }}
+{{- end }}
+{{- $ports := dict "HTTP_PORT" "8080" "ADMIN_PORT" "9090" "PEER_PORT" "7400" }}
 {{- range $variable, $value := .Values.env }}
-{{- if and (eq $variable "DATA_DIR") (ne $value "/data") }}
-{{- fail "env.DATA_DIR must be /data, where the volume is mounted. Remove it." }}
-{{- else if regexMatch "^(HTTP_PORT|ADMIN_PORT|NODE_ID|OIDC_ISSUERS|CAP_KEY_.*|CLUSTER_.*|PEER_.*|TLS_.*)$" $variable }}
-{{- fail (printf "env.%s: the chart sets this variable itself. Remove it, and use the values service, secrets, oidc, cluster, tls and peerTls." $variable) }}
+{{- $isOtherPort := and (hasKey $ports $variable) (ne (toString $value) (get $ports $variable)) }}
+{{- if or $isOtherPort (regexMatch "^(OIDC_ISSUERS|(PEER_)?TLS_(CERT|KEY|CLIENT_CA)_PATH)$" $variable) }}
+{{- fail (printf "env.%s: the chart sets this variable itself. Remove it, and use the values service, oidc, tls and peerTls." $variable) }}
 {{- end }}
 {{- end }}
 {{- with .Values.cluster.releases }}
 {{- if not (hasKey . $name) }}
 {{- fail (printf "cluster.releases must contain this release, %s, with its region." $name) }}
 {{- end }}
-{{- if not (or $.Values.existingSecret (and $.Values.secrets.CLUSTER_SECRET (or $.Values.oidc.only $.Values.secrets.CAP_KEY_ACTIVE))) }}
+{{- if not (or $.Values.existingSecret (and $.Values.secrets.CLUSTER_SECRET (or ($.Values.oidc).only $.Values.secrets.CAP_KEY_ACTIVE))) }}
 {{- fail "All releases of a cluster need the same keys. Set existingSecret, or secrets.CLUSTER_SECRET and secrets.CAP_KEY_ACTIVE." }}
 {{- end }}
 {{- if not $.Values.cluster.domain }}

@@ -16,6 +16,9 @@ spec:
   endpoints:
     - port: admin
       path: /metrics
+      {{- with .Values.monitoring.prometheus.interval }}
+      interval: {{ . }}
+      {{- end }}
       relabelings:
         - targetLabel: cluster
           replacement: {{ .Values.monitoring.prometheus.cluster | default .Values.cluster.domain | default (printf "%s/%s" .Release.Namespace (include "agentstate.fullname" .)) | quote }}

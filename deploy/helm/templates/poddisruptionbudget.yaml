@@ -1,3 +1,4 @@
+{{- if ne (toString (.Values.podDisruptionBudget).enabled) "false" }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -9,3 +10,4 @@ spec:
   unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels: {{- include "agentstate.selectorLabels" . | nindent 6 }}
+{{- end }}

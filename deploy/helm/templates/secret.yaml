@@ -1,7 +1,7 @@
 {{- if not .Values.existingSecret }}
 {{- $stored := (lookup "v1" "Secret" .Release.Namespace (include "agentstate.fullname" .)).data | default dict }}
 {{- $new := dict "CAP_KEY_ACTIVE_ID" "active" "CLUSTER_SECRET" (randAlphaNum 43) }}
-{{- if and (ne (toString .Values.env.DEV_MODE) "true") (not .Values.oidc.only) }}
+{{- if and (ne (toString .Values.env.DEV_MODE) "true") (not (.Values.oidc).only) }}
 {{- $_ := set $new "CAP_KEY_ACTIVE" (randBytes 32) }}
 {{- end }}
 apiVersion: v1

@@ -35,9 +35,9 @@ spec:
     - name: api
       port: {{ .Values.service.port }}
       targetPort: api
-    {{- if eq .Values.service.type "ClusterIP" }}
+    {{- if or (eq .Values.service.type "ClusterIP") .Values.service.adminPort }}
     - name: admin
-      port: 9090
+      port: {{ .Values.service.adminPort | default 9090 }}
       targetPort: admin
     {{- end }}
 {{- if .Values.cluster.domain }}

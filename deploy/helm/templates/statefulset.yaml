@@ -10,6 +10,9 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
+  {{- if and .Values.persistence.enabled .Values.persistence.retentionPolicy }}
+  persistentVolumeClaimRetentionPolicy: {{- toYaml .Values.persistence.retentionPolicy | nindent 4 }}
+  {{- end }}
   selector:
     matchLabels: {{- include "agentstate.selectorLabels" . | nindent 6 }}
   template:
@@ -34,7 +37,7 @@ spec:
       serviceAccountName: {{ include "agentstate.serviceAccountName" . }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ add .Values.preStopSeconds 30 }}
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default (add .Values.preStopSeconds 30) }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
@@ -54,7 +57,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.name
             # As files, so that changed signing keys apply without a restart.
-            {{- range $key := .Values.oidc.only | ternary (list "CLUSTER_SECRET") (keys .Values.secrets) | sortAlpha }}
+            {{- range $key := empty (.Values.oidc).only | ternary (keys .Values.secrets) (list "CLUSTER_SECRET") | sortAlpha }}
             - { name: {{ $key }}_FILE, value: /keys/{{ $key }} }
             {{- end }}
             {{- with .Values.extraEnv }}
@@ -143,8 +146,18 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.affinity }}
-      affinity: {{- toYaml . | nindent 8 }}
+      {{- if .Values.affinity }}
+      affinity: {{- toYaml .Values.affinity | nindent 8 }}
+      {{- else if .Values.podAntiAffinity }}
+      {{- $selector := dict "matchLabels" (include "agentstate.selectorLabels" . | fromYaml) }}
+      {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector | toJson }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.podAntiAffinity "hard" }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ $term }}]
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ $term }} }]
+          {{- end }}
       {{- end }}
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
@@ -162,7 +175,7 @@ spec:
         name: data
         labels: {{- include "agentstate.selectorLabels" . | nindent 10 }}
       spec:
-        accessModes: [ReadWriteOnce]
+        accessModes: {{ .Values.persistence.accessModes | default (list "ReadWriteOnce") | toJson }}
         {{- with .Values.persistence.storageClass }}
         storageClassName: {{ . }}
         {{- end }}

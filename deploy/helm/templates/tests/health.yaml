@@ -4,7 +4,7 @@ metadata:
   name: {{ include "agentstate.fullname" . }}-test
   labels:
     # Not the labels of the nodes, so that the services don't select this pod.
-    app.kubernetes.io/name: {{ .Chart.Name }}-test
+    app.kubernetes.io/name: {{ include "agentstate.name" . }}-test
     app.kubernetes.io/instance: {{ .Release.Name }}
   annotations:
     helm.sh/hook: test
