@@ -12,3 +12,4 @@ export * from './search';
 export * from './erasures';
 export * from './conditions';
 export * from './quantities';
+export * from './input';

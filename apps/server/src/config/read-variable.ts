@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { unquoted } from '#contracts';
+import { decodeText, InputError, unquoted } from '#contracts';
 import { StartError } from './start-error';
 import { type ValueForm, withHome } from './value-forms';
 import {
@@ -41,8 +41,9 @@ function textOf(environment: NodeJS.ProcessEnv, name: VariableName): string {
   if (filePath === undefined) return given;
   if (unquoted(given)) throw new StartError(`${name} and ${name}_FILE are both set. Set only one of them.`);
   try {
-    return readFileSync(filePath, 'utf8').trim();
+    return decodeText(readFileSync(filePath)).trim();
   } catch (error) {
+    if (error instanceof InputError) throw new StartError(`${name}_FILE, ${error.message}`);
     const example = `${name}_FILE=/run/secrets/${name.toLowerCase()}`;
     throw new StartError(`${name}_FILE must be the path of a readable file. Example: ${example}`, {
       cause: error,

@@ -1,3 +1,4 @@
+import { readJson } from '#contracts';
 import { isObject, isTextList, LIST_ENTRIES } from '../grants';
 
 /** An entry of `OIDC_ISSUERS`; docs/reference/identity.md describes the fields. */
@@ -38,9 +39,9 @@ export function isSecureUrl(text: unknown): text is string {
 export function parseIssuers(json: string): readonly Issuer[] {
   let list: unknown;
   try {
-    list = JSON.parse(json);
-  } catch {
-    throw invalid('', 'must be JSON');
+    list = readJson(json);
+  } catch (error) {
+    throw new RangeError(`OIDC_ISSUERS must be JSON: ${(error as Error).message}`, { cause: error });
   }
   if (!isFilled(list)) throw invalid('', 'must be a list of at least one issuer');
   const issuers = list.map((entry, at) => issuerOf(new Fields(entry, `[${at}]`)));
