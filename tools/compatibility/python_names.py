@@ -1,0 +1,58 @@
+"""Prints the public names of the packages in some source folders as JSON. Reads the code, so needs no frameworks."""
+
+import ast
+import json
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+Definitions = dict[str, ast.ClassDef | Function]
+
+
+def is_public(name: str) -> bool:
+    return not name.startswith("_") or name.endswith("__")
+
+
+def parameters(function: Function) -> Iterator[str]:
+    """Yields `name` for keywords, and `0:name` for positions, which callers rely on too."""
+    arguments = function.args
+    positional = [one.arg for one in arguments.posonlyargs + arguments.args if one.arg not in ("self", "cls")]
+    yield from (f"{at}:{name}" for at, name in enumerate(positional) if is_public(name))
+    yield from (one.arg for one in arguments.args + arguments.kwonlyargs if one.arg not in ("self", "cls"))
+
+
+def members(definition: ast.ClassDef, definitions: Definitions) -> Iterator[str]:
+    for base in definition.bases:
+        parent = definitions.get(ast.unparse(base).split("[")[0].split(".")[-1])
+        if isinstance(parent, ast.ClassDef) and parent is not definition:
+            yield from members(parent, definitions)
+    for node in definition.body:
+        if isinstance(node, Function) and is_public(node.name):
+            yield node.name
+            yield from (f"{node.name}({name})" for name in parameters(node) if is_public(name))
+        elif isinstance(node, ast.AnnAssign) and is_public(ast.unparse(node.target)):
+            yield ast.unparse(node.target)
+
+
+def names(package: Path) -> Iterator[tuple[str, str]]:
+    modules = {file: ast.parse(file.read_text(encoding="utf-8")) for file in sorted(package.rglob("*.py"))}
+    definitions: Definitions = {
+        node.name: node for tree in modules.values() for node in tree.body if isinstance(node, ast.ClassDef | Function)
+    }
+    (exports,) = (
+        ast.literal_eval(node.value)
+        for node in modules[package / "__init__.py"].body
+        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__"
+    )
+    for name in exports:
+        yield f"python {package.name}", name
+        definition = definitions.get(name)
+        if definition is not None:
+            parts = members(definition, definitions) if isinstance(definition, ast.ClassDef) else parameters(definition)
+            yield from ((f"python {package.name}.{name}", part) for part in parts)
+
+
+if __name__ == "__main__":
+    packages = [file.parent for source in sys.argv[1:] for file in Path(source).glob("*/__init__.py")]
+    print(json.dumps([name for package in packages for name in names(package)]))
