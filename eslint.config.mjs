@@ -1,5 +1,13 @@
 // Type-aware rules for bugs that the compiler accepts, above all unhandled promises, and limits of the code style.
+import { readFileSync } from 'node:fs';
+import js from '@eslint/js';
+import globals from 'globals';
 import tseslint from 'typescript-eslint';
+
+/** Scripts that are older than their check. */
+const UNLINTED = readFileSync(new URL('tools/lint/unlinted.txt', import.meta.url), 'utf8')
+  .trim()
+  .split('\n');
 
 /** Code that only tests and benchmarks use, as in tools/tidy/project.ts. */
 const TESTS = ['**/*.{spec,e2e}.ts', '**/{test,testing,bench}/**/*.ts'];
@@ -10,11 +18,18 @@ const IMPURE =
 const IMPURE_TYPES = `TSTypeReference[typeName.name=/^(${IMPURE.replaceAll(' ', '|')})$/]`;
 
 export default tseslint.config(
-  { ignores: ['**/{dist,.venv,node_modules}/**', '**/*.mjs', '**/*.cjs', 'bin/**'] },
+  { ignores: ['**/{dist,.venv,node_modules}/**', 'bin/**', ...UNLINTED] },
   // The types of adapters need their frameworks, so tools/adapters applies these rules where those are installed.
-  { ignores: ['sdks/typescript/*', '!sdks/typescript/client', 'sdks/session-log'] },
-  ...tseslint.configs.recommendedTypeChecked,
+  { ignores: ['sdks/typescript/!(client)/**/*.ts', 'sdks/session-log/**/*.ts'] },
   {
+    files: ['**/*.{js,mjs,cjs}'],
+    extends: [js.configs.recommended],
+    languageOptions: { globals: globals.node },
+    rules: { eqeqeq: 'error', 'prefer-const': 'error' },
+  },
+  {
+    files: ['**/*.{ts,tsx}'],
+    extends: [tseslint.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { project: './tsconfig.json', tsconfigRootDir: import.meta.dirname } },
     rules: {
       '@typescript-eslint/no-floating-promises': 'error',

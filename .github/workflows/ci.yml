@@ -26,6 +26,6 @@ jobs:
         continue-on-error: true
         run: |
           sudo apt-get update -q
-          sudo apt-get install -q -y --no-install-recommends nats-server prometheus python3-venv zsh
-          sudo systemctl stop nats-server prometheus || true
+          sudo apt-get install -q -y --no-install-recommends nats-server nginx prometheus python3-venv shellcheck zsh
+          sudo systemctl stop nats-server nginx prometheus || true
       - run: .ci/run

@@ -11,6 +11,12 @@ export const ROOT = path.join(__dirname, '../..');
 /** Only ends a hanging command. A first installation downloads hundreds of megabytes. */
 export const DEADLINE_MS = 900_000;
 
+/** `ADAPTER_CHECKS` selects the static checks (types and lint) or the tests. By default, both run. */
+const checksOf = (kind: string): ((name: string, define: () => void) => void) =>
+  (process.env['ADAPTER_CHECKS'] ?? kind) === kind ? describe : () => undefined;
+export const staticChecks = (define: () => void): void => checksOf('static')('static checks', define);
+export const runningChecks = (define: () => void): void => checksOf('tests')('installed', define);
+
 const SDKS = {
   ts: { folder: 'sdks/typescript', manifest: 'package.json' },
   python: { folder: 'sdks/python', manifest: 'pyproject.toml' },

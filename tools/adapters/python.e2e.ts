@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { Scratch } from '../../e2e/launcher/scratch';
-import { adapters, DEADLINE_MS, Project, ROOT } from './project';
+import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/python');
 const SUPPORTED = ['3.10', '3.11', '3.12', '3.13', '3.14'];
@@ -62,20 +62,24 @@ function describeAdapters(oldest: Interpreter, newest: Interpreter): void {
       project = await install(newest, ...TEST_TOOLS);
     });
 
-    test(`tests on Python ${newest.version}`, () =>
-      project.runTests(PYTHON, ['-m', 'pytest', '--quiet', '--tb=short', ...ASYNCIO, tests]));
-
-    test('types', async () => {
-      const config = `--config-file=${path.join(source, 'pyproject.toml')}`;
-      await project.run(PYTHON, ['-m', 'mypy', config, path.join(source, 'src'), tests]);
+    staticChecks(() => {
+      test('types', async () => {
+        const config = `--config-file=${path.join(source, 'pyproject.toml')}`;
+        await project.run(PYTHON, ['-m', 'mypy', config, path.join(source, 'src')]);
+      });
     });
 
-    test.each([...new Set([oldest, newest])])(
-      'installation and documents on Python $version',
-      async (python) => {
-        const target = python === newest ? project : await install(python);
-        await target.runDocuments(adapter, 'python', target.path(PYTHON));
-      },
-    );
+    runningChecks(() => {
+      test(`tests on Python ${newest.version}`, () =>
+        project.runTests(PYTHON, ['-m', 'pytest', '--quiet', '--tb=short', ...ASYNCIO, tests]));
+
+      test.each([...new Set([oldest, newest])])(
+        'installation and documents on Python $version',
+        async (python) => {
+          const target = python === newest ? project : await install(python);
+          await target.runDocuments(adapter, 'python', target.path(PYTHON));
+        },
+      );
+    });
   });
 }

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { cp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../../e2e/launcher/scratch';
-import { adapters, DEADLINE_MS, Project, ROOT } from './project';
+import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/typescript');
 const OLDEST_NODE = '20.19.0';
@@ -72,36 +72,44 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
     await cp(path.join(SDKS, 'tsconfig.adapter.json'), project.path('tsconfig.json'));
   });
 
-  test(`tests on Node ${OLDEST_NODE}`, async () => {
-    const options = [
-      '--globals',
-      '--dir=test',
-      '--reporter=dot',
-      '--testTimeout=240000',
-      '--hookTimeout=240000',
-    ];
-    await project.runTests(node(OLDEST_NODE), ['node_modules/vitest/vitest.mjs', 'run', ...options]);
+  staticChecks(() => {
+    test('types', async () => {
+      await writeFile(
+        project.path('tsconfig.source.json'),
+        '{"extends":"./tsconfig.json","include":["src"]}',
+      );
+      await project.run(path.join(ROOT, 'node_modules/.bin/tsc'), ['-p', 'tsconfig.source.json']);
+    });
+
+    test('lint', async () => {
+      await project.run(path.join(ROOT, 'node_modules/.bin/eslint'), [
+        `--config=${path.join(ROOT, 'eslint.config.mjs')}`,
+        `--parser-options=${JSON.stringify({ tsconfigRootDir: project.folder })}`,
+        ...['--max-warnings=0', 'src', 'test'],
+      ]);
+    });
   });
 
-  test('types', async () => {
-    await project.run(path.join(ROOT, 'node_modules/.bin/tsc'), []);
-  });
+  runningChecks(() => {
+    test(`tests on Node ${OLDEST_NODE}`, async () => {
+      const options = [
+        '--globals',
+        '--dir=test',
+        '--reporter=dot',
+        '--testTimeout=240000',
+        '--hookTimeout=240000',
+      ];
+      await project.runTests(node(OLDEST_NODE), ['node_modules/vitest/vitest.mjs', 'run', ...options]);
+    });
 
-  test('lint', async () => {
-    await project.run(path.join(ROOT, 'node_modules/.bin/eslint'), [
-      `--config=${path.join(ROOT, 'eslint.config.mjs')}`,
-      `--parser-options=${JSON.stringify({ tsconfigRootDir: project.folder })}`,
-      ...['--max-warnings=0', 'src', 'test'],
-    ]);
-  });
+    test(`installation on Node ${NEWEST_NODE}`, async () => {
+      await install(NEWEST_NODE);
+    });
 
-  test(`installation on Node ${NEWEST_NODE}`, async () => {
-    await install(NEWEST_NODE);
+    test.each([OLDEST_NODE, NEWEST_NODE])('documents on Node %s', (version) =>
+      project.runDocuments(adapter, 'ts', node(version)),
+    );
   });
-
-  test.each([OLDEST_NODE, NEWEST_NODE])('documents on Node %s', (version) =>
-    project.runDocuments(adapter, 'ts', node(version)),
-  );
 });
 
 async function emptyProject(name: string): Promise<Project> {

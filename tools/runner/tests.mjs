@@ -10,6 +10,7 @@ const E2E = '--config=jest.e2e.config.cjs';
 const SMOKE = ['e2e/single-node.e2e.ts', 'e2e/cluster-commands.e2e.ts'];
 
 const BACKUP = 'e2e/backup.e2e.ts';
+const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
 
 /**
  * `npm test` runs the quick steps, `npm run test:all` all of them. Steps with a tool use one core each and run first, at
@@ -18,7 +19,7 @@ const BACKUP = 'e2e/backup.e2e.ts';
 const STEPS = [
   { label: 'format', tool: 'prettier/bin/prettier.cjs', args: ['--check', '.'] },
   { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
-  { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'tsconfig.json', '--noEmit'] },
+  { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'tsconfig.source.json'] },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'apps/console'] },
   // Every export of the TypeScript SDK has a doc comment.
   {
@@ -36,7 +37,9 @@ const STEPS = [
   // The first run builds an S3 server, which takes some minutes and needs Go.
   { label: 'backup', isLong: true, jest: [E2E, BACKUP] },
   { label: 'docs', isLong: true, jest: [E2E, '--roots=<rootDir>/tools/docs'] },
-  { label: 'adapters', isLong: true, jest: [E2E, '--roots=<rootDir>/tools/adapters'] },
+  // Both steps use the same projects if ADAPTER_PROJECTS names a folder.
+  { label: 'adapter-lint', isLong: true, jest: ADAPTERS, env: { ADAPTER_CHECKS: 'static' } },
+  { label: 'adapters', isLong: true, jest: ADAPTERS, env: { ADAPTER_CHECKS: 'tests' } },
   { label: 'faults', isLong: true, jest: ['--config=jest.slow.config.cjs'] },
 ];
 
@@ -109,11 +112,14 @@ async function toolStep({ label, tool, args }) {
   return { passed: 0, failed: 1, leftOut: 0, failures: [`FAIL ${label}`] };
 }
 
-async function jestStep({ label, jest }, folder) {
+async function jestStep({ label, jest, env }, folder) {
   const file = path.join(folder, `${label}.json`);
   const summaries = path.join(folder, `${label}.txt`);
   const args = [inRoot('node_modules/jest/bin/jest.js'), '--ci', '--json', `--outputFile=${file}`, ...jest];
-  const { code, output, took } = await step(label, process.execPath, args, { NESTED_SUMMARIES: summaries });
+  const { code, output, took } = await step(label, process.execPath, args, {
+    NESTED_SUMMARIES: summaries,
+    ...env,
+  });
   const counts = countsOf(file);
   // A test that runs Vitest or pytest writes one summary line, and counts as the tests of that run.
   const nested = existsSync(summaries) ? readFileSync(summaries, 'utf8') : '';
