@@ -38,6 +38,7 @@ it('needs the permission of each operation, and WATCH for live reads', async () 
 it.each([
   ['PUT', { 'stream-ttl': '-1' }, 'stream-ttl'],
   ['PUT', { 'stream-expires-at': 'tomorrow' }, 'stream-expires-at'],
+  ['PUT', { 'stream-expires-at': '2031-02-30T10:00:00Z' }, 'stream-expires-at'],
   ['PUT', { 'stream-forked-from': '/v1/other/streams/s' }, 'stream-forked-from'],
   ['PUT', { 'stream-forked-from': '/v1/other' }, 'stream-forked-from'],
   ['PUT', { 'content-type': `text/${'x'.repeat(300)}` }, 'content-type'],
@@ -52,6 +53,16 @@ it.each([
     expect.objectContaining({ errors: [expect.objectContaining({ field })] }),
   ]);
   expect(test.engine.commands).toEqual([]);
+});
+
+it('accepts JSON as editors save it, and names the position of a syntax error', async () => {
+  await send('PUT', 'streams/s', { body: '\ufeff[1]' });
+  await send('POST', 'streams/s', { body: Buffer.from('\ufeff"é"', 'utf16le') });
+  expect((await send('POST', 'streams/s', { body: '[1,\nNaN]' })).json()).toMatchObject({
+    code: 'invalid_json',
+    detail: expect.stringContaining('line 2'),
+  });
+  expect((await send('GET', 'streams/s')).text).toBe('[1,"é"]');
 });
 
 it('limits the data of an append', async () => {

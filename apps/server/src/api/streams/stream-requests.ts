@@ -1,17 +1,20 @@
-import { isUtf8 } from 'node:buffer';
 import type { IncomingHttpHeaders } from 'node:http';
 import {
+  decodeText,
   isJsonStream,
   LIMITS,
+  readJson,
+  readTime,
   StateError,
   streamPlace,
   type AppendToStream,
   type CreateStream,
   type ProducerPosition,
 } from '#contracts';
-import { parseTime, toMessages } from '#state-machine';
+import { toMessages } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import { checkId } from '../../http/identifiers';
+import { invalidJson } from '../../http/json-text';
 import { streamOfPath } from '../../http/stream-urls';
 
 /** The namespace and id of a stream. */
@@ -81,10 +84,10 @@ function readExpiry(headers: IncomingHttpHeaders): Pick<CreateStream, 'ttlSecond
     throw invalidField('stream-expires-at', 'cannot be combined with stream-ttl');
   if (ttl !== undefined) return { ttlSeconds: wholeNumber('stream-ttl', ttl, LIMITS.ttlSeconds) };
   if (expiresAt === undefined) return {};
-  const expiresAtMs = parseTime(String(expiresAt));
-  if (expiresAtMs === undefined)
-    throw invalidField('stream-expires-at', 'must be a time such as 2026-11-23T10:00:00Z');
-  return { expiresAtMs };
+  const { timeMs, reason } = readTime(String(expiresAt));
+  if (reason !== undefined) throw invalidField('stream-expires-at', reason);
+  // A time before 1970 has passed like any other, and a command can't encode it.
+  return { expiresAtMs: Math.max(timeMs, 0) };
 }
 
 function readFork(
@@ -155,12 +158,15 @@ function text(headers: IncomingHttpHeaders, name: string): string | undefined {
 function dataOf(body: Buffer, contentType: string): Uint8Array {
   if (!isJsonStream(contentType)) return body;
   try {
-    if (isUtf8(body)) {
-      JSON.parse(body.toString('utf8'));
-      return toMessages(body);
+    const json = decodeText(body);
+    try {
+      JSON.parse(json);
+    } catch {
+      // Throws an error with the position and the cause.
+      readJson(json);
     }
+    return toMessages(Buffer.from(json));
   } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
+    throw invalidJson(error);
   }
-  throw new StateError('invalid_json', 'The body is not valid JSON. The stream only accepts JSON messages.');
 }
