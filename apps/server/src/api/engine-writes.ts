@@ -18,8 +18,8 @@ import {
   type Operation,
   type OperationResult,
   type Preconditions,
-  type QueryRequest,
   type RemoveCommand,
+  RETRIES_LEVEL,
   StateError,
   type WriteCommand,
 } from '#contracts';
@@ -42,6 +42,8 @@ export interface Removed {
   readonly commitSeq: CommitSeq;
   /** Whether further objects match. */
   readonly more: boolean;
+  /** Whether this is the result of an earlier request with the same idempotency key. */
+  readonly isReplayed: boolean;
 }
 
 type Done = Extract<CommandOutcome, { kind: 'done' }>;
@@ -91,15 +93,18 @@ export class EngineWrites {
     return outcome;
   }
 
-  /** Deletes objects that a query has found. A request that consists of several `part`s numbers them from 0. */
+  /**
+   * Deletes objects or streams that a read has found. `requested` describes the client's request for its idempotency
+   * record. A request that consists of several `part`s numbers them from 0.
+   */
   async remove(
     { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
     found: Omit<RemoveCommand, 'kind'>,
-    { query, part }: { readonly query: QueryRequest; readonly part: number },
+    { requested, part }: { readonly requested: string; readonly part: number },
   ): Promise<Removed> {
     refuseParameters(request);
     const { headers } = request;
-    const whole = idempotencyKeyOf(headers, () => Buffer.from(JSON.stringify(query)));
+    const whole = idempotencyKeyOf(headers, () => Buffer.from(requested));
     // No client can send a key with a line break, so these keys belong to the parts alone.
     const idempotency = whole && part > 0 ? { ...whole, key: `${whole.key}\n${part}` } : whole;
     const outcome = await this.run(reply, {
@@ -112,7 +117,12 @@ export class EngineWrites {
     if (outcome.kind === 'rejected') throw rejection(outcome);
     const [result] = outcome.results;
     if (result?.kind !== 'removed') throw new Error('the engine returned no result for a deletion');
-    return { deleted: result.count, commitSeq: outcome.commitSeq, more: result.hasMore };
+    return {
+      deleted: result.count,
+      commitSeq: outcome.commitSeq,
+      more: result.hasMore,
+      isReplayed: outcome.replayed === true,
+    };
   }
 
   /** Starts an erasure, and returns its id. */
@@ -122,13 +132,15 @@ export class EngineWrites {
   ): Promise<CommitSeq> {
     refuseParameters(request);
     const given = idempotencyKeyOf(request.headers, () => Buffer.from(JSON.stringify(filter)));
+    const digestsKeys = this.engine.commandLevel >= RETRIES_LEVEL || undefined;
     // The record outlives the erasure, and its key may name the erased person.
-    const idempotency = given && { ...given, key: `\n${hash('sha256', given.key)}` };
+    const idempotency = given && !digestsKeys ? { ...given, key: `\n${hash('sha256', given.key)}` } : given;
     const { ns } = accessOf(request);
     const outcome = await this.run(reply, {
       kind: 'erasure',
       ns,
       filter,
+      digestsKeys,
       idempotency,
       provenance: provenanceOf(request),
     });

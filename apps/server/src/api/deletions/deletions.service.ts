@@ -1,12 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { LIMITS, type QueryRequest } from '#contracts';
+import { LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
 import type { Engine } from '#replication';
 import { isUnfiltered } from '#state-machine';
 import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import { denied, EngineWrites, refuseConditions, type Removed } from '../engine-writes';
+import { denied, EngineWrites, refuseConditions, type Removed, WRITE_TIMEOUT } from '../engine-writes';
 import { readOptions } from '../parameters';
 import { type FilterDto, queryRequest } from '../query/query.dto';
 import { rejection } from '../responses';
@@ -18,9 +18,8 @@ interface Exchange {
 
 /** A request continues to delete for this long. Then it responds with `more`, and the client repeats it. */
 const DELETE_MS = 8_000;
-/** Streams that one command deletes, and its timeout. */
-const STREAMS = LIMITS.streamOperations;
-const STREAMS_MS = 10_000;
+
+type Found = Omit<RemoveCommand, 'kind'>;
 
 /** Deletes all objects that match a filter, or all objects and streams of a namespace. */
 @Injectable()
@@ -32,52 +31,73 @@ export class DeletionsService {
 
   async deleteMatching(filter: FilterDto, exchange: Exchange): Promise<void> {
     const query = deletionQuery(filter, exchange.request);
-    send(exchange.reply, await this.deletePart(query, exchange, 0));
+    refusePreconditions(exchange.request);
+    const found = await this.findObjects(query);
+    send(
+      exchange.reply,
+      await this.writes.remove(exchange, found, { requested: JSON.stringify(query), part: 0 }),
+    );
   }
 
-  /** Deletes the objects in several commits. A request that ends early, or fails, can be repeated. */
+  /**
+   * Deletes the objects and then the streams in several commits. A request that ends early, or fails, can be repeated.
+   *
+   * Each part has an idempotency record, and its result alone decides whether another part follows. A retry therefore
+   * ends at the same part as the first request, with the same response, and deletes nothing that was written since.
+   */
   async deleteAll(exchange: Exchange): Promise<void> {
-    const query = queryRequest(accessOf(exchange.request).ns, {});
+    const { ns } = accessOf(exchange.request);
+    refusePreconditions(exchange.request);
     const endMs = performance.now() + DELETE_MS;
     let deleted = 0;
     for (let part = 0; ; part++) {
-      const removed = await this.deletePart(query, exchange, part);
+      // An empty part records that the time is over.
+      const found = performance.now() < endMs ? await this.findPart(ns) : { ns, objects: [], hasMore: true };
+      const removed = await this.deletePart(exchange, found, part);
       deleted += removed.deleted;
-      const isOver = performance.now() >= endMs;
-      if (removed.more && !isOver) continue;
-      const streams = removed.more ? 0 : await this.deleteStreams(query.ns);
-      const more = removed.more || streams === STREAMS;
-      if (!more || isOver) return send(exchange.reply, { ...removed, deleted: deleted + streams, more });
-      deleted += streams;
+      if (!removed.more || removed.deleted === 0) return send(exchange.reply, { ...removed, deleted });
     }
   }
 
-  /** Deletes up to {@link STREAMS} streams, and returns their number. */
-  private async deleteStreams(ns: string): Promise<number> {
-    const { outcome } = await this.engine.read({ kind: 'streams', ns, limit: STREAMS }, readOptions({}));
-    const ids = outcome.kind === 'streams' ? outcome.ids : [];
-    const operations = ids.map((id) => ({ op: 'delete', id }) as const);
-    if (ids.length > 0)
-      await this.engine.write({ kind: 'streams', ns, operations }, { timeoutMs: STREAMS_MS });
-    return ids.length;
+  private async deletePart(exchange: Exchange, found: Found, part: number): Promise<Removed> {
+    const request = { requested: 'delete namespace', part };
+    const { streams, ...rest } = found;
+    if (!streams || this.engine.commandLevel >= RETRIES_LEVEL)
+      return this.writes.remove(exchange, found, request);
+    // An older node can't delete streams in a removal. This one only checks the fence and the key.
+    const removed = await this.writes.remove(exchange, rest, request);
+    if (removed.isReplayed) return removed;
+    const operations = streams.map((id) => ({ op: 'delete', id }) as const);
+    await this.engine.write({ kind: 'streams', ns: found.ns, operations }, WRITE_TIMEOUT);
+    return { ...removed, deleted: streams.length };
   }
 
-  private async deletePart(query: QueryRequest, exchange: Exchange, part: number): Promise<Removed> {
-    refuseConditions(
-      exchange.request.headers,
-      ['if-match', 'if-none-match'],
-      'does not apply to several objects',
-    );
+  /** Finds the next objects of a namespace, or its next streams if it has none. */
+  private async findPart(ns: string): Promise<Found> {
+    const found = await this.findObjects(queryRequest(ns, {}));
+    if (found.hasMore) return found;
+    const limit = LIMITS.streamOperations;
+    const { outcome } = await this.engine.read({ kind: 'streams', ns, limit: limit + 1 }, readOptions({}));
+    const ids = outcome.kind === 'streams' ? outcome.ids : [];
+    if (ids.length === 0) return found;
+    if (found.objects.length > 0) return { ...found, hasMore: true };
+    return { ...found, streams: ids.slice(0, limit), hasMore: ids.length > limit };
+  }
+
+  private async findObjects(query: QueryRequest): Promise<Found> {
     const { ns } = query;
     const limit = LIMITS.deletedObjects;
     const request = { kind: 'matches', ns, query, limit: limit + 1, limitBytes: LIMITS.writeBytes } as const;
     const { outcome } = await this.engine.read(request, readOptions({}));
     if (outcome.kind === 'rejected') throw rejection(outcome);
     if (outcome.kind !== 'matches') throw new Error(`expected matches from the engine, got ${outcome.kind}`);
-    const objects = outcome.matches.slice(0, limit);
     const hasMore = outcome.nextCursor !== undefined || outcome.matches.length > limit;
-    return this.writes.remove(exchange, { ns, objects, hasMore }, { query, part });
+    return { ns, objects: outcome.matches.slice(0, limit), hasMore };
   }
+}
+
+function refusePreconditions({ headers }: FastifyRequest): void {
+  refuseConditions(headers, ['if-match', 'if-none-match'], 'does not apply to several objects');
 }
 
 /** Checks the filter of a request that deletes or erases objects. */

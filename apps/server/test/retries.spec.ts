@@ -1,0 +1,239 @@
+import { memberId } from '#contracts';
+import { type SendOptions, startTestServer, type TestResponse, type TestServer } from './test-server';
+
+/**
+ * Goal: on every write route, a repeated Idempotency-Key returns the first response and changes nothing, and the same key
+ * with another request gets 422. Method: one table of requests, which must cover the routes of the OpenAPI document.
+ */
+type Request = readonly [method: string, path: string, options?: SendOptions];
+
+const TEXT = { 'content-type': 'text/plain' };
+const MERGE_PATCH = { 'content-type': 'application/merge-patch+json' };
+const LEASE = { key: 'held', owner: 'me' };
+const post = (path: string, json: unknown): Request => ['POST', path, { json }];
+const text = (method: string, id: string, body: string): Request => [
+  method,
+  `/streams/${id}`,
+  { body, headers: TEXT },
+];
+
+/** For each route: a request, and another one that must not share its key. */
+const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
+  'POST /objects': () => [post('/objects', { body: 1 }), post('/objects', { body: 2 })],
+  'PUT /objects/{id}': () => [
+    ['PUT', '/objects/a', { json: {} }],
+    ['PUT', '/objects/b', { json: {} }],
+  ],
+  'PATCH /objects/{id}': () => [
+    ['PATCH', '/objects/a', { json: { body: 1 }, headers: MERGE_PATCH }],
+    ['PATCH', '/objects/a', { json: { body: 2 }, headers: MERGE_PATCH }],
+  ],
+  'DELETE /objects/{id}': () => [
+    ['DELETE', '/objects/a'],
+    ['DELETE', '/objects/b'],
+  ],
+  'POST /batch': () => [
+    post('/batch', {
+      ops: [
+        { op: 'put', id: 'c' },
+        { op: 'delete', id: 'a' },
+      ],
+    }),
+    post('/batch', { ops: [{ op: 'put', id: 'c' }] }),
+  ],
+  'POST /lease/acquire': () => [
+    post('/lease/acquire', { ...LEASE, ttl: 60 }),
+    post('/lease/acquire', { ...LEASE, ttl: 61 }),
+  ],
+  'POST /lease/renew': (token) => [
+    post('/lease/renew', { ...LEASE, token, ttl: 60 }),
+    post('/lease/renew', { ...LEASE, token, ttl: 61 }),
+  ],
+  'POST /lease/release': (token) => [
+    post('/lease/release', { ...LEASE, token }),
+    post('/lease/release', { ...LEASE, token: token + 1 }),
+  ],
+  'POST /claim': () => [post('/claim', { owner: 'me', ttl: 60 }), post('/claim', { owner: 'you', ttl: 60 })],
+  'POST /delete': () => [post('/delete', {}), ['DELETE', '']],
+  'DELETE ': () => [['DELETE', ''], post('/delete', {})],
+  'POST /erase': () => [post('/erase', { prefix: 'a' }), post('/erase', { prefix: 'b' })],
+  'POST /fork': () => [post('/fork', { to: 'one' }), post('/fork', { to: 'two' })],
+  'POST /merge': () => [
+    post('/merge', { from: 'draft' }),
+    post('/merge', { from: 'draft', on_conflict: 'ours' }),
+  ],
+  'PUT /streams/{id}': () => [text('PUT', 'new', 'x'), text('PUT', 'new', 'y')],
+  'POST /streams/{id}': () => [text('POST', 's', 'x'), text('POST', 's', 'y')],
+  'DELETE /streams/{id}': () => [
+    ['DELETE', '/streams/s'],
+    ['DELETE', '/streams/t'],
+  ],
+};
+const READS = ['POST /get', 'POST /query', 'POST /search', 'POST /watch'];
+const HEADERS = ['etag', 'location', 'stream-next-offset', 'x-commit-seq'];
+
+let test: TestServer;
+beforeEach(async () => {
+  test = await startTestServer();
+});
+afterEach(() => test.server.stop());
+
+function send([method, path, options]: Request, key?: string): Promise<TestResponse> {
+  const headers = { ...options?.headers, ...(key && { 'idempotency-key': key }) };
+  return test.send(method, `/v1/n${path}`, { ...options, headers });
+}
+
+/** Writes something for every request to change. Returns the token of the lease. */
+async function fill(): Promise<number> {
+  for (const id of ['a', 'b']) await send(['PUT', `/objects/${id}`, { json: { body: 0 } }]);
+  for (const id of ['s', 't']) await send(text('PUT', id, 'old'));
+  return (await send(post('/lease/acquire', { ...LEASE, ttl: 600 }))).json<{ token: number }>().token;
+}
+
+async function prepare(): Promise<number> {
+  const token = await fill();
+  await send(post('/fork', { to: 'draft' }));
+  await test.send('PUT', '/v1/draft/objects/merged', { json: {} });
+  return token;
+}
+
+const rows = () => [...test.engine.store.scan({ gte: Uint8Array.of(0x10), lt: Uint8Array.of(0xfe) })];
+const allText = () => Buffer.concat(rows().flat()).toString('latin1');
+
+/** Also completes the round, because an erasure in progress changes with every request for it. */
+async function erase(filter: object, key?: string): Promise<void> {
+  const { id } = (await send(post('/erase', filter), key)).json<{ id: string }>();
+  const nodes = [{ member: memberId(1), name: 'n', region: 'r', erasedMs: 1 }];
+  for (let step = 0; step < 2; step++) test.engine.run({ kind: 'erasureRound', round: 1, nodes, costMs: 1 });
+  expect((await send(['GET', `/erasures/${id}`])).json()).toMatchObject({ state: 'done' });
+}
+
+/** The response to an erasure shows its present progress. */
+function summary(route: string, { status, text, headers }: TestResponse): unknown {
+  return route === 'POST /erase'
+    ? [status, headers.location]
+    : [status, text, HEADERS.map((name) => headers[name]?.toString().replace(/^http:..[^/]+/, ''))];
+}
+
+it('covers every route that writes to a namespace', async () => {
+  const { paths } = (await test.send('GET', '/openapi.json')).json<{ paths: Record<string, object> }>();
+  const routes = Object.entries(paths)
+    .filter(([path]) => path.startsWith('/v1/{ns}'))
+    .flatMap(([path, methods]) =>
+      Object.keys(methods).map((method) => `${method.toUpperCase()} ${path.slice('/v1/{ns}'.length)}`),
+    );
+  expect(routes.filter((route) => !route.startsWith('GET')).sort()).toEqual(
+    [...Object.keys(WRITES), ...READS].sort(),
+  );
+});
+
+it.each(Object.entries(WRITES))('%s happens once for a key', async (route, requests) => {
+  const [request, other] = requests(await prepare());
+  const first = await send(request, 'k');
+  expect(first.status).toBeLessThan(300);
+  expect(first.headers['idempotency-replayed']).toBeUndefined();
+  await fill();
+  // Removes the data of deleted streams now, and not during the retry.
+  test.engine.skippedMs += 1_000;
+  test.engine.run({ kind: 'expire', limit: 256 });
+  const before = rows();
+
+  const retry = await send(request, 'k');
+  expect(summary(route, retry)).toEqual(summary(route, first));
+  expect(retry.headers['idempotency-replayed']).toBe('true');
+  for (const refused of [other, post('/objects', { id: 'other route' })])
+    expect((await send(refused, 'k')).json()).toMatchObject({ status: 422, code: 'idempotency_key_reused' });
+  expect(rows()).toEqual(before);
+});
+
+it.each(Object.entries(WRITES))('%s refuses the key of a put', async (_, requests) => {
+  const [request] = requests(await prepare());
+  await send(post('/objects', { id: 'first' }), 'k');
+  expect((await send(request, 'k')).status).toBe(422);
+});
+
+it.each(Object.entries(WRITES))(
+  '%s loses its key in an erasure, and still happens once',
+  async (route, requests) => {
+    const [request] = requests(await prepare());
+    const first = await send(request, 'key-of-ada');
+    await erase({ prefix: 'unrelated' });
+    expect(allText()).not.toContain('key-of-ada');
+    expect(summary(route, await send(request, 'key-of-ada'))).toEqual(summary(route, first));
+  },
+);
+
+it('repeats the refusal of an append', async () => {
+  expect((await send(text('POST', 's', 'x'), 'k')).status).toBe(404);
+  await send(text('PUT', 's', ''));
+  const { status, headers } = await send(text('POST', 's', 'x'), 'k');
+  expect([status, headers['idempotency-replayed']]).toEqual([404, 'true']);
+});
+
+it('does not store erased data for the retry of a refused write', async () => {
+  const create: Request = [
+    'PUT',
+    '/objects/ada',
+    { json: { tags: { user: 'u' } }, headers: { 'if-none-match': '*' } },
+  ];
+  expect([(await send(create, '1')).status, (await send(create, '2')).status]).toEqual([200, 412]);
+  await erase({ tags: { user: 'u' } });
+  for (const key of ['1', '2']) expect((await send(create, key)).json()).toMatchObject({ code: 'gone' });
+  expect((await send(['GET', '/objects/ada'])).status).toBe(404);
+});
+
+it('finds an erasure that an older release has started', async () => {
+  test.engine.commandLevel = 5;
+  const first = await send(post('/erase', { prefix: 'a' }), 'k');
+  test.engine.commandLevel = 6;
+  expect((await send(post('/erase', { prefix: 'a' }), 'k')).headers.location).toBe(first.headers.location);
+});
+
+describe('the deletion of a namespace', () => {
+  const remove = (key?: string, headers = {}) => send(['DELETE', '', { headers }], key);
+  const streams = async () => (await send(['GET', '/streams'])).json<unknown[]>().length;
+
+  it('deletes more streams than fit into one command, once', async () => {
+    const create = {
+      op: 'create',
+      contentType: 'text/plain',
+      isClosed: false,
+      data: new Uint8Array(),
+    } as const;
+    const operations = Array.from({ length: 1_030 }, (_, at) => ({ ...create, id: `${at}` }));
+    test.engine.run({ kind: 'streams', ns: 'n', operations });
+    const first = await remove('k');
+    expect(first.json()).toMatchObject({ deleted: 1_030, more: false });
+    await fill();
+    expect([(await remove('k')).text, await streams()]).toEqual([first.text, 2]);
+  });
+
+  it('ends a retry where the time of the first request was over', async () => {
+    await fill();
+    const now = performance.now.bind(performance);
+    const { length } = test.engine.commands;
+    const clock = jest
+      .spyOn(performance, 'now')
+      .mockImplementation(() => now() + (test.engine.commands.length > length ? 60_000 : 0));
+    const first = await remove('k').finally(() => clock.mockRestore());
+    expect(first.json()).toMatchObject({ deleted: 2, more: true });
+    expect([(await remove('k')).text, await streams()]).toEqual([first.text, 2]);
+  });
+
+  it('keeps the streams if its fence is stale', async () => {
+    await send(text('PUT', 's', 'x'));
+    expect((await remove(undefined, { 'if-resource': 'held', 'if-fence': '1' })).status).toBe(409);
+    expect(await streams()).toBe(1);
+  });
+
+  it('sends only commands that older nodes support', async () => {
+    test.engine.commandLevel = 5;
+    await fill();
+    await send(text('POST', 's', 'x'), 'append');
+    expect((await remove('k')).json()).toMatchObject({ deleted: 4, more: false });
+    expect(JSON.stringify(test.engine.commands)).not.toMatch(/"streams":|sourceEpoch|"key":"append"/);
+    await fill();
+    await remove('k');
+    expect(await streams()).toBe(2);
+  });
+});
