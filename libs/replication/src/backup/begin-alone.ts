@@ -8,7 +8,7 @@ import {
   type Term,
   type WriteCommand,
 } from '#contracts';
-import { ApplyBatch, readApplied, skipPositions, type Digest, type StateReader } from '#state-machine';
+import { ApplyBatch, markRestored, readApplied, type Digest, type StateReader } from '#state-machine';
 import { beginState } from '../replica/bootstrap';
 import { DEFAULT_GROUP } from '../cluster/default-group';
 import type { FoundingMember } from '../cluster/identity';
@@ -151,9 +151,9 @@ export function beginAlone(
   // Skips one position even if nothing is known to be missing: a watcher at the last position would otherwise continue
   // without noticing the restore.
   const commitSeq = (Math.max(restoredTo, lastSeq) + 1) as CommitSeq;
+  markRestored(store, commitSeq);
   store.write({
     puts: [
-      skipPositions(store, commitSeq),
       [CONF_STATE_KEY, encodeConfState(configuration)],
       [INSTALLED_KEY, encodeInstalled(index)],
     ],
