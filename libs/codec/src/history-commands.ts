@@ -1,6 +1,7 @@
 import type {
   ErasureCommand,
   ErasureFilter,
+  ErasureReport,
   ErasureRoundCommand,
   ErasureStepCommand,
   MemberId,
@@ -22,6 +23,7 @@ export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand)
   writer.varint(command.kind === 'trim' ? command.retentionBytes : command.id);
   writer.varint(command.limit);
   writer.varint(command.limitBytes);
+  if (command.kind === 'erasureStep' && command.report) writer.string(JSON.stringify(command.report));
 }
 
 /** Throws {@link CodecError} for any other kind. */
@@ -39,7 +41,13 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
         digestsKeys: true,
       };
     case CommandKind.erasureStep:
-      return { kind: 'erasureStep', ns: reader.string(), id: reader.varint(), ...readLimits(reader) };
+      return {
+        kind: 'erasureStep',
+        ns: reader.string(),
+        id: reader.varint(),
+        ...readLimits(reader),
+        ...readReport(reader),
+      };
     case CommandKind.erasureRound:
       return {
         kind: 'erasureRound',
@@ -54,6 +62,18 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
 
 function readLimits(reader: ByteReader): Pick<TrimCommand, 'limit' | 'limitBytes'> {
   return { limit: reader.varint(), limitBytes: reader.varint() };
+}
+
+function readReport(reader: ByteReader): Pick<ErasureStepCommand, 'report'> {
+  if (reader.remaining === 0) return {};
+  const json = reader.string();
+  try {
+    const report = JSON.parse(json) as ErasureReport;
+    if (Array.isArray(report.givenUp) && Array.isArray(report.snapshots ?? [])) return { report };
+  } catch {
+    // Reported below.
+  }
+  throw new CodecError('the report of an erasure step is malformed');
 }
 
 function parseFilter(json: string): ErasureFilter {

@@ -3,6 +3,7 @@ import type {
   ClientCommand,
   CommandOutcome,
   CommitSeq,
+  GivenUp,
   GroupId,
   MemberId,
   NamespacePattern,
@@ -87,6 +88,8 @@ export interface NamespaceView {
   readonly isErasing: boolean;
   /** The number of voters in the group's document, and the number that it should have. */
   readonly replicas: { readonly placed: number; readonly wanted: number };
+  /** Restore points that were lost when its bytes had to leave a region. */
+  readonly givenUp?: readonly GivenUp[] | undefined;
 }
 
 /** Operators' requests about namespaces, available on every node. */

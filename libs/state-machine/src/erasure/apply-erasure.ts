@@ -10,7 +10,7 @@ import {
 } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch-state';
 import { Table } from '../format';
-import { applyOnce, findOutcome } from '../idempotency';
+import { applyOnce, recordedOutcome } from '../idempotency';
 import { namespacePrefix } from '../keys';
 import { rejected, unchanged } from '../rejection';
 import {
@@ -20,6 +20,7 @@ import {
   generationOf,
   isRoundOpen,
   readErasureRound,
+  readErasures,
   readRow,
   requestedRound,
   ROUND_KEY,
@@ -64,7 +65,10 @@ function findErasure(
 ): Applied | undefined {
   if (!idempotency) return undefined;
   const older = { ...idempotency, key: `\n${state.digest(encodeUtf8(idempotency.key))}` };
-  return findOutcome(state, ns, idempotency, tsMs) ?? findOutcome(state, ns, older, tsMs);
+  return (
+    recordedOutcome(state, { ns, idempotency }, tsMs) ??
+    recordedOutcome(state, { ns, idempotency: older }, tsMs)
+  );
 }
 
 /** A retry puts the filter into the log again, possibly behind the entry that opened the round of its erasure. */
@@ -86,6 +90,16 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
   const key = erasureKey(Table.erasures, ns.number, command.id);
   const erasure = readRow<Erasure>(rows, key);
   if (!erasure) return done(state);
+  if (command.report) {
+    erasure.givenUp = command.report.givenUp;
+    erasure.snapshots = command.report.snapshots ?? erasure.snapshots;
+    rows.put(key, encodeRow(erasure));
+    if (command.report.snapshots) return done(state);
+  }
+  // Another erasure still needs the marks for its snapshots. The last one removes them.
+  const needsMarks = ({ id, phase }: Erasure): boolean => id !== erasure.id && phase !== 'files';
+  if (erasure.phase === 'marks' && erasure.snapshots && readErasures(rows, ns.number).some(needsMarks))
+    erasure.phase = 'files';
   if (erasure.phase === 'files' && erasure.generation === generationOf(rows, ns.name)) {
     if (erasure.round > readErasureRound(rows).confirmed.number) return done(state);
     const receipt = encodeRow({ ...statusOf(rows, ns.name, erasure), state: 'done', completedMs: tsMs });

@@ -1,5 +1,12 @@
 import { ByteReader, ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
-import type { ErasureFilter, ErasureStatus, LogIndex, NodeConfirmation, ReadOutcome } from '#contracts';
+import type {
+  ErasureFilter,
+  ErasureStatus,
+  GivenUp,
+  LogIndex,
+  NodeConfirmation,
+  ReadOutcome,
+} from '#contracts';
 import { readFieldIndexes } from '../fields/field-indexes';
 import { hasDraft } from '../forks/fork-rows';
 import { Table } from '../format';
@@ -30,6 +37,9 @@ export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'star
   passed?: string | undefined;
   /** A matching version. The scan has returned to `passed`, and erases everything up to here. */
   matched?: string | undefined;
+  /** The nodes that rewrite their named snapshots, which needs the filter and the marks. Set before `marks` begins. */
+  snapshots?: readonly NodeConfirmation[] | undefined;
+  givenUp?: readonly GivenUp[] | undefined;
   /** The round that covers the erasure, as long as the namespace has this generation of ownership. */
   round: number;
   generation: number;
@@ -105,12 +115,14 @@ export function readErasure(reader: StateReader, ns: string, id: number): ReadOu
 }
 
 export function statusOf(reader: StateReader, ns: string, erasure: Erasure): ErasureStatus {
-  const { id, provenance, startedMs, objects, versions } = erasure;
-  const status = { id, provenance, startedMs, objects, versions, nodes: [] };
+  const { id, provenance, startedMs, objects, versions, givenUp, snapshots } = erasure;
+  const status = { id, provenance, startedMs, objects, versions, givenUp, nodes: [] };
+  const waiting = snapshots ? 'rewriting' : 'queued';
+  if (erasure.phase === 'marks') return { ...status, state: waiting, nodes: snapshots ?? [] };
   if (erasure.phase !== 'files') return { ...status, state: 'removing' };
   const { number, nodes, confirmed } = readErasureRound(reader);
   if (erasure.round > number || erasure.generation !== generationOf(reader, ns))
-    return { ...status, state: 'queued' };
+    return { ...status, state: waiting };
   return { ...status, state: 'rewriting', nodes: erasure.round > confirmed.number ? nodes : confirmed.nodes };
 }
 
@@ -128,6 +140,12 @@ export function nextErasingNamespace(
   return undefined;
 }
 
+/** Returns the erasures of a namespace that are in progress, oldest first. */
+export function readErasures(reader: StateReader, number: number): readonly Erasure[] {
+  const rows = reader.scan(prefixRange(namespacePrefix(Table.erasures, number)));
+  return Array.from(rows, ([, row]) => JSON.parse(decodeUtf8(row)) as Erasure);
+}
+
 /** Time for watchers that read from the history to receive a deletion, before it is erased too. */
 const WATCHERS_MS = 1_000;
 
@@ -139,10 +157,11 @@ export function dueErasure(
   reader: StateReader,
   { ns, number }: { readonly ns: string; readonly number: number },
   nowMs: number,
+  isHeld: (erasure: Erasure) => boolean = () => false,
 ): Erasure | undefined {
-  const rows = reader.scan(prefixRange(namespacePrefix(Table.erasures, number)));
-  const all = Array.from(rows, ([, row]) => JSON.parse(decodeUtf8(row)) as Erasure);
-  const removing = all.find(({ phase }) => phase === 'objects') ?? all.find(({ phase }) => phase !== 'files');
+  const all = readErasures(reader, number);
+  const removing =
+    all.find(({ phase }) => phase === 'objects') ?? all.find((one) => one.phase !== 'files' && !isHeld(one));
   const isWaiting = ({ phase, deletedMs }: Erasure): boolean =>
     (phase === 'versions' && nowMs < deletedMs + WATCHERS_MS) ||
     (phase === 'marks' && hasDraft(reader, ns)) ||
