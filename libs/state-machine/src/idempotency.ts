@@ -2,6 +2,7 @@ import {
   ByteReader,
   ByteWriter,
   decodeOutcome,
+  decodeUtf8,
   encodeOutcome,
   encodeUtf8,
   sizedLength,
@@ -53,20 +54,49 @@ const NO_RECORDS: RecordTotals = { first: 1, next: 1, records: 0, bytes: 0, time
  */
 export function applyOnce(
   state: BatchState,
-  { ns, idempotency }: { readonly ns: string; readonly idempotency?: IdempotencyKey | undefined },
+  command: KeyedCommand,
   tsMs: number,
   run: () => Applied,
 ): Applied {
-  if (!idempotency) return run();
-  const known = findOutcome(state, ns, idempotency, tsMs);
+  return recordedOutcome(state, command, tsMs) ?? recordOutcome(state, command, tsMs, run());
+}
+
+interface KeyedCommand {
+  readonly ns: string;
+  readonly idempotency?: IdempotencyKey | undefined;
+}
+
+/** Returns the response to a command whose key was used before; `undefined` if the command must run. */
+export function recordedOutcome(
+  state: BatchState,
+  { ns, idempotency }: KeyedCommand,
+  tsMs: number,
+): Applied | undefined {
+  if (!idempotency) return undefined;
+  const namespace = state.namespace(ns);
+  const record = namespace && findRecord(state.rows, namespace, encodeUtf8(idempotency.key), state.digest);
+  if (!record || record.expiresAtMs <= tsMs) return undefined;
+  if (record.fingerprint !== idempotency.fingerprint) {
+    const detail = 'the idempotency key was used with another payload in the last 24 hours';
+    return rejected('idempotency_key_reused', detail);
+  }
+  const outcome = decodeOutcome(record.outcome);
   // The retry has put the erased data into the log again. No snapshot has it.
-  if (known?.outcome.kind === 'rejected' && known.outcome.erased)
+  if (outcome.kind === 'rejected' && outcome.erased)
     state.rows.put(ROUND_KEY, requestedRound(state.rows, state.counters.commitSeq + 1));
-  if (known) return known;
-  const applied = run();
+  return unchanged({ ...outcome, replayed: true });
+}
+
+/** Stores the outcome of a command that has run, if it has a key. Returns `applied`. */
+export function recordOutcome(
+  state: BatchState,
+  { ns, idempotency }: KeyedCommand,
+  tsMs: number,
+  applied: Applied,
+): Applied {
   const { outcome } = applied;
   // A claim that found no free object, or a merge that another write has overtaken: a retry may succeed.
-  if (outcome.kind === 'done' && outcome.results.length === 0) return applied;
+  if (!idempotency || (outcome.kind === 'done' && outcome.results.length === 0)) return applied;
   const namespace = state.namespace(ns) ?? state.createNamespace(ns);
   storeRecord(state, namespace, idempotency, outcome, { tsMs, limits: NAMESPACE_LIMITS });
   return applied;
@@ -91,21 +121,33 @@ function findRecord(
   return row && decodeRecord(row);
 }
 
-/** Returns the response to a command whose key was used before; `undefined` for a new key. */
-export function findOutcome(
-  state: BatchState,
-  ns: string,
-  { key, fingerprint }: IdempotencyKey,
-  tsMs: number,
-): Applied | undefined {
-  const namespace = state.namespace(ns);
-  const record = namespace && findRecord(state.rows, namespace, encodeUtf8(key), state.digest);
-  if (!record || record.expiresAtMs <= tsMs) return undefined;
-  if (record.fingerprint !== fingerprint) {
-    const detail = 'the idempotency key was used with another payload in the last 24 hours';
-    return rejected('idempotency_key_reused', detail);
+/** Limits of the records that a namespace keeps when a fork replaces it. */
+const KEPT_RECORDS = 1_000;
+const KEPT_BYTES = 1_048_576;
+
+/** Copies the newest records of a replaced namespace, so that a retry of the request that emptied it doesn't run again. */
+export function copyNewestRecords(state: BatchState, from: number, to: OpenNamespace, tsMs: number): void {
+  const { first, next } = readTotals(state.rows, from);
+  const newest: (readonly [key: Uint8Array, record: RecordRow])[] = [];
+  let bytes = 0;
+  for (
+    let number = next - 1;
+    number >= Math.max(first, next - KEPT_RECORDS) && bytes < KEPT_BYTES;
+    number--
+  ) {
+    const key = state.rows.get(recordOrderKey(from, number));
+    const row = key && state.rows.get(idempotencyRecordKey(from, key));
+    if (!key || !row) continue;
+    bytes += row.length;
+    newest.push([key, decodeRecord(row)]);
   }
-  return unchanged({ ...decodeOutcome(record.outcome), replayed: true });
+  for (const [key, { fingerprint, expiresAtMs, outcome }] of newest.reverse()) {
+    if (expiresAtMs <= tsMs) continue;
+    // Digests are only looked up in a namespace that had an erasure.
+    if (isDigest(key)) to.erasedThrough ??= 0 as CommitSeq;
+    const made = { tsMs: expiresAtMs - LIMITS.idempotencyMs, limits: NAMESPACE_LIMITS };
+    storeRecord(state, to, { key: decodeUtf8(key), fingerprint }, decodeOutcome(outcome), made);
+  }
 }
 
 /** Stores an idempotency record and removes the oldest ones beyond the limits. Exported for tests of the limits. */
