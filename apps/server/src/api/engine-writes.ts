@@ -77,7 +77,7 @@ export class EngineWrites {
       provenance: provenanceOf(exchange.request),
     };
     const outcome = await this.run(exchange.reply, command);
-    if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted);
+    if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted, ns);
     return { kind: 'done', commitSeq: outcome.commitSeq, results: visibleResults(access, outcome) };
   }
 
@@ -199,7 +199,7 @@ const TOKEN = /^(?:0|[1-9]\d{0,15})$/;
 
 /** Reads the lease condition of a write from `If-Resource` and `If-Fence`. */
 function fenceOf(headers: IncomingHttpHeaders): Fence | undefined {
-  const resource = headers['if-resource'];
+  const resource = resourceOf(headers);
   const token = headers['if-fence'];
   if (resource === undefined && token === undefined) return undefined;
   if (typeof resource !== 'string')
@@ -208,7 +208,19 @@ function fenceOf(headers: IncomingHttpHeaders): Fence | undefined {
     throw invalidField('if-fence', 'must be sent once, together with if-resource');
   const value = TOKEN.test(token) ? Number(token) : NaN;
   if (!Number.isSafeInteger(value)) throw invalidField('if-fence', 'must be the fencing token of a lease');
-  return { key: checkId(textOf(resource), 'if-resource'), token: value };
+  return { key: checkId(resource, 'if-resource'), token: value };
+}
+
+/** HTTP removes spaces at the ends of a header, so such a key needs `If-Resource-Encoded`. */
+function resourceOf(headers: IncomingHttpHeaders): string | undefined {
+  const { 'if-resource': plain, 'if-resource-encoded': encoded } = headers;
+  if (encoded === undefined) return plain === undefined ? undefined : textOf(String(plain));
+  if (plain !== undefined) throw invalidField('if-resource-encoded', 'cannot be combined with if-resource');
+  try {
+    return decodeURIComponent(textOf(String(encoded)));
+  } catch {
+    throw invalidField('if-resource-encoded', 'must be UTF-8 with percent-encoding');
+  }
 }
 
 /** Decodes a header as UTF-8. Node exposes header bytes as Latin-1, but lease keys are UTF-8. */
@@ -255,7 +267,8 @@ function withoutLimits(command: ClientCommand): ClientCommand {
 }
 
 const NO_PRECONDITIONS: Preconditions = {};
-const ETAG = /^"(\d{1,16})"$/;
+/** A gateway that compresses a response marks its ETag as weak. It still names exactly one version. */
+const ETAG = /^(?:W\/)?"(\d{1,16})"$/;
 
 /** Reads the conditions of a write from `If-Match` and `If-None-Match` (RFC 9110, section 13.1). */
 export function preconditionsOf(headers: IncomingHttpHeaders): Preconditions {
@@ -282,6 +295,8 @@ export function refuseConditions(
 ): void {
   const given = names.find((name) => headers[name] !== undefined);
   if (given !== undefined) throw invalidField(given, reason);
+  if (names.includes('if-resource') && 'if-resource-encoded' in headers)
+    throw invalidField('if-resource-encoded', reason);
 }
 
 type Grants = ReadonlySet<string>;
@@ -293,14 +308,14 @@ type Rejection = Extract<CommandOutcome, { kind: 'rejected' }>;
  * operation has that condition, which is checked when the write is applied.
  */
 export function grantedOperations(
-  { capability }: Access,
+  { ns, capability }: Access,
   operations: readonly Operation[],
 ): readonly Operation[] {
   if (!capability) return operations;
   const grants = capability.operations;
   for (const operation of operations) {
     const missing = neededFor(operation, grants).find((needed) => !grants.has(needed));
-    if (missing !== undefined) throw denied(missing);
+    if (missing !== undefined) throw denied(missing, ns);
   }
   if (grants.has('DELETE')) return operations;
   return operations.map((operation) =>
@@ -368,22 +383,23 @@ export function rejectionOf(
   { code, detail, extras }: Rejection,
   requested: readonly Operation[],
   granted: readonly Operation[],
+  ns: string,
 ): StateError {
   const failed =
     requested.length === 1 ? 0 : requested.findIndex((_, at) => extras?.errors?.[0]?.field === `ops[${at}]`);
   return code === 'precondition_failed' && granted[failed] !== requested[failed]
-    ? denied('DELETE')
+    ? denied('DELETE', ns)
     : new StateError(code, detail, extras);
 }
 
-export function denied(operation: CapabilityOperation): StateError {
+export function denied(operation: CapabilityOperation, ns: string): StateError {
   const reason =
     operation === 'DELETE'
       ? ' Setting a time to live on an existing object requires it too; a patch without ttl_seconds renews the current one.'
       : '';
   return new StateError(
     'operation_denied',
-    `The token does not grant the operation ${operation}. Use a token whose ops claim contains it.${reason}`,
+    `The token does not grant the operation ${operation} on the namespace ${ns}. Use a token whose ops claim contains it.${reason}`,
   );
 }
 

@@ -102,6 +102,8 @@ function refusePreconditions({ headers }: FastifyRequest): void {
 
 /** Checks the filter of a request that deletes or erases objects. */
 export function deletionQuery(filter: FilterDto, request: FastifyRequest): QueryRequest {
+  for (const name of ['tags', 'type', 'prefix', 'id', 'where'] as const)
+    if (filter[name] === null) throw invalidField(name, 'must not be null; set or omit it');
   const { ns, capability } = accessOf(request);
   const query = queryRequest(ns, filter);
   // A missing value in the client's program must not delete everything.
@@ -109,7 +111,7 @@ export function deletionQuery(filter: FilterDto, request: FastifyRequest): Query
   if (hasConditions && isUnfiltered(query))
     throw invalidField('body', 'its conditions are empty; send {} to delete all objects');
   // The number of deleted objects reveals values in their bodies.
-  if (filter.where && capability && !capability.operations.has('GET')) throw denied('GET');
+  if (filter.where && capability && !capability.operations.has('GET')) throw denied('GET', ns);
   return query;
 }
 

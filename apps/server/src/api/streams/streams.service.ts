@@ -150,7 +150,9 @@ export class StreamsService {
     // Data never changes, but more may follow the last page at any time.
     const caching = page.isAtEnd ? 'private, no-cache' : 'private, max-age=60, stale-while-revalidate=300';
     reply.header('etag', etag).header('cache-control', caching);
-    return request.headers['if-none-match'] === etag;
+    // A list, with the weak comparison (RFC 9110, section 13.1.2): a gateway that compresses marks the ETag as weak.
+    const known = request.headers['if-none-match']?.split(',') ?? [];
+    return known.some((one) => one.trim().replace(/^W\//, '') === etag);
   }
 
   /** Responds with the page, or with the next one if there is no data yet. */
@@ -274,7 +276,7 @@ export class StreamsService {
   ): Promise<StreamPage> {
     const consistency: Consistency = seq === undefined ? LINEARIZABLE : { kind: 'stale', minSeq: seq };
     const maxBytes = LIMITS.streamPageBytes;
-    const request: ReadRequest | StreamRequest =
+    const request: ReadRequest =
       id === undefined
         ? { kind: 'feed', ns, from, maxBytes }
         : { kind: 'stream', ns, id, from, maxBytes, wholeCharacters };
