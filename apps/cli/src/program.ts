@@ -1,4 +1,5 @@
 import { Command, CommanderError } from 'commander';
+import { prepareArguments } from './arguments';
 import { diffCommand, forkCommand, mergeCommand } from './client/fork-commands';
 import { leaseCommand } from './client/lease-command';
 import { eraseCommand, erasureCommand } from './client/erase-commands';
@@ -12,6 +13,7 @@ import { completionCommand } from './completion/completion-command';
 import { healthCommand } from './health-command';
 import { namespacesCommand } from './namespaces/namespaces-command';
 import { adminCommand } from './admin/admin-command';
+import { printableTerminal } from './printable';
 import { unsupportedPlatform } from './unsupported-platform';
 import { restoreCommand } from './restore/restore-command';
 import { serveCommand } from './serve-command';
@@ -69,7 +71,8 @@ const COMMANDS = [
  * Runs a command line and resolves with its exit code. Resolves with `undefined` if the command still runs, as
  * `serve` does, and sets the exit code itself.
  */
-export async function runProgram(args: readonly string[], terminal: Terminal): Promise<number | undefined> {
+export async function runProgram(args: readonly string[], given: Terminal): Promise<number | undefined> {
+  const terminal = printableTerminal(given);
   try {
     await program(terminal).parseAsync([...args], { from: 'user' });
     return undefined;
@@ -87,6 +90,7 @@ export function program(terminal: Terminal): Command {
     .showHelpAfterError('(agentstate --help lists the commands and options)')
     .showSuggestionAfterError(false)
     .exitOverride()
+    .hook('preAction', prepareArguments)
     .configureOutput({ writeOut: (text) => terminal.out(text), writeErr: (text) => terminal.err(text) });
   for (const make of COMMANDS) {
     const command = make(terminal);
