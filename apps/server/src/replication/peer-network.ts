@@ -14,6 +14,7 @@ import {
   type Network,
   type Node,
   type NodeIdentity,
+  type BackupPort,
 } from '#replication';
 import {
   openTransport,
@@ -42,6 +43,7 @@ export interface PeerNetwork extends SharedPeerPort {
 
 export interface NodeContext extends StorageContext {
   readonly storage: Storage;
+  readonly backups?: BackupPort | undefined;
   readonly tracing?: Tracing | undefined;
 }
 

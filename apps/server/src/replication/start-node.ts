@@ -4,7 +4,6 @@ import { META_GROUP, NO_MEMBER } from '#contracts';
 import { Node, type Engine, type NodeObserver, type NodeOptions, type WatchBus } from '#replication';
 import { SYSTEM_CLOCK, SYSTEM_RANDOM } from '#transport';
 import { monotonicFactory } from 'ulid';
-import { backupEraser } from '../backup/backup-eraser';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import type { EngineGauges } from '../metrics';
@@ -59,7 +58,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       balancer: config.balancer,
       clock: SYSTEM_CLOCK,
       random: SYSTEM_RANDOM,
-      forgetBackups: backupEraser(config, identity.clusterId),
+      backups: context.backups,
       digest: (bytes) => hash('sha256', bytes, 'hex'),
       watchObserver: watchObserver(context),
       tracer: context.tracing,
@@ -102,6 +101,7 @@ function nodeObserver(context: NodeContext): NodeObserver {
     logHeld: (isHeld) => logHeldLog(isHeld, context),
     clockOff: (offsetMs) => logClock(offsetMs, logger),
     diskHung: (isHung) => logHungDisk(isHung, logger),
+    restorePointsChanged: (what, fields) => logger.warn(fields, what),
     warning: (what, error) => logger.warn({ err: error }, what),
   };
 }
@@ -228,6 +228,7 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
     snapshotPolicy: {
       intervalMs: config.snapshotIntervalSeconds * 1_000,
       keep: config.snapshotKeep,
+      keepRequested: config.requestedSnapshotKeep,
       logBytes: config.walRetentionBytes,
     },
     maxClockOffsetMs: config.maxClockOffsetMs,

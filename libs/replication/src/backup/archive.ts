@@ -14,6 +14,8 @@ export interface SnapshotPart {
   readonly bytes: number;
   /** Digest of all of its rows; the same on every replica. */
   readonly digest: string;
+  /** The number of times that it was rewritten without erased data. The log doesn't continue such a part. */
+  readonly revision?: number;
 }
 
 /** A named snapshot on this node, with a part for each group that the node held. */
