@@ -18,7 +18,7 @@ _OLDER_NODE_SECONDS = 60.0
 
 
 def tilde_path(path: str) -> str:
-    """Converts ``/v1/a%2Fb/objects/..`` to ``/v1/~/a~2Fb/objects/~2E~2E``. Other paths, and the query, stay as they are.
+    """Converts ``/v1/a%2Fb/objects/..`` to ``/v1/~/a~2Fb/objects/~2E~2E``. Other paths and the query stay as they are.
 
     Gateways redirect or decode ``%2F``, merge slashes and resolve dot segments, but leave this spelling alone.
     """
