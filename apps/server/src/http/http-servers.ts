@@ -71,7 +71,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     clientErrorHandler,
     genReqId: requestIdOf,
     requestIdHeader: false,
-    rewriteUrl: (message) =>
+    rewriteUrl: (message: IncomingMessage) =>
       nativeStreamUrl(percentEncodedUrl(message.url ?? ''), config.streamsNamespace, message),
     bodyLimit: config.maxBodyBytes,
     return503OnClosing: false,

@@ -71,7 +71,7 @@ class CheckpointWriter:
             self.flush()
 
     def flush(self) -> None:
-        """Saves the newest position if it is not saved yet. A forked child leaves its parent's position to the parent."""
+        """Saves the newest position if it is not saved yet. A forked child never saves that of its parent."""
         if self._checkpoint is None or self._unsaved is None or self._process != current_process():
             return
         position, self._unsaved = self._unsaved, None

@@ -96,7 +96,7 @@ class CompactedError(ApiError):
 
 
 class PreconditionFailedError(ApiError):
-    """412: the object does not meet ``if_match`` or ``if_none_match``, often after a concurrent write. Never retried."""
+    """412: the object does not meet ``if_match`` or ``if_none_match``, often after another write. Never retried."""
 
     @property
     def current_commit_seq(self) -> int | None:
@@ -145,7 +145,7 @@ class TimeoutError(ConnectionError):
 
 
 class CertificateError(ConnectionError):
-    """The TLS handshake failed because of a certificate, and the request was not sent. Only other endpoints are tried."""
+    """A certificate failed the TLS handshake, and the request was not sent. Only other endpoints are tried."""
 
 
 class ProtocolError(AgentStateError):
