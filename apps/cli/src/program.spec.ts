@@ -57,7 +57,7 @@ describe('the command line', () => {
     [['token', 'mint', '--ns', 'a b', '--ops', 'GET']],
     [['token', 'mint', '--ns', 'a', '--ops', 'READ']],
     [['token', 'mint', '--ns', 'a', '--ops', ',']],
-    [['token', 'mint', '--ns', 'a', '--ops', 'GET', '--ttl', '1 hour']],
+    [['token', 'mint', '--ns', 'a', '--ops', 'GET', '--ttl', '1 fortnight']],
     [['token', 'mint', '--ns', 'a', '--ops', 'GET', '--ttl', '0']],
     [['token', 'mint', '--ns', 'a', '--ops', 'GET', '--max-qps', '0']],
     [['token', 'mint', '--ns', 'a', '--ops', 'GET', '--key', 'short']],

@@ -182,12 +182,12 @@ test('query combines conditions with a JSON query', async () => {
   });
 });
 
-test('list prints a table on a terminal and replaces control characters', async () => {
+test('list prints a table on a terminal and escapes control characters', async () => {
   node.reply = { status: 200, text: JSON.stringify([OBJECT, { ...OBJECT, id: 'a\u001b[2J', tags: {} }]) };
   const { out } = await run(['list', 'agent://demo'], { isInteractive: true });
-  expect(out).toBe(`ID      TYPE  VERSION  TAGS           BODY
-task-1  task  12       priority=high  {"status":"running"}
-a�[2J   task  12       -              {"status":"running"}
+  expect(out).toBe(`ID          TYPE  VERSION  TAGS           BODY
+task-1      task  12       priority=high  {"status":"running"}
+a\\u001b[2J  task  12       -              {"status":"running"}
 `);
 });
 
@@ -265,7 +265,7 @@ test.each([
   [['delete', 'n']],
   [['delete', 'n', 'a', '--all']],
   [['delete', 'n', '--all', '--prefix', 'a']],
-  [['get', 'n', '..']],
+  [['get', 'n', '']],
   [['get', 'n', 'a', '--endpoint', 'nowhere']],
   [['get', 'n', 'a', '--token', 'a b']],
   [['get', 'n', 'a', '--output', 'xml']],

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import {
   ApiError,
   AuthenticationError,
+  CertificateError,
   Client,
   type ClientOptions,
   ConfigurationError,
@@ -11,6 +12,7 @@ import {
   ResyncRequired,
   type RetryOptions,
 } from '#client';
+import { oneLine } from '../printable';
 import { CommandFailure, type Terminal, UsageError } from '../terminal';
 
 /** Options of all client commands. */
@@ -69,6 +71,7 @@ export function clientOptionsOf(
     token: token ?? (environment['AGENTSTATE_TOKEN'] || environment['AGENTSTATE_API_KEY'] || null),
     actor: actor ?? environment['AGENTSTATE_ACTOR'],
     retry: RETRY,
+    exactNumbers: true,
   };
 }
 
@@ -81,7 +84,7 @@ export async function withClient<Result>(
 ): Promise<Result> {
   const connection = clientOptionsOf(options, terminal);
   try {
-    return await work(new Client({ ...connection, ...settings }));
+    return await work(new Client({ ...connection, ...settings, warn: (text) => terminal.err(`${text}\n`) }));
   } catch (error) {
     throw cliErrorOf(error, connection.endpoints, advice);
   }
@@ -90,9 +93,10 @@ export async function withClient<Result>(
 function cliErrorOf(error: unknown, where: string, advice: RequestOverrides['advice']): unknown {
   if (error instanceof ConfigurationError)
     return new UsageError(`${error.message}. See --endpoint and --token.`);
+  if (error instanceof CertificateError) return new CommandFailure(error.message);
   if (error instanceof ConnectionError) {
     return new CommandFailure(
-      `${error.message}. Is the node running? To use another node, set --endpoint http://host:port or AGENTSTATE_ENDPOINT.`,
+      `${error.message}. Is the node running? Start one with npm start or agentstate serve. To use another node, set --endpoint http://host:port or AGENTSTATE_ENDPOINT.`,
     );
   }
   if (error instanceof ProtocolError) return new CommandFailure(`${error.message} (endpoint ${where})`);
@@ -106,13 +110,19 @@ function cliErrorOf(error: unknown, where: string, advice: RequestOverrides['adv
   }
   if (!(error instanceof ApiError)) return error;
   const { code, problem } = error;
+  if (code === '' && [502, 503, 504].includes(error.status))
+    return new CommandFailure(
+      `${where} responded with ${error.status}: the gateway reached no node. Check the endpoint, and that the nodes are running.`,
+    );
   if (code === '')
     return new CommandFailure(
       `${where} responded with ${error.status}, but is not an AgentState node. Check the endpoint.`,
     );
-  const fields = (problem.errors ?? []).map(({ field, reason }) => `\n  ${field}: ${reason}`).join('');
+  const fields = (problem.errors ?? [])
+    .map(({ field, reason }) => `\n  ${oneLine(`${field}: ${reason}`)}`)
+    .join('');
   return new CommandFailure(
-    `${problem.detail ?? ''} (${code})${fields}${advice?.(error) ?? adviceFor(error)}`,
+    `${oneLine(problem.detail ?? '')} (${code})${fields}${advice?.(error) ?? adviceFor(error)}`,
   );
 }
 
@@ -130,7 +140,7 @@ function adviceFor(error: ApiError): string {
     case 'precondition_failed':
       return `\nThe current version is ${problem.current_commit_seq ?? 'unknown'} (0: the object does not exist). Read the object, merge, and try again.`;
     case 'lease_held':
-      return `\n${problem.owner ?? 'Another owner'} holds it until ${problem.expires_at ?? 'it is released'}.`;
+      return `\n${oneLine(problem.owner ?? 'Another owner')} holds it until ${problem.expires_at ?? 'it is released'}.`;
     case 'region_not_allowed':
       return `\nUse a node in ${problem.allowed_regions?.join(' or ') ?? 'another region'} with --endpoint.`;
     case 'no_leader':

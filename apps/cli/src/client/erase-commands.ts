@@ -3,7 +3,7 @@ import type { Erasure } from '#client';
 import { type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { filtering, filterOf, type FilterOptions } from './list-commands';
-import { printJson, printTable, visible } from './printing';
+import { printJson, printTable } from './printing';
 
 interface ErasureOptions extends ConnectionOptions {
   readonly wait?: true;
@@ -40,7 +40,7 @@ export function eraseCommand(terminal: Terminal): Command {
         throw new UsageError('give either conditions, such as --tag user=ada, or --all');
       await withClient(options, terminal, async (client) => {
         const started = await client.erase(ns, filter);
-        terminal.err(`started; see its progress with: agentstate erasure ${ns} ${visible(started.id)}\n`);
+        terminal.err(`started; see its progress with: agentstate erasure ${ns} ${started.id}\n`);
         print(terminal, options, wait ? await client.erasure(ns, started.id, { wait }) : started);
       });
     });
@@ -70,14 +70,14 @@ function waiting(name: string, description: string): Command {
 function print(terminal: Terminal, options: ConnectionOptions, erasure: Erasure): void {
   if (!forPeople(options, terminal)) return printJson(terminal, erasure);
   const { id, state, objects, versions, waiting_for: pending, receipt } = erasure;
-  terminal.out(visible(`erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}\n`));
-  if (pending.length > 0) terminal.out(visible(`waiting for: ${pending.join(', ')}\n`));
+  terminal.out(`erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}\n`);
+  if (pending.length > 0) terminal.out(`waiting for: ${pending.join(', ')}\n`);
   if (!receipt) return;
   printTable(
     terminal,
     ['NODE', 'REGION', 'ERASED'],
     receipt.nodes.map(({ node, region, erased_at: time }) => [node, region, time]),
   );
-  terminal.out(visible(`not covered: ${receipt.not_covered.join(', ')}\n`));
-  if (receipt.forks.length > 0) terminal.out(visible(`forks: ${receipt.forks.join(', ')}\n`));
+  terminal.out(`not covered: ${receipt.not_covered.join(', ')}\n`);
+  if (receipt.forks.length > 0) terminal.out(`forks: ${receipt.forks.join(', ')}\n`);
 }

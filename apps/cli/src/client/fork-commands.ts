@@ -6,10 +6,11 @@ import {
   type MergeOptions,
   type StoredObject,
 } from '#client';
+import { oneLine } from '../printable';
 import { type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { listing, type ListOptions, paged } from './list-commands';
-import { oneLine, printJson } from './printing';
+import { printJson } from './printing';
 import { momentOf, type MomentOptions, wholeNumber, withMomentOptions } from './values';
 import { changedFields } from './version-diff';
 

@@ -87,7 +87,7 @@ function claimCommand(terminal: Terminal): Command {
     .action(async (ns: string, options: ClaimOptions) => {
       const { type, prefix } = options;
       const filter = { type, prefix, tags: tagsOf(options.tag), where: whereOf(options.where) };
-      const waitSeconds = options.wait === '0' ? 0 : durationSeconds(options.wait, '--wait');
+      const waitSeconds = durationSeconds(options.wait, '--wait', 0);
       const ttl = durationSeconds(options.ttl, '--ttl');
       const body = { owner: ownerOf(options), ttl, filter, wait_seconds: waitSeconds };
       const json = await send(terminal, options, `/v1/${encodeURIComponent(ns)}/claim`, body, waitSeconds);

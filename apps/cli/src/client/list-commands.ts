@@ -1,8 +1,10 @@
 import { Command, Option } from 'commander';
 import type { Filter, Pages, Query, StoredObject } from '#client';
+import { isNumber } from '#contracts';
+import { oneLine } from '../printable';
 import { type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
-import { printJson, printObjects, visible } from './printing';
+import { printJson, printObjects } from './printing';
 import {
   collected,
   jsonOf,
@@ -136,7 +138,7 @@ export function prefixesCommand(terminal: Terminal): Command {
       };
       await withClient(options, terminal, async (client) => {
         for await (const segment of client.prefixes(ns, search))
-          if (forPeople(options, terminal)) terminal.out(`${visible(segment)}\n`);
+          if (forPeople(options, terminal)) terminal.out(`${oneLine(segment)}\n`);
           else printJson(terminal, segment);
       });
     });
@@ -167,7 +169,7 @@ export const paged = (limit: number): { readonly limit: number; readonly pageSiz
 function queryOf(whole: string | undefined, options: QueryOptions): Query {
   const { order, fields } = options;
   const given = whole === undefined ? {} : jsonOf(whole, 'the query');
-  if (typeof given !== 'object' || given === null || Array.isArray(given)) {
+  if (typeof given !== 'object' || given === null || Array.isArray(given) || isNumber(given)) {
     throw new UsageError('the query must be a JSON object. Example: \'{"type":"task"}\'');
   }
   return {

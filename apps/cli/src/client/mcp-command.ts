@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises';
 import { Command } from 'commander';
 import { NAMESPACE_PATTERN } from '#contracts';
+import { readInput } from '../input';
 import { type Terminal, UsageError } from '../terminal';
 import { clientOptionsOf, type ConnectionOptions, withEndpointOptions } from './connection';
 
@@ -39,10 +39,7 @@ export function mcpCommand(terminal: Terminal): Command {
       };
       if (options.import === undefined)
         return mcp.serveOverStdio(target, (line) => terminal.err(`agentstate: ${line}\n`));
-      const { entities, relations } = await mcp.importMemoryFile(
-        target,
-        await readFile(options.import, 'utf8'),
-      );
+      const { entities, relations } = await mcp.importMemoryFile(target, await readInput(options.import));
       terminal.out(`new entities: ${entities}, new relations: ${relations}\n`);
     });
 }

@@ -89,7 +89,7 @@ export function putCommand(terminal: Terminal): Command {
       const tags = tagsOf(options.tag);
       const put = {
         id,
-        body: bodyOf(argument, options.file),
+        body: await bodyOf(argument, options.file),
         ...(options.type !== undefined && { type: options.type }),
         ...(tags && { tags }),
         ...(options.ttl !== undefined && { ttl_seconds: durationSeconds(options.ttl, '--ttl') }),
@@ -115,7 +115,7 @@ export function patchCommand(terminal: Terminal): Command {
         argument: string | undefined,
         options: Conditions & { readonly file?: string },
       ) => {
-        const patch = bodyOf(argument, options.file);
+        const patch = await bodyOf(argument, options.file);
         if (typeof patch !== 'object' || patch === null) {
           throw new UsageError('the patch must be a JSON object (merge patch) or a JSON array (JSON Patch)');
         }

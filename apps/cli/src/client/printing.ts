@@ -1,9 +1,11 @@
-import type { StoredObject } from '#client';
+import { type StoredObject, stringifyJson } from '#client';
+import { table } from '../cluster/table';
+import { oneLine } from '../printable';
 import type { Terminal } from '../terminal';
 
 /** Prints one JSON value per line, for programs. */
 export function printJson(terminal: Terminal, value: unknown): void {
-  terminal.out(`${JSON.stringify(value)}\n`);
+  terminal.out(`${stringifyJson(value)}\n`);
 }
 
 const BODY_CHARACTERS = 80;
@@ -25,7 +27,7 @@ export function printObjects(terminal: Terminal, objects: readonly StoredObject[
       Object.entries(tags)
         .map(([name, value]) => `${name}=${value}`)
         .join(',') || '-',
-      shortened(JSON.stringify(body)),
+      shortened(stringifyJson(body)),
     ]),
   );
 }
@@ -33,12 +35,13 @@ export function printObjects(terminal: Terminal, objects: readonly StoredObject[
 /** Prints all fields of one object. */
 export function printObject(terminal: Terminal, object: object): void {
   const rows = Object.entries(object).map(([name, value]) => [
-    name,
-    typeof value === 'string' ? value : JSON.stringify(value, undefined, 2),
+    oneLine(name),
+    // Only a text body may take several lines, which are indented.
+    typeof value !== 'string' ? stringifyJson(value, 2) : name === 'body' ? value : oneLine(value),
   ]);
   const width = Math.max(...rows.map(([name = '']) => name.length));
   for (const [name = '', value = ''] of rows) {
-    const lines = visible(value).split('\n');
+    const lines = value.split('\n');
     terminal.out(`${name.padEnd(width)}${GAP}${lines.join(`\n${' '.repeat(width + GAP.length)}`)}\n`);
   }
 }
@@ -48,20 +51,10 @@ export function printTable(
   head: readonly string[],
   rows: readonly (readonly string[])[],
 ): void {
-  const shown = [head, ...rows].map((row) => row.map((cell) => visible(cell)));
-  const widths = head.map((_, at) => Math.max(...shown.map((row) => row[at]?.length ?? 0)));
-  for (const row of shown) {
-    const line = row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(GAP);
-    terminal.out(`${line.trimEnd()}\n`);
-  }
+  terminal.out(table([head, ...rows]));
 }
 
 export function shortened(text: string): string {
-  return text.length <= BODY_CHARACTERS ? text : `${text.slice(0, BODY_CHARACTERS - 1)}…`;
+  if (text.length <= BODY_CHARACTERS) return text;
+  return `${text.slice(0, BODY_CHARACTERS - 1).replace(/\p{Surrogate}$/u, '')}…`;
 }
-
-/** Replaces control characters, so that stored text cannot manipulate the terminal. Line feeds are kept. */
-export const visible = (text: string): string =>
-  text.replace(/[\u0000-\u0009\u000b-\u001f\u007f-\u009f]/g, '�');
-
-export const oneLine = (text: string): string => visible(text).replaceAll('\n', '\\n');

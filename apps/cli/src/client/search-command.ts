@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import type { SearchQuery } from '#client';
+import { type SearchQuery, stringifyJson } from '#client';
 import { type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { filtering, filterOf, type FilterOptions } from './list-commands';
@@ -46,7 +46,7 @@ export function searchCommand(terminal: Terminal): Command {
       const rows = hits.map(({ score, object, highlights }) => [
         score.toFixed(3),
         object.id,
-        highlights?.[0] ?? shortened(JSON.stringify(object.body)),
+        highlights?.[0] ?? shortened(stringifyJson(object.body)),
       ]);
       printTable(terminal, ['SCORE', 'ID', 'BODY'], rows);
     });

@@ -1,35 +1,28 @@
-import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { CommandFailure, UsageError } from '../terminal';
+import { InputError, JsonLimitError, readJson, readTime } from '#contracts';
+import { inputName, readInput } from '../input';
+import { UsageError } from '../terminal';
 
-/** Parses a command-line argument as JSON; the error shows how to quote it. */
-export function jsonOf(text: string, what: string): unknown {
+const QUOTING = ` Quote it for the shell, for example '{"status":"done"}', or '"text"' for a string.`;
+
+/** Parses JSON, and keeps its numbers as written. By default, the error shows how to quote an argument. */
+export function jsonOf(text: string, what: string, advice = QUOTING): unknown {
   try {
-    return JSON.parse(text);
-  } catch {
-    throw new UsageError(
-      `${what} is not valid JSON. Quote it for the shell, for example '{"status":"done"}', or '"text"' for a string.`,
-    );
+    return readJson(text, { exact: true });
+  } catch (error) {
+    if (error instanceof JsonLimitError) throw new UsageError(`${what}: ${error.message}`);
+    if (error instanceof InputError)
+      throw new UsageError(`${what} is not valid JSON: ${error.message}${advice}`);
+    throw error;
   }
 }
 
 /** Reads a JSON value from the argument, a file, or standard input (`-` or no argument). */
-export function bodyOf(argument: string | undefined, file: string | undefined): unknown {
+export async function bodyOf(argument: string | undefined, file: string | undefined): Promise<unknown> {
   if (argument !== undefined && file !== undefined)
     throw new UsageError('the body is given twice. Use either the argument or --file.');
   if (argument !== undefined && argument !== '-') return jsonOf(argument, 'the body');
-  if (file === undefined || file === '-') return jsonOf(textOf(0, 'standard input'), 'standard input');
-  return jsonOf(textOf(file, file), file);
-}
-
-function textOf(file: string | number, name: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch (error) {
-    throw new CommandFailure(
-      `cannot read ${name}: ${(error as NodeJS.ErrnoException).code ?? String(error)}`,
-    );
-  }
+  return jsonOf(await readInput(file ?? '-'), inputName(file ?? '-'), '');
 }
 
 /** Parses repeated `name=value` options. */
@@ -46,7 +39,7 @@ export function tagsOf(given: readonly string[] | undefined): Record<string, str
 }
 
 export function wholeNumber(text: string, option: string): number {
-  if (!/^\d{1,16}$/.test(text)) {
+  if (!/^\s*\d+\s*$/.test(text) || !Number.isSafeInteger(Number(text))) {
     throw new UsageError(`${option}: ${JSON.stringify(text)} is not a whole number. Example: ${option} 12`);
   }
   return Number(text);
@@ -65,9 +58,15 @@ export function withMomentOptions(command: Command): Command {
 
 /** `option` is the name of the time on the command line. */
 export function momentOf({ at, atSeq }: MomentOptions, option = '--at'): { at?: string; atSeq?: number } {
-  if (atSeq === undefined) return { at };
+  if (atSeq === undefined) return { at: at === undefined ? undefined : timeOf(at, option) };
   if (at !== undefined) throw new UsageError(`${option} and ${option}-seq cannot be combined`);
   return { atSeq: wholeNumber(atSeq, `${option}-seq`) };
+}
+
+function timeOf(text: string, option: string): string {
+  const { timeMs, reason } = readTime(text);
+  if (reason !== undefined) throw new UsageError(`${option}: ${JSON.stringify(text)} ${reason}`);
+  return new Date(timeMs).toISOString();
 }
 
 export const collected = (value: string, before: readonly string[] | undefined): readonly string[] => [
@@ -105,8 +104,9 @@ export function whereOf(
 
 function valueOf(text: string): unknown {
   try {
-    return JSON.parse(text);
-  } catch {
+    return readJson(text, { exact: true });
+  } catch (error) {
+    if (error instanceof JsonLimitError) throw new UsageError(`--where: ${error.message}`);
     return text;
   }
 }

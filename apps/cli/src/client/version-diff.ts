@@ -1,6 +1,7 @@
-import type { StoredObject, Version } from '#client';
+import { JsonNumber, type StoredObject, stringifyJson, type Version } from '#client';
+import { oneLine } from '../printable';
 import type { Terminal } from '../terminal';
-import { oneLine, shortened } from './printing';
+import { shortened } from './printing';
 
 /** Prints up to `limit` versions, newest first, each with its differences from the version that follows in the list. */
 export function printVersions(terminal: Terminal, versions: readonly Version[], limit: number): void {
@@ -45,9 +46,10 @@ function differences(path: string, before: unknown, after: unknown): readonly st
     const longer = before.length > after.length ? before : after;
     return longer.flatMap((_, at) => differences(`${path}[${at}]`, before[at], after[at]));
   }
-  if (before === undefined) return [`+ ${path}: ${shortened(JSON.stringify(after))}`];
-  if (after === undefined) return [`- ${path}: ${shortened(JSON.stringify(before))}`];
-  return [`~ ${path}: ${replacement(JSON.stringify(before), JSON.stringify(after))}`];
+  if (before === undefined) return [`+ ${path}: ${shortened(stringifyJson(after))}`];
+  if (after === undefined) return [`- ${path}: ${shortened(stringifyJson(before))}`];
+  const [old, current] = [stringifyJson(before), stringifyJson(after)];
+  return old === current ? [] : [`~ ${path}: ${replacement(old, current)}`];
 }
 
 const CONTEXT_CHARACTERS = 20;
@@ -62,5 +64,7 @@ function replacement(before: string, after: string): string {
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return (
+    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof JsonNumber)
+  );
 }

@@ -1,9 +1,10 @@
 import { Command } from 'commander';
-import type { BookmarkEvent, ChangeEvent, WatchOptions } from '#client';
+import { type BookmarkEvent, type ChangeEvent, stringifyJson, type WatchOptions } from '#client';
+import { oneLine } from '../printable';
 import { type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
 import { type FilterOptions, filtering, filterOf } from './list-commands';
-import { printJson, shortened, visible } from './printing';
+import { printJson, shortened } from './printing';
 import { wholeNumber } from './values';
 
 interface Options extends ConnectionOptions, FilterOptions {
@@ -25,7 +26,7 @@ Examples:
   $ agentstate watch agent://demo --from-commit 1 | jq .object.body
   $ agentstate watch agent://demo --after 12 --limit 1
 `;
-const COLOURS = { PUT: '32', LEAVE: '33', DELETE: '31', BOOKMARK: '90' } as const;
+const COLOURS = { PUT: 32, LEAVE: 33, DELETE: 31, BOOKMARK: 90 } as const;
 
 export function watchCommand(terminal: Terminal): Command {
   return filtering(withConnectionOptions(new Command('watch').description('print changes as they happen')))
@@ -77,14 +78,10 @@ function printEvent(terminal: Terminal, event: ChangeEvent | BookmarkEvent): voi
 
 function printLine(terminal: Terminal, event: ChangeEvent | BookmarkEvent): void {
   const time = 'ts' in event ? event.ts.slice(11, 23) : ' '.repeat(12);
-  const kind = event.type.padEnd(8);
-  const coloured = terminal.isInteractive ? `\u001b[${COLOURS[event.type]}m${kind}\u001b[0m` : kind;
   const rest =
-    event.type === 'PUT'
-      ? shortened(JSON.stringify(event.body))
-      : event.type === 'DELETE'
-        ? event.reason
-        : '';
-  const line = `${String(event.commit_seq).padStart(8)}  ${visible(event.id ?? '')}  ${visible(rest)}`;
-  terminal.out(`${visible(time)}  ${coloured} ${line.trimEnd()}\n`);
+    event.type === 'PUT' ? shortened(stringifyJson(event.body)) : event.type === 'DELETE' ? event.reason : '';
+  const line = `${String(event.commit_seq).padStart(8)}  ${event.id ?? ''}  ${rest}`;
+  terminal.out(`${time}  `);
+  terminal.out(event.type.padEnd(8), COLOURS[event.type]);
+  terminal.out(` ${oneLine(line).trimEnd()}\n`);
 }

@@ -1,9 +1,12 @@
+import { oneLine } from '../printable';
+
 export type Row = readonly string[];
 
-/** Formats rows as aligned columns, separated by two spaces. */
-export function table(rows: readonly Row[]): string {
+/** Formats rows as aligned columns, separated by two spaces. Each row takes one line, whatever its cells contain. */
+export function table(given: readonly Row[]): string {
+  const rows = given.map((row) => row.map(oneLine));
   const widths = (rows[0] ?? []).map((_, column) =>
-    Math.max(...rows.map((row) => (row[column] ?? '').length)),
+    rows.reduce((width, row) => Math.max(width, (row[column] ?? '').length), 0),
   );
   return rows
     .map(

@@ -7,6 +7,7 @@ import { AdminClient } from '../cluster/admin-client';
 import { type RequestOptions, CONNECTION_HELP, requestCommand, print } from '../cluster/request-command';
 import { table } from '../cluster/table';
 import { type Terminal, UsageError } from '../terminal';
+import { durationSeconds, sizeBytes } from '../token/duration';
 
 const LIST_HELP = `${CONNECTION_HELP}
 Lists only namespaces with settings; all others use the default placement.
@@ -26,8 +27,8 @@ one; writes to the namespace pause briefly during the move.
 Examples:
   $ agentstate namespaces set agent://demo --regions eu-west-1,eu-central-1 --replicas 3
   $ agentstate namespaces set agent://demo --regions eu-west-1 --read-replicas eu-west-1=1
-  $ agentstate namespaces set agent://demo --max-qps 500 --max-bytes 65536
-  $ agentstate namespaces set agent://demo --quota-objects 100000 --quota-bytes 1073741824 --audit writes
+  $ agentstate namespaces set agent://demo --max-qps 500 --max-bytes 64KiB
+  $ agentstate namespaces set agent://demo --quota-objects 100000 --quota-bytes 1GiB --audit writes
   $ agentstate namespaces set agent://demo --index '$.status' --index '$.owner.id'
   $ agentstate namespaces set agent://memory --search-text '$.text' --search-vector '$.embedding' --dimensions 384
 `;
@@ -107,13 +108,13 @@ function setCommand(terminal: Terminal): Command {
     .option('--replicas <number>', 'number of voting replicas (default: DEFAULT_REPLICAS of the cluster)')
     .option('--read-replicas <list>', 'additional read-only replicas: region=number, comma-separated')
     .option('--max-qps <number>', 'maximum requests per second and node')
-    .option('--max-bytes <number>', 'maximum size of a request body')
+    .option('--max-bytes <size>', 'maximum size of a request body')
     .option('--quota-objects <number>', 'maximum number of objects (default: QUOTA_OBJECTS)')
-    .option('--quota-bytes <number>', 'maximum size of all objects and streams (default: QUOTA_BYTES)')
+    .option('--quota-bytes <size>', 'maximum size of all objects and streams (default: QUOTA_BYTES)')
     .option('--quota-streams <number>', 'maximum number of streams (default: QUOTA_STREAMS)')
     .option('--audit <level>', 'requests to log: none, writes or all (default: AUDIT_DATA_ACCESS)')
-    .option('--history-retention-seconds <number>', 'retention time of the history')
-    .option('--history-retention-bytes <number>', 'maximum size of the history')
+    .option('--history-retention-seconds <time>', 'retention time of the history: 3600, 12h or 7d')
+    .option('--history-retention-bytes <size>', 'maximum size of the history')
     .option('--history-retention-commits <number>', 'retention of the history in commits')
     .option('--index <path>', 'JSON path in the body to index; repeatable', collected)
     .option(
@@ -221,12 +222,14 @@ function readReplicasOf(text: string): Readonly<Record<string, number>> {
   return Object.fromEntries(entries);
 }
 
+/** The end of a field's name gives its unit. */
 function number(field: string, text: string | undefined): Readonly<Record<string, number>> {
   if (text === undefined) return {};
+  const option = `--${field.replaceAll('_', '-')}`;
+  if (field.endsWith('_bytes')) return { [field]: sizeBytes(text, option, 0) };
+  if (field.endsWith('_seconds')) return { [field]: durationSeconds(text, option, 0) };
   if (!/^\d{1,15}$/.test(text)) {
-    throw new UsageError(
-      `${JSON.stringify(text)} is not a whole number. Example: --${field.replaceAll('_', '-')} 3`,
-    );
+    throw new UsageError(`${JSON.stringify(text)} is not a whole number. Example: ${option} 3`);
   }
   return { [field]: Number(text) };
 }

@@ -15,6 +15,7 @@ import {
   narrowed,
   TokenVerifier,
 } from '#tokens';
+import { oneLine } from '../printable';
 import { describeSeconds } from './duration';
 import type { SigningKey } from './signing-keys';
 
@@ -183,9 +184,9 @@ const isText = (value: unknown): value is string => typeof value === 'string' &&
 const isTextList = (value: unknown): value is string[] =>
   Array.isArray(value) && value.length > 0 && value.every(isText);
 
-/** Formats a claim. Claims are untrusted text, so control characters are replaced. */
+/** Formats a claim. Claims are untrusted text, so each gets one line. */
 function shown(value: unknown): string {
   if (value === undefined) return 'not set';
   const text = isTextList(value) ? value.join(', ') : isText(value) ? value : JSON.stringify(value);
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, '?');
+  return oneLine(text);
 }

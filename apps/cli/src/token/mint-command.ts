@@ -3,7 +3,7 @@ import { createSigner } from 'fast-jwt';
 import { OPERATIONS } from '#tokens';
 import { type Terminal, UsageError } from '../terminal';
 import { type Capability, commaList, joined, namespaces, operations, rejectRepetitions } from './capability';
-import { durationSeconds } from './duration';
+import { durationSeconds, sizeBytes } from './duration';
 import { type KeyOptions, mintingKey } from './signing-keys';
 
 interface MintOptions extends KeyOptions {
@@ -47,7 +47,7 @@ export function mintCommand(terminal: Terminal): Command {
     .option('--regions <regions>', 'valid only in these regions, comma-separated (default: any)', joined)
     .option('--jti <id>', 'id of the token, for logs, limits and revocation')
     .option('--max-qps <n>', 'maximum requests per second')
-    .option('--max-bytes <n>', 'maximum size of a request body in bytes')
+    .option('--max-bytes <size>', 'maximum size of a request body: 65536 or 64KiB')
     .option(
       '--key <base64>',
       'signing key (default: CAP_KEY_ACTIVE, which is safer: other users can see command lines)',
@@ -74,7 +74,7 @@ function mint(options: MintOptions, terminal: Terminal): string {
     iat: issuedAt,
     exp: issuedAt + durationSeconds(options.ttl, '--ttl'),
     ...(options.regions !== undefined && { regions: commaList(options.regions, '--regions') }),
-    ...(options.maxBytes !== undefined && { max_bytes: wholeNumber(options.maxBytes, '--max-bytes') }),
+    ...(options.maxBytes !== undefined && { max_bytes: sizeBytes(options.maxBytes, '--max-bytes') }),
     ...(options.maxQps !== undefined && { max_qps: wholeNumber(options.maxQps, '--max-qps') }),
     ...(options.jti !== undefined && { jti: options.jti }),
     ...(iss && { iss }),

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { decodeText, InputError } from '#contracts';
 import { CommandFailure, UsageError } from '../terminal';
 
 /** A shared secret that signs tokens, with its id in the token header. */
@@ -48,8 +49,9 @@ export function variable(environment: NodeJS.ProcessEnv, name: string): string |
   const file = environment[`${name}_FILE`];
   if (!file) return environment[name] || undefined;
   try {
-    return readFileSync(file, 'utf8').trim();
-  } catch {
+    return decodeText(readFileSync(file)).trim();
+  } catch (error) {
+    if (error instanceof InputError) throw new CommandFailure(`${name}_FILE: ${error.message}`);
     throw new CommandFailure(`${name}_FILE must be the path of a readable file`);
   }
 }

@@ -1,8 +1,10 @@
-import { readFileSync } from 'node:fs';
 import { Command, Option } from 'commander';
 import { ApiError } from '#client';
+import { unquoted } from '#contracts';
 import { parseIssuers } from '#tokens';
 import { withClient } from '../client/connection';
+import { readInput } from '../input';
+import { oneLine } from '../printable';
 import { type Terminal, CommandFailure } from '../terminal';
 import { deriveCommand } from './derive-command';
 import { explainToken, type InspectedToken, readToken } from './inspected-token';
@@ -50,7 +52,7 @@ function inspectCommand(terminal: Terminal): Command {
     .option('--endpoint <url>', 'URL of a node that checks the token')
     .addHelpText('after', HELP)
     .action(async (argument: string, options: InspectOptions) => {
-      const text = (argument === '-' ? readFileSync(0, 'utf8') : argument).trim();
+      const text = unquoted(argument === '-' ? await readInput('-') : argument);
       const token = await (options.endpoint === undefined ? checkHere : checkAtNode)(text, options, terminal);
       terminal.out(
         options.output === 'json'
@@ -58,7 +60,7 @@ function inspectCommand(terminal: Terminal): Command {
           : explainToken(token, terminal.nowMs()),
       );
       if (token.problems.length > 0)
-        throw new CommandFailure(`a server would reject this token: ${token.problems.join(' ')}`);
+        throw new CommandFailure(`a server would reject this token: ${oneLine(token.problems.join(' '))}`);
     });
 }
 
