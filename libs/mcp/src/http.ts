@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { createMcpHandler, INVALID_REQUEST } from '@modelcontextprotocol/server';
 import { Client } from '#client';
+import { unmarked } from './exact-numbers';
 import { MCP_LIMITS } from './limits';
 import { createServer } from './server';
 import { Sessions } from './sessions';
@@ -36,7 +37,14 @@ export class HttpEndpoint {
 
   async respond(exchange: Exchange): Promise<Response> {
     const { method, headers, message, ns, owner, resultBytes, fetch, signal } = exchange;
-    const client = new Client({ endpoints: ADDRESS, token: null, retry: RETRY, fetch, followLeader: false });
+    const client = new Client({
+      endpoints: ADDRESS,
+      token: null,
+      retry: RETRY,
+      fetch,
+      followLeader: false,
+      exactNumbers: true,
+    });
     const target = { client, ns, resultBytes };
     // By the whole token: two tokens with the same owner can have different permissions.
     const { subscriptions, sessions } = this.callers.use(
@@ -78,6 +86,8 @@ export class HttpEndpoint {
       }
     }
     const response = await handler.fetch(request, { parsedBody: message });
+    if (response.body !== null && (message as Message).method === 'tools/call')
+      return new Response(unmarked(await response.text()), response);
     if (response.ok && (message as Message).method === 'initialize')
       response.headers.set('mcp-session-id', randomUUID());
     return response;

@@ -1,5 +1,12 @@
 import { z } from 'zod';
-import type { PutObject, Query, SearchQuery, StoredObject, WriteOptions } from '#client';
+import {
+  type PutObject,
+  type Query,
+  type SearchQuery,
+  type StoredObject,
+  stringifyJson,
+  type WriteOptions,
+} from '#client';
 import { LIMITS } from '#contracts';
 import type { Call } from './call';
 import { beginningOf, fittingCount, FRAME_BYTES, objectWithin, pageWithin } from './results';
@@ -7,17 +14,24 @@ import { CURSOR, listOf, type Tool, tool } from './tool';
 
 // The HTTP API validates tags and conditions. Unknown arguments are rejected, so that a misspelled `if_match` doesn't
 // overwrite an object.
-const FIELDS = z.record(z.string(), z.unknown());
+const TAGS = z.record(z.string(), z.unknown().meta({ type: 'string' }));
+/** Without a declared type, clients send an object as a string that contains its JSON. */
+const ANY_JSON = z
+  .unknown()
+  .meta({ type: ['object', 'array', 'string', 'number', 'boolean', 'null'], items: {} });
 const ID = z.string().describe('Id of the object');
 const LIMIT = z.int().min(1).max(LIMITS.pageRows).default(20);
 const BODY_KEYS = listOf(z.string()).optional().describe('Top-level keys of the body to return');
 const FILTER = {
   type: z.string().optional(),
   prefix: z.string().optional().describe('Beginning of the id'),
-  tags: FIELDS.optional().describe('Tags that must all match: {"priority":"high"}'),
-  where: FIELDS.optional().describe(
-    'Conditions on the body: {"$.status":"open","$.cost":{"lt":5}}. Operators: eq, ne, gt, gte, lt, lte, in, exists',
-  ),
+  tags: TAGS.optional().describe('Tags that must all match: {"priority":"high"}'),
+  where: z
+    .record(z.string(), ANY_JSON)
+    .optional()
+    .describe(
+      'Conditions on the body: {"$.status":"open","$.cost":{"lt":5}}. Operators: eq, ne, gt, gte, lt, lte, in, exists',
+    ),
 };
 const CONDITIONS = {
   if_match: z
@@ -43,7 +57,7 @@ function writeOptions(version: number | undefined, lease: WriteOptions['lease'],
 
 /** Returns an object or, if it doesn't fit into a result, the part of its JSON that starts at `offset`. */
 export function objectOrPart(object: StoredObject, offset: number, resultBytes: number): object {
-  const json = JSON.stringify(object);
+  const json = stringifyJson(object);
   if (offset === 0 && Buffer.byteLength(json) <= resultBytes) return object;
   const part = beginningOf(json.slice(offset), resultBytes - FRAME_BYTES);
   const end = offset + part.length;
@@ -79,9 +93,9 @@ export const OBJECT_TOOLS: readonly Tool[] = [
     effect: 'replaces',
     input: z.strictObject({
       id: ID.optional().describe('Id of the object; generated if omitted'),
-      body: z.unknown().describe('Any JSON value'),
+      body: ANY_JSON.describe('Any JSON value, usually an object. Do not encode it as a string'),
       type: z.string().optional(),
-      tags: FIELDS.optional().describe('Pairs of strings for queries'),
+      tags: TAGS.optional().describe('Pairs of strings for queries'),
       ttl_seconds: z.int().min(1).optional().describe('Delete the object after this time'),
       ...CONDITIONS,
     }),

@@ -3,7 +3,7 @@ import {
   type ReadResourceResult,
   ResourceNotFoundError,
 } from '@modelcontextprotocol/server';
-import { InvalidRequestError, NotFoundError } from '#client';
+import { InvalidRequestError, NotFoundError, stringifyJson } from '#client';
 import type { Call } from './call';
 import { ENTITIES, RELATIONS } from './graph/layout';
 import { readGraph } from './graph/reads';
@@ -71,7 +71,7 @@ export async function readResource(call: Call, uri: string): Promise<ReadResourc
 async function objectText({ objects, signal, resultBytes }: Call, uri: string): Promise<string> {
   const id = idOf(uri);
   try {
-    if (id) return JSON.stringify(objectOrPart(await objects.get(id, { signal }), 0, resultBytes));
+    if (id) return stringifyJson(objectOrPart(await objects.get(id, { signal }), 0, resultBytes));
   } catch (error) {
     if (!(error instanceof NotFoundError || error instanceof InvalidRequestError)) throw error;
   }

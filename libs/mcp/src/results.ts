@@ -1,9 +1,9 @@
-import type { Page, PageOptions, Pages } from '#client';
+import { type Page, type PageOptions, type Pages, stringifyJson } from '#client';
 
 /** Room in a result for its field names and its cursor, which contains an id. */
 export const FRAME_BYTES = 1_600;
 
-export const jsonBytes = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
+export const jsonBytes = (value: unknown): number => Buffer.byteLength(stringifyJson(value));
 
 /** Returns a beginning of `text` that has at most `maxBytes` as a JSON string. It never splits a character. */
 export function beginningOf(text: string, maxBytes: number): string {

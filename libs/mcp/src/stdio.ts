@@ -1,6 +1,7 @@
 import type { JSONRPCMessage, RequestId, Server } from '@modelcontextprotocol/server';
 import { serveStdio, StdioServerTransport } from '@modelcontextprotocol/server/stdio';
 import { messageOf, type Target } from './call';
+import { markingLines, unmarkingMessages, withNumbers } from './exact-numbers';
 import { createServer } from './server';
 import { LISTEN, listenError, type Subscriber, Subscriptions } from './subscriptions';
 import { Turns } from './turns';
@@ -18,7 +19,10 @@ export function serveOverStdio(target: Target, log: (line: string) => void): Pro
     subscribe: (uri: string) => subscriptions.add(session, [uri]),
     unsubscribe: (uri: string) => subscriptions.remove(session, uri),
   };
-  const transport = new StdioServerTransport();
+  const [input, output] = [markingLines(), unmarkingMessages()];
+  process.stdin.on('error', onerror).pipe(input);
+  output.pipe(process.stdout);
+  const transport = new StdioServerTransport(input, output);
   serveStdio(() => (server = createServer(target, host)), { transport, onerror });
 
   // The library acknowledges `subscriptions/listen` without calling the server, but the watch must be open by then.
@@ -43,11 +47,12 @@ export function serveOverStdio(target: Target, log: (line: string) => void): Pro
     if (request) return listen(message, request.id, request.params.notifications.resourceSubscriptions);
     if ('method' in message && message.method === 'notifications/cancelled')
       cancel(message.params?.['requestId']);
-    deliver?.(message);
+    deliver?.(withNumbers(message));
   };
   return new Promise((resolve) => {
     transport.onclose = () => {
       onclose?.();
+      process.stdin.unpipe(input).pause();
       subscriptions.clear();
       resolve();
     };

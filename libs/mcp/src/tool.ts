@@ -1,6 +1,8 @@
 import type { CallToolResult, Tool as Listing } from '@modelcontextprotocol/server';
 import { z } from 'zod';
+import { stringifyJson } from '#client';
 import type { Call } from './call';
+import { withMarks } from './exact-numbers';
 
 /** A tool. It is defined once, whereas the HTTP transport creates a server for each request. */
 export interface Tool {
@@ -43,8 +45,8 @@ export function tool<Input, Output extends object>(definition: Definition<Input,
         throw new Error(`Invalid arguments for ${name}:\n${z.prettifyError(parsed.error)}`);
       const result = await run(parsed.data, call);
       return {
-        content: [{ type: 'text', text: text?.(result, call) ?? JSON.stringify(result) }],
-        structuredContent: result,
+        content: [{ type: 'text', text: text?.(result, call) ?? stringifyJson(result) }],
+        structuredContent: withMarks(result),
       };
     },
   };

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { readJson } from '#contracts';
 import { Call, type Target } from '../call';
 import { ENTITY, RELATION } from './layout';
 import { addObservations, createEntities, createRelations } from './writes';
@@ -13,12 +14,11 @@ export async function importMemoryFile(
   target: Target,
   content: string,
 ): Promise<{ readonly entities: number; readonly relations: number }> {
-  const items = content.split('\n').flatMap((line, index) => {
-    try {
-      return line.trim() === '' ? [] : [LINE.parse(JSON.parse(line))];
-    } catch {
-      throw new Error(`line ${index + 1} is neither an entity nor a relation. Correct or remove it.`);
-    }
+  const items = content.split(/\r\n?|\n/).flatMap((line, index) => {
+    if (line.trim() === '') return [];
+    const { data: item } = LINE.safeParse(readJson(line, { firstLine: index + 1 }));
+    if (item) return [item];
+    throw new Error(`line ${index + 1} is neither an entity nor a relation. Correct or remove it.`);
   });
   const entities = items.filter((item) => 'name' in item);
   const relations = items.filter((item) => 'from' in item);
