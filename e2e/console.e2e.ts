@@ -144,7 +144,7 @@ function consoleTests(): void {
     const notes = as('ada').namespace('notes');
     await ui.go('objects?ns=notes');
     await ui.click('button', 'New object');
-    await ui.named('JSON').fill('{"body":12345678901234567891}');
+    await ui.named('JSON').fill('{"body":1e400}');
     await ui.enter('Id', 'a');
     await ui.shows(/number/i, ui.page.getByRole('alert'));
     await ui.named('JSON').fill('{"body":1}');
@@ -160,9 +160,10 @@ function consoleTests(): void {
       await ui.click('button', 'Cancel');
     }
     await ui.click('button', 'Edit');
-    await ui.named('JSON').fill('{"body":{"mine":2.5}}');
+    await ui.named('JSON').fill('{"body":{"mine":2.50,"id":12345678901234567891}}');
     await confirm.click();
-    await ui.shows('mine: 2.5', ui.named('Details'));
+    await ui.shows('mine: 2.50', ui.named('Details'));
+    await ui.shows('id: 12345678901234567891', ui.named('Details'));
     await ui.click('button', 'Delete');
     await confirm.click();
     await ui.shows(/operator.*Deleted/, ui.named('History'));

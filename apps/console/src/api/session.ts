@@ -24,7 +24,12 @@ export interface Session {
 /** Throws `AuthenticationError` if the server needs another token. */
 export async function openSession(token: string | null): Promise<Session> {
   // Views repeat their reads, so an early error is better than a long series of retries.
-  const client = new Client(location.origin, { token, actor: 'console', retry: { maxRetries: 2 } });
+  const client = new Client(location.origin, {
+    token,
+    actor: 'console',
+    retry: { maxRetries: 2 },
+    exactNumbers: true,
+  });
   const { sub: actor, grants } = (await client.request('GET', '/v1/token')).json as TokenView;
   const may: Session['may'] = (operation, name) =>
     grants.some(({ ns, ops }) => ops.includes(operation) && ns.some((pattern) => matches(pattern, name)));

@@ -1,5 +1,5 @@
 import { GlobeIcon, LockIcon, ServerIcon } from '@primer/octicons-react';
-import { NotFoundError } from '#client';
+import { UnknownRouteError } from '#client';
 import { type Cluster, type ClusterNode, type Group, useAdmin } from '../api/admin';
 import { useSession } from '../api/session';
 import { count, number, size } from '../values/format';
@@ -17,7 +17,7 @@ export function ClusterView() {
         <Command text="agentstate token mint --ns '*' --ns admin://global --ops GET,WATCH,ADMIN" />
       </Empty>
     );
-  if (read.error instanceof NotFoundError)
+  if (read.error instanceof UnknownRouteError)
     return (
       <Empty icon={LockIcon} title="This port does not serve /admin">
         <p>

@@ -1,4 +1,4 @@
-import type { Filter } from '#client';
+import { type Filter, parseJson } from '#client';
 
 const OPERATORS: Readonly<Record<string, string>> = {
   ':': 'eq',
@@ -17,7 +17,7 @@ const TERM = /([^\s"=!<>:]+)(?::|\s*(!=|[<>]=?|=)\s*)("(?:\\.|[^"\\])*"|\S+)|"[^
  * terms without an operator.
  */
 export function parseFilter(text: string): { readonly filter: Filter; readonly words: string } {
-  if (text.startsWith('{')) return { filter: JSON.parse(text) as Filter, words: '' };
+  if (text.startsWith('{')) return { filter: parseJson(text, true) as Filter, words: '' };
   let filter: Filter = {};
   const words: string[] = [];
   for (const [term, name, sign = ':', operand = ''] of text.matchAll(TERM)) {
@@ -41,7 +41,7 @@ function conditionOf({ tags, where }: Filter, name: string, operator: string, op
 
 function valueOf(operand: string): unknown {
   try {
-    return JSON.parse(operand);
+    return parseJson(operand, true);
   } catch {
     return operand;
   }

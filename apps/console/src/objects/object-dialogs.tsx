@@ -1,5 +1,12 @@
 import { useState } from 'react';
-import type { Client, PutObject, StoredObject, WriteOptions } from '#client';
+import {
+  type Client,
+  parseJson,
+  type PutObject,
+  type StoredObject,
+  stringifyJson,
+  type WriteOptions,
+} from '#client';
 import { navigate, useRoute } from '../shell/route';
 import { isRecord } from '../values/json';
 import { contentOf, ObjectDiff } from '../values/object-diff';
@@ -52,18 +59,14 @@ export function EditDialog({ current, onClose }: Props) {
 }
 
 function textOf(content: PutObject): string {
-  const compact = JSON.stringify(content);
+  const compact = stringifyJson(content);
   if (compact.length > INDENTED_CHARACTERS) return compact;
-  const indented = JSON.stringify(content, null, 2);
+  const indented = stringifyJson(content, 2);
   return indented.length > INDENTED_CHARACTERS ? compact : indented;
 }
 
-/** Where the browser supports it, numbers keep their digits, so that the server rejects those that would be rounded. */
 function parseContent(text: string): PutObject {
-  const { rawJSON } = JSON as { rawJSON?: (source: string) => unknown };
-  const content: unknown = JSON.parse(text, (_key, value: unknown, context?: { source: string }) =>
-    typeof value === 'number' && rawJSON && context ? rawJSON(context.source) : value,
-  );
+  const content = parseJson(text.trim(), true);
   if (!isRecord(content)) throw new Error('Enter a JSON object with the fields type, tags and body.');
   return content;
 }

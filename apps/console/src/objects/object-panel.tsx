@@ -1,6 +1,6 @@
 import { PencilIcon, TrashIcon } from '@primer/octicons-react';
 import { type ReactNode, useState } from 'react';
-import type { StoredObject, Version } from '#client';
+import { type StoredObject, stringifyJson, type Version } from '#client';
 import { firstPage, LIVE, nullIfAbsent, useRead } from '../api/reads';
 import { useSession } from '../api/session';
 import { hrefOf, useRoute } from '../shell/route';
@@ -46,7 +46,7 @@ export function ObjectPanel({ id }: { id: string }) {
       title={id}
       actions={
         <>
-          {object && <Copy label="Copy as JSON" text={() => JSON.stringify(object)} />}
+          {object && <Copy label="Copy as JSON" text={() => stringifyJson(object)} />}
           {actions}
         </>
       }

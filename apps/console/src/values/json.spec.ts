@@ -1,3 +1,4 @@
+import { parseJson } from '#client';
 import { differences, excerpts, preview } from './json';
 
 it('finds changed fields, also with names of inherited properties', () => {
@@ -12,6 +13,14 @@ it('finds changed fields, also with names of inherited properties', () => {
 it('shows the changed part of long texts', () => {
   const same = 'x'.repeat(1_000);
   expect(excerpts({ path: '', before: `${same}a`, after: `${same}b` }, 8)).toEqual(['"…xxa"', '"…xxb"']);
+});
+
+it('shows and compares numbers as written', () => {
+  const [before, after] = ['[1187340923451236419,1.0,2.0]', '[1187340923451236418,1,2.0]'].map((text) =>
+    parseJson(text, true),
+  );
+  expect(preview(before)).toBe('[1187340923451236419, 1.0, 2.0]');
+  expect(differences(before, after, 9).map(({ path }) => path)).toEqual(['[0]', '[1]']);
 });
 
 it('bounds previews', () => {

@@ -1,7 +1,8 @@
 // Stored values can have megabytes, 256 levels and keys such as `__proto__`. All results here have a bounded size.
+import { JsonNumber } from '#client';
 
 export const isContainer = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null;
+  typeof value === 'object' && value !== null && !(value instanceof JsonNumber);
 
 export const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
   isContainer(value) && !Array.isArray(value);
@@ -15,8 +16,12 @@ export const firstKeys = (value: object, limit: number): string[] =>
 export const clipped = (text: string, length: number): string =>
   text.length > length ? `${text.slice(0, Math.max(0, length))}…` : text;
 
+/** A 128-bit integer is never cut. */
+const NUMBER_CHARACTERS = 40;
+
 /** A value on one line of about `length` characters. */
 export function preview(value: unknown, length = 80): string {
+  if (value instanceof JsonNumber) return clipped(value.text, Math.max(length, NUMBER_CHARACTERS));
   if (!isContainer(value))
     return JSON.stringify(typeof value === 'string' ? clipped(value, length) : value) ?? '';
   const isArray = Array.isArray(value);
@@ -53,11 +58,14 @@ export function differences(left: unknown, right: unknown, limit: number): Diffe
         if (found.length >= limit) return;
         compare(member(before, key), member(after, key), `${path && `${path}.`}${clipped(key, 60)}`);
       }
-    } else if (before !== after) found.push({ path, before, after });
+    } else if (!isSameScalar(before, after)) found.push({ path, before, after });
   };
   compare(left, right, '');
   return found;
 }
+
+const isSameScalar = (left: unknown, right: unknown): boolean =>
+  left instanceof JsonNumber && right instanceof JsonNumber ? left.text === right.text : left === right;
 
 /** Previews of both sides. Long texts begin shortly before their first difference. */
 export function excerpts({ before, after }: Difference, length: number): readonly [string, string] {
