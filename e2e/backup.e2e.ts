@@ -3,6 +3,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { agentstate, dumped } from './launcher/agentstate';
+import { atMoment, backedUp, moment, restored, verifiedTimes } from './launcher/backups';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import { Journals } from './launcher/journals';
@@ -15,25 +16,7 @@ const NS = 'agent://demo';
 const BUCKET = 'agentstate-backups';
 const EACH_SECOND = { BACKUP_INTERVAL: '1' };
 
-/** Returns the time up to which a group is backed up, as the node with this address reports it. */
-async function backedUpMs(url: string, group: number): Promise<number | undefined> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
-  const line = new RegExp(`^backup_verified_timestamp_seconds\\{group="${group}"\\} (\\S+)$`, 'm').exec(
-    metrics,
-  );
-  return line === null ? undefined : Number(line[1]) * 1_000;
-}
-
-/** Resolves once everything that was acknowledged before this call is in the backup. */
-async function backedUp(urls: readonly string[], groups: readonly number[] = [0, 1]): Promise<void> {
-  const nowMs = Date.now();
-  for (const group of groups) {
-    await until(`a backup of group ${group}`, async () => {
-      const times = await Promise.all(urls.map((url) => backedUpMs(url, group)));
-      return times.some((timeMs) => (timeMs ?? 0) > nowMs);
-    });
-  }
-}
+const backedUpMs = async (url: string, group: number) => (await verifiedTimes(url)).get(group);
 
 /** Goal: a backup alone brings a cluster back, to any moment. Method: real nodes, a real S3 server, lost disks. */
 describe('backups', () => {
@@ -70,10 +53,10 @@ describe('backups', () => {
 
       const past = await scratch.folder();
       const at = new Date(middleMs).toISOString();
-      const restored = await agentstate(['restore', '--data-dir', past, '--from', from, '--at', at], {
+      const earlier = await agentstate(['restore', '--data-dir', past, '--from', from, '--at', at], {
         environment,
       });
-      expect(restored).toMatchObject({ code: 0, err: '' });
+      expect(earlier).toMatchObject({ code: 0, err: '' });
       expect(journals.wrongAt(middleMs, middleMs, await dumped(past))).toEqual([]);
 
       const { dataDir } = cluster.node('node-2');
@@ -134,9 +117,13 @@ describe('backups', () => {
       const leaks = (): readonly string[] =>
         readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
           (key) =>
-            /\/log\/[\d-]+$/.test(key) && gunzipSync(readFileSync(path.join(folder, key))).includes(secret),
+            /\/log\/[\d-]+(\.r\w+)?$/.test(key) &&
+            gunzipSync(readFileSync(path.join(folder, key))).includes(secret),
         );
+      await backedUp(us);
       expect((await new Client(eu, 'agent://eu').put('x', { body: secret })).status).toBe(200);
+      const { body: other } = await new Client(eu, NS).put('other', { body: 1 });
+      const beforeMs = await moment();
       await backedUp(us);
       expect(leaks()).toHaveLength(1);
 
@@ -148,6 +135,7 @@ describe('backups', () => {
       await new Client(eu, 'agent://eu').put('y', { body: secret });
       await backedUp(us, [0, 1, inAmerica.group_id]);
       expect(leaks()).toEqual([]);
+      expect(await restored(await scratch.folder(), ...atMoment(folder, beforeMs))).toEqual([other]);
       const groups = readdirSync(folder, { recursive: true, encoding: 'utf8' });
       expect(groups.filter((key) => key.endsWith(`/group-${inEurope.group_id}`))).toEqual([]);
       // The alert for old backups fires for the group, because its region has no target.

@@ -56,6 +56,7 @@ export class S3Server {
       AWS_ENDPOINT_URL: `http://127.0.0.1:${this.port}`,
       AWS_ACCESS_KEY_ID: 'test',
       AWS_SECRET_ACCESS_KEY: 'test-secret',
+      AWS_EC2_METADATA_DISABLED: 'true',
     };
   }
 

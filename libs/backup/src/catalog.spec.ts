@@ -2,10 +2,11 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { EntryKind, type GroupId, type LogEntry, type LogIndex, type Term } from '#contracts';
-import { catalogOf, forgetBefore, keysBefore, startOfLog, storedEntries, type StoredGroup } from './catalog';
+import { catalogOf, endOfLog, keysBefore, listGroup, storedEntries, type StoredGroup } from './catalog';
 import { BackupCorruption } from './errors';
-import { pieceKey, segmentKey } from './keys';
+import { nameDigest, pieceKey, removalKey, revisionAfter, segmentKey } from './keys';
 import { openTarget } from './location';
+import { prune } from './prune';
 import { encodeSegment } from './segment';
 import { putVerified } from './target';
 
@@ -48,12 +49,12 @@ describe('a stored log', () => {
   test('of two nodes that uploaded the same entries is read once', async () => {
     const group = await stored([2, 5], [4, 9], [6, 7], [8, 12]);
     expect(await read(group, 2, 11)).toEqual(range(3, 11));
-    expect(startOfLog(group)).toBe(1);
+    expect(endOfLog(group, 1 as LogIndex)).toBe(12);
   });
 
-  test('with a missing object is rejected, and begins after the gap', async () => {
+  test('with a missing object is rejected, and continues after the gap', async () => {
     const group = await stored([2, 5], [7, 9]);
-    expect(startOfLog(group)).toBe(6);
+    expect([1, 6].map((after) => endOfLog(group, after as LogIndex))).toEqual([5, 9]);
     await expect(read(group, 1, 9)).rejects.toThrow('entries from 6 to 9 are missing');
     expect(await read(group, 6, 9)).toEqual(range(7, 9));
   });
@@ -74,11 +75,11 @@ describe('a stored log', () => {
   test('is deleted up to a snapshot, also where an object has newer entries', async () => {
     await stored([2, 5], [6, 14], [15, 16]);
     const target = openTarget({ folder });
-    const forget = (): Promise<boolean> => forgetBefore(target, CLUSTER, GROUP, 8 as LogIndex);
-    expect(await forget()).toBe(false);
-    const name = { snapshotId: 'snap-1', createdMs: 1, index: 10 as LogIndex };
+    const pruneTo = async (timeMs: number): Promise<boolean> =>
+      prune(target, CLUSTER, await listGroup(target, CLUSTER, GROUP), timeMs);
+    const name = { snapshotId: 'snap-1', createdMs: 100, index: 10 as LogIndex };
     await target.put(pieceKey(CLUSTER, GROUP, name, 0, 1), Buffer.from('part'));
-    expect(await forget()).toBe(true);
+    expect([await pruneTo(99), await pruneTo(100), await pruneTo(100)]).toEqual([false, true, false]);
     const group = catalogOf(await target.list(''))[0]!.groups.get(GROUP)!;
     expect(group.segments.map(({ first, last }) => [first, last])).toEqual([
       [11, 14],
@@ -126,4 +127,21 @@ test('only objects before a complete snapshot are old', () => {
     [15, false],
   ]);
   expect(keysBefore(group, 10 as LogIndex)).toEqual([...snapshot(4, 2, 2), segments[0]]);
+});
+
+/** Goal: a restore reads either all objects of a removal or none. */
+test('rewritten objects count from the moment at which their removal is stored', () => {
+  const removal = { revision: revisionAfter([]), before: 9 as LogIndex, nsDigest: nameDigest('eu') };
+  const [original, rewritten] = ['', removal.revision].map((revision) =>
+    segmentKey(CLUSTER, GROUP, 2 as LogIndex, 5 as LogIndex, revision),
+  ) as [string, string];
+  const found = (...keys: string[]) => {
+    const { segments, leftovers } = catalogOf(keys)[0]!.groups.get(GROUP)!;
+    return { read: segments.map(({ key }) => key), leftovers };
+  };
+  expect(found(original, rewritten)).toEqual({ read: [original], leftovers: [rewritten] });
+  expect(found(original, rewritten, removalKey(CLUSTER, GROUP, removal))).toEqual({
+    read: [rewritten],
+    leftovers: [original],
+  });
 });

@@ -1,35 +1,77 @@
 import type { GroupId, LogIndex, NodeName } from '#contracts';
-import { BackupCorruption } from './errors';
+import { BackupCorruption, BackupFormatUnsupported } from './errors';
+import type { BackupTarget } from './target';
 
-/** The groups that a node uploads, and how far. Written after the entries, so that groups are restored to one moment. */
+/** Records that the stored log of a group contains everything up to a time. */
+export interface Mark {
+  readonly group: GroupId;
+  readonly index: LogIndex;
+  /** Everything acknowledged before this time is among the entries up to `index`. */
+  readonly timeMs: number;
+}
+
+/** The time in which the nodes of the target's region held a group. A restore of a moment in it needs the group. */
+export interface Stay {
+  readonly group: GroupId;
+  readonly fromMs: number;
+  /** Absent while it lasts. */
+  readonly untilMs?: number;
+}
+
+/** The groups that a node has uploaded, and how far. Written after the entries, so that groups are restored to one moment. */
 export interface Checkpoint {
   readonly node: { readonly name: NodeName; readonly region: string };
-  readonly groups: readonly {
-    readonly group: GroupId;
-    /** All entries up to here are stored. */
-    readonly index: LogIndex;
-    /** Everything acknowledged before this time is among them. */
-    readonly timeMs: number;
-  }[];
+  /** For each group, the newest mark, and the last one before each gap of its log. */
+  readonly groups: readonly Mark[];
+  /** From the node that uploads the meta group, as of the time `timeMs`. */
+  readonly held?: { readonly timeMs: number; readonly stays: readonly Stay[] } | undefined;
 }
 
 export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
   Buffer.from(`${JSON.stringify({ format: 1, ...checkpoint })}\n`);
 
-/** Throws {@link BackupCorruption} if the object is not a checkpoint. */
-export function decodeCheckpoint(bytes: Uint8Array, key: string): Checkpoint {
+/** Rejects with {@link BackupCorruption} if the object is not a checkpoint. */
+export async function readCheckpoint(target: BackupTarget, key: string): Promise<Checkpoint> {
+  const text = Buffer.from(await target.get(key)).toString();
   try {
-    const { format, node, groups } = JSON.parse(Buffer.from(bytes).toString()) as Checkpoint & {
-      readonly format: number;
-    };
-    if (format !== 1) throw new Error(`format ${format} needs a newer release`);
-    const isValid =
-      typeof node.name === 'string' &&
-      typeof node.region === 'string' &&
-      groups.every((one) => [one.group, one.index, one.timeMs].every(Number.isSafeInteger));
-    if (!isValid) throw new Error('invalid checkpoint');
-    return { node, groups };
+    const { format, node, groups, held } = JSON.parse(text) as Checkpoint & { readonly format: number };
+    if (format > 1) throw new BackupFormatUnsupported(key, format);
+    const numbers = [
+      format,
+      ...groups.flatMap(({ group, index, timeMs }) => [group, index, timeMs]),
+      ...(held === undefined ? [] : [held.timeMs]),
+      ...(held?.stays.flatMap(({ group, fromMs, untilMs = 0 }) => [group, fromMs, untilMs]) ?? []),
+    ];
+    if (
+      typeof node.name !== 'string' ||
+      typeof node.region !== 'string' ||
+      !numbers.every(Number.isSafeInteger)
+    )
+      throw new Error('invalid checkpoint');
+    return { node, groups, held };
   } catch (cause) {
+    if (cause instanceof BackupFormatUnsupported) throw cause;
     throw new BackupCorruption(key, (cause as Error).message, { cause });
   }
+}
+
+/** Several nodes may have uploaded the meta group, one after the other. */
+export const newestHeld = (checkpoints: readonly Checkpoint[]): Checkpoint['held'] =>
+  checkpoints
+    .flatMap(({ held }) => held ?? [])
+    .sort((left, right) => left.timeMs - right.timeMs)
+    .at(-1);
+
+/** Continues the record of stays with the groups that the region holds at a later time. */
+export function heldAt(
+  before: Checkpoint['held'],
+  groups: readonly GroupId[],
+  timeMs: number,
+): NonNullable<Checkpoint['held']> {
+  const { timeMs: lastMs = 0, stays: earlier = [] } = before ?? {};
+  const stays = earlier.map((stay) => (groups.includes(stay.group) ? stay : { untilMs: lastMs, ...stay }));
+  const begun = groups.filter(
+    (one) => !stays.some(({ group, untilMs }) => group === one && untilMs === undefined),
+  );
+  return { timeMs, stays: [...stays, ...begun.map((group) => ({ group, fromMs: lastMs + 1 }))] };
 }

@@ -5,3 +5,11 @@ export class BackupCorruption extends Error {
     this.name = 'BackupCorruption';
   }
 }
+
+/** A newer release wrote an object of a backup. Unlike a corrupt one, it must never be deleted. */
+export class BackupFormatUnsupported extends Error {
+  constructor(key: string, version: number) {
+    super(`${key}: format ${version} needs a newer release`);
+    this.name = 'BackupFormatUnsupported';
+  }
+}

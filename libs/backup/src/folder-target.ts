@@ -1,8 +1,8 @@
-import { mkdir, open, readFile, readdir, rename, rm } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { access, mkdir, open, readFile, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
+import { UNFINISHED } from './keys';
 import type { BackupTarget } from './target';
-
-const UNFINISHED = '.tmp';
 
 /** A mounted folder. The folder itself is never created: if it is missing, the volume is not mounted. */
 export class FolderTarget implements BackupTarget {
@@ -12,15 +12,19 @@ export class FolderTarget implements BackupTarget {
     const path = join(this.folder, key);
     const parent = dirname(path);
     await this.makeParents(dirname(key));
-    const unfinished = `${path}${UNFINISHED}`;
+    // Two nodes may write the same object at the same time.
+    const unfinished = `${path}.${randomUUID()}${UNFINISHED}`;
     const file = await open(unfinished, 'w', 0o600);
     try {
       await file.writeFile(bytes);
       await file.sync();
+      await rename(unfinished, path);
+    } catch (error) {
+      await rm(unfinished, { force: true });
+      throw error;
     } finally {
       await file.close();
     }
-    await rename(unfinished, path);
     await syncFolder(parent);
   }
 
@@ -29,9 +33,16 @@ export class FolderTarget implements BackupTarget {
   }
 
   async list(prefix: string): Promise<readonly string[]> {
-    const entries = await readdir(this.folder, { recursive: true, withFileTypes: true });
+    const inner = join(this.folder, prefix.slice(0, prefix.lastIndexOf('/') + 1));
+    const entries = await readdir(inner, { recursive: true, withFileTypes: true }).catch(
+      async (error: NodeJS.ErrnoException) => {
+        if (error.code !== 'ENOENT') throw error;
+        await access(this.folder);
+        return [];
+      },
+    );
     return entries
-      .filter((entry) => entry.isFile() && !entry.name.endsWith(UNFINISHED))
+      .filter((entry) => entry.isFile())
       .map((entry) => relative(this.folder, join(entry.parentPath, entry.name)))
       .filter((key) => key.startsWith(prefix));
   }

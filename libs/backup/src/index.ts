@@ -1,16 +1,29 @@
 export {
+  FIRST_INDEX,
+  basesOf,
   catalogOf,
-  forgetBefore,
-  keysBefore,
-  startOfLog,
+  endOfLog,
+  listGroup,
   storedEntries,
+  type Base,
   type StoredCluster,
   type StoredGroup,
+  type StoredSegment,
   type StoredSnapshot,
 } from './catalog';
-export { decodeCheckpoint, encodeCheckpoint, type Checkpoint } from './checkpoint';
+export {
+  encodeCheckpoint,
+  heldAt,
+  newestHeld,
+  readCheckpoint,
+  type Checkpoint,
+  type Mark,
+} from './checkpoint';
 export { BackupCorruption } from './errors';
-export { checkpointKey, pieceKey, segmentKey, type SnapshotName } from './keys';
+export { checkpointKey, nameDigest, removalKey, revisionAfter, segmentKey, type Revision } from './keys';
 export { openTarget, parseLocation, type Location } from './location';
-export { encodeSegment } from './segment';
+export { keysOf, prune } from './prune';
+export { RestorePoints, type RestorePoint, type Run, type TimeRange } from './restore-points';
+export { decodeSegment, encodeSegment, entryTime } from './segment';
+export { OBJECT_BYTES, downloadPart, uploadPart } from './stored-parts';
 export { putVerified, type BackupTarget } from './target';

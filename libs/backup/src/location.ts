@@ -1,6 +1,6 @@
 import { isAbsolute } from 'node:path';
 import { FolderTarget } from './folder-target';
-import { S3Target } from './s3-target';
+import { S3Target, type S3Options } from './s3-target';
 import type { BackupTarget } from './target';
 
 /** Location of a target: a bucket with a prefix, or a folder. */
@@ -16,6 +16,6 @@ export function parseLocation(text: string): Location | undefined {
 }
 
 /** Opens a target without connecting to it. */
-export function openTarget(location: Location): BackupTarget {
-  return 'folder' in location ? new FolderTarget(location.folder) : new S3Target(location);
+export function openTarget(location: Location, options: S3Options = {}): BackupTarget {
+  return 'folder' in location ? new FolderTarget(location.folder) : new S3Target(location, options);
 }

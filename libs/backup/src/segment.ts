@@ -1,22 +1,30 @@
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { ByteReader, ByteWriter } from '#codec';
-import type { EntryKind, LogEntry, LogIndex, Term } from '#contracts';
-import { BackupCorruption } from './errors';
+import { ByteReader, ByteWriter, commandTime } from '#codec';
+import { EntryKind, type LogEntry, type LogIndex, type Term } from '#contracts';
+import { isRecordedRows } from '#state-machine';
+import { BackupCorruption, BackupFormatUnsupported } from './errors';
 
-/** FORMAT.md specifies the bytes. */
-export const SEGMENT_VERSION = 1;
+/** FORMAT.md specifies the bytes. Version 2 is only written where it is needed: for entries with recorded rows. */
+const SEGMENT_VERSION = 2;
 const MAGIC = Uint8Array.from([0x41, 0x53, 0x4c, 0x4f, 0x47]);
 const FIRST_BYTES = 1024 * 1024;
 
 const compress = promisify(gzip);
 const decompress = promisify(gunzip);
 
+const hasRecordedRows = ({ kind, data }: LogEntry): boolean =>
+  kind === EntryKind.normal && isRecordedRows(data);
+
+/** Returns the time of an entry's command; 0 for other entries. */
+export const entryTime = ({ kind, data }: LogEntry): number =>
+  kind === EntryKind.normal && data.length > 0 ? commandTime(data) : 0;
+
 /** Encodes consecutive entries of one group's log. */
 export function encodeSegment(entries: readonly LogEntry[]): Promise<Uint8Array> {
   const writer = new ByteWriter(FIRST_BYTES);
   writer.raw(MAGIC);
-  writer.u8(SEGMENT_VERSION);
+  writer.u8(entries.some(hasRecordedRows) ? SEGMENT_VERSION : 1);
   for (const { index, term, kind, data } of entries) {
     writer.varint(index);
     writer.varint(term);
@@ -35,7 +43,7 @@ export async function decodeSegment(bytes: Uint8Array, key: string): Promise<rea
     const isSegment = reader.raw(MAGIC.length).every((byte, at) => byte === MAGIC[at]);
     const version = reader.u8();
     if (!isSegment) throw new Error('not a log segment');
-    if (version !== SEGMENT_VERSION) throw new Error(`format ${version} needs a newer release`);
+    if (version > SEGMENT_VERSION) throw new BackupFormatUnsupported(key, version);
     const entries: LogEntry[] = [];
     while (reader.remaining > 0) {
       entries.push({
@@ -47,6 +55,7 @@ export async function decodeSegment(bytes: Uint8Array, key: string): Promise<rea
     }
     return entries;
   } catch (cause) {
+    if (cause instanceof BackupFormatUnsupported) throw cause;
     throw new BackupCorruption(key, (cause as Error).message, { cause });
   }
 }

@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Command, Option } from 'commander';
-import { META_GROUP, commitSeq } from '#contracts';
+import { META_GROUP, commitSeq, readTime } from '#contracts';
 import type { LostGroup, RollTarget } from '#replication';
 import { lockData, expectStopped, exists } from '../data/data-folder';
 import { CommandFailure, type Terminal, UsageError } from '../terminal';
@@ -41,6 +41,7 @@ then lost. On a terminal the command asks for confirmation unless --yes is given
 
 With --from, nothing but a backup is needed: a bucket, or a folder. Credentials, region and endpoint of S3 are read from the
 usual variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+\`agentstate backup list\` shows the times that --at accepts.
 
 Examples:
   $ agentstate restore --data-dir ./data
@@ -118,7 +119,7 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
   if ([snapshotId, toSeq, toTime, to].some((one) => one !== undefined)) {
     throw new UsageError('--from can only be combined with --at, --node-id and --yes');
   }
-  const atMs = at === undefined ? undefined : readTime(at, '--at');
+  const atMs = at === undefined ? undefined : timeOption(at, '--at');
   await mkdir(dataDir, { recursive: true });
   await expectStopped(dataDir);
   await completeInterruptedRestore(dataDir, terminal);
@@ -129,7 +130,7 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
     // The folder is removed with everything that remains in it, also after a crash.
     const into = path.join(building, 'backup');
     const { snapshotId, timeMs } = await downloadBackup({
-      ...{ from, atMs, into },
+      ...{ from, atMs, into, environment: terminal.environment },
       onProgress: (what) => bar.show(what, 0),
     });
     const plan = await planRestore(
@@ -152,9 +153,6 @@ function targetOfState({ toSeq, toTime }: RestoreOptions): RollTarget {
   throw new UsageError('--to-seq and --to-time require --snapshot-id');
 }
 
-/** RFC 3339. The time zone is required, because without it the meaning would depend on the machine. */
-const TIME = /^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
-
 /** Reads the target of a restore; the default is exactly the snapshot. */
 function readTarget({ toSeq, toTime, to }: TargetOptions): RollTarget {
   if ([toSeq, toTime, to].filter((one) => one !== undefined).length > 1) {
@@ -167,16 +165,14 @@ function readTarget({ toSeq, toTime, to }: TargetOptions): RollTarget {
     }
     return { kind: 'seq', seq: commitSeq(seq) };
   }
-  if (toTime !== undefined) return { kind: 'time', timeMs: readTime(toTime, '--to-time') };
+  if (toTime !== undefined) return { kind: 'time', timeMs: timeOption(toTime, '--to-time') };
   return to === undefined ? { kind: 'snapshot' } : { kind: 'latest' };
 }
 
-function readTime(text: string, option: string): number {
-  const timeMs = TIME.test(text) ? Date.parse(text) : NaN;
-  if (!Number.isNaN(timeMs)) return timeMs;
-  throw new UsageError(
-    `${JSON.stringify(text)} is not an RFC 3339 time. Example: ${option} 2026-11-23T09:00:00Z`,
-  );
+function timeOption(text: string, option: string): number {
+  const { timeMs, reason } = readTime(text);
+  if (reason === undefined) return timeMs;
+  throw new UsageError(`${option}: ${JSON.stringify(text)} ${reason}.`);
 }
 
 async function ownState({ dataDir, nodeId }: RestoreOptions, terminal: Terminal): Promise<string> {

@@ -1,27 +1,29 @@
-import { open } from 'node:fs/promises';
 import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import {
-  catalogOf,
+  FIRST_INDEX,
+  OBJECT_BYTES,
+  basesOf,
   encodeSegment,
-  keysBefore,
-  pieceKey,
+  endOfLog,
+  listGroup,
+  prune,
   putVerified,
   segmentKey,
-  startOfLog,
+  uploadPart,
   type BackupTarget,
+  type StoredGroup,
 } from '#backup';
-import { META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
-import type { SnapshotOperations, SnapshotPart, SnapshotRecord } from '#replication';
+import type { GroupId, LogEntry, LogIndex } from '#contracts';
+import type { NodeManifest, SnapshotOperations, SnapshotPart, SnapshotRecord } from '#replication';
 import { partName } from '#snapshots';
+import { NamespaceRemoval, hasRemoval, type NamespaceRemovalOptions } from './namespace-removal';
 
-/** Maximum size of an object, before compression. */
-const OBJECT_BYTES = 8 * 1024 * 1024;
 /** Size of log entries that are read from the disk without a break. */
 const READ_BYTES = 512 * 1024;
-
-/** The log of a new group begins after this entry, which stands for its first configuration. */
-const FIRST_INDEX = 1;
+const HOUR_MS = 3_600_000;
+/** Longer than the default interval of scheduled snapshots, so that those normally suffice. */
+const MAX_BASE_AGE_MS = 25 * HOUR_MS;
 
 export interface GroupBackupOptions {
   readonly target: BackupTarget;
@@ -34,6 +36,20 @@ export interface GroupBackupOptions {
   readonly retentionMs: number;
   /** Aborted when the engine stops. */
   readonly signal: AbortSignal;
+  readonly removal: Pick<NamespaceRemovalOptions, 'folder' | 'memory' | 'skippedEntries' | 'onCorrupt'>;
+}
+
+/** Runs its tasks one after the other. */
+class Queue {
+  length = 0;
+  private last: Promise<unknown> = Promise.resolve();
+
+  run<Result>(task: () => Promise<Result>): Promise<Result> {
+    this.length++;
+    const result = this.last.then(task).finally(() => this.length--);
+    this.last = result.catch(() => undefined);
+    return result;
+  }
 }
 
 /**
@@ -41,93 +57,156 @@ export interface GroupBackupOptions {
  * another node can continue at any time, and two nodes that upload the same group do no harm.
  */
 export class GroupBackup {
-  /** The stored log has no gap between these two indexes. */
-  private after: LogIndex | undefined;
+  /** The last listing, with the uploads since. */
+  private stored: StoredGroup;
+  private isListed = false;
+  /** The end of the log after the last upload. */
   private last: LogIndex | undefined;
-  /** Log indexes of the complete snapshots. */
-  private bases: readonly LogIndex[] = [];
+  private readonly log = new Queue();
+  /** Work on snapshots and old objects. It may take longer than an interval, so the log doesn't wait for it. */
+  private readonly slow = new Queue();
+  private readonly createdMs = Date.now();
+  private pruneAtMs = 0;
+  private leftovers: ReadonlySet<string> = new Set();
 
-  private constructor(private readonly options: GroupBackupOptions) {}
-
-  /** Continues a backup that this node or another one has begun. */
-  static async resume(options: GroupBackupOptions): Promise<GroupBackup> {
-    const backup = new GroupBackup(options);
-    const stored = await backup.stored();
-    if (stored === undefined) return backup;
-    backup.after = startOfLog(stored);
-    backup.last = stored.segments.at(-1)?.last;
-    backup.bases = stored.snapshots.filter(({ isComplete }) => isComplete).map(({ index }) => index);
-    return backup;
+  constructor(private readonly options: GroupBackupOptions) {
+    this.stored = { group: options.group, snapshots: [], segments: [], removals: [], leftovers: [] };
   }
 
-  /**
-   * Whether the newest moment can be restored. A group that is younger than every snapshot only needs its whole log;
-   * the meta group always needs a snapshot, because a restore begins with it.
-   */
-  get isRestorable(): boolean {
-    const { after, last, bases } = this;
-    if (after === undefined || last === undefined) return false;
-    const isWhole = after === FIRST_INDEX && this.options.group !== META_GROUP;
-    return isWhole || bases.some((base) => base >= after && base <= last);
+  /** Whether the stored objects restore the state after an entry. */
+  restores(index: LogIndex): boolean {
+    return basesOf(this.stored).some((base) => base.index <= index && this.continues(base.index, index));
   }
 
-  /**
-   * Uploads the log up to an entry. `floor` is the last entry that the node has removed,
-   * `base` is the one of its newest snapshot.
-   */
-  async uploadLog(end: LogIndex, floor: LogIndex, base: LogIndex | undefined): Promise<void> {
-    const { target, clusterId, group } = this.options;
-    if (this.last === undefined || this.last < floor) {
-      // The entries between the two can't be uploaded any more. Those after the newest snapshot are always there.
-      this.after = this.last = base ?? floor;
-    }
-    while (this.last < end) {
-      const entries = await this.read(this.last, end);
-      const [first, last] = [entries[0]?.index, entries.at(-1)?.index];
-      if (first === undefined || last === undefined) throw new Error(`the log of group ${group} is empty`);
-      await putVerified(target, segmentKey(clusterId, group, first, last), await encodeSegment(entries));
+  /** Whether the stored log has no gap between two entries. */
+  continues(after: LogIndex, through: LogIndex): boolean {
+    return endOfLog(this.stored, after) >= through;
+  }
+
+  /** Whether the moments before an entry are past the retention. */
+  hasPruned(index: LogIndex): boolean {
+    return index < (this.lowest ?? 0);
+  }
+
+  /** Uploads the entries up to `end` that the target lacks, as far as this node has them. */
+  uploadLog(end: LogIndex): Promise<void> {
+    const { target, clusterId, group, snapshots } = this.options;
+    return this.log.run(async () => {
+      // The node that held the group before may have filled a gap.
+      if (!this.isListed || (this.last !== undefined && !this.restores(this.last))) await this.list();
+      this.options.signal.throwIfAborted();
+      const manifest = await snapshots.manifest();
+      const floor = (manifest.groups.find((one) => one.group === group)?.firstIndex ?? Infinity) - 1;
+      if (floor === Infinity) throw new Error(`this node does not hold group ${group}`);
+      const start = this.lowest ?? this.newestPart(manifest)?.part.index ?? floor;
+      let last = Math.max(start, floor, this.removedBefore, FIRST_INDEX) as LogIndex;
+      while ((last = endOfLog(this.stored, last)) < end) {
+        const next = this.stored.segments.find((segment) => segment.first > last)?.first ?? Infinity;
+        const entries = await this.read(last, Math.min(end, next - 1) as LogIndex);
+        const first = (last + 1) as LogIndex;
+        last = (last + entries.length) as LogIndex;
+        const key = segmentKey(clusterId, group, first, last);
+        await putVerified(target, key, await encodeSegment(entries));
+        const segments = [...this.stored.segments, { key, first, last }];
+        this.stored = { ...this.stored, segments: segments.sort((left, right) => left.last - right.last) };
+      }
       this.last = last;
-    }
+    });
   }
 
-  /** Uploads a part of a named snapshot, if it is not stored yet, and then deletes older objects that are no longer needed. */
-  async uploadSnapshot(record: SnapshotRecord, part: SnapshotPart): Promise<void> {
-    // The log up to the snapshot comes first. Otherwise, entries could follow that had to be erased before it.
-    if (this.bases.includes(part.index) || (this.last ?? 0) < part.index) return;
-    const { target, clusterId, group, folder } = this.options;
-    const name = { snapshotId: record.snapshotId, createdMs: record.createdMs, index: part.index };
-    const count = Math.ceil(part.bytes / OBJECT_BYTES);
-    const keys = Array.from({ length: count }, (_, at) => pieceKey(clusterId, group, name, at, count));
-    const file = path.join(folder, partName(record.snapshotId, group));
-    try {
-      for (const [at, key] of keys.entries()) {
-        await putVerified(target, key, await readPiece(file, at * OBJECT_BYTES));
-      }
-    } catch (error) {
-      // The node has deleted the snapshot, perhaps because it contains a namespace that had to leave this region.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') {
-        for (const key of keys) await target.remove(key);
-      }
-      throw error;
-    }
-    this.bases = [...this.bases, part.index];
-    await this.removeOld();
+  /** Uploads the newest part of a named snapshot, and deletes the objects that are past the retention. */
+  async maintain(manifest: NodeManifest): Promise<void> {
+    if (this.slow.length > 0) return;
+    await this.slow.run(async () => {
+      const newest = this.newestPart(manifest);
+      const isNew = newest !== undefined && this.isUseful(newest.part);
+      if (isNew) await this.uploadBase(newest.record, newest.part);
+      if (isNew || performance.now() >= this.pruneAtMs) await this.prune();
+    });
   }
 
-  private async removeOld(): Promise<void> {
-    const { retentionMs, target } = this.options;
-    const stored = await this.stored();
-    const complete = stored?.snapshots.filter(({ isComplete }) => isComplete) ?? [];
-    const oldest = complete.findLast(({ createdMs }) => createdMs <= Date.now() - retentionMs);
-    if (retentionMs === 0 || stored === undefined || oldest === undefined) return;
-    for (const key of keysBefore(stored, oldest.index)) await target.remove(key);
-    this.bases = this.bases.filter((base) => base >= oldest.index);
+  /**
+   * Whether only a new snapshot helps: none leads to the newest entry, or the newest one is so old that the entries
+   * after it, which may have been erased since, would stay far beyond the retention.
+   */
+  needsSnapshot(manifest: NodeManifest): boolean {
+    const { last } = this;
+    const coming = this.newestPart(manifest)?.part;
+    if (last === undefined || this.slow.length > 0) return false;
+    if (coming !== undefined && (coming.index > last || this.isUseful(coming))) return false;
+    if (!this.restores(last)) return true;
+    const { index = last, snapshot } = basesOf(this.stored).at(-1) ?? {};
+    const { retentionMs } = this.options;
+    const ageMs = Date.now() - (snapshot?.createdMs ?? this.createdMs);
+    return retentionMs > 0 && index < last && ageMs > Math.min(retentionMs / 2, MAX_BASE_AGE_MS);
   }
 
-  private async stored() {
+  /** Resolves once no object contains the namespace as it was before an entry. */
+  removeNamespace(ns: string, before: LogIndex): Promise<void> {
+    const { target, removal } = this.options;
+    return this.slow.run(async () => {
+      // Afterwards these entries are never uploaded, and the other namespaces would lack their moments.
+      await this.uploadLog(before);
+      const stored = await this.log.run(() => this.list());
+      if (!hasRemoval(stored, ns, before))
+        await new NamespaceRemoval({ ...this.options, ...removal, stored, ns, before }).run();
+      for (const key of (await this.log.run(() => this.list())).leftovers) await target.remove(key);
+    });
+  }
+
+  /** The entry after which the oldest object begins. */
+  private get lowest(): LogIndex | undefined {
+    const { snapshots, segments } = this.stored;
+    const lowest = Math.min(snapshots[0]?.index ?? Infinity, (segments[0]?.first ?? Infinity) - 1);
+    return lowest === Infinity ? undefined : (lowest as LogIndex);
+  }
+
+  /** Entries up to this one, and states before it, may contain a namespace that must stay out of the target. */
+  private get removedBefore(): number {
+    return Math.max(0, ...this.stored.removals.map(({ before }) => before));
+  }
+
+  /** The log doesn't continue a part that was rewritten without some data. */
+  private newestPart({ snapshots, clusterId }: NodeManifest): LocalPart | undefined {
+    return snapshots
+      .filter((record) => record.clusterId === clusterId)
+      .flatMap((record) => record.parts.map((part) => ({ record, part })))
+      .findLast(({ part }) => part.group === this.options.group && part.revision === undefined);
+  }
+
+  /** The log up to a snapshot comes first. Otherwise, entries could follow that had to be erased before it. */
+  private isUseful({ index }: SnapshotPart): boolean {
+    const { last = 0 as LogIndex } = this;
+    const isOutdated = this.stored.snapshots.some((one) => one.isComplete && one.index >= index);
+    return !isOutdated && index >= this.removedBefore && index <= last && this.continues(index, last);
+  }
+
+  private async uploadBase(
+    { snapshotId, createdMs }: SnapshotRecord,
+    { index, bytes }: SnapshotPart,
+  ): Promise<void> {
+    const { group, folder } = this.options;
+    const file = { path: path.join(folder, partName(snapshotId, group)), bytes };
+    await uploadPart(this.options, { snapshotId, createdMs, index }, file);
+  }
+
+  /** The listings also reveal objects that were deleted by others. */
+  private async prune(): Promise<void> {
+    const { target, clusterId, retentionMs } = this.options;
+    const stored = await this.log.run(() => this.list());
+    // A leftover that is new may be another node's upload in progress.
+    for (const key of stored.leftovers) if (this.leftovers.has(key)) await target.remove(key);
+    this.leftovers = new Set(stored.leftovers);
+    if (retentionMs > 0 && (await prune(target, clusterId, stored, Date.now() - retentionMs)))
+      await this.log.run(() => this.list());
+    this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
+  }
+
+  private async list(): Promise<StoredGroup> {
     const { target, clusterId, group } = this.options;
-    const [cluster] = catalogOf(await target.list(`${clusterId}/group-${group}/`));
-    return cluster?.groups.get(group);
+    this.stored = await listGroup(target, clusterId, group);
+    this.isListed = true;
+    return this.stored;
   }
 
   private async read(after: LogIndex, end: LogIndex): Promise<readonly LogEntry[]> {
@@ -146,16 +225,10 @@ export class GroupBackup {
   }
 }
 
-/** Opens the file for each piece, so that a deleted snapshot is noticed. */
-async function readPiece(path: string, position: number): Promise<Uint8Array> {
-  const file = await open(path, 'r');
-  try {
-    const { size } = await file.stat();
-    const piece = new Uint8Array(Math.min(OBJECT_BYTES, size - position));
-    const { bytesRead } = await file.read(piece, 0, piece.length, position);
-    if (bytesRead !== piece.length) throw new Error(`${path} is shorter than expected`);
-    return piece;
-  } finally {
-    await file.close();
-  }
+interface LocalPart {
+  readonly record: SnapshotRecord;
+  readonly part: SnapshotPart;
 }
+
+export const pruneIntervalMs = (retentionMs: number): number =>
+  Math.min(retentionMs / 10 || HOUR_MS, HOUR_MS);

@@ -1,1 +1,2 @@
 export { ENGINE, ReplicationModule } from './replication.module';
+export { BackupLink } from './backup-link';

@@ -2,6 +2,7 @@ import { Global, Inject, Module, type OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
 import { ServerMetrics } from '../metrics';
 import { Storage, StorageModule, whenDiskHasSpace } from '../storage';
+import { BackupLink } from './backup-link';
 import { startNode } from './start-node';
 
 /** Injection token of the running `Engine`. */
@@ -12,11 +13,14 @@ export const ENGINE = Symbol('Engine');
 @Module({
   imports: [StorageModule],
   providers: [
+    BackupLink,
     {
       provide: ENGINE,
-      inject: [Storage, ServerMetrics],
-      useFactory: async (storage: Storage, { tracing }: ServerMetrics) => {
-        const context = { ...storage.context, storage, tracing };
+      inject: [Storage, ServerMetrics, BackupLink],
+      useFactory: async (storage: Storage, { tracing }: ServerMetrics, link: BackupLink) => {
+        const { backupTargets, region } = storage.context.config;
+        const backups = backupTargets.has(region) ? link : undefined;
+        const context = { ...storage.context, storage, tracing, backups };
         try {
           return await whenDiskHasSpace(context, () => startNode(context));
         } catch (error) {
@@ -27,7 +31,7 @@ export const ENGINE = Symbol('Engine');
       },
     },
   ],
-  exports: [ENGINE],
+  exports: [ENGINE, BackupLink],
 })
 export class ReplicationModule implements OnModuleDestroy {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}

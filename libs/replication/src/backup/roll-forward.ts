@@ -1,6 +1,6 @@
 import { commandTime } from '#codec';
 import { EntryKind, type CommitSeq, type LogEntry, type LogIndex, type Term } from '#contracts';
-import { ApplyBatch, readApplied, type Digest } from '#state-machine';
+import { ApplyBatch, decodeRecordedRows, isRecordedRows, readApplied, type Digest } from '#state-machine';
 import type { StateStore } from '../ports';
 
 /** The point up to which a restored state is rolled forward through the log. */
@@ -43,6 +43,7 @@ export async function rollForward(options: {
     const batch = new ApplyBatch(store, digest);
     let timeMs = before.lastTsMs;
     let count = 0;
+    let recorded: Uint8Array | undefined;
     for (; count < BATCH_ENTRIES; count++) {
       if (target.kind === 'seq' && batch.commitSeq >= target.seq) break;
       const next = iterator.next();
@@ -51,12 +52,18 @@ export async function rollForward(options: {
       const isCommand = kind === EntryKind.normal && data.length > 0;
       if (isCommand) timeMs = Math.max(timeMs, commandTime(data));
       if (target.kind === 'time' && timeMs > target.timeMs) break;
+      if (isCommand && isRecordedRows(data)) {
+        recorded = data;
+        break;
+      }
       if (isCommand) batch.apply(index, term, data);
       else batch.skip(index, term);
     }
-    more = count === BATCH_ENTRIES;
+    more = count === BATCH_ENTRIES || recorded !== undefined;
     if (count > 0) store.write(batch.finish());
-    applied += count;
+    // The rows include the counters, and so the applied index.
+    if (recorded !== undefined) store.write(decodeRecordedRows(recorded));
+    applied += count + Number(recorded !== undefined);
     await onProgress?.(applied);
   }
   iterator.return?.();

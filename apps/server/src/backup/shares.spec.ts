@@ -1,5 +1,5 @@
 import type { ClusterView } from '#replication';
-import { shareOf } from './backups';
+import { shareOf } from './shares';
 
 const US = 'us-west-2';
 const EU = 'eu-west-1';

@@ -1,0 +1,108 @@
+import { setTimeout } from 'node:timers/promises';
+import { listGroup } from '#backup';
+import type { GroupId, LogIndex } from '#contracts';
+import type { BackupPort } from '#replication';
+import { hasRemoval } from './namespace-removal';
+import { isLeaving, shareOf } from './shares';
+import type { BackupContext, Uploader } from './uploader';
+
+/** A target that fails for longer must not hold up an erasure or a move. */
+const PATIENCE_MS = 30_000;
+const RETRY_MS = 1_000;
+
+/** Work that the node requests repeatedly until it has a result. */
+interface Job<Result> {
+  readonly index: LogIndex;
+  result: Result | undefined;
+}
+
+/** Carries out the requests that the node makes before it deletes data. */
+export class NodeRequests implements BackupPort {
+  private readonly saves = new Map<string, Job<'saved' | 'lost'>>();
+  private readonly removals = new Map<string, Job<boolean>>();
+  private readonly running = new Set<Promise<unknown>>();
+
+  constructor(private readonly options: BackupContext & { readonly uploader: Uploader }) {}
+
+  saveLog(group: GroupId, through: LogIndex): ReturnType<BackupPort['saveLog']> {
+    return this.resultOf(this.saves, `${group}`, through, () => this.save(group, through)) ?? 'waiting';
+  }
+
+  removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean {
+    return (
+      this.resultOf(this.removals, `${group} ${ns}`, before, () => this.remove(group, ns, before)) ?? false
+    );
+  }
+
+  /** Resolves once the work has noticed that the node stops. */
+  async settled(): Promise<void> {
+    // A folder on a network drive may never respond.
+    await Promise.race([Promise.all(this.running), setTimeout(RETRY_MS, undefined, { ref: false })]);
+  }
+
+  private resultOf<Result>(
+    jobs: Map<string, Job<Result>>,
+    name: string,
+    index: LogIndex,
+    work: () => Promise<Result | undefined>,
+  ): Result | undefined {
+    const known = jobs.get(name);
+    if (known !== undefined && (known.index >= index || known.result === undefined)) return known.result;
+    const job: Job<Result> = { index, result: undefined };
+    jobs.set(name, job);
+    const running: Promise<unknown> = work()
+      .then((result) => (job.result = result))
+      .finally(() => this.running.delete(running));
+    this.running.add(running);
+    return undefined;
+  }
+
+  /** Other replicas have nothing to do: the node that uploads the group deletes its entries only after the same call. */
+  private async save(group: GroupId, through: LogIndex): Promise<'saved' | 'lost' | undefined> {
+    const { engine, config, logger, uploader, signal, failed } = this.options;
+    const untilMs = performance.now() + PATIENCE_MS;
+    do {
+      try {
+        const view = await engine.cluster.view();
+        if (shareOf(view, config).own.includes(group) || isLeaving(view, group, config.region))
+          await uploader.backupOf(view.clusterId, group).uploadLog(through);
+        return 'saved';
+      } catch (error) {
+        failed(error);
+      }
+      await this.pause(RETRY_MS);
+      if (signal.aborted) return undefined;
+    } while (performance.now() < untilMs);
+    logger.error(
+      { alarm: 'backup_gap', group },
+      'log entries must be deleted before they could be uploaded; the backup lacks the moments from its last upload to the next snapshot',
+    );
+    return 'lost';
+  }
+
+  /** The node that uploads the group does the work; the others wait until the target shows its result. */
+  private async remove(group: GroupId, ns: string, before: LogIndex): Promise<true | undefined> {
+    const { target, engine, config, logger, uploader, signal, failed } = this.options;
+    const intervalMs = config.backupIntervalSeconds * 1_000;
+    for (let pauseMs = RETRY_MS / 4; !signal.aborted; pauseMs = Math.min(2 * pauseMs, intervalMs)) {
+      try {
+        const view = await engine.cluster.view();
+        if (shareOf(view, config).own.includes(group)) {
+          await uploader.backupOf(view.clusterId, group).removeNamespace(ns, before);
+          logger.info({ group, ns }, 'removed a pinned namespace from the backup of this region');
+          return true;
+        }
+        const stored = await listGroup(target, view.clusterId, group);
+        if (hasRemoval(stored, ns, before) && stored.leftovers.length === 0) return true;
+      } catch (error) {
+        failed(error);
+      }
+      await this.pause(pauseMs);
+    }
+    return undefined;
+  }
+
+  private pause(ms: number): Promise<void> {
+    return setTimeout(ms, undefined, { signal: this.options.signal }).catch(() => undefined);
+  }
+}

@@ -1,0 +1,102 @@
+import {
+  BackupCorruption,
+  checkpointKey,
+  encodeCheckpoint,
+  heldAt,
+  newestHeld,
+  putVerified,
+  readCheckpoint,
+  catalogOf,
+  type BackupTarget,
+  type Checkpoint,
+  type Mark,
+} from '#backup';
+import { META_GROUP, type GroupId } from '#contracts';
+import type { GroupBackup } from './group-backup';
+
+export interface ProgressOptions {
+  readonly target: BackupTarget;
+  readonly clusterId: string;
+  readonly node: Checkpoint['node'];
+  /** Name of this node's shard. */
+  readonly name: string;
+  /** Receives moments that can't be restored: from a mark to the snapshot after it. */
+  readonly onGap: (last: Mark) => void;
+}
+
+/** This node's checkpoint in a target. A mark is only replaced by one that covers the same moments. */
+export class Progress {
+  private marks: readonly Mark[] = [];
+  /** The checkpoints of all nodes, as of the time when this one last took over a group. */
+  private all: readonly Checkpoint[] = [];
+  private held: Checkpoint['held'];
+  private known: readonly GroupId[] = [];
+
+  constructor(private readonly options: ProgressOptions) {}
+
+  /** Returns the newest mark of a group that any node has stored. */
+  newest(group: GroupId): Mark | undefined {
+    return [...this.all.flatMap(({ groups }) => groups), ...this.marks]
+      .filter((mark) => mark.group === group)
+      .sort((left, right) => left.timeMs - right.timeMs)
+      .at(-1);
+  }
+
+  /** Reads the checkpoints if this node has taken over a group: from another one, or from its own earlier process. */
+  async resume(own: readonly GroupId[]): Promise<void> {
+    const { target, clusterId, name } = this.options;
+    if (own.some((group) => !this.known.includes(group))) {
+      const [cluster] = catalogOf(await target.list(`${clusterId}/checkpoints/`));
+      const all: Checkpoint[] = [];
+      for (const key of cluster?.checkpoints ?? []) {
+        const checkpoint = await readCheckpoint(target, key).catch((error: unknown) => {
+          // A corrupt checkpoint must not stop the backup. Its node replaces it with the next upload.
+          if (error instanceof BackupCorruption) return undefined;
+          throw error;
+        });
+        if (checkpoint === undefined) continue;
+        all.push(checkpoint);
+        if (key === checkpointKey(clusterId, name)) this.marks = checkpoint.groups;
+      }
+      this.all = all;
+      this.held = newestHeld(all);
+    }
+    this.known = own;
+  }
+
+  /** Stores new marks. `held` lists the groups that the region held at `timeMs`. */
+  async store(
+    reached: readonly { readonly mark: Mark; readonly backup: GroupBackup }[],
+    { held: groups, timeMs }: { readonly held: readonly GroupId[]; readonly timeMs: number },
+  ): Promise<void> {
+    const { target, clusterId, node, name, onGap } = this.options;
+    if (reached.length === 0) return;
+    const gaps: Mark[] = [];
+    let marks = this.marks;
+    for (const { mark, backup } of reached) {
+      const isBeforeGap = ({ index }: Mark): boolean =>
+        !backup.hasPruned(index) && !backup.continues(index, mark.index);
+      const last = this.newest(mark.group);
+      if (last !== undefined && isBeforeGap(last)) gaps.push(last);
+      marks = [...marks.filter((one) => one.group !== mark.group || isBeforeGap(one)), mark];
+    }
+    const held = this.known.includes(META_GROUP) ? heldAt(this.held, groups, timeMs) : this.held;
+    await putVerified(
+      target,
+      checkpointKey(clusterId, name),
+      encodeCheckpoint({ node, groups: marks, held }),
+    );
+    this.marks = marks;
+    this.held = held;
+    for (const last of gaps) onGap(last);
+  }
+
+  /** Returns the groups that the region has not held since a time. */
+  endedBefore(timeMs: number): readonly GroupId[] {
+    const marks = [...this.all.flatMap(({ groups }) => groups), ...this.marks];
+    const stays = this.held?.stays ?? [];
+    const ends = [...marks, ...stays.map(({ group, untilMs = Infinity }) => ({ group, timeMs: untilMs }))];
+    const recent = new Set(ends.filter((end) => end.timeMs >= timeMs).map(({ group }) => group));
+    return [...new Set(ends.map(({ group }) => group))].filter((group) => !recent.has(group));
+  }
+}
