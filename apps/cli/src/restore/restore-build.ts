@@ -178,21 +178,25 @@ async function rollAll(
     rolled.push({ ...state, group });
     if (current.kind === 'seq') current = afterSeq(current.seq, state);
   };
+  const rebuild = async (group: GroupId): Promise<void> => {
+    const log = reader.groups.get(group);
+    if (opened.has(group) || log === undefined || log.lastIndex === 0) return;
+    const store = await stores.open(group);
+    opened.set(group, store);
+    beginState(store, [], sha256);
+    if (log.floorIndex > readApplied(store).appliedIndex) throw truncatedGroup(group, record.snapshotId);
+    await roll(group, store);
+  };
   try {
     const ordered = [...opened].sort(
       ([one], [other]) => Number(other === seqGroup) - Number(one === seqGroup),
     );
+    if (seqGroup !== undefined) await rebuild(seqGroup);
     for (const [group, store] of ordered) await roll(group, store);
     const meta = opened.get(META_GROUP);
-    for (const group of meta === undefined ? [] : groupsOf(meta)) {
-      const log = reader.groups.get(group);
-      if (opened.has(group) || log === undefined || log.lastIndex === 0) continue;
-      const store = await stores.open(group);
-      opened.set(group, store);
-      beginState(store, [], sha256);
-      if (log.floorIndex > readApplied(store).appliedIndex) throw truncatedGroup(group, record.snapshotId);
-      await roll(group, store);
-    }
+    const documented = meta === undefined ? [] : groupsOf(meta);
+    // In its first moments, a cluster has groups but no documents of them.
+    for (const group of documented.length > 0 ? documented : reader.groups.keys()) await rebuild(group);
   } finally {
     reader.close();
   }
@@ -206,7 +210,8 @@ function truncatedGroup(group: GroupId, snapshotId: string): CommandFailure {
 }
 
 function afterSeq(seq: CommitSeq, state: RolledState): RollTarget {
-  if (state.commitSeq !== seq) {
+  // A fork or a move skips positions; the state at a skipped one is that right after the jump.
+  if (state.commitSeq < seq) {
     throw new CommandFailure(
       `position ${seq} is after the end of the log (${state.commitSeq}). Use an earlier one, or --to latest.`,
     );

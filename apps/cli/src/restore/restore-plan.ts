@@ -1,11 +1,12 @@
 import { statfs } from 'node:fs/promises';
-import { commandNamespace, commandTime } from '#codec';
-import { EntryKind, META_GROUP, type CommitSeq, type GroupId } from '#contracts';
+import { commandTime } from '#codec';
+import { EntryKind, type GroupId } from '#contracts';
 import type { LogGroupState, NodeIdentity, RollTarget, SnapshotPart, SnapshotRecord } from '#replication';
 import type { LogReader } from '#wal';
 import { checkParts } from '../data/check-parts';
 import { exists, foldersIn, snapshotIn } from '../data/data-folder';
 import { CommandFailure } from '../terminal';
+import { groupOfPosition } from './position-group';
 import { UNKNOWN_CLUSTER } from './state-snapshot';
 import { openNodeLog } from '../data/stored-groups';
 
@@ -59,10 +60,6 @@ export async function planRestore(
   const { reader, damage } = await readLog(request);
   try {
     const log = reader?.groups ?? new Map<GroupId, LogGroupState>();
-    const seqGroup =
-      request.target.kind === 'seq' && reader !== undefined
-        ? groupOfPosition(record, reader, request.ns)
-        : undefined;
     const clusterId = identity?.clusterId ?? UNKNOWN_CLUSTER;
     const isOfThisLog =
       clusterId === record.clusterId &&
@@ -76,41 +73,15 @@ export async function planRestore(
           `${dataDir} has no log to roll the snapshot forward${isOwnState ? `. ${MISSING_LOG_ADVICE}` : '. Restore exactly the snapshot instead.'}`,
         );
       }
-      expectReach({ record, clusterId, reader, target, seqGroup });
+      expectReach({ record, clusterId, reader, target });
     }
+    const seqGroup =
+      target.kind === 'seq' && reader ? groupOfPosition(record, reader, target.seq, request.ns) : undefined;
     await expectSpace(dataDir, rawBytes);
     return { ...request, target, record, identity, isOfThisLog, log, damagedLog: damage, seqGroup, rows };
   } finally {
     reader?.close();
   }
-}
-
-/** Each group counts its own positions. Returns the one that clients wrote to after the snapshot, in `ns` if it is given. */
-function groupOfPosition(
-  record: SnapshotRecord,
-  reader: LogReader,
-  ns: string | undefined,
-): GroupId | undefined {
-  const parts = record.parts.filter(({ group }) => group !== META_GROUP);
-  const written = parts.filter((part) => {
-    if (!continuesFrom(part, reader)) return false;
-    for (const { kind, data } of reader.entries(part.group, (part.index + 1) as typeof part.index)) {
-      const command = kind === EntryKind.normal && data.length > 0 ? commandNamespace(data) : undefined;
-      if (command?.isWrite === true && command.ns === (ns ?? command.ns)) return true;
-    }
-    return false;
-  });
-  if (ns === undefined && written.length > 1) {
-    throw new CommandFailure(
-      'several groups count their own positions. Name the namespace of the position with --ns, or use --to-time.',
-    );
-  }
-  if (ns !== undefined && written.length !== 1) {
-    throw new CommandFailure(
-      `the log has no writes of ${ns} after the snapshot, or has them in several groups. Use --to-time.`,
-    );
-  }
-  return (written[0] ?? parts[0])?.group;
 }
 
 /** Returns `undefined` if the folder contains no node. */
@@ -148,7 +119,8 @@ async function readLog({ dataDir, target, ignoreDamagedLog, isOwnState }: Restor
   }
 }
 
-function continuesFrom({ group, index, term }: SnapshotPart, reader: LogReader): boolean {
+function continuesFrom({ group, index, term, revision }: SnapshotPart, reader: LogReader): boolean {
+  if (revision !== undefined) return false;
   const log = reader.groups.get(group);
   if (log === undefined || log.floorIndex > index || log.lastIndex < index) return false;
   if (log.floorIndex === index) return log.floorTerm === term;
@@ -162,12 +134,16 @@ function expectReach(reach: {
   readonly clusterId: string;
   readonly reader: LogReader;
   readonly target: RollTarget;
-  readonly seqGroup: GroupId | undefined;
 }): void {
-  const { record, clusterId, reader, target, seqGroup } = reach;
+  const { record, clusterId, reader, target } = reach;
   if (clusterId !== record.clusterId) {
     throw new CommandFailure(
       `the snapshot ${record.snapshotId} and the log belong to different clusters. Restore exactly the snapshot, without --to, --to-time or --to-seq.`,
+    );
+  }
+  if (record.parts.some(({ revision }) => revision !== undefined)) {
+    throw new CommandFailure(
+      `the snapshot ${record.snapshotId} was rewritten without erased or pinned data, so the log does not continue it. Restore exactly the snapshot, a later one, or a backup.`,
     );
   }
   let endMs = 0;
@@ -183,8 +159,6 @@ function expectReach(reach: {
     if (target.kind === 'time') endMs = Math.max(endMs, endOfLog(reader, part));
   }
   if (target.kind === 'time') expectTime(target.timeMs, record.createdMs, endMs);
-  const part = record.parts.find(({ group }) => group === seqGroup);
-  if (target.kind === 'seq') expectSeq(target.seq, part, part && reader.groups.get(part.group));
 }
 
 function endOfLog(reader: LogReader, part: SnapshotPart): number {
@@ -208,22 +182,6 @@ function expectTime(timeMs: number, snapshotMs: number, endMs: number): void {
       `${text(timeMs)} is after the end of the log${end}. To restore the complete log, use --to latest.`,
     );
   }
-}
-
-function expectSeq(seq: CommitSeq, part: SnapshotPart | undefined, log: LogGroupState | undefined): void {
-  if (part === undefined || log === undefined)
-    throw new CommandFailure('the snapshot contains no commit positions; use --to-time instead of --to-seq');
-  if (seq < part.commitSeq) {
-    throw new CommandFailure(
-      `position ${seq} is before the snapshot (${part.commitSeq}). Use an earlier snapshot.`,
-    );
-  }
-  // Each entry assigns at most one position.
-  const most = part.commitSeq + log.lastIndex - part.index;
-  if (seq > most)
-    throw new CommandFailure(
-      `position ${seq} is after the end of the log, which is at most ${most}. Use an earlier one, or --to latest.`,
-    );
 }
 
 async function expectSpace(dataDir: string, rawBytes: number): Promise<void> {
