@@ -15,6 +15,7 @@ import { namespacesCommand } from './namespaces/namespaces-command';
 import { adminCommand } from './admin/admin-command';
 import { printableTerminal } from './printable';
 import { unsupportedPlatform } from './unsupported-platform';
+import { backupCommand } from './restore/backup-command';
 import { restoreCommand } from './restore/restore-command';
 import { serveCommand } from './serve-command';
 import { snapshotCommand } from './snapshot/snapshot-command';
@@ -61,6 +62,7 @@ const COMMANDS = [
   clusterCommand,
   namespacesCommand,
   snapshotCommand,
+  backupCommand,
   restoreCommand,
   adminCommand,
   walCommand,
