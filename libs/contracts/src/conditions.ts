@@ -14,4 +14,3 @@ export interface WhereCondition {
 
 /** Bounds of object ids, which are ordered by the bytes of their UTF-8. */
 export type IdRange = Readonly<Partial<Record<'gt' | 'gte' | 'lt' | 'lte', string>>>;
-export * from './input';

@@ -43,8 +43,13 @@ describe('exact JSON', () => {
     );
   });
 
-  it('keeps the last of two members with one name', () => {
-    expect(stringifyExactJson(parseExactJson('{"a":1.0,"a":1,"b":2,"b":2.0}'))).toBe('{"a":1,"b":2.0}');
+  it.each([
+    ['{"a":1.0,"a":1,"b":2,"b":2.0}', '{"a":1,"b":2.0}'],
+    ['{"a":[1.0,2.0],"\\u0061":[1],"b":{"c":1.0},"b":null}', '{"a":[1],"b":null}'],
+    ['{"a":{"length":1.0},"a":[],"b":{"__proto__":{"x":1.0}},"b":{}}', '{"a":[],"b":{}}'],
+    [' { "a" : [ "b" , 1.0 ] , "a" : [ 1.0 , "b" ] } ', '{"a":[1.0,"b"]}'],
+  ])('keeps the last of two members with one name in %s', (text, expected) => {
+    expect(stringifyExactJson(parseExactJson(text))).toBe(expected);
   });
 
   it('orders neighbouring integers of any size exactly', () => {

@@ -1,7 +1,6 @@
-import { JsonNumber } from './json-number';
-import { type JsonScan, scanJson } from './json-scan';
-
-type Members = Record<string, unknown>;
+import { JsonNumber, stringifyUnlessRounded } from './json-number';
+import { scanJson } from './json-scan';
+import { withWrittenNumbers } from './written-numbers';
 
 /** Like `JSON.parse`, but a number that JavaScript would print differently becomes a {@link JsonNumber}. */
 export function parseExactJson(text: string): unknown {
@@ -9,59 +8,42 @@ export function parseExactJson(text: string): unknown {
   return withWrittenNumbers(value, text, scanJson(text));
 }
 
-/**
- * Replaces the scanned numbers in `value`, the result of `JSON.parse`, in place. With `within`, only numbers inside
- * members with these names are replaced.
- *
- * Node 20 doesn't expose the text of numbers. So the text is parsed again with these numbers in quotes: a string at the
- * position of a number is that number's text.
- */
-export function withWrittenNumbers(
-  value: unknown,
-  text: string,
-  { numbers }: JsonScan,
-  within?: ReadonlySet<string>,
-): unknown {
-  if (numbers.length === 0) return value;
-  const pieces: string[] = [];
-  let from = 0;
-  for (const [start, end] of numbers) {
-    pieces.push(text.slice(from, start), text.slice(start, end));
-    from = end;
-  }
-  pieces.push(text.slice(from));
-  return restored(value, JSON.parse(pieces.join('"')), within);
-}
-
-function restored(value: unknown, quoted: unknown, within: ReadonlySet<string> | undefined): unknown {
-  if (typeof value === 'number')
-    return typeof quoted === 'string' && !within ? new JsonNumber(quoted) : value;
-  if (Array.isArray(value)) {
-    for (let at = 0; at < value.length; at++)
-      value[at] = restored(value[at], (quoted as unknown[])[at], within);
-  } else if (typeof value === 'object' && value !== null) {
-    const members = value as Members;
-    // An own `__proto__` is assigned like any other member.
-    for (const key of Object.keys(members))
-      members[key] = restored(members[key], (quoted as Members)[key], within?.has(key) ? undefined : within);
-  }
-  return value;
-}
-
 /** Like `JSON.stringify` for parsed JSON, but writes the text of each {@link JsonNumber}. */
 export function stringifyExactJson(value: unknown): string {
-  if (value instanceof JsonNumber) return value.text;
-  const roundings = JsonNumber.roundings;
-  const text = JSON.stringify(value);
-  return roundings === JsonNumber.roundings ? text : written(value);
+  return stringifyUnlessRounded(value) ?? (written(value) as string);
 }
 
-function written(value: unknown): string {
+/** Returns `undefined` for a value without a {@link JsonNumber}, which `JSON.stringify` writes faster. */
+function written(value: unknown): string | undefined {
+  if (typeof value !== 'object' || value === null) return undefined;
   if (value instanceof JsonNumber) return value.text;
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null';
-  if (Array.isArray(value)) return `[${value.map(written).join(',')}]`;
-  const members = Object.entries(value).filter(([, member]) => member !== undefined);
-  return `{${members.map(([key, member]) => `${JSON.stringify(key)}:${written(member)}`).join(',')}}`;
+  return Array.isArray(value) ? writtenArray(value) : writtenObject(value as Record<string, unknown>);
+}
+
+function writtenArray(items: readonly unknown[]): string | undefined {
+  let parts: string[] | undefined;
+  let from = 0;
+  for (let at = 0; at <= items.length; at++) {
+    const text = written(items[at]);
+    if (text === undefined && (at < items.length || !parts)) continue;
+    parts ??= [];
+    if (at > from) parts.push(JSON.stringify(items.slice(from, at)).slice(1, -1));
+    if (text !== undefined) parts.push(text);
+    from = at + 1;
+  }
+  return parts && `[${parts.join(',')}]`;
+}
+
+function writtenObject(members: Readonly<Record<string, unknown>>): string | undefined {
+  const keys = Object.keys(members);
+  const texts = keys.map((key) => written(members[key]));
+  if (texts.every((text) => text === undefined)) return undefined;
+  const parts: string[] = [];
+  keys.forEach((key, at) => {
+    const text = texts[at] ?? (JSON.stringify(members[key]) as string | undefined);
+    if (text !== undefined) parts.push(`${JSON.stringify(key)}:${text}`);
+  });
+  return `{${parts.join(',')}}`;
 }
 
 /** Returns a copy of parsed JSON in which each {@link JsonNumber} is its nearest double. */

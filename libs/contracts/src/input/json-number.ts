@@ -1,11 +1,11 @@
 /** The TypeScript SDK, which can't import this class, writes any object with this member as a number. */
 const TEXT: unique symbol = Symbol.for('agentstate.json-number');
 
+const ROUNDED = new Error('a number would be rounded');
+let mayRound = true;
+
 /** A number whose JSON text differs from that of the nearest double, such as `1.0` or `1234567890123456789`. */
 export class JsonNumber {
-  /** The number of calls of {@link toJSON}. It shows whether a result of `JSON.stringify` has rounded numbers. */
-  static roundings = 0;
-
   // Private, so that code that walks over the members of objects finds none.
   readonly #text: string;
   readonly #double: number;
@@ -44,8 +44,21 @@ export class JsonNumber {
   }
 
   toJSON(): number {
-    JsonNumber.roundings++;
+    if (!mayRound) throw ROUNDED;
     return this.double;
+  }
+}
+
+/** Calls `JSON.stringify`, and gives up at the first {@link JsonNumber}. Ordinary values thus need no search for one. */
+export function stringifyUnlessRounded(value: unknown): string | undefined {
+  mayRound = false;
+  try {
+    return JSON.stringify(value);
+  } catch (error) {
+    if (error !== ROUNDED) throw error;
+    return undefined;
+  } finally {
+    mayRound = true;
   }
 }
 

@@ -7,18 +7,23 @@ const NINE = 0x39;
 
 /** A double has 15 significant decimal digits. */
 const CHARACTERS_ALWAYS_EXACT = 15;
+/** Without an exponent, a number needs more digits than this to exceed the range of doubles. */
+const DIGITS_IN_RANGE = 308;
 
 /** The facts about valid JSON text that `JSON.parse` does not report. */
 export interface JsonScan {
   /** The deepest nesting of arrays and objects. */
   readonly depth: number;
-  /** The start and end of each number that JavaScript would print differently. */
-  readonly numbers: readonly (readonly [start: number, end: number])[];
+  /** The offsets of the numbers that JavaScript would print differently. */
+  readonly written: readonly number[];
+  /** The offset of the first number beyond the range of doubles. */
+  readonly infinite: number | undefined;
 }
 
 /** Scans valid JSON in one pass. */
 export function scanJson(text: string): JsonScan {
-  const numbers: [number, number][] = [];
+  const written: number[] = [];
+  let infinite: number | undefined;
   let level = 0;
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
@@ -29,17 +34,29 @@ export function scanJson(text: string): JsonScan {
       if (++level > depth) depth = level;
     } else if (code === 0x7d || code === 0x5d) {
       level--;
-    } else if (code === MINUS || (code >= ZERO && code <= NINE)) {
-      const end = endOfNumber(text, at);
-      if (end < 0) numbers.push([at, -end]);
-      at = Math.abs(end) - 1;
+    } else if (startsNumber(code)) {
+      const plainEnd = endOfDigits(text, at);
+      const end = endOfNumber(text, plainEnd);
+      const hasExponent = end > plainEnd;
+      if (
+        hasExponent || end - at > CHARACTERS_ALWAYS_EXACT
+          ? isLongChanged(text.slice(at, end))
+          : isShortChanged(text, at, end)
+      ) {
+        written.push(at);
+        if ((hasExponent || end - at > DIGITS_IN_RANGE) && !Number.isFinite(Number(text.slice(at, end))))
+          infinite ??= at;
+      }
+      at = end - 1;
     }
   }
-  return { depth, numbers };
+  return { depth, written, infinite };
 }
 
+export const startsNumber = (code: number): boolean => (code >= ZERO && code <= NINE) || code === MINUS;
+
 /** Index of the quote that closes the string starting at `start`. */
-function endOfString(text: string, start: number): number {
+export function endOfString(text: string, start: number): number {
   let end = text.indexOf('"', start + 1);
   while (isEscaped(text, end)) end = text.indexOf('"', end + 1);
   return end;
@@ -51,24 +68,32 @@ function isEscaped(text: string, index: number): boolean {
   return backslashes % 2 === 1;
 }
 
-/** Returns the index after the number at `start`, negated if JavaScript would print the number differently. */
-function endOfNumber(text: string, start: number): number {
+/** Returns the index after the sign, the digits and the point of the number at `start`. */
+function endOfDigits(text: string, start: number): number {
   let end = start + 1;
-  let hasPoint = false;
-  let hasExponent = false;
   for (; end < text.length; end++) {
     const code = text.charCodeAt(end);
-    if (code >= ZERO && code <= NINE) continue;
-    if (code === POINT) hasPoint = true;
-    else if (code === 0x65 || code === 0x45) hasExponent = true;
-    else if (code !== MINUS && code !== 0x2b) break;
+    if ((code < ZERO || code > NINE) && code !== POINT) break;
   }
-  if (!hasExponent && end - start <= CHARACTERS_ALWAYS_EXACT) {
-    const first = text.charCodeAt(start) === MINUS ? start + 1 : start;
-    if (!hasPoint) return first > start && text.charCodeAt(first) === ZERO ? -end : end;
-    // JavaScript drops zeros at the end, and prints numbers below 0.000001 with an exponent.
-    return text.charCodeAt(end - 1) === ZERO || text.startsWith('0.000000', first) ? -end : end;
+  return end;
+}
+
+/** Returns the index after the number that contains `at`, or that ends there. */
+export function endOfNumber(text: string, at: number): number {
+  let end = at;
+  for (; end < text.length; end++) {
+    const code = text.charCodeAt(end);
+    if (!startsNumber(code) && code !== POINT && code !== 0x65 && code !== 0x45 && code !== 0x2b) break;
   }
-  const written = text.slice(start, end);
-  return String(Number(written)) === written ? end : -end;
+  return end;
+}
+
+const isLongChanged = (number: string): boolean => String(Number(number)) !== number;
+
+/** JavaScript prints -0 as 0, drops zeros at the end of a fraction, and prints numbers below 0.000001 with an exponent. */
+function isShortChanged(text: string, start: number, end: number): boolean {
+  const first = text.charCodeAt(start) === MINUS ? start + 1 : start;
+  if (text.charCodeAt(end - 1) !== ZERO) return end - first > 8 && text.startsWith('0.000000', first);
+  for (let at = first; at < end; at++) if (text.charCodeAt(at) === POINT) return true;
+  return first > start && text.charCodeAt(first) === ZERO;
 }

@@ -28,7 +28,7 @@ export function findSyntaxError(text: string): SyntaxProblem {
     at = pattern.lastIndex;
     return true;
   };
-  const next = (): string | undefined => (take(SPACE), text[at]);
+  const next = (): string | undefined => (text.charCodeAt(at) <= 0x20 && take(SPACE), text[at]);
   const problem = (cause: string): SyntaxProblem => {
     if (at >= text.length) return { offset: text.length, cause: 'the JSON is incomplete.' };
     const rest = text.slice(at, at + 12);

@@ -1,8 +1,8 @@
 import { LIMITS } from '../limits';
-import { withWrittenNumbers } from './exact-json';
 import { scanJson } from './json-scan';
 import { findSyntaxError } from './json-syntax';
 import { decodeText, InputError, positionIn } from './read-text';
+import { withWrittenNumbers } from './written-numbers';
 
 interface ReadJsonOptions {
   /**
@@ -37,10 +37,9 @@ export function readJson(
   const scan = scanJson(text);
   if (scan.depth > LIMITS.jsonDepth)
     throw new JsonLimitError(`must not be nested deeper than ${LIMITS.jsonDepth} levels`);
-  const huge = scan.numbers.find(([start, end]) => !Number.isFinite(Number(text.slice(start, end))));
-  if (huge)
+  if (scan.infinite !== undefined)
     throw new JsonLimitError(
-      `${position(huge[0])}: the number is out of range: most programs read it as Infinity. Write it as a string.`,
+      `${position(scan.infinite)}: the number is out of range: most programs read it as Infinity. Write it as a string.`,
     );
   return exact ? withWrittenNumbers(value, text, scan, exact === true ? undefined : exact) : value;
 }
