@@ -14,6 +14,8 @@ declare module 'fastify' {
 type Done = (error?: Error, body?: unknown) => void;
 
 const NO_BYTES = Buffer.alloc(0);
+/** Other work runs between parsing a body of this size and handling it, which takes about as long. */
+const LARGE_BYTES = 262_144;
 const JSON_ALONE: readonly string[] = ['application/json'];
 const METHODS_WITH_BODY: readonly string[] = ['POST', 'PUT', 'PATCH', 'DELETE'];
 
@@ -50,7 +52,9 @@ export function registerBodyParser(
     const parse = hasRawBody ? (bytes: Buffer): Buffer => bytes : bytesToJson;
     readBody(request, { limit, bodies, parse }, (error, body) => {
       if (body !== undefined) request.body = body;
-      done(error);
+      if (error || hasRawBody || request.bodyBytes < LARGE_BYTES) return done(error);
+      // Twice, because the first callback would run before timers, and so before heartbeats.
+      setImmediate(() => setImmediate(done));
     });
   });
 }
