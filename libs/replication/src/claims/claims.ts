@@ -1,6 +1,6 @@
 import { encodeCommand } from '#codec';
 import type { ClaimRequest, CommandOutcome, GroupId } from '#contracts';
-import { hasIdempotencyRecord } from '#state-machine';
+import { type Digest, hasIdempotencyRecord } from '#state-machine';
 import { moved } from '../errors';
 import { refuseWhenFull } from '../node/disk-space';
 import type { Clock, LogStore } from '../ports';
@@ -12,6 +12,8 @@ export interface ClaimsOptions {
   readonly driver: Pick<Driver, 'get' | 'pageTurns'>;
   readonly log: LogStore;
   readonly clock: Clock;
+  /** Finds idempotency records that an erasure has stored under the digests of their keys. */
+  readonly digest?: Digest;
 }
 
 /**
@@ -33,7 +35,8 @@ export class Claims {
     const { clock, log } = this.options;
     const endMs = clock.monotonicMs() + request.waitMs;
     const isRepeated = (): boolean =>
-      idempotency !== undefined && hasIdempotencyRecord(replica.reader, ns, idempotency.key);
+      idempotency !== undefined &&
+      hasIdempotencyRecord(replica.reader, ns, idempotency.key, this.options.digest);
     for (;;) {
       if (limits.signal.aborted) return nothingFrom(replica);
       if (!replica.mayWrite(ns)) throw moved();
