@@ -98,3 +98,15 @@ it('limits the waiting claims of a token, and ends them when their clients disco
   for (const { end } of waiting) end();
   while (test.engine.waitingClaims > 0) await new Promise((resolve) => setImmediate(resolve));
 });
+
+it('fences writes with an encoded key, which may have spaces at its ends', async () => {
+  const id = encodeURIComponent(' é 100% ');
+  await put(id, {});
+  const [claimed] = (await claim({})).json<readonly { readonly lease: { readonly token: number } }[]>();
+  const fenced = async (headers: object) =>
+    (await put(id, {}, { 'if-fence': String(claimed?.lease.token), ...headers })).status;
+  expect(await fenced({ 'if-resource-encoded': id })).toBe(200);
+  expect(await fenced({ 'if-resource-encoded': 'other' })).toBe(409);
+  expect(await fenced({ 'if-resource-encoded': '%' })).toBe(400);
+  expect(await fenced({ 'if-resource-encoded': id, 'if-resource': 'a' })).toBe(400);
+});

@@ -2,6 +2,7 @@ import { LIMITS, type Operation, type Preconditions, commitSeq } from '#contract
 import { invalidField, invalidFields } from '../../http/errors';
 import { idError } from '../../http/identifiers';
 import { readPatch, PUT_FIELD_RULES, putOf } from '../objects/read-object';
+import { NULL_CONDITION } from '../query/live-filter';
 import { FastValidator, type FieldRule } from '../validation';
 
 /** A parsed batch request. */
@@ -12,7 +13,7 @@ export interface ReadBatch {
 }
 
 const OPS = ['put', 'patch', 'delete', 'check'] as const;
-const ETAG = /^"?(\d{1,16})"?$/;
+const ETAG = /^(?:W\/)?"?(\d{1,16})"?$/;
 
 const BATCH = new FastValidator({ ops: opsError }, ['ops']);
 
@@ -88,6 +89,8 @@ function conditionsOf(fields: Readonly<Record<string, unknown>>, path: string): 
   const ifMatch = seqOf(fields['if_match']);
   const wanted = fields['if_none_match'];
   const ifNoneMatch = wanted === true || wanted === '*';
+  // A missing version in the client's program must not make the operation unconditional.
+  if (fields['if_match'] === null && !ifNoneMatch) throw invalidField(`${path}.if_match`, NULL_CONDITION);
   if (ifMatch !== undefined && ifNoneMatch)
     throw invalidField(`${path}.if_none_match`, 'cannot be combined with if_match');
   return {

@@ -2,7 +2,7 @@ import { ApiProperty, PickType } from '@nestjs/swagger';
 import { IsOptional } from 'class-validator';
 import { LIMITS } from '#contracts';
 import { LeaseFields } from '../leases/leases.controller';
-import { LiveFilterDto, liveFilterError } from '../query/live-filter';
+import { LiveFilterDto, strictFilterError } from '../query/live-filter';
 import { Valid, wholeNumber } from '../validation';
 
 export class ClaimDto extends PickType(LeaseFields, ['owner', 'ttl']) {
@@ -12,7 +12,7 @@ export class ClaimDto extends PickType(LeaseFields, ['owner', 'ttl']) {
     description: 'Conditions of the objects. Default: all objects',
   })
   @IsOptional()
-  @Valid(liveFilterError)
+  @Valid(strictFilterError)
   filter?: LiveFilterDto | null;
 
   @ApiProperty({

@@ -4,9 +4,10 @@ import { type OperationResult, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
+import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { EngineWrites, refuseConditions } from '../engine-writes';
-import { liveFilter } from '../query/live-filter';
+import { liveFilter, NULL_CONDITION } from '../query/live-filter';
 import { sendClaimed } from '../responses';
 import { WaitingRequests } from '../waiting-requests';
 import type { ClaimDto } from './claim.dto';
@@ -34,11 +35,12 @@ export class ClaimsService {
     reply: FastifyReply,
   ): Promise<void> {
     refuseConditions(request.headers, CONDITIONS, 'does not apply to claims');
+    if (filter === null) throw invalidField('filter', NULL_CONDITION);
     const { ns, capability } = accessOf(request);
     if (capability?.operations.has('GET') === false) {
       throw new StateError(
         'operation_denied',
-        'A claim returns objects, but the token does not grant the operation GET. Use a token whose ops claim contains it.',
+        `A claim returns objects, but the token does not grant the operation GET on the namespace ${ns}. Use a token whose ops claim contains it.`,
       );
     }
     const waitMs = permittedWaitMs(accessOf(request), (waitSeconds ?? 0) * 1_000);

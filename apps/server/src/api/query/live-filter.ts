@@ -8,11 +8,21 @@ import { QueryDto, queryRequest, whereError } from './query.dto';
 /** The conditions of a query that watches, claims and searches support. */
 export class LiveFilterDto extends PickType(QueryDto, ['tags', 'type', 'prefix', 'where']) {}
 
+export const NULL_CONDITION = 'must not be null; set or omit it';
+
 const textError: FieldRule = (value) => (typeof value === 'string' ? undefined : 'must be a string');
 const FILTER = new FastValidator({ tags: tagsError, type: textError, prefix: textError, where: whereError });
 
 /** Describes why a filter inside another object is invalid; `undefined` if it is valid. */
 export const liveFilterError = FILTER.nested;
+
+/** The same, but a condition that is `null` is an error: a missing value in a program must not match more objects. */
+export const strictFilterError: FieldRule = (filter) => {
+  const error = liveFilterError(filter);
+  if (error !== undefined) return error;
+  const [name] = Object.entries(filter as object).find(([, value]) => value === null) ?? [];
+  return name && `${name}: ${NULL_CONDITION}`;
+};
 
 /** Rejects large filters, because a node holds those of all watches and waiting claims in memory. */
 export function liveFilter(
