@@ -640,3 +640,32 @@
       id: a
       result: [[0], 1, a, null, { b: 2 }, [3], 4, 5, 6, 7, 8, 9]
   table: *seeds
+
+- name: half of a character waits for the next append, also if that fails and is repeated
+  steps:
+    - request: PUT /v1/agent%3A%2F%2Fdemo/streams/a
+      answer:
+        status: 201
+        headers:
+          content-type: text/plain
+          stream-next-offset: a0
+    - text: 'Done '
+    - text: 🎉!
+      answer:
+        status: 507
+        code: storage_full
+    - text: 🎉!
+  calls:
+    - call: stream_create
+      id: a
+    - call: stream_append
+      id: a
+      data: "Done \ud83c"
+    - call: stream_append
+      id: a
+      data: "\udf89!"
+      error:
+        type: StorageFullError
+    - call: stream_append
+      id: a
+      data: "\udf89!"

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from ._answers import Request
 from ._calls import random_name
 from ._stream_content import content_kind, encoded
+from ._unicode import ends_inside_character, well_formed
 from .errors import PayloadTooLargeError
 
 # The size of a request, within the default limit of the server.
@@ -24,6 +25,8 @@ class _Append(NamedTuple):
     data: bytes
     is_last: bool
     """Closes the stream after the data."""
+    held_before: str
+    """The half of a character that was held before this append."""
     done: Future[None]
 
 
@@ -45,32 +48,49 @@ class Appends:
         """The number of appends in the current request."""
         self._max_request_bytes = _MAX_REQUEST_BYTES
         self._last_error: BaseException | None = None
+        self._held = ""
+        """The first half of a character, at the end of the last text. It is sent with the next append."""
         self._lock = threading.Lock()
         self.epoch = 0
         """Changes after each failure."""
 
     def add(self, data: Any, is_last: bool = False) -> Future[None]:
-        """Queues data. Its future ends once the data is durable."""
+        """Queues data. Its future ends once the data, and all data before it, is durable."""
         return self._add(encoded(data, self._kind), is_last)
 
     def close(self) -> Future[None]:
         """Queues the end of the stream."""
         return self._add(b"", True)
 
-    def _add(self, data: bytes, is_last: bool) -> Future[None]:
+    def _add(self, content: bytes | str, is_last: bool) -> Future[None]:
         start = 0
         with self._lock:
+            held_before = self._held
+            data = self._bytes_of(content, is_last)
             while self._kind != "json" and len(data) - start > _PART_BYTES:
-                self._enqueue(data[start : start + _PART_BYTES], False)
+                self._enqueue(data[start : start + _PART_BYTES], False, held_before)
+                held_before = ""
                 start += _PART_BYTES
-            return self._enqueue(data[start:], is_last)
+            return self._enqueue(data[start:], is_last, held_before)
 
-    def _enqueue(self, data: bytes, is_last: bool) -> Future[None]:
+    def _bytes_of(self, content: bytes | str, is_last: bool) -> bytes:
+        """A half of a character that never gets its other half becomes U+FFFD."""
+        text, self._held = self._held, ""
+        if isinstance(content, bytes):
+            return well_formed(text).encode() + content
+        text += content
+        if not is_last and ends_inside_character(text):
+            text, self._held = text[:-1], text[-1]
+        return well_formed(text).encode()
+
+    def _enqueue(self, data: bytes, is_last: bool, held_before: str) -> Future[None]:
+        if self._queue and not data and not is_last:
+            return self._queue[-1].done
         done: Future[None] = Future()
         # A caller that no longer waits must not cancel an append that is being sent.
         done.set_running_or_notify_cancel()
         if data or is_last:
-            self._queue.append(_Append(data, is_last, done))
+            self._queue.append(_Append(data, is_last, held_before, done))
             self._queued_bytes += len(data)
         else:
             done.set_result(None)
@@ -133,6 +153,8 @@ class Appends:
                 self._max_request_bytes = limit
                 return
             self._last_error = error
+            # The program may repeat the appends.
+            self._held = self._queue[0].held_before if self._queue else ""
             self.epoch += 1
             self._seq = 0
             waiting = self._dequeue(len(self._queue))

@@ -5,8 +5,10 @@ from __future__ import annotations
 import json
 from typing import Any, Literal
 
-from pydantic_core import to_json
+from pydantic_core import to_json, to_jsonable_python
 
+from ._numbers import refuse_non_finite
+from ._unicode import is_surrogate_error
 from .errors import ConfigurationError, ProtocolError
 
 Kind = Literal["json", "text", "bytes"]
@@ -20,12 +22,23 @@ def content_kind(content_type: str) -> Kind:
     return "text" if media_type.startswith("text/") else "bytes"
 
 
-def encoded(data: Any, kind: Kind) -> bytes:
-    """Converts a value to the bytes that a stream of this kind stores."""
+def json_bytes(data: Any) -> bytes:
+    """Encodes a message of a JSON stream. An escape keeps half of a character, which the next message may complete."""
+    try:
+        content = to_json(data)
+    except ValueError as error:
+        if not is_surrogate_error(error):
+            raise
+        content = json.dumps(data, default=to_jsonable_python, separators=(",", ":")).encode()
+    return refuse_non_finite(data, content)
+
+
+def encoded(data: Any, kind: Kind) -> bytes | str:
+    """Converts a value to the bytes that a stream of this kind stores. Text stays text: its end may be cut."""
     if kind == "json":
-        return to_json(data)
+        return json_bytes(data)
     if isinstance(data, str):
-        return data.encode()
+        return data
     if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
     raise ConfigurationError(

@@ -6,12 +6,10 @@ from collections.abc import Iterator
 from typing import Any, cast
 from urllib.parse import quote, urlencode
 
-from pydantic_core import to_json
-
 from ._answers import Answer, Request
 from ._attempts import backoff, is_transient
-from ._calls import encoded_id, moment_text, ns_path
-from ._stream_content import Kind, complete_length, content_kind, values_of
+from ._calls import encoded_id, moment_text, ns_path, random_name
+from ._stream_content import Kind, complete_length, content_kind, json_bytes, values_of
 from .errors import ConfigurationError, ProtocolError
 from .models import StreamInfo
 from .options import CreateStreamOptions, ForkStreamOptions, Retry, StreamExpiry, StreamReadOptions
@@ -35,6 +33,11 @@ def create(path: str, options: CreateStreamOptions) -> Request:
     if "content_type" in options:
         headers["content-type"] = options["content_type"]
     return Request("PUT", path, headers)
+
+
+def delete(path: str) -> Request:
+    """Deletes a stream. With the key, a retry can't delete a stream that was created again."""
+    return Request("DELETE", path, {"idempotency-key": random_name()})
 
 
 def page(path: str, search: dict[str, str], wait: float = 0.0) -> Request:
@@ -90,7 +93,7 @@ class Fork:
         if len(content) < self._skipped:
             raise ConfigurationError("the stream has no such offset")
         beginning = content[: self._skipped]
-        body = beginning if isinstance(beginning, bytes) else to_json(beginning)
+        body = beginning if isinstance(beginning, bytes) else json_bytes(beginning)
         return Request("PUT", self._new_path, self._headers, body)
 
 

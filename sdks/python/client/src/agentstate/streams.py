@@ -17,12 +17,32 @@ from ._appends import Appends
 from ._async_transport import AsyncTransport
 from ._attempts import is_transient
 from ._files import Download, FileChecks, FileSource, check_end, chunks_of, opened, upload_start
+from ._per_loop import PerLoop
+from ._per_process import PerProcess
 from ._stream_content import Kind
 from ._stream_core import Reading, info_of, stream_path
 from ._transport import Transport
 from .errors import AgentStateError, ApiError, CompactedError, ConflictError, ConnectionError, NotFoundError
 from .models import StreamInfo
 from .options import CreateStreamOptions, ForkStreamOptions, StreamReadOptions
+
+
+class _Producer:
+    """The appends of one process. With its parent's producer id, the server would drop a child's appends as repeats."""
+
+    def __init__(self) -> None:
+        self.appends: Appends | None = None
+        self.preparing = threading.Lock()
+        self.sending = threading.Lock()
+
+
+class _AsyncProducer:
+    """The appends of one event loop."""
+
+    def __init__(self) -> None:
+        self.appends: Appends | None = None
+        self.preparing = asyncio.Lock()
+        self.sender: asyncio.Task[None] | None = None
 
 
 class StreamReader:
@@ -77,9 +97,7 @@ class Stream:
         self._transport = transport
         self._ns = ns
         self._path = stream_path(ns, id)
-        self._appends: Appends | None = None
-        self._preparing = threading.Lock()
-        self._sending = threading.Lock()
+        self._producers = PerProcess(_Producer)
         self.id = id
         """The id of the stream."""
 
@@ -89,8 +107,9 @@ class Stream:
         Does nothing if it exists, is open and has the same options.
         """
         response = self._transport.send(_stream_core.create(self._path, options))
-        with self._preparing:
-            self._appends = self._appends or Appends(self._path, response.headers.get("content-type", ""))
+        producer = self._producers.get()
+        with producer.preparing:
+            producer.appends = producer.appends or Appends(self._path, response.headers.get("content-type", ""))
         return self
 
     def append(self, data: Any) -> None:
@@ -119,7 +138,7 @@ class Stream:
 
     def close(self, last: Any = None) -> None:
         """Closes the stream, optionally after a last append. Does nothing if it is closed and there is no last append."""
-        if last is None and self._appends is None:
+        if last is None and self._producers.get().appends is None:
             self._transport.send(Request("POST", self._path, {"stream-closed": "true"}))
             return
         appends = self._writer()
@@ -156,11 +175,11 @@ class Stream:
     def delete(self) -> None:
         """Deletes the stream. Does nothing if there is none."""
         try:
-            self._transport.send(Request("DELETE", self._path, {}))
+            self._transport.send(_stream_core.delete(self._path))
         except (NotFoundError, CompactedError):
             pass  # The first of several attempts may have deleted it.
         # A stream that is created again may have another content type.
-        self._appends = None
+        self._producers.get().appends = None
 
     def put_file(self, source: FileSource, content_type: str = "application/octet-stream") -> None:
         """Stores a file as a closed stream, with its length and digest. Needs little memory, whatever the size.
@@ -196,14 +215,15 @@ class Stream:
 
     def _writer(self) -> Appends:
         """The content type decides how data is sent."""
-        with self._preparing:
-            if self._appends is None:
-                self._appends = Appends(self._path, self.head().content_type)
-            return self._appends
+        producer = self._producers.get()
+        with producer.preparing:
+            if producer.appends is None:
+                producer.appends = Appends(self._path, self.head().content_type)
+            return producer.appends
 
     def _send_until(self, appends: Appends, done: Future[None]) -> None:
         """Sends requests until an append is done. One thread sends at a time, also the appends of the others."""
-        with self._sending:
+        with self._producers.get().sending:
             while not done.done():
                 request = appends.next_request()
                 assert request is not None, "an append that isn't done is in the queue"
@@ -262,9 +282,7 @@ class AsyncStream:
         self._transport = transport
         self._ns = ns
         self._path = stream_path(ns, id)
-        self._appends: Appends | None = None
-        self._preparing = asyncio.Lock()
-        self._sender: asyncio.Task[None] | None = None
+        self._producers = PerLoop(_AsyncProducer)
         self.id = id
         """The id of the stream."""
 
@@ -274,7 +292,8 @@ class AsyncStream:
         Does nothing if it exists, is open and has the same options.
         """
         response = await self._transport.send(_stream_core.create(self._path, options))
-        self._appends = self._appends or Appends(self._path, response.headers.get("content-type", ""))
+        producer = self._producers.get()
+        producer.appends = producer.appends or Appends(self._path, response.headers.get("content-type", ""))
         return self
 
     async def append(self, data: Any) -> None:
@@ -306,7 +325,7 @@ class AsyncStream:
 
     async def close(self, last: Any = None) -> None:
         """Closes the stream, optionally after a last append. Does nothing if it is closed and there is no last append."""
-        if last is None and self._appends is None:
+        if last is None and self._producers.get().appends is None:
             await self._transport.send(Request("POST", self._path, {"stream-closed": "true"}))
             return
         appends = await self._writer()
@@ -345,11 +364,11 @@ class AsyncStream:
     async def delete(self) -> None:
         """Deletes the stream. Does nothing if there is none."""
         try:
-            await self._transport.send(Request("DELETE", self._path, {}))
+            await self._transport.send(_stream_core.delete(self._path))
         except (NotFoundError, CompactedError):
             pass  # The first of several attempts may have deleted it.
         # A stream that is created again may have another content type.
-        self._appends = None
+        self._producers.get().appends = None
 
     async def put_file(self, source: FileSource, content_type: str = "application/octet-stream") -> None:
         """Stores a file as a closed stream, with its length and digest. Needs little memory, whatever the size.
@@ -386,18 +405,20 @@ class AsyncStream:
 
     async def _writer(self) -> Appends:
         """The content type decides how data is sent."""
-        async with self._preparing:
-            if self._appends is None:
-                self._appends = Appends(self._path, (await self.head()).content_type)
-            return self._appends
+        producer = self._producers.get()
+        async with producer.preparing:
+            if producer.appends is None:
+                producer.appends = Appends(self._path, (await self.head()).content_type)
+            return producer.appends
 
     async def _sent(self, appends: Appends, done: Future[None]) -> None:
         self._start_sending(appends)
         await asyncio.wrap_future(done)
 
     def _start_sending(self, appends: Appends) -> None:
-        if self._sender is None or self._sender.done():
-            self._sender = asyncio.create_task(self._send(appends))
+        producer = self._producers.get()
+        if producer.sender is None or producer.sender.done():
+            producer.sender = asyncio.create_task(self._send(appends))
 
     async def _send(self, appends: Appends) -> None:
         """Sends requests until no append waits. A cancelled call thus doesn't stop the appends of others."""

@@ -1,6 +1,7 @@
 import { PayloadTooLargeError } from '../errors.js';
 import { randomId } from '../ids.js';
 import { joinedBytes } from '../transport/response-body.js';
+import { endsInsideCharacter } from '../unicode.js';
 
 /** The size of a request, within the default limit of the server. */
 const MAX_REQUEST_BYTES = 1024 * 1024;
@@ -14,11 +15,14 @@ const COMMA = Uint8Array.of(0x2c);
 const OPEN = Uint8Array.of(0x5b);
 const CLOSE = Uint8Array.of(0x5d);
 const EMPTY = new Uint8Array();
+const ENCODER = new TextEncoder();
 
 interface QueuedAppend {
   readonly data: Uint8Array;
   /** Closes the stream after the data. */
   readonly isLast: boolean;
+  /** The half of a character that was held before this append. */
+  readonly heldBefore: string;
   readonly done: Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -43,6 +47,8 @@ export class Appends {
   private maxRequestBytes = MAX_REQUEST_BYTES;
   private isSending = false;
   private lastError: Error | undefined;
+  /** The first half of a character, at the end of the last text. It is sent with the next append. */
+  private held = '';
 
   constructor(
     /** JSON messages are sent as an array. */
@@ -50,19 +56,33 @@ export class Appends {
     private readonly send: (request: AppendRequest) => Promise<void>,
   ) {}
 
-  /** Resolves when the data is durable. */
-  add(data: Uint8Array, isLast = false): Promise<void> {
+  /** Resolves when the data, and all data before it, is durable. */
+  add(content: Uint8Array | string, isLast = false): Promise<void> {
+    const heldBefore = this.held;
+    const data = this.bytesOf(content, isLast);
     let start = 0;
     if (!this.isJson) {
       for (; data.length - start > PART_BYTES; start += PART_BYTES)
-        void this.enqueue(data.subarray(start, start + PART_BYTES), false);
+        void this.enqueue(data.subarray(start, start + PART_BYTES), false, start === 0 ? heldBefore : '');
     }
-    if (data.length === 0 && !isLast) return Promise.resolve();
-    return this.enqueue(data.subarray(start), isLast);
+    if (data.length === 0 && !isLast) return this.queue.at(-1)?.done ?? Promise.resolve();
+    return this.enqueue(data.subarray(start), isLast, start === 0 ? heldBefore : '');
+  }
+
+  /** A half of a character that never gets its other half becomes U+FFFD. */
+  private bytesOf(content: Uint8Array | string, isLast: boolean): Uint8Array {
+    const { held } = this;
+    this.held = '';
+    if (typeof content !== 'string')
+      return held === '' ? content : joinedBytes([ENCODER.encode(held), content]);
+    const text = held + content;
+    if (isLast || !endsInsideCharacter(text)) return ENCODER.encode(text);
+    this.held = text.slice(-1);
+    return ENCODER.encode(text.slice(0, -1));
   }
 
   /** Appends everything that a source yields, and reads it only as fast as the server accepts the data. */
-  async addAll(source: AsyncIterable<Uint8Array>): Promise<void> {
+  async addAll(source: AsyncIterable<Uint8Array | string>): Promise<void> {
     const { epoch } = this;
     let last = Promise.resolve();
     for await (const data of source) {
@@ -83,7 +103,7 @@ export class Appends {
     return this.queuedBytes > MAX_QUEUED_BYTES || this.queue.length > MAX_QUEUED_APPENDS;
   }
 
-  private enqueue(data: Uint8Array, isLast: boolean): Promise<void> {
+  private enqueue(data: Uint8Array, isLast: boolean, heldBefore: string): Promise<void> {
     let resolve = (): void => undefined;
     let reject: (error: Error) => void = resolve;
     const done = new Promise<void>((onDone, onError) => {
@@ -92,7 +112,7 @@ export class Appends {
     });
     // The caller of `add` handles the error; a part of its data has no other caller.
     done.catch(() => undefined);
-    this.queue.push({ data, isLast, done, resolve, reject });
+    this.queue.push({ data, isLast, heldBefore, done, resolve, reject });
     this.queuedBytes += data.length;
     if (!this.isSending) void this.sendQueue();
     return done;
@@ -124,6 +144,8 @@ export class Appends {
    */
   private fail(error: Error): void {
     this.lastError = error;
+    // The program may repeat the appends.
+    this.held = this.queue[0]?.heldBefore ?? '';
     this.epoch++;
     this.seq = 0;
     for (const { reject } of this.dequeue(this.queue.length)) reject(error);

@@ -1,4 +1,5 @@
 import { ConfigurationError } from '../errors.js';
+import { stringifyJson } from '../json.js';
 
 /** The form in which the content of a stream is written and read. */
 export type ContentKind = 'json' | 'text' | 'bytes';
@@ -13,14 +14,16 @@ export function contentKind(contentType: string): ContentKind {
   return mediaType.startsWith('text/') ? 'text' : 'bytes';
 }
 
-/** Converts a value to the bytes that a stream of this kind stores. */
-export function encoded(data: unknown, kind: ContentKind): Uint8Array {
-  if (kind === 'json') {
-    const text = JSON.stringify(data) as string | undefined;
-    if (text !== undefined) return ENCODER.encode(text);
-    throw new ConfigurationError('the value has no JSON representation; append null, for example');
-  }
-  if (typeof data === 'string') return ENCODER.encode(data);
+export function jsonBytes(data: unknown): Uint8Array {
+  const text = stringifyJson(data) as string | undefined;
+  if (text !== undefined) return ENCODER.encode(text);
+  throw new ConfigurationError('the value has no JSON representation; append null, for example');
+}
+
+/** Converts a value to the bytes that a stream of this kind stores. Text stays text: it may end inside a character. */
+export function encoded(data: unknown, kind: ContentKind): Uint8Array | string {
+  if (kind === 'json') return jsonBytes(data);
+  if (typeof data === 'string') return data;
   if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
   throw new ConfigurationError(
     'the stream takes strings and bytes; create it with the content type application/json for other values',

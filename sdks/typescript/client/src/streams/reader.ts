@@ -50,6 +50,7 @@ export interface StreamSource {
   readonly signal: AbortSignal | undefined;
   /** Replaces the kind that belongs to the content type. */
   readonly kind?: ContentKind;
+  readonly parseJson: (text: string) => unknown;
   readonly fetch: (search: Record<string, string>, waitMs?: number) => Promise<StreamPage>;
 }
 
@@ -96,7 +97,7 @@ export class StreamReader<Chunk = unknown> implements AsyncIterable<Chunk> {
   }
 
   private *values(page: StreamPage, place: Place): Generator<unknown, void, undefined> {
-    const values = page.bytes.length === 0 ? [] : valuesOf(page);
+    const values = page.bytes.length === 0 ? [] : valuesOf(page, this.source);
     for (let at = place.skipped; at < values.length; at++) {
       this.#offset = at + 1 < values.length ? `${place.start}+${at + 1}` : page.next;
       yield values[at];
@@ -143,9 +144,9 @@ export function placeOf(offset: string): { readonly start: string; readonly skip
   throw new ConfigurationError(`${JSON.stringify(offset)} is not an offset of a stream`);
 }
 
-export function valuesOf({ bytes }: StreamPage): readonly unknown[] {
+export function valuesOf({ bytes }: StreamPage, source: StreamSource): readonly unknown[] {
   try {
-    const values: unknown = JSON.parse(decoded(bytes));
+    const values: unknown = source.parseJson(decoded(bytes));
     if (Array.isArray(values)) return values;
   } catch {
     // The same error as for other JSON.

@@ -1,11 +1,11 @@
 import { ApiError, CompactedError, ConfigurationError, NotFoundError } from '../errors.js';
-import { encodedId } from '../ids.js';
+import { encodedId, randomId } from '../ids.js';
 import type { RetryOptions } from '../options.js';
 import type { OutgoingRequest } from '../transport/attempt.js';
 import { type BinaryAnswer, isTransient, type Transport } from '../transport/transport.js';
 import { reasonOf } from '../transport/waiting.js';
 import { Appends } from './appends.js';
-import { type ContentKind, contentKind, encoded, loopable } from './content.js';
+import { type ContentKind, contentKind, encoded, jsonBytes, loopable } from './content.js';
 import {
   BEGINNING,
   pageOf,
@@ -105,7 +105,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   /**
    * Appends data, and resolves once it is durable on a quorum. Each append is applied once, in the order of the calls.
    * Appends that are made while an earlier one is in progress share a request. If one fails, those after it that were
-   * waiting fail, too.
+   * waiting fail, too. If a text ends inside a character, such as an emoji, that half is sent with the next append.
    */
   async append(data: Chunk): Promise<void> {
     const { kind, appends } = await this.writing();
@@ -183,7 +183,8 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
       ...headersOf(hasExpiry ? expiry : source),
     };
     // The server can only divide a stream between appends, so the rest is copied.
-    const body = skipped === 0 ? undefined : beginningOf(await this.fetch({ offset: start }), skipped);
+    const body =
+      skipped === 0 ? undefined : beginningOf(await this.fetch({ offset: start }), skipped, this.source());
     await this.send({ method: 'PUT', path: fork.path, headers, ...(body && { body }) });
     return fork;
   }
@@ -191,7 +192,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   /** Deletes the stream. Does nothing if there is none. */
   async delete(): Promise<void> {
     try {
-      await this.send({ method: 'DELETE', path: this.path, headers: {} });
+      await this.send({ method: 'DELETE', path: this.path, headers: { 'idempotency-key': randomId() } });
     } catch (error) {
       // The first of several attempts may have deleted it.
       if (!(error instanceof NotFoundError || error instanceof CompactedError)) throw error;
@@ -223,8 +224,13 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   }
 
   private source(): StreamSource {
-    const { retry } = this.client;
-    return { retry, signal: this.options.signal, fetch: (search, waitMs) => this.fetch(search, waitMs) };
+    const { retry, transport } = this.client;
+    return {
+      retry,
+      parseJson: (text) => transport.parseJson(text),
+      signal: this.options.signal,
+      fetch: (search, waitMs) => this.fetch(search, waitMs),
+    };
   }
 
   private async fetch(search: Record<string, string>, waitMs?: number): Promise<StreamPage> {
@@ -239,12 +245,10 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
 }
 
 /** Returns the first values or bytes of a page as the content of a request. */
-function beginningOf(page: StreamPage, count: number): Uint8Array {
-  const content = contentKind(page.contentType) === 'json' ? valuesOf(page) : page.bytes;
+function beginningOf(page: StreamPage, count: number, source: StreamSource): Uint8Array {
+  const content = contentKind(page.contentType) === 'json' ? valuesOf(page, source) : page.bytes;
   if (content.length < count) throw new ConfigurationError('the stream has no such offset');
-  return content instanceof Uint8Array
-    ? content.subarray(0, count)
-    : encoded(content.slice(0, count), 'json');
+  return content instanceof Uint8Array ? content.subarray(0, count) : jsonBytes(content.slice(0, count));
 }
 
 function headersOf({ ttlSeconds, expiresAt }: StreamExpiry): Record<string, string> {
@@ -258,6 +262,6 @@ function headersOf({ ttlSeconds, expiresAt }: StreamExpiry): Record<string, stri
 async function* encodedParts(
   source: Parameters<typeof loopable>[0],
   kind: ContentKind,
-): AsyncGenerator<Uint8Array, void, undefined> {
+): AsyncGenerator<Uint8Array | string, void, undefined> {
   for await (const data of loopable(source)) yield encoded(data, kind);
 }
