@@ -174,6 +174,8 @@
         - type: LEAVE
           id: a
           commit_seq: 8
+          object:
+            commit_seq: 3
         - type: PUT
           id: b
       options:
@@ -181,6 +183,43 @@
         where:
           $.status: open
         initial: true
+
+- name: a watch reads the last version of an object that leaves, until the token turns out to lack GET
+  steps:
+    - request: GET /v1/agent%3A%2F%2Fdemo/watch
+      answer:
+        stream:
+          - id: 8
+            event: &leave
+              type: LEAVE
+              ns: agent://demo
+              id: a
+              commit_seq: 8
+              ts: '2026-11-23T09:00:00.000Z'
+          - id: 9
+            event: { <<: *leave, id: b, commit_seq: 9 }
+          - id: 10
+            event: { <<: *leave, id: c, commit_seq: 10 }
+    - request: GET /v1/agent%3A%2F%2Fdemo/objects/a
+      query:
+        at_seq: '7'
+      answer:
+        object:
+          id: a
+          body: before
+    - request: GET /v1/agent%3A%2F%2Fdemo/objects/b
+      answer:
+        status: 403
+        code: operation_denied
+  calls:
+    - call: watch
+      take: 3
+      result:
+        - { type: LEAVE, id: a, body: before }
+        - { type: LEAVE, id: b }
+        - { type: LEAVE, id: c }
+      options:
+        type: task
 
 - name: a batch cut by a disconnect is received again without its delivered events
   steps:

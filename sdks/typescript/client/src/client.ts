@@ -1,4 +1,5 @@
 import { ConfigurationError } from './errors.js';
+import { stringifyJson } from './json.js';
 import type { Lease, LeaseRecord } from './lease/lease.js';
 import type { LeaseOptions } from './lease/options.js';
 import type { Mirror, MirrorOptions } from './mirror.js';
@@ -346,7 +347,7 @@ export class Client {
         method,
         path,
         headers: { ...(body !== undefined && { 'content-type': 'application/json' }), ...headers },
-        ...(body !== undefined && { body: JSON.stringify(body) }),
+        ...(body !== undefined && { body: stringifyJson(body) }),
       },
       signal,
     );

@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { AgentStateError } from './errors.js';
 import type { StoredObject } from './objects.js';
-import { type ChangeEvent, removalOf, type WatchEvent } from './watch/events.js';
+import { type ChangeEvent, removalOf, type WatchEvent, withVersion } from './watch/events.js';
 import { comparesObjects, type WatchFilter } from './watch/options.js';
 
 /** Options of a mirror. With a filter, it contains the result of a query. */
@@ -110,10 +110,11 @@ export class Mirror<Body = unknown> implements AsyncDisposable {
   }
 
   private apply(event: ChangeEvent<Body>): void {
+    const before = this.objects.get(event.id);
     if (event.type === 'PUT') this.objects.set(event.id, event.object);
     else this.objects.delete(event.id);
     this.seq = event.commit_seq;
-    this.notify(event);
+    this.notify(withVersion(event, before));
   }
 
   /** A bookmark completes an initial state. Listeners receive its differences from the old copy as changes. */
@@ -129,8 +130,9 @@ export class Mirror<Body = unknown> implements AsyncDisposable {
     for (const object of loading.values()) {
       if (objects.get(object.id)?.commit_seq !== object.commit_seq) this.notify(putOf(object));
     }
-    for (const { id, ns } of objects.values()) {
-      if (!loading.has(id)) this.notify(removalOf(ns, id, position, comparesObjects(this.filter)));
+    const isFiltered = comparesObjects(this.filter);
+    for (const [id, object] of objects) {
+      if (!loading.has(id)) this.notify(withVersion(removalOf(object.ns, id, position, isFiltered), object));
     }
   }
 

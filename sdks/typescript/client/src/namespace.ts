@@ -1,3 +1,4 @@
+import { checkFilter, checkOperations, checkWriteOptions } from './conditions.js';
 import {
   CHECK_ENDPOINT,
   ConfigurationError,
@@ -9,8 +10,10 @@ import { encodedId, randomId } from './ids.js';
 import type { Fence } from './lease/fence.js';
 import { Lease, type LeaseRecord, RENEWALS_PER_TTL } from './lease/lease.js';
 import type { LeaseOptions } from './lease/options.js';
+import { TASK_VERSIONS } from './lease/task-version.js';
 import { Mirror, type MirrorOptions } from './mirror.js';
 import type {
+  BatchCondition,
   BatchOperation,
   BatchResult,
   Deleted,
@@ -20,6 +23,7 @@ import type {
   PutObject,
   Query,
   StoredObject,
+  Untyped,
   Version,
 } from './objects.js';
 import type { Settings } from './options.js';
@@ -48,10 +52,11 @@ import {
 import type { Answer, Transport } from './transport/transport.js';
 import { reasonOf, wait } from './transport/waiting.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
+import { hasLoneSurrogate, wellFormedJson } from './unicode.js';
 import type { BookmarkEvent, ChangeEvent, ResyncEvent } from './watch/events.js';
 import type { WatchOptions } from './watch/options.js';
 import type { SharedConnection } from './watch/shared.js';
-import { Watch } from './watch/watch.js';
+import { type VersionSource, Watch } from './watch/watch.js';
 import { type Claimed, type ClaimOptions, work, type WorkHandler, type WorkOptions } from './work.js';
 import type { Erasure, ErasureOptions } from './erasure.js';
 
@@ -101,7 +106,7 @@ export class Namespace<Body = unknown> {
     // Without an id, the server generates one; the idempotency key prevents a retry from creating a second object.
     return id === undefined
       ? this.write('POST', '/objects', rest, this.fenced(options))
-      : this.write('PUT', objectPath(id), rest, this.fenced(options));
+      : this.writeObject('put', id, options, (all) => this.write('PUT', objectPath(id), rest, all));
   }
 
   /** Returns the current version of an object, or an earlier one. Throws `NotFoundError` if there is none. */
@@ -142,35 +147,44 @@ export class Namespace<Body = unknown> {
   }
 
   /** Applies a merge patch or, given an array, a JSON patch. Throws `NotFoundError` if there is no such object. */
-  async patch(id: string, patch: Patch<Body>, options?: WriteOptions): Promise<StoredObject<Body>> {
+  async patch<Given extends Patch = never>(
+    id: string,
+    patch: Patch<Body> | Untyped<Given, 'body'>,
+    options?: WriteOptions,
+  ): Promise<StoredObject<Body>> {
     const type = Array.isArray(patch) ? 'application/json-patch+json' : 'application/merge-patch+json';
     const complete = this.embedder ? await this.embedder.complete(patch) : patch;
-    return this.write('PATCH', objectPath(id), complete, this.fenced(options), type);
+    return this.writeObject('patch', id, options, (all) =>
+      this.write('PATCH', objectPath(id), complete, all, type),
+    );
   }
 
   /** Deletes an object. Throws `NotFoundError` if there is no such object. */
   async delete(id: string, options?: WriteOptions): Promise<Deleted> {
-    const headers = writeHeaders(this.fenced(options));
-    const response = await this.send('DELETE', objectPath(id), undefined, headers, options);
-    return { commit_seq: positionOf(response) ?? 0 };
+    return this.writeObject('delete', id, options, async (all) => {
+      const response = await this.send('DELETE', objectPath(id), undefined, writeHeaders(all), options);
+      return { commit_seq: positionOf(response) ?? 0 };
+    });
   }
 
   /**
    * Deletes the objects that match a filter: at most 10,000, all at one commit position. If more match, the result says
    * so.
    */
-  deleteMatching(filter: Filter<Body>, options?: BatchOptions): Promise<Deletion> {
+  async deleteMatching<Given extends Filter = never>(
+    filter: Filter<Body> | Untyped<Given, 'where'>,
+    options?: BatchOptions,
+  ): Promise<Deletion> {
+    checkFilter(filter);
     return this.write('POST', '/delete', filter, this.fenced(options));
   }
 
   /** Erases every matching version, and all earlier versions of the same object, from the files of every node. */
-  async erase(filter: Filter<Body>, options: ErasureOptions = {}): Promise<Erasure> {
-    // JSON omits such a condition, and the remaining ones would match far more.
-    JSON.stringify(filter, (name, value: unknown) => {
-      if (value === undefined)
-        throw new ConfigurationError(`the filter of an erasure has no value for "${name}"; set or omit it`);
-      return value;
-    });
+  async erase<Given extends Filter = never>(
+    filter: Filter<Body> | Untyped<Given, 'where'>,
+    options: ErasureOptions = {},
+  ): Promise<Erasure> {
+    checkFilter(filter);
     const started = await this.write<Erasure>('POST', '/erase', filter, options);
     return options.wait ? this.erasure(started.id, options) : started;
   }
@@ -215,26 +229,35 @@ export class Namespace<Body = unknown> {
   }
 
   /** Returns the objects that match all conditions of a query. */
-  query(query: Query<Body>, options: GetOptions & PageOptions = {}): Pages<StoredObject<Body>> {
+  query<Given extends Query = never>(
+    query: Query<Body> | Untyped<Given, 'where'>,
+    options: GetOptions & PageOptions = {},
+  ): Pages<StoredObject<Body>> {
     return new Pages(async (limit, cursor) => {
+      checkFilter(query);
       const body = { ...query, limit, ...(cursor !== undefined && { cursor }) };
       return pageOf(await this.read('POST', '/query', atParameters(options), options, body));
     }, options);
   }
 
   /** Returns the objects that best match a text, a vector or both, the best first. A string is short for `{ text }`. */
-  async search(
-    query: string | SearchQuery<Body>,
+  async search<Given extends Filter = never>(
+    query: string | SearchQuery<Body> | (SearchQuery & { readonly filter: Untyped<Given, 'where'> }),
     options: ReadOptions = {},
   ): Promise<readonly SearchHit<Body>[]> {
     const given = typeof query === 'string' ? { text: query } : query;
+    if (given.filter) checkFilter(given.filter);
     const vector = given.vector ? Array.from(given.vector) : await this.embedder?.vectorOf(given.text ?? '');
     return pageOf<SearchHit<Body>>(await this.read('POST', '/search', {}, options, { ...given, vector }))
       .items;
   }
 
   /** Returns the number of objects that match a filter. */
-  async count(filter: Filter<Body> = {}, options: GetOptions = {}): Promise<number> {
+  async count<Given extends Filter = never>(
+    filter: Filter<Body> | Untyped<Given, 'where'> = {},
+    options: GetOptions = {},
+  ): Promise<number> {
+    checkFilter(filter);
     const body = { ...filter, count: true, fields: [], limit: 1 };
     const { headers } = await this.read('POST', '/query', atParameters(options), options, body);
     const total = headers.get('x-total-count');
@@ -303,27 +326,33 @@ export class Namespace<Body = unknown> {
 
   /** Applies up to 128 operations atomically, at one commit position. */
   async batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult> {
+    checkOperations(operations);
+    for (const { id } of operations) if (id !== undefined) checkCharacters(id);
     const ops = this.embedder ? await this.embedder.completeAll(operations) : operations;
-    return this.write('POST', '/batch', { ops }, this.fenced(options));
+    const fenced = this.fenced(options);
+    return this.guarded(ops, fenced, (condition, target) => {
+      const all = target ? ops.map((one) => (one === target ? { ...one, ...condition } : one)) : ops;
+      return this.write<BatchResult>('POST', '/batch', { ops: all }, fenced);
+    });
   }
 
   /** Yields every change once and in order, and reconnects as needed, until the loop ends. */
   watch<const Options extends WatchOptions = WatchOptions>(
     options?: Options,
   ): AsyncGenerator<Watched<Body, Options>, void, undefined> {
-    const { transport, retry, watches } = this.client;
-    const watch = new Watch({ transport, retry, shared: watches }, this.name, options ?? {});
+    const watch = this.watchOf(options ?? {}, (id, atSeq, signal) => this.get(id, { atSeq, signal }));
     return watch.events() as AsyncGenerator<Watched<Body, Options>, void, undefined>;
+  }
+
+  private watchOf(options: WatchOptions, versionAt?: VersionSource): Watch {
+    const { transport, retry, watches } = this.client;
+    return new Watch({ transport, retry, shared: watches, versionAt }, this.name, options);
   }
 
   /** Keeps an up-to-date copy of the namespace, or of the result of a query, in memory. */
   mirror({ signal, ...filter }: MirrorOptions = {}): Mirror<Body> {
     const options = { ...filter, initial: true, bookmarks: true, resync: 'continue' } as const;
-    const open = (
-      mirrorSignal: AbortSignal,
-    ): AsyncGenerator<Watched<Body, typeof options>, void, undefined> =>
-      this.watch({ ...options, signal: mirrorSignal });
-    return new Mirror<Body>(open, filter, signal);
+    return new Mirror<Body>((stop) => this.watchOf({ ...options, signal: stop }).events(), filter, signal);
   }
 
   /** Returns an object that writes and reads a stream: `ns.stream<string>('answer-1')` for one that has text. */
@@ -334,6 +363,7 @@ export class Namespace<Body = unknown> {
   /** Acquires a lease and renews it until it is released: `await using lease = await ns.lease('key')`. */
   async lease(key: string, options: LeaseOptions = {}): Promise<Lease> {
     const { ttlSeconds = 30, owner = randomId(), waitMs = 0, signal } = options;
+    checkCharacters(key);
     const deadlineMs = performance.now() + waitMs;
     for (;;) {
       const requestedMs = performance.now();
@@ -380,6 +410,7 @@ export class Namespace<Body = unknown> {
    */
   async claim(options: ClaimOptions = {}): Promise<readonly Claimed<Body>[]> {
     const { filter, limit, waitMs = 0, ttlSeconds = 30, owner = randomId() } = options;
+    if ('filter' in options) checkFilter(filter);
     const requestedMs = performance.now();
     const body = {
       owner,
@@ -402,8 +433,8 @@ export class Namespace<Body = unknown> {
 
   /**
    * Processes tasks until `signal` is aborted: claims them, renews their leases, writes the results, and retries failed
-   * ones with increasing delays. Each result is written once, even if workers and nodes crash. After `maxAttempts`, a
-   * task gets the tags `work: failed` and `error`, and waits until it is restarted.
+   * ones with increasing delays. Each result is written once, even if workers and nodes crash. After `maxAttempts`
+   * consecutive failures, a task gets the tags `work: failed` and `error`, and waits until it is restarted.
    */
   work(handler: WorkHandler<Body, Namespace<Body>>, options: WorkOptions = {}): Promise<void> {
     return work(this, handler, options);
@@ -418,11 +449,47 @@ export class Namespace<Body = unknown> {
 
   /** Returns a view of this namespace whose writes succeed only while the lease is held. */
   fencedBy(lease: Fence): Namespace<Body> {
+    checkWriteOptions({ lease });
     return new Namespace(this.client, this.name, this.embedder, lease);
   }
 
   private fenced(options: WriteOptions | undefined): WriteOptions | undefined {
-    return this.fence === undefined ? options : { lease: this.fence, ...options };
+    const all = this.fence === undefined ? options : { ...options, lease: options?.lease ?? this.fence };
+    if (all) checkWriteOptions(all);
+    return all;
+  }
+
+  private writeObject<Result extends Deleted>(
+    op: 'put' | 'patch' | 'delete',
+    id: string,
+    options: WriteOptions | undefined,
+    send: (options: WriteOptions | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    const fenced = this.fenced(options);
+    if (fenced?.lease === undefined) return send(fenced);
+    const operation = { op, id, if_match: fenced.ifMatch, if_none_match: fenced.ifNoneMatch };
+    return this.guarded([operation], fenced, (condition) =>
+      send(
+        condition ? { ...fenced, ifMatch: condition.if_match, ifNoneMatch: condition.if_none_match } : fenced,
+      ),
+    );
+  }
+
+  /** If a worker writes its task, passes the condition that protects a newer version, and the operation that needs it. */
+  private guarded<Result extends Deleted>(
+    operations: readonly (Pick<BatchOperation, 'op' | 'id'> & BatchCondition)[],
+    options: WriteOptions | undefined,
+    send: (condition?: BatchCondition, target?: object) => Promise<Result>,
+  ): Promise<Result> {
+    const version = options?.lease && TASK_VERSIONS.get(options.lease);
+    const target = version && operations.find(({ id }) => id === version.id);
+    if (!target) return send();
+    return version.write(target, async (condition) => {
+      if (condition === undefined || options.idempotencyKey === undefined) return send(condition, target);
+      // A later run repeats the write with the same key, so the condition must not be part of it.
+      await this.write('POST', '/batch', { ops: [{ op: 'check', id: version.id, ...condition }] });
+      return send();
+    });
   }
 
   private leaseRequests(): ConstructorParameters<typeof Lease>[1] {
@@ -491,7 +558,7 @@ export class Namespace<Body = unknown> {
       method,
       path: `/v1/${encodeURIComponent(this.name)}${path}`,
       headers,
-      ...(body !== undefined && { body: JSON.stringify(body) }),
+      ...(body !== undefined && { body: wellFormedJson(body) }),
       ...(options?.waitMs !== undefined && { waitMs: options.waitMs }),
     };
     const { transport, session } = this.client;
@@ -504,6 +571,12 @@ export class Namespace<Body = unknown> {
 
 const objectPath = (id: string): string => `/objects/${encodedId(id)}`;
 
+/** With a replacement character, different ids would name the same object. */
+function checkCharacters(id: string): void {
+  if (hasLoneSurrogate(id))
+    throw new ConfigurationError(`${JSON.stringify(id)} contains half of a character; use another id`);
+}
+
 function callHeaders(options: CallOptions | undefined): Record<string, string> {
   return options?.requestId === undefined ? {} : { 'x-request-id': options.requestId };
 }
@@ -511,8 +584,8 @@ function callHeaders(options: CallOptions | undefined): Record<string, string> {
 function writeHeaders(options: WriteOptions | undefined): Record<string, string> {
   const headers = callHeaders(options);
   headers['idempotency-key'] = options?.idempotencyKey ?? randomId();
-  if (options?.ifMatch !== undefined) headers['if-match'] = `"${options.ifMatch}"`;
-  if (options?.ifNoneMatch !== undefined) headers['if-none-match'] = options.ifNoneMatch;
+  if ((options?.ifMatch ?? undefined) !== undefined) headers['if-match'] = `"${options?.ifMatch}"`;
+  if (options?.ifNoneMatch) headers['if-none-match'] = options.ifNoneMatch;
   if (options?.lease !== undefined) Object.assign(headers, fenceHeaders(options.lease));
   return headers;
 }
@@ -520,6 +593,9 @@ function writeHeaders(options: WriteOptions | undefined): Record<string, string>
 /** Throws the reason if the lease is already known to be lost, without sending a request. */
 function fenceHeaders(lease: Fence): Record<string, string> {
   if (lease instanceof Lease) lease.signal.throwIfAborted();
+  // HTTP removes spaces at the ends of a header.
+  if (/^ | $/.test(lease.key))
+    return { 'if-resource-encoded': encodeURIComponent(lease.key), 'if-fence': `${lease.token}` };
   // `fetch` sends each character of a header as one byte, and the server expects UTF-8.
   const key = String.fromCharCode(...new TextEncoder().encode(lease.key));
   return { 'if-resource': key, 'if-fence': `${lease.token}` };

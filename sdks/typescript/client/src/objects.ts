@@ -1,5 +1,6 @@
 /** Any JSON value. */
-export type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json };
+export type Json =
+  string | number | bigint | boolean | null | readonly Json[] | { readonly [key: string]: Json };
 
 /** The origin of a change. */
 export interface Provenance {
@@ -131,7 +132,7 @@ export type MergeBody<Value> = unknown extends Value
           : MergeBody<Value[Key]>;
       };
 
-type Primitive = string | number | boolean | null | undefined;
+type Primitive = string | number | bigint | boolean | null | undefined;
 
 /** A merge patch (RFC 7396), in which `null` removes a member; an array is a JSON patch (RFC 6902). */
 export interface MergePatch<Body = unknown> {
@@ -174,9 +175,9 @@ export type Condition<Value = unknown> =
     };
 
 type Ordered<Value> = unknown extends Value
-  ? number | string
-  : Value extends number
-    ? number
+  ? number | bigint | string
+  : Value extends number | bigint
+    ? number | bigint
     : Value extends string
       ? string
       : never;
@@ -237,6 +238,21 @@ export interface Query<Body = unknown> extends Filter<Body> {
   /** The sort order. Default `id`. */
   readonly order?: 'id' | '-id' | 'commit_seq' | '-commit_seq';
 }
+
+/**
+ * `Given` if its field has no specific type, as in a value that is declared as `Patch` or `Query` without the type of a
+ * body; otherwise `never`. A typed namespace accepts such values, and still checks literals.
+ */
+export type Untyped<Given, Field extends string> = Given &
+  (Given extends unknown
+    ? Field extends keyof Given
+      ? unknown extends Given[Field]
+        ? unknown
+        : string extends keyof NonNullable<Given[Field]>
+          ? unknown
+          : never
+      : never
+    : never);
 
 /** The conditions of one operation in a batch. */
 export interface BatchCondition {

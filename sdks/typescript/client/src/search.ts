@@ -22,6 +22,8 @@ export interface SearchQuery<Body = unknown> {
   readonly text?: string;
   /** The embedding of the query. A namespace with `embed` computes it from `text`. */
   readonly vector?: ArrayLike<number>;
+  /** The vector field of the objects, for a namespace whose settings have none. Needs no admin token. */
+  readonly vector_field?: { readonly path: string; readonly metric?: 'cosine' | 'dot' | 'euclidean' };
   /** Conditions that every result matches. */
   readonly filter?: Omit<Filter<Body>, 'id'>;
   /** The number of results, at most 1,000. Default: 10. */

@@ -14,6 +14,9 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_core import to_json
 
 from ._answers import Answer, Request
+from ._conditions import check_filter, check_version, missing
+from ._numbers import refuse_non_finite
+from ._unicode import check_characters, well_formed_json
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Timeline
@@ -117,6 +120,8 @@ def get_many(
     ns: str, ids: Sequence[str], options: ReadOptions, session: Positions | None
 ) -> Call[list[StoredObject | None]]:
     """Reads several objects."""
+    for id_ in ids:
+        check_characters(id_)
     found = _page(_FOUND)
     return _read(ns, "POST", "/get", {}, options, session, lambda response: found(response).items, {"ids": list(ids)})
 
@@ -141,11 +146,13 @@ def delete(ns: str, id: str, options: WriteOptions) -> Call[Deleted]:
 
 def delete_matching(ns: str, filter: Filter, options: BatchOptions) -> Call[Deletion]:
     """Deletes the objects that match a filter, at one commit position."""
+    check_filter(filter)
     return _write(ns, "POST", "/delete", filter, cast(WriteOptions, options), _model(Deletion))
 
 
 def erase(ns: str, filter: Filter, options: CallOptions) -> Call[Erasure]:
     """Starts an erasure."""
+    check_filter(filter)
     return _write(ns, "POST", "/erase", filter, cast(WriteOptions, options), _model(Erasure))
 
 
@@ -165,6 +172,10 @@ def delete_all(ns: str, options: BatchOptions, number: int) -> Call[Deletion]:
 
 def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[BatchResult]:
     """Applies all operations atomically, at one commit position."""
+    for number, operation in enumerate(operations):
+        if isinstance(operation, Mapping):
+            check_version(operation, f"ops[{number}].")
+            check_characters(operation.get("id"))
     return _write(ns, "POST", "/batch", {"ops": operations}, cast(WriteOptions, options), _model(BatchResult))
 
 
@@ -188,6 +199,7 @@ def query_page(
     ns: str, query: Query, limit: int, cursor: str | None, options: GetOptions, session: Positions | None
 ) -> Call[Page[StoredObject]]:
     """Reads a page of the objects that match all conditions of a query."""
+    check_filter(query)
     content = {**query, "limit": limit, **({} if cursor is None else {"cursor": cursor})}
     return _read(ns, "POST", "/query", _at(options), options, session, _page(_OBJECTS), content)
 
@@ -201,6 +213,7 @@ def count(ns: str, filter: Filter, options: GetOptions, session: Positions | Non
             raise ProtocolError("the response has no X-Total-Count; check that the endpoint is an AgentState node")
         return int(total)
 
+    check_filter(filter)
     content = {**filter, "count": True, "fields": [], "limit": 1}
     return _read(ns, "POST", "/query", _at(options), options, session, parse, content)
 
@@ -243,12 +256,16 @@ def merge(ns: str, from_: str, on_conflict: str | None, options: BatchOptions) -
 
 def search_objects(ns: str, text: str | None, options: SearchOptions, session: Positions | None) -> Call[list[SearchHit]]:
     """Searches by text, by vector, or by both."""
+    check_filter(options.get("filter") or {})
     vector = options.get("vector")
     content = {
         "text": text,
         "vector": None if vector is None else [float(value) for value in vector],
         **{name: options.get(name) for name in ("filter", "limit", "fields", "highlight", "explain")},
     }
+    # Earlier servers reject the field, even if it is null.
+    if options.get("vector_field") is not None:
+        content["vector_field"] = options["vector_field"]
     hits = _page(_HITS)
     return _read(ns, "POST", "/search", {}, options, session, lambda response: hits(response).items, content)
 
@@ -256,7 +273,7 @@ def search_objects(ns: str, text: str | None, options: SearchOptions, session: P
 def configure_search(ns: str, text: Sequence[str] | None, vector: VectorSettings | None) -> Call[None]:
     """Sets the searchable fields of a namespace."""
     path = f"/admin/namespaces/{quote(ns, safe='')}/search"
-    request = Request("PUT", path, {"content-type": "application/json"}, to_json({"text": text, "vector": vector}))
+    request = Request("PUT", path, {"content-type": "application/json"}, json_of({"text": text, "vector": vector}))
     return Call(ns, request, lambda response: None)
 
 
@@ -278,6 +295,7 @@ def namespaces_page(
 
 def acquire(ns: str, key: str, owner: str, options: LeaseOptions) -> Call[LeaseRecord]:
     """Acquires a lease."""
+    check_characters(key)
     content = {"key": key, "owner": owner, "ttl": ttl_of(options)}
     return _write(ns, "POST", "/lease/acquire", content, _as_write(options), _model(LeaseRecord))
 
@@ -302,6 +320,7 @@ def lease_holder(ns: str, key: str, options: CallOptions) -> Call[LeaseRecord]:
 
 def claim(ns: str, options: ClaimOptions) -> Call[list[ClaimRecord]]:
     """Claims free objects. The response has no body if there is none."""
+    check_filter(options.get("filter", {}))
     content = {"owner": options.get("owner") or random_name(), "ttl": ttl_of(options)}
     content.update({name: options[name] for name in ("filter", "limit") if name in options})
     wait = math.ceil(options.get("wait", 0.0))
@@ -349,7 +368,7 @@ def _write(
     content_type: str = "application/json",
 ) -> Call[Result]:
     headers = {**_write_headers(options), "content-type": content_type}
-    return Call(ns, Request(method, ns_path(ns) + path, headers, to_json(content)), parse)
+    return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content)), parse)
 
 
 def _read(
@@ -367,7 +386,12 @@ def _read(
     if content is not None:
         headers["content-type"] = "application/json"
     full_path = f"{ns_path(ns)}{path}{'?' if query else ''}{query}"
-    return Call(ns, Request(method, full_path, headers, None if content is None else to_json(content)), parse)
+    return Call(ns, Request(method, full_path, headers, None if content is None else json_of(content)), parse)
+
+
+def json_of(content: Any) -> bytes:
+    """Encodes the body of a request."""
+    return well_formed_json(content, lambda value: refuse_non_finite(value, to_json(value)))
 
 
 def _consistency(ns: str, options: ReadOptions, session: Positions | None) -> dict[str, str]:
@@ -390,9 +414,10 @@ def _object_path(id: str) -> str:
 
 
 def encoded_id(id: str) -> str:
-    """Encodes an id for a path. URL parsers resolve ``.`` and ``..`` as path segments even when they are encoded."""
-    if id in ("", ".", ".."):
+    """Encodes an id for a path. The transport protects the ids ``.`` and ``..`` from URL parsers."""
+    if id == "":
         raise ConfigurationError(f"{id!r} cannot be used as an id in a request path; use another id")
+    check_characters(id)
     return quote(id, safe="")
 
 
@@ -407,17 +432,24 @@ def _call_headers(options: CallOptions) -> dict[str, str]:
 def _write_headers(options: WriteOptions) -> dict[str, str]:
     headers = _call_headers(options)
     headers["idempotency-key"] = options.get("idempotency_key") or random_name()
-    if "if_match" in options:
+    check_version(options)
+    if options.get("if_match") is not None:
         headers["if-match"] = f'"{options["if_match"]}"'
-    if "if_none_match" in options:
+    if options.get("if_none_match"):
         headers["if-none-match"] = options["if_none_match"]
     if "lease" in options:
         lease = options["lease"]
+        if lease is None:
+            raise missing("lease")
         # If the lease is already known to be lost, no request is sent.
         check = getattr(lease, "raise_if_lost", None)
         if check is not None:
             check()
-        headers["if-resource"] = lease.key
+        # HTTP removes spaces at the ends of a header.
+        if lease.key != lease.key.strip(" "):
+            headers["if-resource-encoded"] = quote(lease.key, safe="")
+        else:
+            headers["if-resource"] = lease.key
         headers["if-fence"] = str(lease.token)
     return headers
 

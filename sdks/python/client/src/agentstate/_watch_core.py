@@ -3,26 +3,46 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
 from typing import Annotated, Any, Literal, NamedTuple, Union
 from urllib.parse import quote, urlencode
 
 from pydantic import Field, TypeAdapter, ValidationError
 
+from . import _calls
 from ._answers import Request
 from ._attempts import backoff, is_transient
+from ._calls import Call
+from ._conditions import check_filter
 from ._event_stream import StreamEvent
+from ._last_versions import LastVersions
 from ._progress import Progress
+from ._unicode import well_formed
 from .checkpoint import CheckpointWriter
 from .errors import (
     AgentStateError,
     CompactedError,
     ConfigurationError,
     ConnectionError,
+    PermissionDeniedError,
     ProtocolError,
     ResyncRequired,
 )
-from .models import BookmarkEvent, DeleteEvent, LeaveEvent, PutEvent, ResyncEvent, WatchEvent, WireModel
+from .models import (
+    BookmarkEvent,
+    ChangeEvent,
+    DeleteEvent,
+    LeaveEvent,
+    PutEvent,
+    ResyncEvent,
+    StoredObject,
+    WatchEvent,
+    WireModel,
+)
 from .options import Retry, WatchOptions, compares_objects
+
+Copy = Callable[[str], Union[StoredObject, None]]
+"""Returns an object of a mirror."""
 
 
 class _OverflowEvent(WireModel):
@@ -57,7 +77,11 @@ class Delivery(NamedTuple):
 class WatchCore:
     """The state of one watch across its connections."""
 
-    def __init__(self, ns: str, options: WatchOptions, retry: Retry) -> None:
+    def __init__(self, ns: str, options: WatchOptions, retry: Retry, copy: Copy | None = None) -> None:
+        check_filter(options)
+        self._copy = copy
+        self._last_versions = LastVersions() if copy is None and compares_objects(options) else None
+        self._may_read = copy is None
         self._ns = ns
         self._options = options
         self._retry = Retry(base_delay=retry.base_delay, max_delay=_MAX_RECONNECT_DELAY)
@@ -97,11 +121,11 @@ class WatchCore:
         if "where" in options:
             headers["content-type"] = "application/json"
             names = ("prefix", "type", "tags", "where")
-            content = json.dumps({name: value for name, value in options.items() if name in names}).encode()
+            content = _calls.json_of({name: value for name, value in options.items() if name in names})
         else:
             search += [(name, options[name]) for name in ("prefix", "type") if name in options]
             search += [(f"tag.{name}", value) for name, value in options.get("tags", {}).items()]
-        query = urlencode(search, quote_via=quote)
+        query = urlencode([(well_formed(name), well_formed(str(value))) for name, value in search], quote_via=quote)
         path = f"/v1/{quote(self._ns, safe='')}/watch{'?' if query else ''}{query}"
         return Request("GET" if content is None else "POST", path, headers, content)
 
@@ -120,7 +144,7 @@ class WatchCore:
         deliveries: list[Delivery] = []
         if isinstance(wire, (PutEvent, LeaveEvent, DeleteEvent)):
             if self._progress.record(wire):
-                deliveries.append(Delivery(wire, None))
+                deliveries.append(Delivery(self._remembered(wire, len(streamed.data)), None))
         elif isinstance(wire, _EndEvent):
             raise ConnectionError(f"the node ended the watch ({wire.reason})")
         elif isinstance(wire, _OverflowEvent):
@@ -129,10 +153,37 @@ class WatchCore:
         position = _position(streamed.id)
         if position is None:
             return deliveries
-        deliveries += [Delivery(event, None) for event in self._progress.reached(position, self._ns)]
+        deliveries += [Delivery(self._remembered(one, 0), None) for one in self._progress.reached(position, self._ns)]
         bookmark = wire if isinstance(wire, BookmarkEvent) and self._bookmarks else None
         deliveries.append(Delivery(bookmark, position))
         return deliveries
+
+    def _remembered(self, event: ChangeEvent, size: int) -> ChangeEvent:
+        """Keeps the version of a ``PUT`` event, and adds it to a later ``LEAVE`` event of the object."""
+        versions = self._last_versions
+        if isinstance(event, PutEvent):
+            if versions is not None:
+                versions.add(event.object, size)
+            return event
+        take = self._copy if versions is None else versions.take
+        last = None if take is None else take(event.id)
+        return with_version(event, last) if isinstance(event, LeaveEvent) else event
+
+    def lookup(self, event: LeaveEvent) -> Call[StoredObject] | None:
+        """Returns the request for the last version that matched, if the event needs it."""
+        if event.object is not None or not self._may_read:
+            return None
+        return _calls.get(self._ns, event.id, {"at_seq": event.commit_seq - 1}, None)
+
+    def lookup_failed(self, error: AgentStateError, failures: int) -> float | None:
+        """Returns the seconds until the request is repeated; ``None`` if the version can't be read."""
+        if isinstance(error, PermissionDeniedError):
+            self._may_read = False
+        if not is_transient(error):
+            return None
+        if "on_disconnect" in self._options:
+            self._options["on_disconnect"](error)
+        return backoff(failures, self._retry)
 
     def _overflow(self, wire: _OverflowEvent) -> None:
         """After a delay, the watch resumes after ``last_commit``, or restarts an incomplete initial state."""
@@ -174,6 +225,11 @@ class WatchCore:
         """Returns the seconds until the next connection."""
         wait, self._overflow_delay = self._overflow_delay, 0.0
         return wait + (backoff(self._failures, self._retry) if self._failures > 0 else 0.0)
+
+
+def with_version(event: LeaveEvent, last: StoredObject | None) -> LeaveEvent:
+    """Adds the last version that matched to an event. Nodes send it without one."""
+    return event.model_copy(update={"object": last})
 
 
 def _position(id_: bytes | None) -> int | None:

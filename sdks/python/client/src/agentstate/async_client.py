@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Callable, Awaitable, Mapping, Sequence
 from datetime import datetime
 from types import TracebackType
 from typing import Any
@@ -16,6 +16,8 @@ from . import _calls
 from ._answers import Answer, Request
 from ._async_transport import AsyncTransport
 from ._calls import Page, Positions
+from ._conditions import missing
+from ._task_version import single, write_async
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
@@ -81,7 +83,8 @@ class AsyncNamespace:
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
         [object] = await self._embedder.complete_async([object])
-        return await self._transport.run(_calls.put(self.name, object, self._fenced(options)))
+        described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
+        return await write_async(self._transport, self.name, *described)
 
     async def get(self, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""
@@ -109,11 +112,13 @@ class AsyncNamespace:
     async def patch(self, id: str, patch: Patch, **options: Unpack[WriteOptions]) -> StoredObject:
         """Applies a merge patch or, given a list, a JSON patch. Raises ``NotFoundError`` if there is no such object."""
         [patch] = await self._embedder.complete_async([patch])
-        return await self._transport.run(_calls.patch(self.name, id, patch, self._fenced(options)))
+        described = single("patch", id, self._fenced(options), lambda all: _calls.patch(self.name, id, patch, all))
+        return await write_async(self._transport, self.name, *described)
 
     async def delete(self, id: str, **options: Unpack[WriteOptions]) -> Deleted:
         """Deletes an object. Raises ``NotFoundError`` if there is no such object."""
-        return await self._transport.run(_calls.delete(self.name, id, self._fenced(options)))
+        described = single("delete", id, self._fenced(options), lambda all: _calls.delete(self.name, id, all))
+        return await write_async(self._transport, self.name, *described)
 
     async def delete_matching(self, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position.
@@ -164,7 +169,10 @@ class AsyncNamespace:
     async def batch(self, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
         """Applies up to 128 operations atomically, at one commit position."""
         operations = await self._embedder.complete_async(operations)
-        return await self._transport.run(_calls.batch(self.name, operations, self._fenced(options)))
+        fenced = self._fenced(options)
+        return await write_async(
+            self._transport, self.name, operations, fenced, lambda all: _calls.batch(self.name, all, fenced)
+        )
 
     async def lease_holder(self, key: str, **options: Unpack[CallOptions]) -> LeaseRecord:
         """Returns the holder of a lease. Raises ``NotFoundError`` if no client holds it."""
@@ -254,18 +262,21 @@ class AsyncNamespace:
 
         The handler returns a merge patch, after which the task must no longer match the filter; a list of batch
         operations, applied atomically; or ``None``, which deletes the task. The result is only written while the lease
-        is held. If the handler raises, the task is retried with increasing delays. After ``max_attempts``, it gets the
-        tags ``work: failed`` and ``error``, and waits until it is restarted.
-        If the lease is lost, the handler is cancelled. ``concurrency`` tasks are processed at the same time.
+        is held. If the handler raises, the task is retried with increasing delays. After ``max_attempts`` consecutive
+        failures, it gets the tags ``work: failed`` and ``error``, and waits until it is restarted.
+        If the lease is lost or the worker is cancelled, the handler is cancelled, and again every 2 seconds until it
+        ends. ``concurrency`` tasks are processed at the same time.
         """
         await work_async(self, handler, concurrency, options)
 
     def fenced_by(self, lease: Fence) -> AsyncNamespace:
         """Returns a view of this namespace whose writes succeed only while the lease is held."""
+        if lease is None:
+            raise missing("lease")
         return AsyncNamespace(self._transport, self.name, lease, self._embedder)
 
     def _fenced(self, options: AnyWriteOptions) -> AnyWriteOptions:
-        return options if self._fence is None else {"lease": self._fence, **options}
+        return options if self._fence is None else {**options, "lease": options.get("lease") or self._fence}
 
 
 class AsyncClient:
@@ -298,7 +309,7 @@ class AsyncClient:
         retry: Retry | None = None,
         follow_leader: bool = True,
         max_response_bytes: int = 256 * 1024 * 1024,
-        http: httpx2.AsyncClient | None = None,
+        http: httpx2.AsyncClient | Callable[[], httpx2.AsyncClient] | None = None,
     ) -> None:
         """Creates a client. It connects on first use.
 
@@ -314,7 +325,8 @@ class AsyncClient:
         - ``retry``: retry limits and delays.
         - ``follow_leader``: sends writes directly to the leader of their namespace, if it is reachable.
         - ``max_response_bytes``: the maximum size of a response.
-        - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it.
+        - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it. It serves one
+          event loop at a time; for more, pass a function that creates one for each.
         """
         settings = settings_of(
             endpoints,
@@ -363,7 +375,7 @@ class AsyncClient:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        return await self._transport.run(_calls.put(ns, object, options))
+        return await self.namespace(ns).put(object, **options)
 
     async def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""
@@ -379,11 +391,11 @@ class AsyncClient:
 
     async def patch(self, ns: str, id: str, patch: Patch, **options: Unpack[WriteOptions]) -> StoredObject:
         """Applies a merge patch or, given a list, a JSON patch. Raises ``NotFoundError`` if there is no such object."""
-        return await self._transport.run(_calls.patch(ns, id, patch, options))
+        return await self.namespace(ns).patch(id, patch, **options)
 
     async def delete(self, ns: str, id: str, **options: Unpack[WriteOptions]) -> Deleted:
         """Deletes an object. Raises ``NotFoundError`` if there is no such object."""
-        return await self._transport.run(_calls.delete(ns, id, options))
+        return await self.namespace(ns).delete(id, **options)
 
     async def delete_matching(self, ns: str, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position."""
@@ -430,7 +442,7 @@ class AsyncClient:
 
     async def batch(self, ns: str, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
         """Applies up to 128 operations atomically, at one commit position."""
-        return await self._transport.run(_calls.batch(ns, operations, options))
+        return await self.namespace(ns).batch(operations, **options)
 
     async def lease_holder(self, ns: str, key: str, **options: Unpack[CallOptions]) -> LeaseRecord:
         """Returns the holder of a lease. Raises ``NotFoundError`` if no client holds it."""

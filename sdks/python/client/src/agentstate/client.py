@@ -5,7 +5,7 @@ from __future__ import annotations
 import builtins
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from types import TracebackType
 from typing import Any
@@ -17,6 +17,8 @@ from . import _calls
 from ._answers import Answer, Request
 from ._transport import Transport
 from ._calls import Page, Positions
+from ._conditions import missing
+from ._task_version import single, write
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
@@ -82,7 +84,8 @@ class Namespace:
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
         [object] = self._embedder.complete([object])
-        return self._transport.run(_calls.put(self.name, object, self._fenced(options)))
+        described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
+        return write(self._transport, self.name, *described)
 
     def get(self, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""
@@ -110,11 +113,13 @@ class Namespace:
     def patch(self, id: str, patch: Patch, **options: Unpack[WriteOptions]) -> StoredObject:
         """Applies a merge patch or, given a list, a JSON patch. Raises ``NotFoundError`` if there is no such object."""
         [patch] = self._embedder.complete([patch])
-        return self._transport.run(_calls.patch(self.name, id, patch, self._fenced(options)))
+        described = single("patch", id, self._fenced(options), lambda all: _calls.patch(self.name, id, patch, all))
+        return write(self._transport, self.name, *described)
 
     def delete(self, id: str, **options: Unpack[WriteOptions]) -> Deleted:
         """Deletes an object. Raises ``NotFoundError`` if there is no such object."""
-        return self._transport.run(_calls.delete(self.name, id, self._fenced(options)))
+        described = single("delete", id, self._fenced(options), lambda all: _calls.delete(self.name, id, all))
+        return write(self._transport, self.name, *described)
 
     def delete_matching(self, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position.
@@ -165,7 +170,10 @@ class Namespace:
     def batch(self, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
         """Applies up to 128 operations atomically, at one commit position."""
         operations = self._embedder.complete(operations)
-        return self._transport.run(_calls.batch(self.name, operations, self._fenced(options)))
+        fenced = self._fenced(options)
+        return write(
+            self._transport, self.name, operations, fenced, lambda all: _calls.batch(self.name, all, fenced)
+        )
 
     def lease_holder(self, key: str, **options: Unpack[CallOptions]) -> LeaseRecord:
         """Returns the holder of a lease. Raises ``NotFoundError`` if no client holds it."""
@@ -255,18 +263,20 @@ class Namespace:
 
         The handler returns a merge patch, after which the task must no longer match the filter; a list of batch
         operations, applied atomically; or ``None``, which deletes the task. The result is only written while the lease
-        is held. If the handler raises, the task is retried with increasing delays. After ``max_attempts``, it gets the
-        tags ``work: failed`` and ``error``, and waits until it is restarted.
-        ``stop`` takes effect after the current task or, without one, within 10 seconds.
+        is held. If the handler raises, the task is retried with increasing delays. After ``max_attempts`` consecutive
+        failures, it gets the tags ``work: failed`` and ``error``, and waits until it is restarted.
+        ``stop`` takes effect after the current task or, without one, within 2 seconds.
         """
         work(self, handler, stop, options)
 
     def fenced_by(self, lease: Fence) -> Namespace:
         """Returns a view of this namespace whose writes succeed only while the lease is held."""
+        if lease is None:
+            raise missing("lease")
         return Namespace(self._transport, self.name, lease, self._embedder)
 
     def _fenced(self, options: AnyWriteOptions) -> AnyWriteOptions:
-        return options if self._fence is None else {"lease": self._fence, **options}
+        return options if self._fence is None else {**options, "lease": options.get("lease") or self._fence}
 
 
 class Client:
@@ -294,7 +304,7 @@ class Client:
         retry: Retry | None = None,
         follow_leader: bool = True,
         max_response_bytes: int = 256 * 1024 * 1024,
-        http: httpx2.Client | None = None,
+        http: httpx2.Client | Callable[[], httpx2.Client] | None = None,
     ) -> None:
         """Creates a client. It connects on first use.
 
@@ -310,7 +320,8 @@ class Client:
         - ``retry``: retry limits and delays.
         - ``follow_leader``: sends writes directly to the leader of their namespace, if it is reachable.
         - ``max_response_bytes``: the maximum size of a response.
-        - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it.
+        - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it. It serves one
+          process; for forked processes, pass a function that creates one for each.
         """
         settings = settings_of(
             endpoints,
@@ -359,7 +370,7 @@ class Client:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        return self._transport.run(_calls.put(ns, object, options))
+        return self.namespace(ns).put(object, **options)
 
     def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""
@@ -375,11 +386,11 @@ class Client:
 
     def patch(self, ns: str, id: str, patch: Patch, **options: Unpack[WriteOptions]) -> StoredObject:
         """Applies a merge patch or, given a list, a JSON patch. Raises ``NotFoundError`` if there is no such object."""
-        return self._transport.run(_calls.patch(ns, id, patch, options))
+        return self.namespace(ns).patch(id, patch, **options)
 
     def delete(self, ns: str, id: str, **options: Unpack[WriteOptions]) -> Deleted:
         """Deletes an object. Raises ``NotFoundError`` if there is no such object."""
-        return self._transport.run(_calls.delete(ns, id, options))
+        return self.namespace(ns).delete(id, **options)
 
     def delete_matching(self, ns: str, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position."""
@@ -426,7 +437,7 @@ class Client:
 
     def batch(self, ns: str, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
         """Applies up to 128 operations atomically, at one commit position."""
-        return self._transport.run(_calls.batch(ns, operations, options))
+        return self.namespace(ns).batch(operations, **options)
 
     def lease_holder(self, ns: str, key: str, **options: Unpack[CallOptions]) -> LeaseRecord:
         """Returns the holder of a lease. Raises ``NotFoundError`` if no client holds it."""

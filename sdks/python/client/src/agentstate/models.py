@@ -213,11 +213,14 @@ class LeaveEvent(_ObjectEvent):
 
     type: Literal["LEAVE"]
     """The type of the event."""
+    object: StoredObject | None = None
+    """The last version that matched. If the watch has not delivered it recently, the client reads it. It is ``None`` if
+    that is impossible: the token lacks ``GET``, or the history no longer has the version."""
 
     @property
-    def body(self) -> None:
-        """Always ``None``. Defined so that ``event.body`` works without a check of the type."""
-        return None
+    def body(self) -> Any:
+        """The body of the object."""
+        return None if self.object is None else self.object.body
 
 
 class DeleteEvent(_ObjectEvent):
@@ -271,14 +274,14 @@ WatchEvent = Union[PutEvent, LeaveEvent, DeleteEvent, BookmarkEvent, ResyncEvent
 """Any event of a watch."""
 
 
-def removal_of(ns: str, id: str, position: int, is_filtered: bool) -> ChangeEvent:
+def removal_of(ns: str, id: str, position: int, is_filtered: bool, last: StoredObject | None = None) -> ChangeEvent:
     """The event for an object that a new initial state lacks.
 
     It was deleted or, if the filter compares more than ids, possibly changed.
     """
     ts = datetime.now(timezone.utc).isoformat().replace("+00:00", "Z")
     if is_filtered:
-        return LeaveEvent(type="LEAVE", ns=ns, id=id, commit_seq=position, ts=ts)
+        return LeaveEvent(type="LEAVE", ns=ns, id=id, commit_seq=position, ts=ts, object=last)
     return DeleteEvent(type="DELETE", ns=ns, id=id, commit_seq=position, ts=ts)
 
 

@@ -196,7 +196,7 @@ class WorkOptions(TypedDict, total=False):
     filter: Filter
     """The tasks to process. Default: all objects of the namespace."""
     max_attempts: int
-    """The number of claims after which a failing task is abandoned. Default 5."""
+    """The number of consecutive failures after which a task is abandoned. Default 5."""
     retry_delay: float
     """Seconds before the first retry of a task. The delay doubles with each retry, up to 5 minutes. Default 1."""
     ttl_seconds: float
@@ -204,7 +204,7 @@ class WorkOptions(TypedDict, total=False):
     owner: str
     """The name of the worker, shown as the owner of its leases. Default: a random name."""
     on_error: Callable[[BaseException, Union[StoredObject, None]], None]
-    """Receives the errors of handlers, with their tasks, and of requests that are repeated. Default: ignores them."""
+    """Receives the errors of handlers and requests, with their tasks. Default: logs those of the worker's own writes."""
 
 
 class WatchOptions(FilterOptions, total=False):

@@ -35,11 +35,22 @@ class VectorSettings(TypedDict):
     """Default: ``cosine``."""
 
 
+class VectorField(TypedDict):
+    """The field that holds each object's embedding, for one search."""
+
+    path: str
+    """A JSON path, such as ``$.embedding``."""
+    metric: NotRequired[Literal["cosine", "dot", "euclidean"]]
+    """Default: ``cosine``."""
+
+
 class SearchOptions(ReadOptions, total=False):
     """Options of a search."""
 
     vector: Iterable[float] | None
     """The embedding of the query. A namespace with ``embed`` computes it from the text."""
+    vector_field: VectorField | None
+    """The vector field of the objects, for a namespace whose settings have none. Needs no admin token."""
     filter: Filter | None
     """Conditions on tags, type, prefix and body that every result matches."""
     limit: int

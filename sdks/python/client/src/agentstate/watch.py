@@ -9,31 +9,35 @@ from types import TracebackType
 
 from ._async_transport import AsyncTransport
 from ._event_stream import EventStreamParser
+from ._per_loop import PerLoop
+from ._per_process import PerProcess
 from ._transport import OpenStream, Transport
-from ._watch_core import WatchCore
+from ._watch_core import Copy, WatchCore, with_version
 from .errors import AgentStateError, ConnectionError
-from .models import WatchEvent
+from .models import LeaveEvent, WatchEvent
 from .options import WatchOptions
 
 
 class Watch:
     """Yields every change once and in order, until it is closed.
 
-    It reads only on demand: a slow loop slows down the node instead of filling memory.
+    It reads only on demand: a slow loop slows down the node instead of filling memory. A forked child continues
+    over a connection of its own.
     """
 
-    def __init__(self, transport: Transport, ns: str, options: WatchOptions) -> None:
+    def __init__(self, transport: Transport, ns: str, options: WatchOptions, copy: Copy | None = None) -> None:
         self._transport = transport
-        self._core = WatchCore(ns, options, transport.settings.retry)
-        self._closed = threading.Event()
+        self._core = WatchCore(ns, options, transport.settings.retry, copy)
+        self._is_closed = False
+        self._wake = PerProcess(threading.Event)
         self._stream: OpenStream | None = None
-        self._events = self._run()
+        self._events = PerProcess(self._run)
 
     def __iter__(self) -> Iterator[WatchEvent]:
         return self
 
     def __next__(self) -> WatchEvent:
-        return next(self._events)
+        return next(self._events.get())
 
     def __enter__(self) -> Watch:
         return self
@@ -45,29 +49,30 @@ class Watch:
 
     def close(self) -> None:
         """Ends the watch. Another thread that loops over it leaves the loop without an error."""
-        self._closed.set()
+        self._is_closed = True
+        self._wake.get().set()
         stream = self._stream
         if stream is not None:
             stream.interrupt()
         try:
-            self._events.close()
+            self._events.get().close()
         except ValueError:
             pass  # Another thread is still in the loop and leaves it now.
 
     def _run(self) -> Generator[WatchEvent, None, None]:
         core = self._core
         try:
-            while not self._closed.is_set():
+            while not self._is_closed:
                 resync = core.resync()
                 if resync is not None:
                     yield resync
                 try:
                     yield from self._connection()
                 except AgentStateError as error:
-                    if self._closed.is_set():
+                    if self._is_closed:
                         return
                     core.handle_error(error)
-                self._closed.wait(core.pause())
+                self._wake.get().wait(core.pause())
         finally:
             core.writer.flush()
 
@@ -81,10 +86,10 @@ class Watch:
                 for streamed in parser.push(chunk):
                     for event, position in core.process(streamed):
                         if event is not None:
-                            yield event
+                            yield self._completed(event) if isinstance(event, LeaveEvent) else event
                         if position is not None:
                             core.writer.processed(position)
-                        if self._closed.is_set():
+                        if self._is_closed:
                             return
         except ConnectionError:
             stream.avoid_node()
@@ -93,20 +98,35 @@ class Watch:
             self._stream = None
             stream.close()
 
+    def _completed(self, event: LeaveEvent) -> LeaveEvent:
+        failures = 0
+        while (call := self._core.lookup(event)) is not None:
+            try:
+                return with_version(event, self._transport.run(call))
+            except AgentStateError as error:
+                failures += 1
+                pause = self._core.lookup_failed(error, failures)
+                if pause is None:
+                    break
+                if self._wake.get().wait(pause):
+                    raise
+        return event
+
 
 class AsyncWatch:
-    """Yields every change once and in order, until it is closed."""
+    """Yields every change once and in order, until it is closed. In a later event loop, it continues where it stopped."""
 
-    def __init__(self, transport: AsyncTransport, ns: str, options: WatchOptions) -> None:
+    def __init__(self, transport: AsyncTransport, ns: str, options: WatchOptions, copy: Copy | None = None) -> None:
         self._transport = transport
-        self._core = WatchCore(ns, options, transport.settings.retry)
-        self._events = self._run()
+        self._core = WatchCore(ns, options, transport.settings.retry, copy)
+        self._is_closed = False
+        self._events = PerLoop(self._run)
 
     def __aiter__(self) -> AsyncIterator[WatchEvent]:
         return self
 
     async def __anext__(self) -> WatchEvent:
-        return await self._events.__anext__()
+        return await self._events.get().__anext__()
 
     async def __aenter__(self) -> AsyncWatch:
         return self
@@ -118,12 +138,13 @@ class AsyncWatch:
 
     async def aclose(self) -> None:
         """Ends the watch. To stop a task that waits for the next event, cancel that task."""
-        await self._events.aclose()
+        self._is_closed = True
+        await self._events.get().aclose()
 
     async def _run(self) -> AsyncGenerator[WatchEvent, None]:
         core = self._core
         try:
-            while True:
+            while not self._is_closed:
                 resync = core.resync()
                 if resync is not None:
                     yield resync
@@ -136,7 +157,7 @@ class AsyncWatch:
                             for streamed in parser.push(chunk):
                                 for event, position in core.process(streamed):
                                     if event is not None:
-                                        yield event
+                                        yield await self._completed(event) if isinstance(event, LeaveEvent) else event
                                     if position is not None:
                                         core.writer.processed(position)
                     except ConnectionError:
@@ -149,3 +170,16 @@ class AsyncWatch:
                 await asyncio.sleep(core.pause())
         finally:
             core.writer.flush()
+
+    async def _completed(self, event: LeaveEvent) -> LeaveEvent:
+        failures = 0
+        while (call := self._core.lookup(event)) is not None:
+            try:
+                return with_version(event, await self._transport.run(call))
+            except AgentStateError as error:
+                failures += 1
+                pause = self._core.lookup_failed(error, failures)
+                if pause is None:
+                    break
+                await asyncio.sleep(pause)
+        return event

@@ -84,6 +84,11 @@ export class Lease implements Fence, AsyncDisposable {
     }
   }
 
+  /** Stops the renewals without a release, so that the key stays leased until the lease expires. @internal */
+  letExpire(): void {
+    this.releaseController.abort(new Error('the lease is no longer renewed'));
+  }
+
   /** Releases the lease at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.release();

@@ -2,6 +2,7 @@ import { CHECK_ENDPOINT, ConnectionError, ProtocolError } from '../errors.js';
 import type { OutgoingRequest } from '../transport/attempt.js';
 import type { Transport } from '../transport/transport.js';
 import { reasonOf } from '../transport/waiting.js';
+import { wellFormedJson } from '../unicode.js';
 import { EventStreamParser, type StreamEvent } from './event-stream.js';
 import type { WatchFilter } from './options.js';
 
@@ -29,6 +30,8 @@ export interface ReceivedEvent {
   readonly wire: WireEvent;
   /** The position to resume after once the event is processed, if it has one. */
   readonly position: number | undefined;
+  /** The characters of its JSON. */
+  readonly size: number;
 }
 
 /** The events of one watch, until its connection ends. */
@@ -109,6 +112,19 @@ export class EventConnection {
     }
   }
 
+  parsed({ data }: StreamEvent): WireEvent {
+    let event: unknown;
+    try {
+      event = this.transport.parseJson(data);
+    } catch {
+      throw new ProtocolError(`a watch event is not valid JSON; ${CHECK_ENDPOINT}`);
+    }
+    if (typeof event !== 'object' || event === null || typeof (event as WireEvent).type !== 'string') {
+      throw new ProtocolError(`a watch event has no type; ${CHECK_ENDPOINT}`);
+    }
+    return event as WireEvent;
+  }
+
   avoidNode(): void {
     this.reportFailure?.();
   }
@@ -132,7 +148,7 @@ export class SingleWatch implements WatchStream {
     const path = (): string => `/v1/${encodeURIComponent(ns)}/watch?${search.toString()}`;
     if (where !== undefined) {
       headers['content-type'] = 'application/json';
-      const body = JSON.stringify({ prefix, type, tags, where });
+      const body = wellFormedJson({ prefix, type, tags, where });
       return this.connection.open({ method: 'POST', path: path(), headers, body });
     }
     if (prefix !== undefined) search.set('prefix', prefix);
@@ -144,8 +160,9 @@ export class SingleWatch implements WatchStream {
   async read(): Promise<readonly ReceivedEvent[] | undefined> {
     const events = await this.connection.read();
     return events?.map((event) => ({
-      wire: parsed(event),
+      wire: this.connection.parsed(event),
       position: event.id === undefined || !/^\d{1,16}$/.test(event.id) ? undefined : Number(event.id),
+      size: event.data.length,
     }));
   }
 
@@ -156,17 +173,4 @@ export class SingleWatch implements WatchStream {
   close(): void {
     this.connection.close();
   }
-}
-
-export function parsed({ data }: StreamEvent): WireEvent {
-  let event: unknown;
-  try {
-    event = JSON.parse(data);
-  } catch {
-    throw new ProtocolError(`a watch event is not valid JSON; ${CHECK_ENDPOINT}`);
-  }
-  if (typeof event !== 'object' || event === null || typeof (event as WireEvent).type !== 'string') {
-    throw new ProtocolError(`a watch event has no type; ${CHECK_ENDPOINT}`);
-  }
-  return event as WireEvent;
 }

@@ -19,7 +19,7 @@ export interface PutEvent<Body = unknown> extends Provenance {
 }
 
 /** An object changed and no longer matches the filter of the watch. Only watches with a type, tags or `where` yield it. */
-export interface LeaveEvent extends Provenance {
+export interface LeaveEvent<Body = unknown> extends Provenance {
   /** The type of the event. */
   readonly type: 'LEAVE';
   /** The watched namespace. */
@@ -30,8 +30,13 @@ export interface LeaveEvent extends Provenance {
   readonly commit_seq: number;
   /** The commit time, RFC 3339. */
   readonly ts: string;
-  /** Always absent. Declared so that `event.body` compiles without a check of the type. */
-  readonly body?: undefined;
+  /**
+   * The last version that matched. If the watch has not delivered it recently, the client reads it. It is absent if that
+   * is impossible: the token lacks `GET`, or the history no longer has the version.
+   */
+  readonly object: StoredObject<Body>;
+  /** The body of {@link object}. */
+  readonly body: Body;
 }
 
 /** An object was deleted or has expired. */
@@ -95,21 +100,31 @@ export type ResyncReason = 'overflow' | 'compacted';
  * A change in the namespace. A program that stores the object of each `PUT` and removes those of `LEAVE` and `DELETE` has
  * the result of a query with the filter of the watch.
  */
-export type ChangeEvent<Body = unknown> = PutEvent<Body> | LeaveEvent | DeleteEvent;
+export type ChangeEvent<Body = unknown> = PutEvent<Body> | LeaveEvent<Body> | DeleteEvent;
 
 /** Any event of a watch. */
 export type WatchEvent<Body = unknown> = ChangeEvent<Body> | BookmarkEvent | ResyncEvent;
 
 /**
  * The event for an object that a new initial state lacks. It was deleted or, if the filter compares more than ids,
- * possibly changed.
+ * possibly changed. The caller adds the last version with {@link withVersion}.
  */
-export function removalOf(
+export function removalOf<Body>(
   ns: string,
   id: string,
   position: number,
   isFiltered: boolean,
-): LeaveEvent | DeleteEvent {
+): LeaveEvent<Body> | DeleteEvent {
   const event = { ns, id, commit_seq: position, ts: new Date().toISOString() };
-  return isFiltered ? { type: 'LEAVE', ...event } : { type: 'DELETE', ...event, reason: 'delete' };
+  return isFiltered
+    ? ({ type: 'LEAVE', ...event } as LeaveEvent<Body>)
+    : { type: 'DELETE', ...event, reason: 'delete' };
+}
+
+/** Adds the last version that matched to a `LEAVE` event, which nodes send without it. */
+export function withVersion<Body>(
+  event: ChangeEvent<Body>,
+  object: StoredObject<Body> | undefined,
+): ChangeEvent<Body> {
+  return event.type === 'LEAVE' && object ? { ...event, object, body: object.body } : event;
 }

@@ -1,10 +1,10 @@
 import { ApiError, ConnectionError } from '../errors.js';
 import type { Transport } from '../transport/transport.js';
 import { reasonOf, wait } from '../transport/waiting.js';
+import { wellFormedJson } from '../unicode.js';
 import {
   type ConnectionOptions,
   EventConnection,
-  parsed,
   type ReceivedEvent,
   type WatchRequest,
   type WatchStream,
@@ -98,7 +98,7 @@ export class SharedConnection {
     if (watches.length === 0) return;
     const connection = new EventConnection(this.transport, new AbortController().signal, this.options);
     const headers = { 'content-type': 'application/json' };
-    const body = JSON.stringify({ watches: watches.map((watch) => watch.request()) });
+    const body = wellFormedJson({ watches: watches.map((watch) => watch.request()) });
     try {
       await connection.open({ method: 'POST', path: '/v1/watch', headers, body });
     } catch (error) {
@@ -125,10 +125,10 @@ export class SharedConnection {
       for (let events = await connection.read(); events !== undefined; events = await connection.read()) {
         if (this.connection !== connection) return;
         for (const event of events) {
-          const wire = parsed(event);
+          const wire = connection.parsed(event);
           const position = event.id === undefined ? undefined : wire.commit_seq;
           const watch = this.watches.get(event.event);
-          if (watch !== undefined) watch.receive({ wire, position }, event.data.length);
+          if (watch !== undefined) watch.receive({ wire, position, size: event.data.length });
           // A watch that has ended still causes traffic.
           else if (!this.isUpdating) void this.update();
         }
@@ -224,12 +224,12 @@ class SharedWatch implements WatchStream {
     this.push(markerOf(RECONNECTED));
   }
 
-  receive(event: ReceivedEvent, length: number): void {
+  receive(event: ReceivedEvent): void {
     const { wire, position } = event;
     // These events end the connection, and all its watches resume.
     if (!this.isOpen || wire.type === 'END' || wire.type === 'OVERFLOW') return;
     if (position !== undefined) this.wanted = { ...this.wanted!, after: position, initial: false };
-    this.queuedCharacters += length;
+    this.queuedCharacters += event.size;
     this.push(event);
     if (this.queue.length <= MAX_QUEUED_EVENTS && this.queuedCharacters <= MAX_QUEUED_CHARACTERS) return;
     this.push(markerOf(SEPARATED));
@@ -253,4 +253,8 @@ class SharedWatch implements WatchStream {
   }
 }
 
-const markerOf = (type: string): ReceivedEvent => ({ wire: { type, commit_seq: 0 }, position: undefined });
+const markerOf = (type: string): ReceivedEvent => ({
+  wire: { type, commit_seq: 0 },
+  position: undefined,
+  size: 0,
+});

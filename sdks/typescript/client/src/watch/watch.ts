@@ -1,4 +1,12 @@
-import { CompactedError, ConnectionError, RegionNotAllowedError, ResyncRequired } from '../errors.js';
+import { checkFilter } from '../conditions.js';
+import {
+  CompactedError,
+  ConnectionError,
+  PermissionDeniedError,
+  RegionNotAllowedError,
+  ResyncRequired,
+} from '../errors.js';
+import type { StoredObject } from '../objects.js';
 import type { RetryOptions } from '../options.js';
 import { isTransient, type Transport } from '../transport/transport.js';
 import { backoffMs, wait } from '../transport/waiting.js';
@@ -12,13 +20,23 @@ import {
   type WatchStream,
   type WireEvent,
 } from './connection.js';
-import type { ChangeEvent, ResyncEvent, ResyncReason, WatchEvent } from './events.js';
+import {
+  type ChangeEvent,
+  type ResyncEvent,
+  type ResyncReason,
+  type WatchEvent,
+  withVersion,
+} from './events.js';
+import { LastVersions } from './last-versions.js';
 import { comparesObjects, type WatchOptions } from './options.js';
 import { Progress } from './progress.js';
 import { RECONNECTED, SEPARATED, type SharedConnection } from './shared.js';
 
 /** Longest delay before a reconnect. */
 const MAX_RECONNECT_DELAY_MS = 10_000;
+
+/** Reads an object as of a commit position. */
+export type VersionSource = (id: string, atSeq: number, signal: AbortSignal) => Promise<StoredObject>;
 
 /** A watch on a namespace, which reconnects as needed. */
 export class Watch {
@@ -31,12 +49,16 @@ export class Watch {
   private overflowDelayMs = 0;
   /** Whether this watch can't share a connection: the program reads too slowly, or another region must serve it. */
   private isSeparate = false;
+  private lastVersions: LastVersions | undefined;
+  private mayRead = true;
 
   constructor(
     private readonly client: {
       readonly transport: Transport;
       readonly retry: Required<RetryOptions>;
       readonly shared: SharedConnection | undefined;
+      /** Without it, `LEAVE` events have no object: a mirror takes that from its copy. */
+      readonly versionAt: VersionSource | undefined;
     },
     private readonly ns: string,
     private readonly options: WatchOptions,
@@ -46,6 +68,8 @@ export class Watch {
 
   async *events<Body>(): AsyncGenerator<WatchEvent<Body>, void, undefined> {
     const { checkpoint, checkpointIntervalMs = 1_000, bookmarks = false } = this.options;
+    checkFilter(this.options);
+    if (this.client.versionAt && comparesObjects(this.options)) this.lastVersions = new LastVersions();
     const saved = await checkpoint?.load();
     const writer = checkpoint && new CheckpointWriter(checkpoint, checkpointIntervalMs);
     this.progress = this.initialProgress(saved);
@@ -59,7 +83,9 @@ export class Watch {
         const connection = this.connection();
         try {
           for await (const { event, position } of this.eventsOf(connection)) {
-            if (event && (bookmarks || event.type !== 'BOOKMARK')) yield event as WatchEvent<Body>;
+            if (event?.type === 'LEAVE')
+              yield withVersion(event, await this.lastMatch(event)) as WatchEvent<Body>;
+            else if (event && (bookmarks || event.type !== 'BOOKMARK')) yield event as WatchEvent<Body>;
             if (position !== undefined) await writer?.processed(position);
           }
         } finally {
@@ -71,6 +97,23 @@ export class Watch {
       if (!this.signal.aborted) throw error;
     } finally {
       await writer?.flush();
+    }
+  }
+
+  /** Returns the version of an object before it stopped matching, if that is still readable. */
+  private async lastMatch({ id, commit_seq: seq }: ChangeEvent): Promise<StoredObject | undefined> {
+    const delivered = this.lastVersions?.take(id);
+    if (delivered || !this.mayRead) return delivered;
+    for (let failures = 1; ; failures++) {
+      try {
+        return await this.client.versionAt?.(id, seq - 1, this.signal);
+      } catch (error) {
+        if (this.signal.aborted) throw error;
+        if (error instanceof PermissionDeniedError) this.mayRead = false;
+        if (!isTransient(error)) return undefined;
+        this.options.onDisconnect?.(error);
+        await this.backOff(failures);
+      }
     }
   }
 
@@ -147,12 +190,15 @@ export class Watch {
   private *process({
     wire,
     position,
+    size,
   }: ReceivedEvent): Generator<{ readonly event?: WatchEvent; readonly position?: number }, void, undefined> {
     const { progress } = this;
     if (wire.type === 'PUT' || wire.type === 'LEAVE' || wire.type === 'DELETE') {
       if (wire.object) wire.body = wire.object.body;
       const event = wire as ChangeEvent;
       const isNew = progress.record(event);
+      if (isNew && event.type === 'PUT') this.lastVersions?.add(event.object, size);
+      if (isNew && event.type === 'DELETE') this.lastVersions?.take(event.id);
       if (isNew) yield { event };
     }
     if (position === undefined) return;
@@ -206,9 +252,12 @@ export class Watch {
     const delayMs = this.overflowDelayMs;
     this.overflowDelayMs = 0;
     if (delayMs > 0) await wait(delayMs, this.signal);
-    if (this.failures === 0) return;
-    await wait(
-      backoffMs(Math.min(this.failures, 30), { ...this.client.retry, maxDelayMs: MAX_RECONNECT_DELAY_MS }),
+    if (this.failures > 0) await this.backOff(this.failures);
+  }
+
+  private backOff(failures: number): Promise<void> {
+    return wait(
+      backoffMs(Math.min(failures, 30), { ...this.client.retry, maxDelayMs: MAX_RECONNECT_DELAY_MS }),
       this.signal,
     );
   }
