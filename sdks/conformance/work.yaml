@@ -62,6 +62,7 @@
       - type: done
         body:
           pages: 1
+        attempts: 0
       - object: {}
     - - - op: delete
           id: task-1
@@ -69,6 +70,7 @@
       - ops:
           - op: delete
             id: task-1
+            if_match: 7
       - json:
           commit_seq: 8
           results:
@@ -85,7 +87,7 @@
               ns: agent://demo
               body: 1
               commit_seq: 7
-              attempts: 5
+              attempts: 1
               ts: '2026-11-23T09:00:00.000Z'
             lease:
               key: task-1
@@ -122,6 +124,7 @@
     - *claim
     - request: DELETE /v1/agent%3A%2F%2Fdemo/objects/task-1
       headers:
+        if-match: '"7"'
         if-resource: task-1
         if-fence: '7'
       answer:
@@ -149,28 +152,15 @@
     - *denied
   calls:
     - call: work
+      options:
+        max_attempts: 1
       raises: no such page
       error:
         type: PermissionDeniedError
 
 - name: a worker postpones a task that failed
   steps:
-    - &first_claim
-      request: POST /v1/agent%3A%2F%2Fdemo/claim
-      answer:
-        json:
-          - object:
-              id: task-1
-              ns: agent://demo
-              body: 1
-              commit_seq: 7
-              attempts: 1
-              ts: '2026-11-23T09:00:00.000Z'
-            lease:
-              key: task-1
-              owner: w
-              token: 7
-              expires_at: '2099-01-01T00:00:00.000Z'
+    - *claim
     - request: PATCH /v1/agent%3A%2F%2Fdemo/objects/task-1
       headers:
         if-resource: task-1
@@ -185,7 +175,7 @@
 
 - name: a worker that loses its lease stops the handler and writes nothing
   steps:
-    - *first_claim
+    - *claim
     - request: POST /v1/agent%3A%2F%2Fdemo/lease/renew
       answer:
         status: 409
@@ -198,5 +188,44 @@
       waits: true
       returns:
         type: done
+      error:
+        type: PermissionDeniedError
+
+- name: a worker leaves a task that was written during its run, and starts its count again
+  steps:
+    - *claim
+    - &replaced
+      headers:
+        if-match: '"7"'
+      answer:
+        status: 412
+        code: precondition_failed
+    - *replaced
+    - request: PATCH /v1/agent%3A%2F%2Fdemo/objects/task-1
+      json:
+        attempts: 0
+      headers:
+        if-match: null
+        if-fence: '7'
+    - *release
+    - *denied
+  calls:
+    - call: work
+      error:
+        type: PermissionDeniedError
+
+- name: a worker that can't record a failure doesn't release the task, which it would claim again at once
+  steps:
+    - *claim
+    - &not_written
+      headers:
+        if-fence: '7'
+      answer:
+        status: 403
+        code: operation_denied
+    - *not_written
+    - *denied
+  calls:
+    - call: work
       error:
         type: PermissionDeniedError

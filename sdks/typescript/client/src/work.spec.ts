@@ -9,6 +9,7 @@ test('a failed task is due after the retry delay, by the clock of the server', a
   const script = await server.play({
     steps: [
       { answer: { json: [{ object: { id: 'a', attempts: 3, ts }, lease }] } },
+      { answer: { json: [] } },
       {},
       { answer: { status: 204 } },
       { answer: { status: 403, code: 'operation_denied' } },
@@ -23,7 +24,7 @@ test('a failed task is due after the retry delay, by the clock of the server', a
     },
   );
   await expect(work).rejects.toThrow(PermissionDeniedError);
-  const { not_before: due, ...rest } = JSON.parse((await script.close()).requests[1]?.body ?? '') as {
+  const { not_before: due, ...rest } = JSON.parse((await script.close()).requests[2]?.body ?? '') as {
     readonly not_before: string;
   };
   await server.stop();

@@ -1,9 +1,15 @@
-import { NotFoundError } from './errors.js';
+import { checkFilter } from './conditions.js';
+import { ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError } from './errors.js';
+import type { Fence } from './lease/fence.js';
 import type { Lease } from './lease/lease.js';
-import type { BatchOperation, Filter, MergePatch, StoredObject } from './objects.js';
-import type { CallOptions } from './request-options.js';
+import { TASK_VERSIONS, TaskVersion } from './lease/task-version.js';
+import type { BatchOperation, Filter, MergePatch, StoredObject, Version } from './objects.js';
+import type { PageOptions, Pages } from './pages.js';
+import type { CallOptions, ReadOptions } from './request-options.js';
 import { isTransient } from './transport/transport.js';
 import { backoffMs, reasonOf, wait } from './transport/waiting.js';
+import { beginningOf } from './unicode.js';
+import { HISTORY_VERSIONS, NEVER, resettingOperation, resettingPatch, runsOf } from './work-attempts.js';
 
 /** Options of a claim. */
 export interface ClaimOptions extends CallOptions {
@@ -33,7 +39,8 @@ export type WorkResult = MergePatch | readonly BatchOperation[] | undefined;
 /**
  * Processes one task. The result is written only if the lease is still held: a merge patch changes the task, which must
  * then no longer match the filter; a list of batch operations is applied atomically; without a result, the task is
- * deleted. If the handler throws, the task is retried later.
+ * deleted. If the handler throws, the task is retried later. If a producer has written the task during the run, a result
+ * that changes the task is dropped, and the new version gets a run.
  */
 export type WorkHandler<Body, View> = (
   task: StoredObject<Body>,
@@ -41,7 +48,7 @@ export type WorkHandler<Body, View> = (
     /** Aborted when the lease is lost: another worker may have the task by now. */
     readonly signal: AbortSignal;
     readonly lease: Lease;
-    /** The namespace. Writes through it succeed only while the lease is held. */
+    /** The namespace. Writes through it succeed only while the lease is held. Use it for every write to the task. */
     readonly view: View;
   },
 ) => Promise<WorkResult | void>;
@@ -52,7 +59,7 @@ export interface WorkOptions {
   readonly filter?: Filter;
   /** The number of tasks that are processed at the same time. Default 1. */
   readonly concurrency?: number;
-  /** The number of claims after which a failing task is abandoned. Default 5. */
+  /** The number of consecutive failures after which a task is abandoned. Default 5. */
   readonly maxAttempts?: number;
   /** Milliseconds before the first retry of a task. The delay doubles with each retry, up to 5 minutes. Default 1,000. */
   readonly retryDelayMs?: number;
@@ -62,28 +69,30 @@ export interface WorkOptions {
   readonly owner?: string;
   /** Ends the work: no more tasks are claimed, and `work` resolves when the running handlers have finished. */
   readonly signal?: AbortSignal;
-  /** Receives the errors of handlers and of requests that are repeated. Default: ignores them. */
+  /** Receives the errors of handlers and requests. Default: logs those of the worker's own writes to a task. */
   readonly onError?: (error: unknown, task?: StoredObject) => void;
 }
 
 /** The requests that a worker needs. */
 export interface Workplace<Body, View extends WorkView> {
   claim(options: ClaimOptions): Promise<readonly Claimed<Body>[]>;
-  fencedBy(lease: Lease): View;
+  history(id: string, options: ReadOptions & PageOptions): Pages<Version>;
+  fencedBy(lease: Fence): View;
 }
 
 interface WorkView {
-  patch(id: string, patch: Pick<MergePatch, 'not_before' | 'attempts'>): Promise<unknown>;
+  patch(id: string, patch: Pick<MergePatch, 'not_before' | 'attempts'>): Promise<StoredObject>;
   delete(id: string): Promise<unknown>;
   batch(operations: readonly BatchOperation[]): Promise<unknown>;
 }
 
 /** Shorter than the idle timeout of most proxies. */
 const CLAIM_WAIT_MS = 50_000;
+const CLAIM_GRACE_MS = 500;
 const MAX_RETRY_DELAY_MS = 300_000;
 const OUTAGE_DELAYS = { baseDelayMs: 500, maxDelayMs: 10_000 };
-/** No worker claims an abandoned task until this time is removed. */
-const NEVER = '9999-12-31T23:59:59.000Z';
+/** A handler that writes its task without the lease replaces it in every run, which must not be a tight loop. */
+const REPLACED_DELAYS = { baseDelayMs: 2, maxDelayMs: 1_000 };
 const TAG_BYTES = 256;
 
 /** Claims and processes tasks until the signal is aborted. */
@@ -92,97 +101,237 @@ export async function work<Body, View extends WorkView>(
   handler: WorkHandler<Body, View>,
   options: WorkOptions,
 ): Promise<void> {
-  const worker = new Worker(place, handler, options);
+  if ('filter' in options) checkFilter(options.filter);
+  const { concurrency = 1 } = options;
+  if (!(concurrency >= 1)) throw new ConfigurationError(`concurrency is ${concurrency}; use 1 or more`);
   // Each loop has its own signal: runtimes warn of more than ten listeners on one.
-  const stops = Array.from({ length: options.concurrency ?? 1 }, () => new AbortController());
+  const stops = Array.from({ length: concurrency }, () => new AbortController());
   const stop = (): void => stops.forEach((one) => one.abort(options.signal?.reason));
   options.signal?.addEventListener('abort', stop);
   if (options.signal?.aborted) stop();
+  const loops = stops.map(({ signal }) => claimUntil(signal, place, handler, options));
   try {
-    await Promise.all(stops.map(({ signal }) => worker.run(signal)));
+    await Promise.all(loops);
   } finally {
     options.signal?.removeEventListener('abort', stop);
-    // After an error of one loop, the others end too.
+    // After an error of one loop, the others finish their tasks and end too.
     stop();
+    await Promise.allSettled(loops);
   }
 }
 
-class Worker<Body, View extends WorkView> {
+async function claimUntil<Body, View extends WorkView>(
+  signal: AbortSignal,
+  place: Workplace<Body, View>,
+  handler: WorkHandler<Body, View>,
+  options: WorkOptions,
+): Promise<void> {
+  const { filter, ttlSeconds, owner, onError } = options;
+  const claim = {
+    waitMs: CLAIM_WAIT_MS,
+    ...(filter && { filter }),
+    ...(ttlSeconds !== undefined && { ttlSeconds }),
+    ...(owner !== undefined && { owner }),
+  };
+  const pause = (ms: number): Promise<void> => wait(ms, signal).catch(() => undefined);
+  // A function, because the compiler assumes that the property doesn't change.
+  const isStopped = (): boolean => signal.aborted;
+  for (let failures = 0, replaced = 0; !isStopped();) {
+    try {
+      for (const claimed of await claimWithGrace(place, claim, signal)) {
+        const run = new Run(place, claimed, options);
+        await (isStopped() ? run.giveBack() : run.process(handler));
+        replaced = run.isReplaced ? replaced + 1 : 0;
+        if (run.isReplaced) await pause(backoffMs(replaced, REPLACED_DELAYS));
+      }
+      failures = 0;
+    } catch (error) {
+      if (isStopped()) return;
+      // The server is away, or overloaded: the work continues when it is back.
+      if (!isTransient(error)) throw error;
+      onError?.(error);
+      await pause(backoffMs(++failures, OUTAGE_DELAYS));
+    }
+  }
+}
+
+/** A young claim may already have a task. If it were aborted, that would use up an attempt and block it for a TTL. */
+async function claimWithGrace<Body>(
+  place: Workplace<Body, WorkView>,
+  options: ClaimOptions,
+  signal: AbortSignal,
+): Promise<readonly Claimed<Body>[]> {
+  const graceEndMs = performance.now() + CLAIM_GRACE_MS;
+  const claiming = new AbortController();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const onAbort = (): void => {
+    timer = setTimeout(() => claiming.abort(signal.reason), Math.max(0, graceEndMs - performance.now()));
+  };
+  signal.addEventListener('abort', onAbort);
+  try {
+    return await place.claim({ signal: claiming.signal, ...options });
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+    clearTimeout(timer);
+  }
+}
+
+/** One run of a task, from its claim to the release of its lease. */
+class Run<Body, View extends WorkView> {
+  /** Whether a producer has written the task during the run. */
+  isReplaced = false;
+  private readonly claimedMs = performance.now();
+  private readonly lease: Lease;
+  private readonly version: TaskVersion;
+  private readonly view: View;
+  private task: StoredObject<Body>;
+
   constructor(
     private readonly place: Workplace<Body, View>,
-    private readonly handler: WorkHandler<Body, View>,
+    { object, lease }: Claimed<Body>,
     private readonly options: WorkOptions,
-  ) {}
+  ) {
+    this.task = object;
+    this.lease = lease;
+    this.version = new TaskVersion(object.id, object.commit_seq);
+    TASK_VERSIONS.set(lease, this.version);
+    this.view = place.fencedBy(lease);
+  }
 
-  async run(signal: AbortSignal): Promise<void> {
-    const { filter, ttlSeconds, owner, onError } = this.options;
-    const claim = {
-      waitMs: CLAIM_WAIT_MS,
-      ...(filter && { filter }),
-      ...(ttlSeconds !== undefined && { ttlSeconds }),
-      ...(owner !== undefined && { owner }),
-      signal,
-    };
-    // A function, because the compiler assumes that the property doesn't change.
-    const isStopped = (): boolean => signal.aborted;
-    for (let failures = 0; !isStopped();) {
-      try {
-        for (const claimed of await this.place.claim(claim)) await this.process(claimed);
-        failures = 0;
-      } catch (error) {
-        if (isStopped()) return;
-        // The server is away, or overloaded: the work continues when it is back.
-        if (!isTransient(error)) throw error;
-        onError?.(error);
-        await wait(backoffMs(++failures, OUTAGE_DELAYS), signal).catch(() => undefined);
-      }
+  private get attempts(): number {
+    return this.task.attempts ?? 1;
+  }
+
+  private get maxAttempts(): number {
+    return this.options.maxAttempts ?? 5;
+  }
+
+  async process(handler: WorkHandler<Body, View>): Promise<void> {
+    const { lease, view } = this;
+    let hasResult = false;
+    try {
+      // A version that may be new gets a run, but a handler that writes and then crashes must not run indefinitely.
+      const limit = (await this.count()) ? 2 * this.maxAttempts : this.maxAttempts;
+      // The workers of all earlier attempts died, or lost their leases, without reporting an error.
+      if (this.attempts > limit) throw new Error(`no result after ${this.attempts - 1} attempts`);
+      const result = await handler(this.task, { signal: lease.signal, lease, view });
+      if (lease.signal.aborted) throw reasonOf(lease.signal);
+      hasResult = true;
+      await this.finish(result ?? undefined);
+    } catch (error) {
+      await this.record(
+        this.attempts < this.maxAttempts ? { not_before: this.retryTime() } : abandoned(error),
+      );
+      if (hasResult) this.report('the result was not written', error);
+      else this.options.onError?.(error, this.task);
+    } finally {
+      await this.release();
     }
   }
 
-  private async process({ object, lease }: Claimed<Body>): Promise<void> {
-    const { maxAttempts = 5, onError } = this.options;
-    const claimedMs = performance.now();
-    const view = this.place.fencedBy(lease);
-    const attempts = object.attempts ?? 1;
+  /** Leaves the task to another worker, because this one stops. That is not a failure of the task. */
+  async giveBack(): Promise<void> {
+    await this.count().catch(() => undefined);
+    const attempts = Math.max(0, Math.min(this.attempts, this.maxAttempts) - 1);
+    await this.record({ attempts }).finally(() => this.release());
+  }
+
+  /** Starts the count again for a new version. Returns whether the version may be newer than its count. */
+  private async count(): Promise<boolean> {
+    const { task } = this;
+    if (this.attempts === 1) return false;
+    const history = this.place.history(task.id, { limit: HISTORY_VERSIONS, consistency: 'linearizable' });
+    const { attempts, mayBeNew } = runsOf(task, await history.all().catch(() => []));
+    if (attempts < this.attempts)
+      this.task = (await this.view.patch(task.id, { attempts })) as StoredObject<Body>;
+    return mayBeNew;
+  }
+
+  private async finish(result: WorkResult): Promise<void> {
+    const { view, version } = this;
+    const { id } = this.task;
+    if (result === undefined) {
+      if (!version.isDeleted) await view.delete(id);
+    } else if (Array.isArray(result)) {
+      const operations = result as readonly BatchOperation[];
+      await view.batch(operations.map((one) => (one.id === id ? resettingOperation(one) : one)));
+      if (!version.isDeleted && !operations.some((one) => one.id === id && one.op !== 'check'))
+        await this.resetAttempts();
+    } else await view.patch(id, resettingPatch(result as MergePatch));
+  }
+
+  /** Records the end of a run without a result. A newer version is left for the next claim. */
+  private async record(patch: MergePatch): Promise<void> {
+    // A lost task belongs to another worker.
+    if (!this.lease.isHeld) return;
     try {
-      // The workers of all earlier attempts died, or lost their leases, without reporting an error.
-      if (attempts > maxAttempts) throw new Error(`no result after ${maxAttempts} attempts`);
-      const result = await this.handler(object, { signal: lease.signal, lease, view });
-      if (lease.signal.aborted) throw reasonOf(lease.signal);
-      await finish(view, object.id, result ?? undefined);
+      await this.patchIfRoom(patch).catch((error: unknown) => {
+        if (!(error instanceof PreconditionFailedError)) throw error;
+        this.isReplaced = true;
+        return this.resetAttempts();
+      });
     } catch (error) {
-      onError?.(error, object);
-      // A lost task belongs to another worker.
-      if (!lease.isHeld) return;
-      const serverMs = Date.parse(object.ts) + performance.now() - claimedMs;
-      const next = attempts < maxAttempts ? this.retryAt(attempts, serverMs) : abandoned(error);
-      await view.patch(object.id, next).catch((failure: unknown) => onError?.(failure, object));
-    } finally {
-      // If this fails, the lease expires on its own.
-      await lease.release().catch((failure: unknown) => onError?.(failure, object));
+      if (error instanceof NotFoundError) return;
+      // After a release, the next claim would return the task at once.
+      this.lease.letExpire();
+      this.report('the failure was not recorded', error);
+    }
+  }
+
+  private async patchIfRoom(patch: MergePatch): Promise<void> {
+    try {
+      await this.view.patch(this.task.id, patch);
+    } catch (error) {
+      if (!(error instanceof InvalidRequestError) || patch.tags === undefined) throw error;
+      // The task has no room for more tags.
+      this.report('the task is abandoned without tags', error);
+      await this.view.patch(this.task.id, { not_before: NEVER });
+    }
+  }
+
+  /** If this fails, the lease expires on its own. */
+  private release(): Promise<void> {
+    return this.lease.release().catch((error: unknown) => this.options.onError?.(error, this.task));
+  }
+
+  /** Applies to any version, because it changes nothing else. */
+  private async resetAttempts(): Promise<void> {
+    const { key, token } = this.lease;
+    try {
+      await this.place.fencedBy({ key, token }).patch(this.task.id, { attempts: 0 });
+    } catch (error) {
+      if (!(error instanceof NotFoundError)) throw error;
     }
   }
 
   /** The server's clock decides when a task is due, so this doesn't use the clock of the worker. */
-  private retryAt(attempts: number, serverMs: number): MergePatch {
+  private retryTime(): string {
     const { retryDelayMs: baseDelayMs = 1_000 } = this.options;
-    const delayMs = backoffMs(attempts, { baseDelayMs, maxDelayMs: MAX_RETRY_DELAY_MS });
-    return { not_before: new Date(serverMs + delayMs).toISOString() };
+    const delayMs = backoffMs(Math.min(this.attempts, 32), { baseDelayMs, maxDelayMs: MAX_RETRY_DELAY_MS });
+    return new Date(Date.parse(this.task.ts) + performance.now() - this.claimedMs + delayMs).toISOString();
+  }
+
+  /** The handler never sees an error of these writes, so it is logged if the program has no `onError`. */
+  private report(problem: string, error: unknown): void {
+    const { task, options } = this;
+    if (options.onError) return options.onError(error, task);
+    const reason = this.isReplaced ? 'a newer version of the task runs next' : textOf(error);
+    console.warn(`agentstate: task ${JSON.stringify(task.id)}: ${problem}: ${reason}`);
   }
 }
 
-async function finish(view: WorkView, id: string, result: WorkResult): Promise<void> {
-  if (result === undefined) {
-    await view.delete(id).catch((error: unknown) => {
-      if (!(error instanceof NotFoundError)) throw error;
-    });
-  } else if (Array.isArray(result)) await view.batch(result as readonly BatchOperation[]);
-  else await view.patch(id, result as MergePatch);
+function abandoned(error: unknown): MergePatch {
+  return { tags: { work: 'failed', error: beginningOf(textOf(error), TAG_BYTES) }, not_before: NEVER };
 }
 
-function abandoned(error: unknown): MergePatch {
-  const text = error instanceof Error ? error.message : String(error);
-  let reason = text;
-  while (new TextEncoder().encode(reason).length > TAG_BYTES) reason = reason.slice(0, -1);
-  return { tags: { work: 'failed', error: reason }, not_before: NEVER };
+/** A program can throw any value, also one that has no text. */
+function textOf(error: unknown): string {
+  try {
+    if (typeof error !== 'object' || error === null) return String(error);
+    const { message, name } = error as { readonly message?: unknown; readonly name?: unknown };
+    const text = [message, name].find((one): one is string => typeof one === 'string' && one !== '');
+    return text ?? JSON.stringify(error);
+  } catch {
+    return 'an error without a text';
+  }
 }

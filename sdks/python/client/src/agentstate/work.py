@@ -1,18 +1,20 @@
-"""Workers: they claim tasks, renew their leases, write the results and retry failed tasks."""
+"""Workers: they claim tasks and run a handler for each, until they are stopped or cancelled."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Union
+from typing import TYPE_CHECKING, Any, TypeVar, Union
 
 from ._attempts import backoff, is_transient
-from .errors import NotFoundError
-from .lease import AsyncLease, Lease
+from ._conditions import check_filter
+from ._task_run import TaskRun
+from .errors import ConfigurationError
+from .lease import AsyncClaimed, AsyncLease, Claimed, Lease
 from .models import StoredObject
 from .options import ClaimOptions, Retry, WorkOptions
 
@@ -20,14 +22,20 @@ if TYPE_CHECKING:
     from .async_client import AsyncNamespace
     from .client import Namespace
 
-# Shorter than the idle timeout of most proxies. A blocking worker can only stop between two waits.
-_ASYNC_WAIT = 50.0
-_WAIT = 10.0
-_MAX_RETRY_DELAY = 300.0
+Value = TypeVar("Value")
+
+# Shorter than the idle timeout of most proxies.
+_WAIT = 50.0
+# A blocking worker can only stop between two waits.
+_STOPPABLE_WAIT = 2.0
+_CANCEL_INTERVAL = 0.1
+# Seconds that a cancelled worker gives its handler to clean up, and then its last writes to complete.
+_GRACE = 2.0
+# A younger claim may already have a task. If it were cancelled, that would use up an attempt and block it for a TTL.
+_CLAIM_GRACE = 0.5
 _OUTAGE = Retry(base_delay=0.5, max_delay=10.0)
-# No worker claims an abandoned task until this time is removed.
-_NEVER = "9999-12-31T23:59:59.000Z"
-_TAG_BYTES = 256
+# A handler that writes its task without the lease replaces it in every run, which must not be a tight loop.
+_REPLACED = Retry(base_delay=0.002, max_delay=1.0)
 
 WorkResult = Union[Mapping[str, Any], Sequence[Mapping[str, Any]], None]
 """The result of a handler: a merge patch for the task, a list of batch operations, or ``None`` to delete the task."""
@@ -40,7 +48,7 @@ class Work:
     lease: Lease
     """The lease on the task. Call ``lease.raise_if_lost()`` before each step that must not run twice."""
     view: Namespace
-    """The namespace. Writes through it succeed only while the lease is held."""
+    """The namespace. Writes through it succeed only while the lease is held. Use it for every write to the task."""
 
 
 @dataclass(frozen=True)
@@ -50,7 +58,7 @@ class AsyncWork:
     lease: AsyncLease
     """The lease on the task. If it is lost, the handler is cancelled."""
     view: AsyncNamespace
-    """The namespace. Writes through it succeed only while the lease is held."""
+    """The namespace. Writes through it succeed only while the lease is held. Use it for every write to the task."""
 
 
 WorkHandler = Callable[[StoredObject, Work], WorkResult]
@@ -60,165 +68,180 @@ AsyncWorkHandler = Callable[[StoredObject, AsyncWork], Awaitable[WorkResult]]
 """Processes one task of an asynchronous client. If it raises an error, the task is retried later."""
 
 
-class _Policy:
-    """The decisions of a worker. Both clients share them."""
+class _Claims:
+    """The options of a worker's claims, and the delays between them. Both clients share it."""
 
-    def __init__(self, options: WorkOptions) -> None:
-        self._options = options
-        self.max_attempts = options.get("max_attempts", 5)
+    def __init__(self, options: WorkOptions, seconds: float) -> None:
+        self._on_error = options.get("on_error")
         self._failures = 0
+        self._replaced = 0
+        self.options: ClaimOptions = {"wait": seconds}
+        if "filter" in options:
+            check_filter(options["filter"])
+            self.options["filter"] = options["filter"]
+        if "ttl_seconds" in options:
+            self.options["ttl_seconds"] = options["ttl_seconds"]
+        if "owner" in options:
+            self.options["owner"] = options["owner"]
 
-    def claim(self, wait: float) -> ClaimOptions:
-        """Returns the options of the next claim."""
-        claim: ClaimOptions = {"wait": wait}
-        if "filter" in self._options:
-            claim["filter"] = self._options["filter"]
-        if "ttl_seconds" in self._options:
-            claim["ttl_seconds"] = self._options["ttl_seconds"]
-        if "owner" in self._options:
-            claim["owner"] = self._options["owner"]
-        return claim
-
-    def report(self, error: BaseException, task: StoredObject | None = None) -> None:
-        """Passes an error to the program."""
-        on_error = self._options.get("on_error")
-        if on_error is not None:
-            on_error(error, task)
-
-    def claimed(self) -> None:
-        """Records that the server responded."""
-        self._failures = 0
-
-    def pause(self, error: Exception) -> float:
+    def pause_after_error(self, error: Exception) -> float:
         """Returns the seconds until the next claim. Raises the error if it would only be repeated."""
         if not is_transient(error):
             raise error
-        self.report(error)
+        if self._on_error is not None:
+            self._on_error(error, None)
         self._failures += 1
         return backoff(self._failures, _OUTAGE)
 
-    def check(self, task: StoredObject) -> None:
-        """Raises an error if the workers of all earlier attempts died or lost their leases."""
-        if (task.attempts or 1) > self.max_attempts:
-            raise RuntimeError(f"no result after {self.max_attempts} attempts")
-
-    def after_failure(self, task: StoredObject, error: BaseException, claimed: float) -> Mapping[str, Any]:
-        """Returns the change to a task that failed: when to retry it, or that it is abandoned."""
-        attempts = task.attempts or 1
-        if attempts >= self.max_attempts:
-            reason = (str(error) or type(error).__name__).encode()[:_TAG_BYTES].decode(errors="ignore")
-            return {"tags": {"work": "failed", "error": reason}, "not_before": _NEVER}
-        retry = Retry(base_delay=self._options.get("retry_delay", 1.0), max_delay=_MAX_RETRY_DELAY)
-        delay = time.monotonic() - claimed + backoff(attempts, retry)
-        # The server's clock decides when a task is due, so this doesn't use the clock of the worker.
-        claimed_at = datetime.fromisoformat(task.ts.replace("Z", "+00:00"))
-        return {"not_before": (claimed_at + timedelta(seconds=delay)).isoformat()}
+    def pause_after(self, runs: Sequence[TaskRun]) -> float:
+        """Returns the seconds until the next claim, after the tasks of the last one."""
+        self._failures = 0
+        self._replaced = self._replaced + 1 if any(run.is_replaced for run in runs) else 0
+        return backoff(self._replaced, _REPLACED) if self._replaced else 0.0
 
 
 def work(ns: Namespace, handler: WorkHandler, stop: threading.Event | None, options: WorkOptions) -> None:
     """Processes tasks, one at a time, until ``stop`` is set."""
-    policy = _Policy(options)
+    claims = _Claims(options, _WAIT if stop is None else _STOPPABLE_WAIT)
     stop = stop or threading.Event()
     while not stop.is_set():
         try:
-            claimed = ns.claim(**policy.claim(_WAIT))
-            policy.claimed()
+            claimed = ns.claim(**claims.options)
         except Exception as error:
-            stop.wait(policy.pause(error))
+            stop.wait(claims.pause_after_error(error))
+            continue
+        if not stop.is_set():
+            stop.wait(claims.pause_after([_process(ns, handler, one, options) for one in claimed]))
             continue
         for one in claimed:
-            _process(ns, handler, policy, one.object, one.lease)
+            _complete(TaskRun(ns, one, options).give_back())
 
 
-def _process(ns: Namespace, handler: WorkHandler, policy: _Policy, task: StoredObject, lease: Lease) -> None:
-    started = time.monotonic()
-    view = ns.fenced_by(lease)
+def _process(ns: Namespace, handler: WorkHandler, claimed: Claimed, options: WorkOptions) -> TaskRun:
+    run = TaskRun(ns, claimed, options)
     try:
-        with lease:
-            try:
-                policy.check(task)
-                result = handler(task, Work(lease, view))
-                lease.raise_if_lost()
-                if result is None:
-                    try:
-                        view.delete(task.id)
-                    except NotFoundError:
-                        pass
-                elif isinstance(result, Mapping):
-                    view.patch(task.id, result)
-                else:
-                    view.batch(result)
-            except Exception as error:
-                policy.report(error, task)
-                # A lost task belongs to another worker.
-                if lease.is_held:
-                    view.patch(task.id, policy.after_failure(task, error, started))
-    except Exception as error:
-        # The lease expires on its own, and another worker gets the task.
-        policy.report(error, task)
+        _complete(run.begin())
+        result = handler(run.task, Work(claimed.lease, ns.fenced_by(claimed.lease)))
+    except KeyboardInterrupt:
+        _complete(run.give_back())
+        raise
+    # A handler that calls ``asyncio.run`` can raise a ``CancelledError``.
+    except (Exception, asyncio.CancelledError) as error:
+        _complete(run.fail(error))
+    else:
+        _complete(run.succeed(result))
+    finally:
+        claimed.lease.release()
+    return run
+
+
+def _complete(steps: Coroutine[Any, Any, None]) -> None:
+    """Runs a coroutine whose calls all block, so that it never suspends."""
+    with suppress(StopIteration):
+        steps.send(None)
 
 
 async def work_async(ns: AsyncNamespace, handler: AsyncWorkHandler, concurrency: int, options: WorkOptions) -> None:
     """Processes tasks until it is cancelled."""
-    workers = [asyncio.ensure_future(_run_async(ns, handler, _Policy(options))) for _ in range(concurrency)]
+    if concurrency < 1:
+        raise ConfigurationError(f"concurrency is {concurrency}; use 1 or more")
+    workers = [asyncio.ensure_future(_run_async(ns, handler, options)) for _ in range(concurrency)]
     try:
-        await asyncio.gather(*workers)
+        # Unlike ``gather``, this doesn't cancel the workers. A second cancellation would interrupt their last writes.
+        done, _ = await asyncio.wait(workers, return_when=asyncio.FIRST_COMPLETED)
+        done.pop().result()
     finally:
         for worker in workers:
             worker.cancel()
         await asyncio.gather(*workers, return_exceptions=True)
 
 
-async def _run_async(ns: AsyncNamespace, handler: AsyncWorkHandler, policy: _Policy) -> None:
+async def _run_async(ns: AsyncNamespace, handler: AsyncWorkHandler, options: WorkOptions) -> None:
+    """Requests and handlers run in tasks of their own, so that they can neither swallow nor cause its cancellation."""
+    claims = _Claims(options, _WAIT)
     while True:
+        claiming = asyncio.ensure_future(ns.claim(**claims.options))
         try:
-            claimed = await ns.claim(**policy.claim(_ASYNC_WAIT))
-            policy.claimed()
+            claimed = await _result(claiming, _CLAIM_GRACE, time.monotonic())
+        except asyncio.CancelledError:
+            if claiming.done() and not claiming.cancelled() and claiming.exception() is None:
+                for one in claiming.result():
+                    await _last_writes(TaskRun(ns, one, options).give_back())
+            raise
         except Exception as error:
-            await asyncio.sleep(policy.pause(error))
-            continue
-        for one in claimed:
-            await _process_async(ns, handler, policy, one.object, one.lease)
+            await asyncio.sleep(claims.pause_after_error(error))
+        else:
+            runs = [await _process_async(ns, handler, one, options) for one in claimed]
+            await asyncio.sleep(claims.pause_after(runs))
 
 
 async def _process_async(
-    ns: AsyncNamespace, handler: AsyncWorkHandler, policy: _Policy, task: StoredObject, lease: AsyncLease
-) -> None:
-    started = time.monotonic()
-    view = ns.fenced_by(lease)
-    try:
-        async with lease:
-            try:
-                policy.check(task)
-                result = await _until_lost(handler(task, AsyncWork(lease, view)), lease)
-                if result is None:
-                    try:
-                        await view.delete(task.id)
-                    except NotFoundError:
-                        pass
-                elif isinstance(result, Mapping):
-                    await view.patch(task.id, result)
-                else:
-                    await view.batch(result)
-            except Exception as error:
-                policy.report(error, task)
-                # A lost task belongs to another worker.
-                if lease.is_held:
-                    await view.patch(task.id, policy.after_failure(task, error, started))
-    except Exception as error:
-        # The lease expires on its own, and another worker gets the task.
-        policy.report(error, task)
+    ns: AsyncNamespace, handler: AsyncWorkHandler, claimed: AsyncClaimed, options: WorkOptions
+) -> TaskRun:
+    run, lease = TaskRun(ns, claimed, options), claimed.lease
 
+    async def handle() -> WorkResult:
+        await run.begin()
+        return await handler(run.task, AsyncWork(lease, ns.fenced_by(lease)))
 
-async def _until_lost(handling: Awaitable[WorkResult], lease: AsyncLease) -> WorkResult:
-    """Returns the result of a handler. If the lease is lost first, cancels the handler and raises the reason."""
-    running = asyncio.ensure_future(handling)
+    running = asyncio.ensure_future(handle())
     lost = asyncio.ensure_future(lease.wait_lost())
     try:
         await asyncio.wait({running, lost}, return_when=asyncio.FIRST_COMPLETED)
-        lease.raise_if_lost()
-        return await running
+    except asyncio.CancelledError:
+        # The result of a handler that catches its cancellation doesn't count: it may have stopped halfway.
+        has_outcome = running.done() and not running.cancelled()
+        try:
+            await _cancel(running, _GRACE)
+        finally:
+            await _last_writes(_outcome(run, running) if has_outcome else run.give_back())
+        raise
     finally:
         lost.cancel()
-        running.cancel()
-        await asyncio.gather(running, lost, return_exceptions=True)
+    try:
+        await _cancel(running, _GRACE)
+    finally:
+        ending = _outcome(run, running) if lease.is_held else run.fail(_reason(lease))
+        await _result(asyncio.ensure_future(ending), _GRACE)
+    return run
+
+
+def _outcome(run: TaskRun, running: asyncio.Future[WorkResult]) -> Coroutine[Any, Any, None]:
+    if not running.done() or running.cancelled():
+        return run.fail(RuntimeError("the handler was cancelled"))
+    error = running.exception()
+    return run.succeed(running.result()) if error is None else run.fail(error)
+
+
+def _reason(lease: AsyncLease) -> BaseException:
+    return lease._held.lost or RuntimeError("the handler has released the lease")
+
+
+async def _result(task: asyncio.Future[Value], grace: float, since: float | None = None) -> Value:
+    """Waits for a request. If the caller is cancelled, the request has ``grace`` seconds from ``since`` or then."""
+    try:
+        await asyncio.wait({task})
+    except asyncio.CancelledError:
+        await _end(task, grace if since is None else since + grace - time.monotonic())
+        raise
+    return task.result()
+
+
+async def _last_writes(writes: Coroutine[Any, Any, None]) -> None:
+    await _end(asyncio.ensure_future(writes), _GRACE)
+
+
+async def _end(task: asyncio.Future[Any], grace: float) -> None:
+    try:
+        if grace > 0:
+            await asyncio.wait({task}, timeout=grace)
+    finally:
+        await _cancel(task, _CANCEL_INTERVAL)
+
+
+async def _cancel(task: asyncio.Future[Any], interval: float) -> None:
+    """Cancels a task until it ends. Before Python 3.12, ``asyncio.wait_for`` can swallow a cancellation."""
+    while task.cancel():
+        await asyncio.wait({task}, timeout=interval)
+    if not task.cancelled():
+        task.exception()  # Otherwise asyncio logs it as unhandled.
