@@ -57,6 +57,16 @@ describe('an idempotency key', () => {
     expect((await get('reused/objects')).json()).toEqual([]);
   });
 
+  it('of the request that emptied a target is still known after the fork', async () => {
+    await put('source', 'a');
+    await put('emptied', 'old');
+    const empty = () => test.send('DELETE', '/v1/emptied', { token, headers: { 'idempotency-key': 'k' } });
+    const first = await empty();
+    expect((await fork('source', 'emptied')).status).toBe(201);
+    expect((await empty()).text).toBe(first.text);
+    expect((await get('emptied/objects')).json()).toMatchObject([{ id: 'a' }]);
+  });
+
   it('of a client that may only read the origin is not shared with other clients', async () => {
     const grants = [
       { ns: ['template'], ops: ['GET'] },

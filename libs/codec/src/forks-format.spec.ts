@@ -12,7 +12,7 @@ const origin = {
 const finish = { action: 'finish', draft: { number: 2, id: 'i' }, request: 'r', replacedSeq: 5 } as const;
 
 it.each<[string, ForkStep]>([
-  ['05000000020169017205', { ...finish, recordsDeletions: true }],
+  ['05000000020169017205', { ...finish, keepsRecords: true }],
   ['06016b016600', key],
   ['06016b016601', { ...key, stores: 'key' }],
   ['06016b016602016101020304050172', { ...key, stores: origin }],

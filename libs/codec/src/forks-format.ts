@@ -9,7 +9,7 @@ const Stored = { nothing: 0, key: 1, result: 2 } as const;
 
 export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand): void {
   writer.string(ns);
-  const isRecording = step.action === 'finish' && step.recordsDeletions;
+  const isRecording = step.action === 'finish' && step.keepsRecords;
   writer.u8(isRecording ? ForkAction.recordingFinish : ForkAction[step.action]);
   if ('draft' in step) {
     writer.u32(step.draft.number);
@@ -61,7 +61,7 @@ function readStep(reader: ByteReader): ForkStep {
   if (action !== ForkAction.finish && action !== ForkAction.recordingFinish)
     throw new CodecError(`unknown fork action ${action}`);
   const finish = { action: 'finish', draft, request: reader.string(), replacedSeq: reader.varint() } as const;
-  return action === ForkAction.finish ? finish : { ...finish, recordsDeletions: true };
+  return action === ForkAction.finish ? finish : { ...finish, keepsRecords: true };
 }
 
 function writeStored(writer: ByteWriter, stores: 'key' | NamespaceOrigin | undefined): void {

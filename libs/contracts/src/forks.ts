@@ -27,8 +27,8 @@ export type ForkStep =
       readonly draft: DraftName;
       readonly request: string;
       readonly replacedSeq: number;
-      /** Makes compaction record {@link NamespaceOrigin.deleted}. */
-      readonly recordsDeletions?: true | undefined;
+      /** Keeps the newest idempotency records of a replaced target, and makes compaction record {@link NamespaceOrigin.deleted}. */
+      readonly keepsRecords?: true | undefined;
     }
   /**
    * Returns the recorded result of a fork request, from the idempotency records of its origin, which is the `ns` of this

@@ -106,6 +106,11 @@ export interface StateStore extends StateReader {
    */
   write(writes: WriteSet): void;
   /**
+   * Like {@link write}, for many rows. Reads see none of them before the last step, and no other write may begin until
+   * then. After a step that yields `waiting`, the store calls `wake` when the next one has work.
+   */
+  writeInSteps?(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void>;
+  /**
    * Resolves once everything written before the call survives a crash; the log may then be trimmed up to there. Rejects
    * with `StateDiskFull` if there is no room. After any other failure, all later flushes reject and no write is stored:
    * only a restart writes the lost data again.

@@ -13,10 +13,11 @@ import { applyClaim } from './claims/apply-claim';
 import { encodeCounters } from './counters';
 import { applyBuild, applyIndexes } from './fields/apply-indexes';
 import { applyFork, applyMerge } from './forks/apply-fork';
-import { applyOnce } from './idempotency';
+import { applyOnce, recordedOutcome, recordOutcome } from './idempotency';
 import { COUNTERS_KEY } from './keys';
 import { type Digest, ObjectRowBuilder } from './object-row';
 import type { StateReader, WriteSet } from './state-reader';
+import { STEP_BYTES, type Steps, withoutPauses } from './steps';
 import { applyStreams, removeStreams } from './streams/apply-streams';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
 
@@ -48,9 +49,9 @@ export class ApplyBatch {
     return this.state.counters.commitSeq;
   }
 
-  /** Bytes of objects that this batch has read for patches, and stored. */
+  /** The work of this batch so far, in the unit of `STEP_BYTES`. */
   get workBytes(): number {
-    return this.state.workBytes;
+    return this.state.workBytes + this.state.rows.workBytes;
   }
 
   /** Whether this batch changed the state of a namespace in this group. */
@@ -63,6 +64,11 @@ export class ApplyBatch {
    * changes nothing.
    */
   apply(index: LogIndex, term: Term, data: Uint8Array): Applied {
+    return withoutPauses(this.applyInSteps(index, term, data));
+  }
+
+  /** Like {@link apply}, but pauses within a large entry. The rows that the batch has not written must stay the same. */
+  *applyInSteps(index: LogIndex, term: Term, data: Uint8Array): Steps<Applied> {
     this.skip(index, term);
     const { state } = this;
     const { counters } = state;
@@ -72,34 +78,40 @@ export class ApplyBatch {
     const view = readCommand(data);
     const tsMs = Math.max(view.tsMs, counters.lastTsMs);
     counters.lastTsMs = tsMs;
+    if (data.length >= STEP_BYTES) yield;
+    const started = this.start(view, tsMs);
+    const applied = 'outcome' in started ? started : yield* started;
+    yield* state.updateIndexes();
+    return applied;
+  }
+
+  /** Returns the result of a command that is always small, and the steps of any other. */
+  private start(view: CommandView, tsMs: number): Applied | Steps<Applied> {
+    const { state } = this;
+    const { counters } = state;
     switch (view.kind) {
-      case 'write':
-        if (view.merge) {
-          const { merge } = view;
-          const write = (): Applied => applyWrite(state, view, tsMs, this.builder);
-          return applyOnce(state, view, tsMs, () => applyMerge(state, view, merge, write));
-        }
-        return view.idempotency
-          ? applyOnce(state, view, tsMs, () => applyWrite(state, view, tsMs, this.builder))
-          : applyWrite(state, view, tsMs, this.builder);
-      case 'lease':
-        return applyOnce(state, view, tsMs, () => applyLease(state, view, tsMs));
+      case 'write': {
+        const write = applyWrite(state, view, tsMs, this.builder);
+        const steps = view.merge ? applyMerge(state, view, view.merge, write) : write;
+        return view.idempotency ? onceInSteps(state, view, tsMs, steps) : steps;
+      }
       case 'remove':
-        return applyOnce(state, view, tsMs, () =>
-          (view.streams ? removeStreams : applyRemove)(state, view, tsMs),
-        );
-      case 'claim':
-        return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, this.builder));
-      case 'streams':
-        return applyStreams(state, view, tsMs);
-      case 'fork':
-        return applyFork(state, view, tsMs);
+        if (view.streams) return applyOnce(state, view, tsMs, () => removeStreams(state, view, tsMs));
+        return onceInSteps(state, view, tsMs, applyRemove(state, view, tsMs));
       case 'expire':
         return applyExpire(state, view, tsMs);
       case 'compact':
         return applyCompact(state, view, tsMs);
       case 'trim':
         return applyTrim(state, view);
+      case 'lease':
+        return applyOnce(state, view, tsMs, () => applyLease(state, view, tsMs));
+      case 'claim':
+        return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, this.builder));
+      case 'streams':
+        return applyStreams(state, view, tsMs);
+      case 'fork':
+        return applyFork(state, view, tsMs);
       case 'erasure':
         return applyErasure(state, view, tsMs);
       case 'erasureStep':
@@ -139,6 +151,16 @@ export class ApplyBatch {
     this.state.rows.put(COUNTERS_KEY, encodeCounters(this.state.counters));
     return this.state.rows.writeSet();
   }
+}
+
+/** Like {@link applyOnce}, for a command that pauses. */
+function* onceInSteps(
+  state: BatchState,
+  command: Parameters<typeof applyOnce>[1],
+  tsMs: number,
+  steps: Steps<Applied>,
+): Steps<Applied> {
+  return recordedOutcome(state, command, tsMs) ?? recordOutcome(state, command, tsMs, yield* steps);
 }
 
 /**

@@ -4,9 +4,21 @@ import { ChangeRow, type CommitRow, decodeCommit } from './change-row';
 import { encodeForkRow, readOrigin } from './forks/fork-rows';
 import { withDeleted } from './forks/unmerged-changes';
 import { ChangeKind, Table } from './format';
-import { changeKey, commitKey, namespacePrefix, readCommitKey, readPosition, versionKey } from './keys';
+import {
+  changeKey,
+  commitKey,
+  joinKey,
+  namespacePrefix,
+  readCommitKey,
+  readPosition,
+  versionKey,
+} from './keys';
 import { versionOf } from './read-history';
+import type { KeyRange, StateReader } from './state-reader';
+import { ROW_BYTES, STEP_BYTES, type Steps } from './steps';
 import { UnservedRows } from './unserved-rows';
+
+type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 /**
  * Removes commits, oldest first, while they are older than the retention time or beyond the retained number of
@@ -14,7 +26,7 @@ import { UnservedRows } from './unserved-rows';
  * The row of a put is its version; it stays until that version has been replaced and the replacing change is removed.
  * A commit is removed completely or not at all. Once `limit` rows are removed, no further commit is started.
  */
-export function applyCompact(state: BatchState, retention: CompactCommand, tsMs: number): Applied {
+export function* applyCompact(state: BatchState, retention: CompactCommand, tsMs: number): Steps<Applied> {
   const { counters, rows } = state;
   const keepFromMs = tsMs - retention.retentionMs;
   const keepFromSeq = counters.commitSeq - retention.retentionCommits + 1;
@@ -38,16 +50,16 @@ export function applyCompact(state: BatchState, retention: CompactCommand, tsMs:
     removable.set(ns, commits.set(seq, commit));
     removed += commit.changes;
   }
-  for (const [ns, commits] of removable) removeCommits(state, state.namespaceByNumber(ns), commits);
+  for (const [ns, commits] of removable) yield* removeCommits(state, state.namespaceByNumber(ns), commits);
   counters.historyFrom = historyFrom;
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
 }
 
 /** Removes the oldest commits of one namespace, by the same rules, while its history exceeds its bytes. */
-export function applyTrim(state: BatchState, command: TrimCommand): Applied {
+export function* applyTrim(state: BatchState, command: TrimCommand): Steps<Applied> {
   const { counters, rows } = state;
   const ns = state.namespace(command.ns);
-  if (ns) trim(state, ns, command);
+  if (ns) yield* trim(state, ns, command);
   // Otherwise every search for the oldest commit would pass all removed rows again.
   const [oldest] = rows.scan({
     gte: commitKey(counters.historyFrom, 0),
@@ -57,11 +69,11 @@ export function applyTrim(state: BatchState, command: TrimCommand): Applied {
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
 }
 
-function trim(
+function* trim(
   state: BatchState,
   ns: OpenNamespace,
   { retentionBytes, limit, limitBytes }: TrimCommand,
-): void {
+): Steps<void> {
   const commits = new Map<number, CommitRow>();
   let excess = (ns.historyBytes ??= 0) - retentionBytes;
   const read = { changes: 0, bytes: 0, through: 0 as CommitSeq };
@@ -81,27 +93,27 @@ function trim(
     read.changes += 1;
     read.bytes += value.length;
   }
-  state.workBytes += read.bytes;
   const { compactedThrough } = ns;
-  removeCommits(state, ns, commits);
+  yield* removeCommits(state, ns, commits);
   ns.compactedThrough = Math.max(ns.compactedThrough, compactedThrough) as CommitSeq;
   ns.trimmedThrough = Math.max(ns.trimmedThrough ?? 0, read.through) as CommitSeq;
 }
 
 /** Removes commits of one namespace, oldest first. `commits` maps each commit position to its row. */
-function removeCommits(state: BatchState, ns: OpenNamespace, commits: ReadonlyMap<number, CommitRow>): void {
+function* removeCommits(
+  state: BatchState,
+  ns: OpenNamespace,
+  commits: ReadonlyMap<number, CommitRow>,
+): Steps<void> {
   const { rows } = state;
   const left = new Map(Array.from(commits, ([seq, { changes }]) => [seq, changes]));
   const seqs = [...commits.keys()];
   const [first, last] = [seqs[0] ?? 0, seqs.at(-1) ?? 0];
-  // Reads all rows in one scan before removing any: a command removes hundreds of commits, and separate reads would
-  // be slow.
-  const found = [
-    ...rows.scan({ gte: changeKey(ns.number, first, 0), lt: changeKey(ns.number, last + 1, 0) }),
-  ];
+  const range = { gte: changeKey(ns.number, first, 0), lt: changeKey(ns.number, last + 1, 0) };
   const origin = readOrigin(rows, ns.number);
   const deleted: Lifetime[] = [];
-  for (const [key, value] of found) {
+  for (const [key, value] of inPages(rows, range)) {
+    if (state.takePause()) yield;
     const { seq } = readPosition(key);
     const expected = left.get(seq);
     if (expected === undefined) continue;
@@ -121,6 +133,21 @@ function removeCommits(state: BatchState, ns: OpenNamespace, commits: ReadonlyMa
     rows.delete(commitKey(seq, ns.number));
     ns.compactedThrough = seq as CommitSeq;
     if (ns.historyBytes !== undefined) ns.historyBytes -= bytes;
+  }
+}
+
+/** Reads many rows in one scan, because separate reads would be slow. No scan is open while the caller has a row. */
+function* inPages(rows: StateReader, { gte, lt }: KeyRange): Generator<Row> {
+  for (let from: Uint8Array | undefined = gte; from;) {
+    const page: Row[] = [];
+    let bytes = 0;
+    for (const row of rows.scan({ gte: from, lt })) {
+      page.push(row);
+      bytes += ROW_BYTES + row[1].length;
+      if (bytes >= STEP_BYTES) break;
+    }
+    from = bytes >= STEP_BYTES ? joinKey((page.at(-1) as Row)[0], Uint8Array.of(0)) : undefined;
+    yield* page;
   }
 }
 

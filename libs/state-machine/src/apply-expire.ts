@@ -7,6 +7,7 @@ import { ExpiryKind } from './format';
 import { HeadRow } from './head-row';
 import { expireRecords } from './idempotency';
 import { type ExpiryKey, expiryKey, expiryRange, headKey, readExpiryKey } from './keys';
+import type { Steps } from './steps';
 import { eraseStream, expireStream } from './streams/stored-streams';
 import { UnservedRows } from './unserved-rows';
 
@@ -21,12 +22,14 @@ interface NamespaceEvents {
  * stall the event loop.
  */
 const MAX_ROWS = 10_000;
+/** Idempotency records that are removed between two chances to pause. Each can have megabytes. */
+const STEP_RECORDS = 2;
 
 /**
  * Removes rows that expired by `tsMs`, soonest first, at most `limit`: objects (all at one commit position), leases,
  * idempotency records and streams. Takes no commit position if no object has expired.
  */
-export function applyExpire(state: BatchState, command: ExpireCommand, tsMs: number): Applied {
+export function* applyExpire(state: BatchState, command: ExpireCommand, tsMs: number): Steps<Applied> {
   const limit = Math.min(command.limit, MAX_ROWS);
   const { counters } = state;
   const found = findDue(state, { ...command, limit }, tsMs);
@@ -36,6 +39,7 @@ export function applyExpire(state: BatchState, command: ExpireCommand, tsMs: num
   let recordsLeft = limit;
   const draft = due.find(({ kind }) => kind === ExpiryKind.draft);
   for (const row of due) {
+    if (state.takePause()) yield;
     if (row.kind === ExpiryKind.object) {
       objects.push(row);
     } else if (row.kind === ExpiryKind.lease) {
@@ -51,13 +55,27 @@ export function applyExpire(state: BatchState, command: ExpireCommand, tsMs: num
       // The object is due. Nothing else depends on this row.
       state.rows.delete(expiryKey(row.expiresAtMs, row.kind, row.ns, row.id));
     } else {
-      const records = expireRecords(state, row.ns, tsMs, recordsLeft);
+      const records = yield* expireRecordsInSteps(state, row.ns, tsMs, recordsLeft);
       recordsLeft -= records.dropped;
       nextMs = Math.min(nextMs, records.nextMs ?? nextMs);
     }
   }
   counters.expiryFromMs = nextMs;
   return expireObjects(state, objects, tsMs);
+}
+
+function* expireRecordsInSteps(
+  state: BatchState,
+  ns: number,
+  tsMs: number,
+  limit: number,
+): Steps<ReturnType<typeof expireRecords>> {
+  for (let dropped = 0; ;) {
+    const step = expireRecords(state, ns, tsMs, Math.min(STEP_RECORDS, limit - dropped));
+    dropped += step.dropped;
+    if (step.dropped < STEP_RECORDS || dropped === limit) return { dropped, nextMs: step.nextMs };
+    if (state.takePause()) yield;
+  }
 }
 
 /** Returns the expired rows, and the time at which the next command continues. */

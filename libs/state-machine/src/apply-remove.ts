@@ -5,22 +5,19 @@ import type { BatchState } from './batch-state';
 import { HeadRow } from './head-row';
 import { headKey } from './keys';
 import { unchanged } from './rejection';
+import type { Steps } from './steps';
 
 type RemoveView = Extract<CommandView, { kind: 'remove' }>;
-
-/** Work of deleting an object, compared with that of storing the same number of bytes. */
-const DELETION_BYTES = 512;
 
 /**
  * Deletes objects that a query has found, all at one commit position. An object that was changed after the query stays,
  * because it may no longer match. Takes no commit position if no object is left to delete.
  */
-export function applyRemove(state: BatchState, view: RemoveView, tsMs: number): Applied {
+export function* applyRemove(state: BatchState, view: RemoveView, tsMs: number): Steps<Applied> {
   const { counters } = state;
   const ns = state.namespace(view.ns);
   const stale = checkFence(state, view, ns?.number ?? counters.nextNamespace, tsMs);
   if (stale) return stale;
-  state.workBytes += view.objects.length * DELETION_BYTES;
   const { provenance } = view;
   let { hasMore } = view;
   const seq = (counters.commitSeq + 1) as CommitSeq;
@@ -28,6 +25,7 @@ export function applyRemove(state: BatchState, view: RemoveView, tsMs: number): 
   const events: ChangeEvent[] = [];
   for (const { id, commitSeq } of view.objects) {
     if (ns === undefined) break;
+    if (state.takePause()) yield;
     const idBytes = encodeUtf8(id);
     const key = headKey(ns.number, idBytes, 0, idBytes.length);
     const row = state.rows.get(key);

@@ -24,6 +24,7 @@ import type { ObjectRowBuilder } from './object-row';
 import { newPatchEffort } from './patch/apply-json-patch';
 import { patchObject } from './patch/patch-object';
 import { rejected, unchanged } from './rejection';
+import type { Steps } from './steps';
 
 type WriteView = Extract<CommandView, { kind: 'write' }>;
 
@@ -41,12 +42,12 @@ interface Target {
 }
 
 /** Applies a write. All checks run before the first change, so a rejected write changes nothing. */
-export function applyWrite(
+export function* applyWrite(
   state: BatchState,
   view: WriteView,
   tsMs: number,
   builder: ObjectRowBuilder,
-): Applied {
+): Steps<Applied> {
   if (view.operations.length === 0)
     return rejected('invalid_request', 'a write needs at least one operation');
   if (hasDuplicateId(view)) return rejected('invalid_request', 'duplicate object id in batch');
@@ -54,14 +55,18 @@ export function applyWrite(
   const number = existing?.number ?? state.counters.nextNamespace;
   const stale = checkFence(state, view, number, tsMs);
   if (stale) return stale;
-  const targets = view.operations.map((operation) => findTarget(state, view.bytes, number, operation, tsMs));
+  const targets: Target[] = [];
+  for (const operation of view.operations) {
+    if (state.takePause()) yield;
+    targets.push(findTarget(state, view.bytes, number, operation, tsMs));
+  }
   const budget = new WriteBudget(view);
   const isIndexed = existing !== undefined && state.fieldIndexes(existing).length > 0;
   const readBytes = bytesToRead(targets, isIndexed);
   const overBudget = budget.read(readBytes, targets.length);
   if (overBudget) return overBudget;
-  state.workBytes += readBytes;
   for (const [at, target] of targets.entries()) {
+    if (state.takePause()) yield;
     const rejection =
       checkPreconditions(target) ??
       preparePatch(state, number, view, { target, budget }) ??
@@ -81,16 +86,17 @@ export function applyWrite(
   const { provenance } = view;
   const results: OperationResult[] = [];
   const events: ChangeEvent[] = [];
-  targets.forEach((target, operation) => {
+  for (const [operation, target] of targets.entries()) {
+    if (state.takePause()) yield;
     if (target.operation.op === 'check') {
       results.push(checked(target));
-      return;
+      continue;
     }
     const place: ChangePlace = { ns, seq, operation, tsMs, prevCommitSeq, provenance };
     const event = change(state, view, target, place, builder);
     events.push(event);
     results.push(event.object ? { kind: 'object', json: event.object } : { kind: 'deleted' });
-  });
+  }
   state.commit(ns, seq, tsMs, events.length);
   const outcome: CommandOutcome = { kind: 'done', commitSeq: seq, results };
   return { outcome, changes: [{ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events, provenance }] };
@@ -196,6 +202,7 @@ function preparePatch(
   if (!row) throw new Error(`missing version at commit position ${live.commitSeq}`);
   const version = { commitSeq: live.commitSeq, row: new ChangeRow(row) };
   const { effort } = budget;
+  state.workBytes += row.length;
   const patched = patchObject({
     ...{ id: decodeUtf8(id), version, command: view.bytes, view: operation, effort },
     hasSchedule: view.withCreatedAt === true,
@@ -206,6 +213,7 @@ function preparePatch(
   const put = made.kind === 'write' ? made.operations[0] : undefined;
   if (put?.op !== 'put') throw new Error('a patch did not result in a put');
   target.put = put;
+  state.workBytes += target.bytes.length;
   return undefined;
 }
 

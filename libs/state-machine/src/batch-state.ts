@@ -27,6 +27,7 @@ import {
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from './namespaces';
 import { Overlay } from './overlay';
 import type { StateReader } from './state-reader';
+import { STEP_BYTES, type Steps } from './steps';
 import { encodeVersionEntry } from './version-index';
 import type { Digest } from './object-row';
 
@@ -60,14 +61,25 @@ export interface NewVersion extends Pick<HeadRow, 'createdMs' | 'notBeforeMs' | 
   readonly version: ChangeRow;
 }
 
+/** A change of an object whose index rows are not updated yet. */
+interface UnindexedChange {
+  readonly ns: number;
+  readonly id: Uint8Array;
+  readonly indexes: readonly FieldIndex[];
+  readonly previous: HeadRow | undefined;
+  readonly version: ChangeRow | undefined;
+}
+
 /** The state that the commands of a batch read and change. Its methods keep the tables consistent. */
 export class BatchState {
   readonly rows: Overlay;
   readonly counters: Mutable<Counters>;
   /** Whether a command changed the state of a namespace in this group. */
   ownershipsChanged = false;
-  /** Bytes of objects that were read for patches, and stored. */
+  /** Bytes of objects that were parsed or stored. {@link rows} counts the work on rows. */
   workBytes = 0;
+  private pausedAtBytes = 0;
+  private unindexed: UnindexedChange[] = [];
   private readonly namespaces = new Map<string, OpenNamespace>();
 
   constructor(
@@ -76,6 +88,14 @@ export class BatchState {
   ) {
     this.rows = new Overlay(reader);
     this.counters = { ...readApplied(reader) };
+  }
+
+  /** Whether a step's work was done since the last pause. If so, the caller must pause. */
+  takePause(): boolean {
+    const workBytes = this.workBytes + this.rows.workBytes;
+    if (workBytes - this.pausedAtBytes < STEP_BYTES) return false;
+    this.pausedAtBytes = workBytes;
+    return true;
   }
 
   namespace(name: string): OpenNamespace | undefined {
@@ -157,16 +177,11 @@ export class BatchState {
     if (expiresAtMs !== 0) this.rows.put(expiryKey(expiresAtMs, ExpiryKind.object, ns.number, id), NO_VALUE);
     if (notBeforeMs > tsMs)
       this.rows.put(expiryKey(notBeforeMs, ExpiryKind.notBefore, ns.number, id), NO_VALUE);
-    const labelsBefore = previous?.labels;
-    if (!labelsBefore || !equalBytes(labelsBefore, labels)) {
-      if (labelsBefore) this.changeIndexRows(ns.number, id, labelsBefore, 'delete');
-      this.changeIndexRows(ns.number, id, labels, 'put');
-    }
-    this.updateFieldIndexes(ns, id, previous, version);
+    this.unindexed.push({ ns: ns.number, id, indexes: this.fieldIndexes(ns), previous, version });
     ns.objects += 1;
     ns.bytes += jsonBytes;
     this.workBytes += jsonBytes;
-    return new CommittedChange(id, labels, json, labelsBefore ?? null);
+    return new CommittedChange(id, labels, json, previous?.labels ?? null);
   }
 
   deleteObject(
@@ -192,8 +207,7 @@ export class BatchState {
       labelBytes: labels.length,
     };
     this.rows.put(changeKey(ns.number, seq, operation), encodeDeletion(change, id, labels, place.provenance));
-    this.changeIndexRows(ns.number, id, labels, 'delete');
-    this.updateFieldIndexes(ns, id, previous, undefined);
+    this.unindexed.push({ ns: ns.number, id, indexes: this.fieldIndexes(ns), previous, version: undefined });
     return new CommittedChange(id, labels, reason, labels);
   }
 
@@ -206,6 +220,20 @@ export class BatchState {
     if (ns.historyBytes !== undefined) ns.historyBytes += bytes;
     ns.endedBytes = 0;
     this.rows.put(commitKey(seq, ns.number), encodeCommit({ tsMs, changes, bytes }));
+  }
+
+  /**
+   * Updates the indexes for the objects that a command has stored and deleted. Must follow each command. This is most of
+   * the work for objects with many tags or indexed bodies, and no command reads the index rows of its own changes.
+   */
+  *updateIndexes(): Steps<void> {
+    const changes = this.unindexed;
+    this.unindexed = [];
+    for (const change of changes) {
+      if (this.takePause()) yield;
+      this.updateLabelIndexes(change);
+      if (change.indexes.length > 0) this.updateFieldIndexes(change);
+    }
   }
 
   /** Writes the rows of the namespaces that the batch has opened. */
@@ -229,22 +257,20 @@ export class BatchState {
     ns.endedBytes = (ns.endedBytes ?? 0) + previous.jsonBytes;
   }
 
-  /**
-   * Updates the field indexes. This reads the previous version, because its head doesn't contain the indexed values.
-   * Few namespaces have field indexes.
-   */
-  private updateFieldIndexes(
-    ns: OpenNamespace,
-    id: Uint8Array,
-    previous: HeadRow | undefined,
-    after: ChangeRow | undefined,
-  ): void {
-    const indexes = this.fieldIndexes(ns);
-    if (indexes.length === 0) return;
-    const row = previous && this.rows.get(changeKey(ns.number, previous.commitSeq, previous.operation));
+  private updateLabelIndexes({ ns, id, previous, version }: UnindexedChange): void {
+    const [before, after] = [previous?.labels, version?.labels];
+    if (before && after && equalBytes(before, after)) return;
+    this.workBytes += (before?.length ?? 0) + (after?.length ?? 0);
+    if (before) this.changeIndexRows(ns, id, before, 'delete');
+    if (after) this.changeIndexRows(ns, id, after, 'put');
+  }
+
+  /** Reads the previous version, because its head doesn't contain the indexed values. */
+  private updateFieldIndexes({ ns, id, indexes, previous, version }: UnindexedChange): void {
+    const row = previous && this.rows.get(changeKey(ns, previous.commitSeq, previous.operation));
     if (previous && !row) throw new Error(`missing version at commit position ${previous.commitSeq}`);
-    const before = row ? new ChangeRow(row) : undefined;
-    changeFieldRows({ rows: this.rows, ns: ns.number, id }, indexes, before, after);
+    this.workBytes += (previous?.jsonBytes ?? 0) + (version?.jsonBytes ?? 0);
+    changeFieldRows({ rows: this.rows, ns, id }, indexes, row && new ChangeRow(row), version);
   }
 
   private changeIndexRows(ns: number, id: Uint8Array, labels: Uint8Array, change: 'put' | 'delete'): void {

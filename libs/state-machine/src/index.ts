@@ -21,7 +21,8 @@ export { readOwnerships, type Ownership } from './ownerships';
 export { nextExpiryMs } from './next-expiry';
 export { type ObjectDump, openDump } from './open-dump';
 export { attemptsError, notBeforeError, parseTime, tagsError, ttlError, typeError } from './object-rules';
-export { ComparedObject, costOf, meets, parseWhere } from './query/where';
+export { ComparedObject } from './compared-object';
+export { costOf, meets, parseWhere } from './query/where';
 export { parseSingularPath, type SingularPath } from './query/singular-path';
 export { type FieldIndex, isSamePath } from './fields/field-indexes';
 export { allFieldIndexes } from './fields/all-field-indexes';
@@ -34,6 +35,7 @@ export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './recorded-rows';
 export { RowsOfNamespace } from './rows-of-namespace';
 export { refuseDiscarded } from './restores';
+export { STEP_BYTES, type Steps } from './steps';
 export { markRestored, skipPositions } from './skip-positions';
 export { type ObjectScan, openScan } from './object-scan';
 export {
@@ -49,4 +51,5 @@ export {
 export { digestOfPiece, rowsOfPiece, stateDigest, type StatePiece, StatePieces } from './state-digest';
 export { toMessages } from './streams/json-messages';
 export { feedPosition } from './streams/read-feed';
+export { JsonPaths } from './json-paths';
 export { findValue } from './json-spans';

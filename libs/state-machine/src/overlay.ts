@@ -1,5 +1,6 @@
 import { compareBytes } from '#codec';
 import { Table } from './format';
+import { ROW_BYTES } from './steps';
 import type { KeyRange, PinnedRows, StateReader, WriteSet } from './state-reader';
 
 export interface PendingWrite {
@@ -16,11 +17,16 @@ export class Overlay implements StateReader {
   /** Writes by the first byte of their keys, which is the table. A scan only visits one or two tables. */
   private readonly tables: (Map<string, PendingWrite> | undefined)[] = [];
 
+  /** The work of all reads and writes so far; see {@link ROW_BYTES}. */
+  workBytes = 0;
+
   constructor(private readonly base: StateReader) {}
 
   get(key: Uint8Array): Uint8Array | undefined {
     const write = this.pending(key);
-    return write ? write.value : this.base.get(key);
+    const value = write ? write.value : this.base.get(key);
+    this.workBytes += readWork(value);
+    return value;
   }
 
   pending(key: Uint8Array): PendingWrite | undefined {
@@ -28,10 +34,12 @@ export class Overlay implements StateReader {
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
+    this.workBytes += ROW_BYTES;
     this.tableOf(key).set(keyString(key), { key, value });
   }
 
   delete(key: Uint8Array): void {
+    this.workBytes += ROW_BYTES;
     this.tableOf(key).set(keyString(key), { key, value: undefined });
   }
 
@@ -44,6 +52,7 @@ export class Overlay implements StateReader {
     let left = range.limit ?? Infinity;
     let next = 0;
     for (const row of this.base.scan({ gte: range.gte, lt: range.lt })) {
+      this.workBytes += readWork(row[1]);
       for (; next < own.length && compareBytes((own[next] as PendingWrite).key, row[0]) < 0; next++) {
         const { key, value } = own[next] as PendingWrite;
         if (value && left-- > 0) yield [key, value];
@@ -83,6 +92,8 @@ export class Overlay implements StateReader {
     const own: PendingWrite[] = [];
     const [first, end] = [keyString(gte), keyString(lt)];
     for (let table = gte[0] ?? 0; table <= (lt[0] ?? 0); table++) {
+      // Passing a pending write costs about as much as parsing a byte.
+      this.workBytes += this.tables[table]?.size ?? 0;
       this.tables[table]?.forEach((write, name) => {
         if (name >= first && name < end) own.push(write);
       });
@@ -94,6 +105,11 @@ export class Overlay implements StateReader {
     const table = key[0] as number;
     return (this.tables[table] ??= new Map<string, PendingWrite>());
   }
+}
+
+/** Reading a byte costs much less than parsing or storing it. */
+function readWork(value: Uint8Array | undefined): number {
+  return ROW_BYTES + ((value?.length ?? 0) >> 4);
 }
 
 /** Converts each byte to one character. A map hashes such a string faster than a key made of numbers. */
@@ -126,7 +142,7 @@ export class RowCache implements StateReader {
 
   /** `limitBytes` is the approximate limit for both generations together. */
   constructor(
-    private readonly base: StateReader,
+    private base: StateReader,
     private readonly limitBytes: number,
   ) {}
 
@@ -156,6 +172,13 @@ export class RowCache implements StateReader {
     return this.base.pin(range);
   }
 
+  /** Continues with another store, and drops all cached rows. */
+  rebase(base: StateReader): void {
+    this.base = base;
+    this.older = new Map();
+    this.beginGeneration();
+  }
+
   /** Updates the cache after the store has written these rows. */
   wrote({ puts, deletes }: WriteSet): void {
     for (const [key, value] of puts) {
@@ -173,6 +196,10 @@ export class RowCache implements StateReader {
     this.newerBytes += entryBytes + value.length;
     if (this.newerBytes * 2 <= this.limitBytes) return;
     this.older = this.newer;
+    this.beginGeneration();
+  }
+
+  private beginGeneration(): void {
     this.newer = new Map();
     this.newerBytes = 0;
     this.slab = new Uint8Array(0);

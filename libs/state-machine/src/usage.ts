@@ -7,6 +7,7 @@ import { namespaceKey, namespacePrefix, prefixRange } from './keys';
 import { decodeNamespace, readNamespace } from './namespaces';
 import type { Digest } from './object-row';
 import type { StateReader, WriteSet } from './state-reader';
+import type { Steps } from './steps';
 import { decodeStream } from './streams/stream-row';
 
 /** The live data of a namespace, or a change of it. `bytes` covers the JSON of objects and the data of streams. */
@@ -27,15 +28,15 @@ export function addUsage(left: Usage, right: Usage, sign: 1 | -1 = 1): Usage {
 }
 
 /** Applies a command without storing anything. Returns its results, and how much it would add to a namespace. */
-export function dryRun(
+export function* dryRun(
   reader: StateReader,
   digest: Digest,
   ns: string,
   command: Uint8Array,
-): Applied & { readonly growth: Usage } {
+): Steps<Applied & { readonly growth: Usage }> {
   const { appliedIndex, appliedTerm } = readApplied(reader);
   const batch = new ApplyBatch(reader, digest);
-  const applied = batch.apply((appliedIndex + 1) as LogIndex, appliedTerm, command);
+  const applied = yield* batch.applyInSteps((appliedIndex + 1) as LogIndex, appliedTerm, command);
   const writes = batch.finish();
   const wanted = namespaceKey(ns);
   const row = writes.puts.find(([key]) => compareBytes(key, wanted) === 0)?.[1];

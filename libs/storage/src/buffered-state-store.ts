@@ -84,6 +84,12 @@ export class BufferedStateStore implements StateStore {
     this.timer ??= setInterval(() => this.onTimer(), BATCH_MS).unref();
   }
 
+  *writeInSteps(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
+    this.storeAll();
+    if (this.store.writeInSteps) yield* this.store.writeInSteps(writes, wake);
+    else this.store.write(writes);
+  }
+
   async flush(): Promise<void> {
     this.storeAll();
     await this.store.flush();

@@ -3,10 +3,10 @@ import { readdir } from 'node:fs/promises';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
 import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
-import { compareBytes } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 import { hasEndlessManifest } from './manifest-check';
+import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
 
 /** Folder in which Linux lists the threads of this process with their names. */
@@ -40,6 +40,9 @@ const MEMORY_TABLE_BYTES = 'rocksdb.cur-size-all-mem-tables';
 /** Upper estimate for one compaction: 25 table files of 6 MiB with the options of the stores. */
 const MOST_COMPACTED_BYTES = 150 * 1024 * 1024;
 
+/** Rows that one step adds to a large write. */
+const STEP_ROWS = 2_048;
+
 /** The binding would register an exit handler that writes all tables to disk. After a crash, the log replays them. */
 RocksDatabase.config({ shutdownOnExit: false });
 
@@ -58,8 +61,8 @@ export function limitCache(bytes: number): void {
 }
 
 /**
- * One replica's state in RocksDB. All calls except {@link flush} and {@link close} run synchronously on the caller's
- * thread.
+ * One replica's state in RocksDB. All calls except {@link writeInSteps}, {@link flush} and {@link close} run synchronously
+ * on the caller's thread.
  *
  * Invariant: RocksDB's own log is written in order and replayed up to the first corrupt record, so after a crash the
  * state is a prefix of the written batches. Only {@link flush} syncs that log.
@@ -69,6 +72,8 @@ export class RocksStateStore implements StateStore {
   /** Set after a failed sync: written data may be missing from the disk, even if later syncs succeed. */
   private syncFailure: Error | undefined;
   private reads = 0;
+  /** Set while another thread commits a large write. Reads use the state before it. */
+  private commit: { readonly before: RocksSnapshot; readonly ended: Promise<void> } | undefined;
 
   private constructor(
     readonly location: string,
@@ -117,7 +122,9 @@ export class RocksStateStore implements StateStore {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.guard(() => this.database.getBinarySync(key) as Uint8Array | undefined);
+    return this.guard(
+      () => (this.commit?.before.rows ?? this.database).getBinarySync(key) as Uint8Array | undefined,
+    );
   }
 
   scan({
@@ -126,21 +133,23 @@ export class RocksStateStore implements StateStore {
     reverse = false,
     limit,
   }: KeyRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
+    const snapshot = this.commit?.before;
     const rows = this.guard(() => {
       const [start, end] = reverse ? [lt, gte] : [gte, lt];
       const bounds = { start, end, exclusiveStart: false, inclusiveEnd: false };
-      const range = this.database.getRange({ ...bounds, reverse, limit, fillCache: true }) as Iterable<Row>;
+      const range = (snapshot?.rows ?? this.database).getRange({
+        ...bounds,
+        reverse,
+        limit,
+        fillCache: true,
+      }) as Iterable<Row>;
       return range[Symbol.iterator]();
     });
-    return new RocksScan(rows, this);
+    return new RocksScan(rows, this, snapshot?.share());
   }
 
   pin(range: Pick<KeyRange, 'gte' | 'lt'>): PinnedRows {
-    return new RocksPin(
-      this.guard(() => new Transaction(this.database.store)),
-      range,
-      this,
-    );
+    return new RocksPin(this.commit?.before.share() ?? this.snapshot(), range, this);
   }
 
   write(writes: WriteSet): void {
@@ -151,6 +160,50 @@ export class RocksStateStore implements StateStore {
         for (const key of writes.deletes) batch.removeSync(key);
       }, NO_SNAPSHOT),
     );
+  }
+
+  /** Fills one transaction step by step, and lets another thread commit it. */
+  *writeInSteps({ puts, deletes }: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
+    if (this.syncFailure !== undefined) throw this.syncFailure;
+    const batch = this.guard(() => new Transaction(this.database.store, NO_SNAPSHOT));
+    try {
+      for (let at = 0; at < Math.max(puts.length, deletes.length); at += STEP_ROWS) {
+        yield 'working';
+        this.guard(() => {
+          for (const [key, value] of puts.slice(at, at + STEP_ROWS)) batch.putSync(key, outsideHeap(value));
+          for (const key of deletes.slice(at, at + STEP_ROWS)) batch.removeSync(key);
+        });
+      }
+      yield* this.commitInBackground(batch, wake);
+    } catch (error) {
+      abandon(batch);
+      throw error;
+    }
+  }
+
+  private *commitInBackground(batch: Transaction, wake: () => void): Generator<'waiting', void, void> {
+    const before = this.snapshot();
+    let result: { readonly failure?: unknown } | undefined;
+    const end = (outcome: typeof result): void => {
+      result = outcome;
+      wake();
+    };
+    const ended = batch.commit().then(
+      () => end({}),
+      (failure: unknown) => end({ failure }),
+    );
+    this.commit = { before, ended };
+    while (result === undefined) yield 'waiting';
+    this.commit = undefined;
+    const { failure } = result;
+    this.guard(() => {
+      before.release();
+      if (failure !== undefined) throw failure as Error;
+    });
+  }
+
+  private snapshot(): RocksSnapshot {
+    return this.guard(() => new RocksSnapshot(new Transaction(this.database.store)));
   }
 
   async flush(): Promise<void> {
@@ -189,6 +242,7 @@ export class RocksStateStore implements StateStore {
   async close(): Promise<void> {
     if (this.closed) return;
     this.closed = true;
+    await this.commit?.ended;
     // Closing writes the tables in memory to disk on this thread, so do it in the background first.
     await this.database.flush().catch(() => undefined);
     try {
@@ -236,6 +290,15 @@ export class RocksStateStore implements StateStore {
   }
 }
 
+/** Releases the locks of a transaction that has failed. */
+function abandon(batch: Transaction): void {
+  try {
+    batch.abort();
+  } catch {
+    // Its failure, or the closing of the database, has already ended it.
+  }
+}
+
 /** One reusable array for each length up to 64 bytes, the largest that V8 stores on its own heap. */
 const SMALL_VALUES = Array.from({ length: 65 }, (_, length) => new Uint8Array(new ArrayBuffer(length)));
 
@@ -247,68 +310,6 @@ function outsideHeap(value: Uint8Array): Uint8Array {
   const reused = SMALL_VALUES[value.length];
   reused?.set(value);
   return reused ?? value;
-}
-
-interface Row {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-}
-
-/** Iterates over the rows as of its creation. The iterator pins old data; it is closed at the end or on a break. */
-class RocksScan implements IterableIterator<readonly [Uint8Array, Uint8Array]> {
-  private open = true;
-
-  constructor(
-    private readonly rows: Iterator<Row>,
-    private readonly store: RocksStateStore,
-  ) {
-    store.beginRead();
-  }
-
-  [Symbol.iterator](): this {
-    return this;
-  }
-
-  next(): IteratorResult<readonly [Uint8Array, Uint8Array]> {
-    if (!this.open) return { done: true, value: undefined };
-    const next = this.store.guard(() => this.rows.next());
-    if (next.done === true) return this.return();
-    return { done: false, value: [next.value.key, next.value.value] };
-  }
-
-  return(): IteratorReturnResult<undefined> {
-    if (this.open) {
-      this.open = false;
-      this.store.endRead(() => this.rows.return?.());
-    }
-    return { done: true, value: undefined };
-  }
-}
-
-/** Reads single rows as of its creation, from the snapshot of a transaction that writes nothing. */
-class RocksPin implements PinnedRows {
-  private open = true;
-
-  constructor(
-    private readonly snapshot: Transaction,
-    private readonly range: Pick<KeyRange, 'gte' | 'lt'>,
-    private readonly store: RocksStateStore,
-  ) {
-    // The first read takes the snapshot.
-    store.guard(() => snapshot.getBinarySync(range.gte));
-    store.beginRead();
-  }
-
-  get(key: Uint8Array): Uint8Array | undefined {
-    if (compareBytes(key, this.range.gte) < 0 || compareBytes(key, this.range.lt) >= 0) return undefined;
-    return this.store.guard(() => this.snapshot.getBinarySync(key) as Uint8Array | undefined);
-  }
-
-  close(): void {
-    if (!this.open) return;
-    this.open = false;
-    this.store.endRead(() => this.snapshot.abort());
-  }
 }
 
 /** RocksDB failed for a reason other than corruption or a full disk, such as a locked file. */

@@ -1,5 +1,5 @@
 import type { CommandOutcome } from '#contracts';
-import { addUsage, type Digest, dryRun, NO_USAGE, type Usage } from '#state-machine';
+import { addUsage, type Digest, dryRun, NO_USAGE, type Steps, type Usage } from '#state-machine';
 import { moved, overloaded } from '../errors';
 import type { PageTurns } from '../replica/page-turns';
 import type { Replica } from '../replica/replica';
@@ -128,8 +128,8 @@ export class QuotaGate {
     // Refusals don't pass through the log, so a deposed leader must not decide them.
     await replica.readLinearizable(() => undefined, deadlineMs);
     let used = counted;
-    const decide = (write: Write): void => {
-      const { outcome, changes, growth } = dryRun(replica.reader, digest, ns, write.bytes);
+    const decide = function* (this: QuotaGate, write: Write): Steps<void> {
+      const { outcome, changes, growth } = yield* dryRun(replica.reader, digest, ns, write.bytes);
       // If it were proposed, a condition that fails now could hold by then.
       if (changes.length === 0) return write.resolve(outcome);
       const resource = exceededResource(quota(), used, growth);
@@ -138,8 +138,12 @@ export class QuotaGate {
       this.commit(write);
     };
     await Promise.all(
-      round.map((write) => this.inTurn(write.deadlineMs, () => decide(write)).catch(write.reject)),
+      round.map((write) => this.inTurns(write.deadlineMs, decide.call(this, write)).catch(write.reject)),
     );
+  }
+
+  private async inTurns(deadlineMs: number, steps: Steps<void>): Promise<void> {
+    while (!(await this.inTurn(deadlineMs, () => steps.next().done)));
   }
 
   /** Shares the event loop with other namespaces. */

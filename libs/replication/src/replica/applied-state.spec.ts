@@ -2,16 +2,25 @@
  * Goal: no entry blocks a replica's other work, or stops the replica for good. Method: entries on a state in memory.
  */
 import { encodeCommand } from '#codec';
-import { EntryKind, groupId, type LogEntry, type LogIndex, type Operation, type Term } from '#contracts';
-import { evaluateRead } from '#state-machine';
-import { MemoryStateStore, sha256 } from '#testkit';
+import {
+  type Command,
+  commitSeq,
+  EntryKind,
+  groupId,
+  type LogEntry,
+  type LogIndex,
+  type Operation,
+  type Term,
+} from '#contracts';
+import { evaluateRead, Overlay } from '#state-machine';
+import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import { AppliedState, type AppliedRun } from './applied-state';
 import { entryName } from './entry-name';
 
 const GROUP = groupId(1);
 
-function stateWith(skipped: readonly string[] = []): AppliedState {
-  return new AppliedState(new MemoryStateStore(), {
+function stateWith(skipped: readonly string[] = [], store = new MemoryStateStore()): AppliedState {
+  return new AppliedState(store, {
     group: GROUP,
     digest: sha256,
     rowCacheBytes: 1_024,
@@ -21,12 +30,17 @@ function stateWith(skipped: readonly string[] = []): AppliedState {
     },
     isSkipped: (entry) => skipped.includes(entryName(GROUP, entry)),
     onSnapshot: () => undefined,
+    onWake: () => undefined,
   });
 }
 
-/** The disk has room, so one step completes the run. */
-const apply = (state: AppliedState, log: readonly LogEntry[]): AppliedRun =>
-  state.apply(log).next().value as AppliedRun;
+function apply(state: AppliedState, log: readonly LogEntry[], onPause = (): void => undefined): AppliedRun {
+  const steps = state.apply(log);
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done) return step.value;
+    onPause();
+  }
+}
 
 function entries(commands: readonly Uint8Array[]): LogEntry[] {
   return commands.map((data, at) => {
@@ -67,4 +81,94 @@ test('an entry that cannot be applied is named in the error, and is a no-op if i
   expect(apply(state, log).outcomes).toMatchObject([{ commitSeq: 1 }, undefined, { commitSeq: 2 }]);
   expect(state.index).toBe(3);
   expect(evaluateRead(state.reader, { kind: 'get', ns: 'a', id: 'b' })).toMatchObject({ kind: 'object' });
+});
+
+describe('a large entry', () => {
+  const ids = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at}`);
+  const TAGS = Object.fromEntries(ids(64).map((key) => [key, 'v']));
+  const puts = (count: number, fields: object = {}): Command => ({
+    kind: 'write',
+    ns: 'a',
+    operations: ids(count).map((id) => ({
+      op: 'put',
+      id,
+      type: 't',
+      bodyJson: '1',
+      tags: {},
+      parents: [],
+      ...fields,
+    })),
+  });
+  const removal = (count: number): Command => ({
+    kind: 'remove',
+    ns: 'a',
+    objects: ids(count).map((id) => ({ id, commitSeq: commitSeq(1) })),
+    hasMore: false,
+  });
+  const LARGE = { bodyJson: JSON.stringify('x'.repeat(600_000)), ttlSeconds: 1 };
+  const count = ({ reader }: AppliedState) => evaluateRead(reader, { kind: 'timeline', ns: 'a' });
+  const rowsOf = (store: MemoryStateStore) => [
+    ...store.scan({ gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) }),
+  ];
+
+  function storeAfter(commands: readonly Command[]): MemoryStateStore {
+    const store = new MemoryStateStore();
+    for (const command of commands) applyNext(store, command);
+    return store;
+  }
+  const entriesAfter = (before: number, commands: readonly Command[]): LogEntry[] =>
+    entries([...new Array(before), ...commands.map((command) => encodeCommand(command, 9_000))]).slice(
+      before,
+    );
+  afterEach(() => jest.restoreAllMocks());
+
+  it.each<[string, Command[], Command]>([
+    ['many objects', [], puts(4_000)],
+    ['many tags', [], puts(200, { tags: TAGS })],
+    ['a deletion of many objects', [puts(4_000)], removal(4_000)],
+    ['an expiry of many tags', [puts(200, { tags: TAGS, ttlSeconds: 1 })], { kind: 'expire', limit: 256 }],
+    [
+      'an expiry of indexed bodies',
+      [{ kind: 'indexes', ns: 'a', paths: ['$.n'] }, puts(20, LARGE)],
+      { kind: 'expire', limit: 256 },
+    ],
+    [
+      'a compaction',
+      [puts(4_000), removal(4_000)],
+      { kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 9_000 },
+    ],
+  ])('is applied in short turns, and shows nothing before the last: %s', (_, before, command) => {
+    const store = storeAfter(before);
+    const state = stateWith([], store);
+    const unchanged = count(state);
+    const spies = (['put', 'delete', 'get'] as const).map((name) => jest.spyOn(Overlay.prototype, name));
+    const endTurn = (): void => {
+      const results = spies.flatMap(({ mock }) => mock.results as { value?: Uint8Array }[]);
+      expect(results.length).toBeLessThan(4_500);
+      expect(results.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)).toBeLessThan(1_000_000);
+      for (const spy of spies) spy.mockClear();
+    };
+    apply(state, entriesAfter(before.length, [command]), () => {
+      endTurn();
+      expect([state.index, count(state), store.openReads]).toEqual([before.length, unchanged, 0]);
+    });
+    endTurn();
+    expect(state.index).toBe(before.length + 1);
+  });
+
+  it.each([1, 2, 3])(
+    'leaves the right state if a snapshot at index %d is installed during a pause',
+    (index) => {
+      const log = entriesAfter(0, [puts(1), puts(2_000), removal(1)]);
+      const storeAt = (end: number): MemoryStateStore => {
+        const state = stateWith();
+        while (state.index < end) apply(state, log.slice(state.index, end));
+        return state.store as MemoryStateStore;
+      };
+      const state = stateWith();
+      const install = (): void => void (state.index === 0 && state.replace(storeAt(index)).close());
+      for (let done = 0; done < log.length;) done += apply(state, log.slice(done), install).outcomes.length;
+      expect(rowsOf(state.store as MemoryStateStore)).toEqual(rowsOf(storeAt(3)));
+    },
+  );
 });

@@ -14,6 +14,7 @@ import type { ConfState, SnapshotMetadata } from '#raft';
 import {
   ApplyBatch,
   RowCache,
+  STEP_BYTES,
   readApplied,
   readOwnerships,
   type Digest,
@@ -47,6 +48,8 @@ export interface AppliedStateOptions {
   readonly isSkipped: (entry: LogEntry) => boolean;
   /** Called while the state is exactly as of the entry that names it; applying resumes when this returns. */
   readonly onSnapshot: (command: SnapshotCommand) => void;
+  /** A run that was `waiting` can continue. */
+  readonly onWake: () => void;
 }
 
 /** Observes the writes to a replica's state. */
@@ -65,8 +68,11 @@ interface Position {
   readonly conf: ConfState;
 }
 
-/** Bytes of objects that one run processes before messages, heartbeats and other groups get their turn. */
-const MOST_WORK_BYTES = 4_194_304;
+/** A write with more rows is made in steps. */
+const STEP_ROWS = 4_096;
+
+/** Why a run pauses: to let others have a turn, while another thread stores its rows, or until the disk has room. */
+export type Pause = 'working' | 'waiting' | 'diskFull';
 
 /** Results of applying a batch of log entries. */
 export interface AppliedRun {
@@ -81,7 +87,7 @@ export interface AppliedRun {
  */
 export class AppliedState {
   private current: StateStore;
-  private cache: RowCache;
+  private readonly cache: RowCache;
   private at: LogIndex;
   private atTerm: Term;
   private seq: CommitSeq;
@@ -106,7 +112,7 @@ export class AppliedState {
     return this.current;
   }
 
-  /** The same rows, read through a cache of the most-read ones. */
+  /** The same rows, read through a cache of the most-read ones. This reader follows a replaced store. */
   get reader(): StateReader {
     return this.cache;
   }
@@ -140,11 +146,11 @@ export class AppliedState {
   }
 
   /**
-   * Applies committed entries in order, in one write. Stops early after {@link MOST_WORK_BYTES}: the number of outcomes
-   * is the number of applied entries. Throws on a gap, and on an entry that can't be applied. Yields while the disk is
-   * full, then retries the same write; until then the state is unchanged and readable.
+   * Applies committed entries in order, in one write. Stops early after {@link STEP_BYTES}: the number of outcomes is
+   * the number of applied entries. Throws on a gap, and on an entry that can't be applied. Pauses within a large entry, and
+   * while the disk is full; until the write, the state is unchanged and readable.
    */
-  *apply(entries: readonly LogEntry[]): Generator<void, AppliedRun, void> {
+  *apply(entries: readonly LogEntry[]): Generator<Pause, AppliedRun, void> {
     let at = this.position;
     let batch = this.newBatch();
     const outcomes: (CommandOutcome | undefined)[] = [];
@@ -152,7 +158,7 @@ export class AppliedState {
     let confRow: Uint8Array | undefined;
     let snapshot: SnapshotCommand | undefined;
     for (const entry of entries) {
-      if (batch.workBytes >= MOST_WORK_BYTES) break;
+      if (batch.workBytes >= STEP_BYTES) break;
       if (entry.index <= at.index) {
         // A snapshot that was installed in the meantime contains this entry, but the core still needs its
         // configuration.
@@ -170,7 +176,8 @@ export class AppliedState {
         batch.skip(entry.index, entry.term);
         outcomes.push(undefined);
       } else {
-        const applied = this.applyEntry(batch, entry);
+        const applied = yield* this.applyEntry(batch, entry);
+        if (!applied) return { outcomes: [...outcomes, undefined], changes: [] };
         outcomes.push(applied.outcome);
         for (const change of applied.changes) changes.push(change);
         snapshot = applied.snapshot;
@@ -195,9 +202,18 @@ export class AppliedState {
     return { index: this.at, term: this.atTerm, conf: this.conf };
   }
 
-  private applyEntry(batch: ApplyBatch, entry: LogEntry): Applied {
+  /**
+   * Returns `undefined` if a snapshot that contains the entry replaced the state during a pause. After an earlier snapshot
+   * it continues: the batch has its own version of every row that the snapshot has changed.
+   */
+  private *applyEntry(batch: ApplyBatch, entry: LogEntry): Generator<Pause, Applied | undefined, void> {
     try {
-      return batch.apply(entry.index, entry.term, entry.data);
+      const steps = batch.applyInSteps(entry.index, entry.term, entry.data);
+      for (let step = steps.next(); ; step = steps.next()) {
+        if (step.done) return step.value;
+        yield 'working';
+        if (this.at >= entry.index) return undefined;
+      }
     } catch (error) {
       // The host handles this class: it replaces a corrupt replica.
       if (error instanceof StateCorruption || !(error instanceof Error)) throw error;
@@ -218,7 +234,7 @@ export class AppliedState {
       throw new Error(`a snapshot at ${appliedIndex} cannot replace a state at ${this.at}`);
     }
     this.current = next;
-    this.cache = new RowCache(next, this.options.rowCacheBytes);
+    this.cache.rebase(next);
     this.at = appliedIndex;
     this.atTerm = appliedTerm;
     this.seq = commitSeq;
@@ -235,25 +251,22 @@ export class AppliedState {
     if (appliedIndex !== this.at)
       throw new Error(`a store at index ${appliedIndex} cannot replace the same state at ${this.at}`);
     this.current = equal;
-    this.cache = new RowCache(equal, this.options.rowCacheBytes);
+    this.cache.rebase(equal);
   }
 
-  /** Returns false if a snapshot that contains these writes replaced the state while the disk was full. */
+  /** Returns false if a snapshot that contains these writes replaced the state during a pause. */
   private *write(
     batch: ApplyBatch,
     confRow: Uint8Array | undefined,
     at: Position,
-  ): Generator<void, boolean, void> {
+  ): Generator<Pause, boolean, void> {
     const writes = batch.finish();
     const all =
       confRow === undefined
         ? writes
         : { ...writes, puts: [...writes.puts, [CONF_STATE_KEY, confRow] as const] };
     for (const follower of this.followers) follower.willWrite?.(all);
-    while (!fits(this.current, all)) {
-      yield;
-      if (this.at >= at.index) return false;
-    }
+    while (!(yield* this.tryToStore(all))) if (this.at >= at.index) return false;
     this.at = at.index;
     this.atTerm = at.term;
     this.conf = at.conf;
@@ -263,16 +276,22 @@ export class AppliedState {
     if (batch.ownershipsChanged) this.options.onOwnerships(readOwnerships(this.current));
     return true;
   }
-}
 
-/** Writes to the state; returns false if the disk is full. */
-function fits(store: StateStore, writes: WriteSet): boolean {
-  try {
-    store.write(writes);
-    return true;
-  } catch (error) {
-    if (error instanceof StateDiskFull) return false;
-    throw error;
+  /** Returns false if the disk is full, or if the store was replaced during a pause. */
+  private *tryToStore(writes: WriteSet): Generator<Pause, boolean, void> {
+    const store = this.current;
+    try {
+      const isLarge = writes.puts.length + writes.deletes.length > STEP_ROWS;
+      if (isLarge && store.writeInSteps) yield* store.writeInSteps(writes, this.options.onWake);
+      else store.write(writes);
+    } catch (error) {
+      // A replaced store may be closed.
+      if (store !== this.current) return false;
+      if (!(error instanceof StateDiskFull)) throw error;
+      yield 'diskFull';
+      return false;
+    }
+    return store === this.current;
   }
 }
 

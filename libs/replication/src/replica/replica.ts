@@ -25,7 +25,7 @@ import {
   type Status,
 } from '#raft';
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
-import { AppliedState, type AppliedRun, type StateFollower } from './applied-state';
+import { AppliedState, type AppliedRun, type Pause, type StateFollower } from './applied-state';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import {
   PendingPositions,
@@ -119,8 +119,9 @@ export class Replica {
   private readonly reads: PendingReads;
   private readonly positions = new PendingPositions();
   private readonly queue: LogEntry[] = [];
-  /** Entries whose write waits for free disk space. */
-  private applying: Generator<void, AppliedRun, void> | undefined;
+  /** A run of entries that has paused. */
+  private applying: Generator<Pause, AppliedRun, void> | undefined;
+  private isDiskFull = false;
   private needs = new Map<MemberId, FollowerNeed>();
   /** Two past values of the log's last index; the older one is at least an election timeout old. */
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
@@ -147,6 +148,7 @@ export class Replica {
         return this.raft.applyConfChange(data);
       },
       onSnapshot: (command) => options.onSnapshot(this, command),
+      onWake: () => options.onWork(this),
     });
     const { hardState } = options.log.state(options.group) ?? {};
     this.configured = new ConfigurationMark(this.state.index, hardState?.commit ?? (0 as LogIndex));
@@ -279,7 +281,7 @@ export class Replica {
   /** Appends a command to the log; resolves once it is committed and applied here. Leader only. */
   propose(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
     return new Promise((resolve, reject) => {
-      if (this.applying !== undefined) {
+      if (this.isDiskFull) {
         reject(this.refused(diskFull()));
         return;
       }
@@ -437,6 +439,9 @@ export class Replica {
     this.applying ??= this.state.apply([...this.queue]);
     const traceApplied = this.options.tracer?.applying(this.group);
     const step = this.applying.next();
+    // A large write that is tried again takes several steps, and the disk counts as full until it succeeds.
+    this.isDiskFull = step.done !== true && (this.isDiskFull || step.value === 'diskFull');
+    if (step.value === 'working') this.options.onWork(this);
     if (step.done !== true) return;
     this.applying = undefined;
     const { outcomes, changes } = step.value;

@@ -485,7 +485,7 @@ function supported(command: ClientCommand, level: number): ClientCommand {
   if (level < PROVENANCE_LEVEL && 'provenance' in command && command.provenance)
     return supported({ ...command, provenance: undefined }, level);
   if (command.kind === 'fork' && command.step.action === 'finish' && level < FORK_RECORDS_LEVEL)
-    return { ...command, step: { ...command.step, recordsDeletions: undefined } };
+    return { ...command, step: { ...command.step, keepsRecords: undefined } };
   if (command.kind !== 'write' || level < 2) return command;
   const { kind, ns, operations, idempotency, fence, provenance, merge } = command;
   const countsHistory = level < HISTORY_LEVEL ? undefined : true;

@@ -5,10 +5,11 @@ import { type BatchState, emptyNamespace, type OpenNamespace } from '../batch-st
 import { encodeStreamsChange } from '../change-row';
 import { type FieldIndex, newFieldIndex } from '../fields/field-indexes';
 import { Table } from '../format';
-import { applyOnce } from '../idempotency';
+import { applyOnce, copyNewestRecords } from '../idempotency';
 import { changeKey, namespacePrefix } from '../keys';
 import { parseSingularPath } from '../query/singular-path';
 import { rejected, unchanged } from '../rejection';
+import type { Steps } from '../steps';
 import { addEntry } from './copy';
 import { storeDraft } from './drafts';
 import {
@@ -100,6 +101,7 @@ function finish(
   const ns = state.nameNamespace(namespaceOf(name, step.draft.number, fork));
   state.setFieldIndexes(ns, state.fieldIndexes(ns));
   storeDraft(state, ns.number, undefined);
+  if (replaced && step.keepsRecords) copyNewestRecords(state, replaced.number, ns, tsMs);
   // Expire commands have skipped the rows of the draft.
   counters.expiryFromMs = Math.min(counters.expiryFromMs, fork.beganMs);
   // The copy counts as a compacted change above all copied versions. An empty change follows it, by which watches,
@@ -113,7 +115,7 @@ function finish(
   const origin = { source: fork.source, seq, copied: fork.copied, request: step.request };
   rows.put(
     namespacePrefix(Table.origins, ns.number),
-    encodeForkRow(step.recordsDeletions ? { ...origin, deleted: [] } : origin),
+    encodeForkRow(step.keepsRecords ? { ...origin, deleted: [] } : origin),
   );
   const changes = [{ ns: name, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams: [] }];
   return { ...done(state, { kind: 'forked', origin }), changes };
@@ -123,17 +125,17 @@ function finish(
  * Applies the write of a merge, and records how far the fork is merged. If another write came first, it changes nothing
  * and has no results. That outcome gets no idempotency record, so the sender can compare again.
  */
-export function applyMerge(
+export function* applyMerge(
   state: BatchState,
   view: Extract<CommandView, { kind: 'write' }>,
   { link, seq, counts }: MergeMark,
-  write: () => Applied,
-): Applied {
+  write: Steps<Applied>,
+): Steps<Applied> {
   const ns = state.namespace(view.ns)?.number;
   if (ns === undefined || readMergedSeq(state.rows, ns, link.ns) !== link.mergedSeq) return done(state);
   const applied =
     view.operations.length > 0
-      ? write()
+      ? yield* write
       : (checkFence(state, view, ns, state.counters.lastTsMs) ?? done(state));
   const { outcome, changes } = applied;
   if (outcome.kind === 'rejected')

@@ -27,7 +27,7 @@ function wait(seconds: number): void {
   apply({ kind: 'expire', limit: 256 });
 }
 
-function fork(recordsDeletions: true | undefined): void {
+function fork(keepsRecords: true | undefined): void {
   [store, nowMs] = [new MemoryStateStore(), 1_000];
   put('permanent', '1', undefined, 'main');
   put('brief', '1', 10, 'main');
@@ -37,7 +37,7 @@ function fork(recordsDeletions: true | undefined): void {
   for (const step of [
     { action: 'begin', id: draft.id, source, indexes: [] },
     { action: 'add', draft, piece: 0 },
-    { action: 'finish', draft, request: 'r', replacedSeq: 0, recordsDeletions },
+    { action: 'finish', draft, request: 'r', replacedSeq: 0, keepsRecords },
   ] as const)
     apply({ kind: 'fork', ns: 'fork', step, entries: page.kind === 'page' ? page.objects : [] });
   baseSeq = position();

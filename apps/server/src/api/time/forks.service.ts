@@ -135,7 +135,7 @@ export class ForksService {
       this.refuseOverQuota(to, resultOf('draft', added).copied);
       cursor = page.nextCursor;
     } while (cursor !== undefined);
-    const last = { action: 'finish', draft, recordsDeletions: true, ...finish } as const;
+    const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
     return resultOf('forked', await this.step(to, last)).origin;
   }
 
