@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { encodeUtf8 } from '#codec';
+import { JsonPaths } from './json-paths';
 import { findValue } from './json-spans';
 import { valueAt } from './query/singular-path';
 
@@ -40,4 +41,18 @@ test('a path selects the same value in text as in parsed JSON', () => {
     { seed: 7, numRuns: 2_000 },
   );
   expect(found).toBeGreaterThan(50);
+});
+
+test('one pass finds the same values for several paths as a search for each', () => {
+  const path = fc.array(fc.oneof(names, fc.integer({ min: -2, max: 1 })), { maxLength: 3 });
+  // The ends of large arrays are remembered.
+  const element = fc.oneof(body, fc.tuple(fc.constant('x'.repeat(3_000)), body));
+  fc.assert(
+    fc.property(fc.array(element, { maxLength: 4 }), fc.array(path, { maxLength: 8 }), (value, paths) => {
+      const json = encodeUtf8(`{"body":${JSON.stringify(value)},"tags":{}}`);
+      const spans = new JsonPaths(paths).find(json, 8);
+      expect(paths.map((_, at) => spans[at])).toEqual(paths.map((one) => findValue(json, 8, one)));
+    }),
+    { seed: 7, numRuns: 2_000 },
+  );
 });

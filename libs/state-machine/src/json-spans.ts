@@ -37,14 +37,24 @@ export function findValue(json: Uint8Array, start: number, path: SingularPath): 
  * Returns the start of a member's value. Compares the bytes of names, because stored names are encoded as by
  * `JSON.stringify`.
  */
-function memberAt(json: Uint8Array, open: number, name: string): number | undefined {
+export function memberAt(json: Uint8Array, open: number, name: string): number | undefined {
+  if (!isObjectAt(json, open)) return undefined;
   const wanted = encodeUtf8(JSON.stringify(name));
-  for (const { key, value } of members(json, open)) {
-    if (key.end - key.start === wanted.length && wanted.every((byte, at) => byte === json[key.start + at])) {
-      return value.start;
-    }
+  for (let at = open + 1; json[at] === QUOTE;) {
+    const keyEnd = stringEnd(json, at);
+    if (isNameAt(json, at, keyEnd, wanted)) return keyEnd + 1;
+    const end = valueEnd(json, keyEnd + 1);
+    at = json[end] === COMMA ? end + 1 : end;
   }
   return undefined;
+}
+
+/** Whether the string from `start` to `end` is `name`. Both include their quotes. */
+export function isNameAt(json: Uint8Array, start: number, end: number, name: Uint8Array): boolean {
+  if (end - start !== name.length) return false;
+  // Names of one object tend to differ at their ends.
+  for (let at = name.length - 2; at > 0; at--) if (json[start + at] !== name[at]) return false;
+  return true;
 }
 
 /** Returns the start of an array element. Negative indexes count from the end. */
@@ -73,7 +83,7 @@ export function* members(json: Uint8Array, open: number): Iterable<{ key: JsonSp
 }
 
 /** Returns the position after the string whose opening quote is at `start`. */
-function stringEnd(json: Uint8Array, start: number): number {
+export function stringEnd(json: Uint8Array, start: number): number {
   let at = start + 1;
   while (json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
   return at + 1;

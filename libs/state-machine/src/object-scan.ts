@@ -7,7 +7,7 @@ import { HeadRow } from './head-row';
 import { changeKey, namespacePrefix, prefixRange } from './keys';
 import { readNamespace } from './namespaces';
 import { type ObjectConditions, ObjectFilter } from './object-filter';
-import { meets } from './query/where';
+import { ComparedObject } from './compared-object';
 import type { StateReader } from './state-reader';
 
 /**
@@ -58,9 +58,10 @@ export function openScan(reader: StateReader, ns: string, conditions: ScanCondit
       const version = versions.get(changeKey(number, commitSeq, head.operation));
       if (!version) throw new Error(`missing version at commit position ${commitSeq}`);
       const { tsMs, json, body } = new ChangeRow(version);
-      bytes += json.length;
-      if (meets(json, body.start, where))
+      const object = new ComparedObject(json, where, body.start);
+      if (object.meets(where))
         found.push({ id: decodeUtf8(row.value[0], prefix.length), commitSeq, tsMs, json });
+      bytes += Math.max(json.length, object.workBytes);
     }
     return found;
   };
