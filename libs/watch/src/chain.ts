@@ -41,6 +41,8 @@ export type FrameKind = Delivery | 'bookmark';
 /** An append-only, singly linked list of chunks. */
 export class Chain {
   tail: Link;
+  /** Only in a branch: it keeps all links in memory. */
+  private root: Link | undefined;
 
   constructor(through: CommitSeq) {
     this.tail = {
@@ -55,6 +57,25 @@ export class Chain {
       bytesEnd: 0,
       next: undefined,
     };
+  }
+
+  /** Returns a chain that continues this one, but that no watcher reads before {@link join}. */
+  branch(): Chain {
+    const branch = new Chain(this.tail.through);
+    branch.root = branch.tail = {
+      ...branch.tail,
+      eventsEnd: this.tail.eventsEnd,
+      bytesEnd: this.tail.bytesEnd,
+    };
+    return branch;
+  }
+
+  /** Appends the links of a branch of the current tail. Returns whether it has any. */
+  join({ root, tail }: Chain): boolean {
+    if (root?.next === undefined) return false;
+    this.tail.next = root.next;
+    this.tail = tail;
+    return true;
   }
 
   append(link: Omit<Link, 'next' | 'eventsEnd' | 'bytesEnd'>): void {

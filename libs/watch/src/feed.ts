@@ -1,17 +1,20 @@
-import { LIMITS, ReplacedDetail, StateError, type ChangeBatch, type CommitSeq } from '#contracts';
+import { ReplacedDetail, type ChangeBatch, type CommitSeq } from '#contracts';
+import type { Steps } from '#state-machine';
+import type { Chain } from './chain';
+import { ComparedPaths } from './compared-paths';
 import type { HubContext } from './context';
+import { Effort } from './effort';
 import type { CompiledFilter } from './filter';
 import { FilterGroup, type GroupMember } from './filter-group';
 import { BatchFrames, bookmarkFrame } from './frames';
 import { StreamReaders } from './stream-readers';
 import type { Task } from './turn-queue';
-import { RETRY_AFTER_SECONDS, type WatchEventSource } from './options';
+import type { WatchEventSource } from './options';
 import type { ChangePage, PageRequest } from './types';
 
-/** Maximum batches encoded per step, and maximum batches kept until the local replica has applied them. */
+/** Maximum batches in a run, and maximum batches kept until the local replica has applied them. */
 const RUN_BATCHES = 256;
 const UNAPPLIED_BATCHES = 1_024;
-const BATCH_COST = 3;
 const PAGE_COST = 300;
 
 /**
@@ -26,6 +29,10 @@ export class Feed<Watcher extends GroupMember> implements Task {
   through: CommitSeq;
   private received: CommitSeq;
   private pending: BatchFrames[] = [];
+  /** The remaining steps for the first pending batches. */
+  private appending: Steps<void> | undefined;
+  private readonly effort = new Effort();
+  private readonly paths = new ComparedPaths();
   /** Whether a gap is being read from the source, one page per step. */
   private filling = false;
   /** Whether a page of the gap was requested and has not arrived yet. */
@@ -103,18 +110,10 @@ export class Feed<Watcher extends GroupMember> implements Task {
     // The last client left while the feed was queued, and the hub has dropped the feed.
     if (this.isUnused) return 0;
     const before = this.through;
-    const run = this.pending.length <= RUN_BATCHES ? this.pending : this.pending.slice(0, RUN_BATCHES);
-    this.pending = run === this.pending ? [] : this.pending.slice(RUN_BATCHES);
-    if (run.length > 0) for (const group of this.groups.values()) group.append(run);
-    const { observer, clock } = this.context;
-    for (const { batch, watchers, receivedMs } of run) {
-      this.streams.wake(batch);
-      if (watchers > 0) observer.delivered?.(batch, watchers, clock.monotonicMs() - receivedMs);
-    }
-    const last = run[run.length - 1];
     if (this.pending.length === 0) this.through = this.received;
-    else if (last !== undefined) this.through = last.batch.commitSeq;
-    let cost = run.length * BATCH_COST * this.groups.size;
+    else this.appending ??= this.append(this.pending.slice(0, RUN_BATCHES));
+    if (this.appending?.next().done === true) this.appending = undefined;
+    let cost = this.effort.take();
     if (this.filling && !this.pageRequested && this.pending.length === 0) {
       this.fill();
       cost += PAGE_COST;
@@ -126,10 +125,10 @@ export class Feed<Watcher extends GroupMember> implements Task {
     return cost;
   }
 
-  /** Reads the next page if this feed has not reached `position`, which the source has, and encodes pending changes. */
-  advanceTo(position: CommitSeq): void {
+  /** Reads the next page if this feed has not reached `position`, which the source has, and does a step. Returns its cost. */
+  advanceTo(position: CommitSeq): number {
     if (position > this.received && !this.filling) this.fill();
-    this.step();
+    return this.step();
   }
 
   /** Runs periodically. Detects a lost last message, and lets bookmarks advance with the replica. */
@@ -153,7 +152,7 @@ export class Feed<Watcher extends GroupMember> implements Task {
   join(filter: CompiledFilter): FilterGroup {
     let group = this.groups.get(filter.key);
     if (group === undefined) {
-      this.limitPaths(filter);
+      this.paths.add(filter.where);
       group = new FilterGroup(this.context, filter, this.through);
       this.groups.set(filter.key, group);
       this.compareMore(filter.detail);
@@ -170,6 +169,7 @@ export class Feed<Watcher extends GroupMember> implements Task {
     group.blocked.delete(watcher);
     if (--group.members > 0) return;
     this.groups.delete(group.filter.key);
+    this.paths.remove(group.filter.where);
     const details = [...this.groups.values()].map(({ filter }) => filter.detail);
     this.detail = details.reduce((most, detail) => (detail > most ? detail : most), ReplacedDetail.none);
   }
@@ -181,14 +181,24 @@ export class Feed<Watcher extends GroupMember> implements Task {
     return this.bookmark.frame;
   }
 
-  /** Every change is searched for all these paths, on the thread that serves all requests. */
-  private limitPaths({ where }: CompiledFilter): void {
-    if (where.length === 0) return;
-    const conditions = [...this.groups.values()].flatMap(({ filter }) => filter.where);
-    const paths = new Set([...conditions, ...where].map(({ text }) => text));
-    if (paths.size <= LIMITS.watchedPaths) return;
-    const detail = `the watchers of this namespace on this node compare more than ${LIMITS.watchedPaths} JSON paths; use tags instead, or another node`;
-    throw new StateError('too_many_watchers', detail, { retry_after: RETRY_AFTER_SECONDS });
+  /** Matches a run with all filters in as many steps as it takes. Watchers see nothing of it before the last step. */
+  private *append(run: readonly BatchFrames[]): Steps<void> {
+    const branches = new Map<FilterGroup, Chain>();
+    // During a pause, a group that was passed can get its first live watcher.
+    for (let matched = -1; matched < branches.size;) {
+      matched = branches.size;
+      for (const group of this.groups.values())
+        if (group.live.size > 0 && !branches.has(group))
+          branches.set(group, yield* group.match(run, this.effort));
+    }
+    this.pending = this.pending.slice(run.length);
+    for (const [group, branch] of branches) group.append(branch);
+    const { observer, clock } = this.context;
+    for (const { batch, watchers, receivedMs } of run) {
+      this.streams.wake(batch);
+      if (watchers > 0) observer.delivered?.(batch, watchers, clock.monotonicMs() - receivedMs);
+    }
+    this.through = this.pending.length === 0 ? this.received : (run.at(-1) as BatchFrames).batch.commitSeq;
   }
 
   /** Pending changes were read without the objects that they replaced, so they are read again if a filter needs those. */
@@ -196,10 +206,15 @@ export class Feed<Watcher extends GroupMember> implements Task {
     if (detail <= this.detail) return;
     this.detail = detail;
     if (detail !== ReplacedDetail.objects || this.pending.length === 0) return;
-    this.pending = [];
-    this.unapplied = [];
+    this.dropPending();
     this.received = this.through;
     this.fillSoon();
+  }
+
+  private dropPending(): void {
+    this.pending = [];
+    this.appending = undefined;
+    this.unapplied = [];
   }
 
   /** Reads new changes from the source in the next step, so that a burst of changes is read together. */
@@ -211,7 +226,7 @@ export class Feed<Watcher extends GroupMember> implements Task {
 
   private accept(batch: ChangeBatch, source: WatchEventSource): void {
     this.context.tally.received[source] += batch.events.length;
-    this.pending.push(new BatchFrames(batch, this.context.clock.monotonicMs()));
+    this.pending.push(new BatchFrames(batch, this.context.clock.monotonicMs(), this.paths.conditions));
     this.received = batch.commitSeq;
     if (batch.commitSeq > this.context.source.position(this.ns)) {
       this.unapplied.push(batch);
@@ -275,8 +290,7 @@ export class Feed<Watcher extends GroupMember> implements Task {
    * they get 410.
    */
   private endAsCompacted(position: CommitSeq): void {
-    this.pending = [];
-    this.unapplied = [];
+    this.dropPending();
     this.through = this.received = position;
     this.wakeWaiting();
     this.streams.wakeAll(position);

@@ -1,32 +1,49 @@
 import type { CommitSeq } from '#contracts';
+import type { Steps } from '#state-machine';
 import { Chain, ChunkGatherer } from './chain';
 import type { HubContext } from './context';
+import type { Effort } from './effort';
 import type { CompiledFilter, Delivery } from './filter';
 import type { BatchFrames } from './frames';
 import type { Task } from './turn-queue';
 import type { WatchDropReason } from './types';
 
-/** Watchers visited in one step of a sweep. */
-const SWEEP_WATCHERS = 128;
-const WATCHER_COST = 4;
+/** Approximate microseconds of one step of a sweep. */
+const SWEEP_COST = 640;
 
-/** Adds a batch's events for a filter, with the `id:` line on the last of them. Returns whether there are any. */
-export function gatherMatches(gatherer: ChunkGatherer, frames: BatchFrames, filter: CompiledFilter): boolean {
-  const { batch, receivedMs, objects } = frames;
-  const { events, commitSeq } = batch;
-  let last = events.length - 1;
-  let lastDelivery: Delivery | undefined;
-  for (; last >= 0; last--) {
-    lastDelivery = filter.deliveryOf(events[last]!, objects);
-    if (lastDelivery !== undefined) break;
+/**
+ * Appends the events of batches that a filter matches, with the `id:` line on the last of each batch. Pauses when the
+ * effort of a step is spent. `watchers` is the number of live watchers that will read the chain.
+ */
+export function* gatherMatches(
+  chain: Chain,
+  run: readonly BatchFrames[],
+  { filter, watchers }: { readonly filter: CompiledFilter; readonly watchers: number },
+  effort: Effort,
+): Steps<void> {
+  const gatherer = new ChunkGatherer(chain);
+  const add = (frames: BatchFrames, index: number, delivery: Delivery, isLast: boolean): void => {
+    const frame = frames.frame(index, delivery, isLast);
+    gatherer.add(frame, delivery, frames.receivedMs, isLast ? frames.batch.commitSeq : undefined);
+    effort.bytes += frame.length;
+  };
+  for (const frames of run) {
+    const { events } = frames.batch;
+    let last = 0;
+    let lastDelivery: Delivery | undefined;
+    for (let index = 0; index < events.length; index++) {
+      if (effort.isSpent) yield;
+      const delivery = filter.deliveryOf(events[index]!, frames.objects, effort);
+      if (delivery === undefined) continue;
+      if (lastDelivery !== undefined) add(frames, last, lastDelivery, false);
+      last = index;
+      lastDelivery = delivery;
+    }
+    if (lastDelivery === undefined) continue;
+    add(frames, last, lastDelivery, true);
+    frames.watchers += watchers;
   }
-  if (lastDelivery === undefined) return false;
-  for (let index = 0; index < last; index++) {
-    const delivery = filter.deliveryOf(events[index]!, objects);
-    if (delivery !== undefined) gatherer.add(frames.frame(index, delivery, false), delivery, receivedMs);
-  }
-  gatherer.add(frames.frame(last, lastDelivery, true), lastDelivery, receivedMs, commitSeq);
-  return true;
+  gatherer.cut();
 }
 
 /** A watcher, as its group and its feed use it. */
@@ -58,14 +75,15 @@ export class FilterGroup implements Task {
     this.chain = new Chain(through);
   }
 
-  append(run: readonly BatchFrames[]): void {
-    if (this.live.size === 0) return;
-    const before = this.chain.tail;
-    const gatherer = new ChunkGatherer(this.chain);
-    for (const frames of run)
-      if (gatherMatches(gatherer, frames, this.filter)) frames.watchers += this.live.size;
-    gatherer.cut();
-    if (this.chain.tail === before) return;
+  /** Returns the events of a run as a branch of the chain. */
+  *match(run: readonly BatchFrames[], effort: Effort): Steps<Chain> {
+    const branch = this.chain.branch();
+    yield* gatherMatches(branch, run, { filter: this.filter, watchers: this.live.size }, effort);
+    return branch;
+  }
+
+  append(branch: Chain): void {
+    if (!this.chain.join(branch)) return;
     for (const watcher of this.blocked) watcher.checkBuffer();
     this.context.queue.add(this);
   }
@@ -77,17 +95,17 @@ export class FilterGroup implements Task {
       this.sweep = this.live.values();
       this.sweptTail = this.chain.tail;
     }
-    let writes = 0;
-    for (let visited = 0; visited < SWEEP_WATCHERS; visited++) {
+    let cost = 0;
+    while (cost < SWEEP_COST) {
       const { value } = this.sweep.next();
       if (value === undefined) {
         this.sweep = undefined;
         if (this.sweptTail !== this.chain.tail) this.context.queue.add(this);
-        return visited + writes * WATCHER_COST;
+        return cost;
       }
-      writes += value.flush(nowMs);
+      cost += 1 + value.flush(nowMs);
     }
     this.context.queue.add(this);
-    return SWEEP_WATCHERS + writes * WATCHER_COST;
+    return cost;
   }
 }

@@ -1,4 +1,4 @@
-import type { ChangeBatch, CommitSeq, Provenance, ScannedObject } from '#contracts';
+import type { ChangeBatch, CommitSeq, Provenance, ScannedObject, WhereCondition } from '#contracts';
 import { readProvenance } from '#state-machine';
 import { ComparedObjects, type Delivery } from './filter';
 import type { WatchEndReason } from './types';
@@ -49,7 +49,7 @@ const EVENT_TYPES = { put: 'PUT', delete: 'DELETE', leave: 'LEAVE' } as const;
 export class BatchFrames {
   /** The live watchers for which events of the batch were queued. */
   watchers = 0;
-  readonly objects = new ComparedObjects();
+  readonly objects: ComparedObjects;
   /** Four slots for each event: as itself and as `LEAVE`, each without and with an `id:` line. */
   private readonly encoded: (Uint8Array | undefined)[] = [];
 
@@ -57,7 +57,10 @@ export class BatchFrames {
     readonly batch: ChangeBatch,
     /** When the hub received the batch, on the monotonic clock; negative if it was read from history. */
     readonly receivedMs: number,
-  ) {}
+    conditions: readonly WhereCondition[],
+  ) {
+    this.objects = new ComparedObjects(conditions);
+  }
 
   /** Returns the frame of one event. `withId` is set for the last event of the batch that a watcher receives. */
   frame(index: number, delivery: Delivery, withId: boolean): Uint8Array {

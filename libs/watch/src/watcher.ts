@@ -1,6 +1,8 @@
 import type { ChangeBatch, CommitSeq, ScannedObject } from '#contracts';
+import type { Steps } from '#state-machine';
 import { Chain, ChunkGatherer, type Link } from './chain';
 import type { HubContext } from './context';
+import { Effort } from './effort';
 import type { Feed } from './feed';
 import { gatherMatches, type FilterGroup, type GroupMember } from './filter-group';
 import { BatchFrames, KEEP_ALIVE_FRAME, endFrame, initialFrame, overflowFrame } from './frames';
@@ -22,6 +24,8 @@ const NOT_BLOCKED = -1;
 const ROUNDS = 4;
 const STEP_COST = 10;
 const PAGE_COST = 300;
+const WRITE_COST = 4;
+const WRITTEN_BYTES_PER_MICROSECOND = 1_024;
 
 export interface WatcherContext extends HubContext {
   /** Removes a closed watcher from the hub. */
@@ -53,6 +57,9 @@ export class Watcher implements WatchHandle, GroupMember {
   private sentObjects = false;
   /** Whether a page was requested and has not arrived yet. */
   private pageRequested = false;
+  /** The remaining steps for a page of history. */
+  private matching: Steps<void> | undefined;
+  private readonly effort = new Effort();
   private blockedSinceMs = NOT_BLOCKED;
   private bookmarkDueMs = 0;
   private keepAliveDueMs = 0;
@@ -93,7 +100,7 @@ export class Watcher implements WatchHandle, GroupMember {
     if (this.stage === 'closed') return;
     this.stage = 'closed';
     this.scan?.close();
-    this.scan = undefined;
+    this.scan = this.matching = undefined;
     this.lastLink = new Chain(NO_POSITION).tail;
     this.context.release(this);
   }
@@ -136,9 +143,9 @@ export class Watcher implements WatchHandle, GroupMember {
     if (excess) this.drop('overflow');
   }
 
-  /** Writes queued chunks until the sink is full. Returns the number of writes. */
+  /** Writes queued chunks until the sink is full. Returns the cost. */
   flush(nowMs: number): number {
-    let writes = 0;
+    let cost = 0;
     let oldestMs = -1;
     while (this.blockedSinceMs === NOT_BLOCKED && this.stage !== 'closed') {
       const next = this.lastLink.next;
@@ -152,28 +159,32 @@ export class Watcher implements WatchHandle, GroupMember {
       tally.deletes += next.deletes;
       tally.leaves += next.leaves;
       tally.bookmarks += next.bookmarks;
-      writes++;
+      cost += WRITE_COST + next.chunk.length / WRITTEN_BYTES_PER_MICROSECOND;
       this.write(next.chunk, nowMs);
     }
-    if (writes === 0 || this.stage === 'closed') return writes;
+    if (cost === 0 || this.stage === 'closed') return cost;
     this.bookmarkDueMs = nowMs + this.context.limits.bookmarkMs;
     this.keepAliveDueMs = nowMs + this.context.limits.keepAliveMs;
     if (oldestMs >= 0) this.context.observer.emitLag((nowMs - oldestMs) / 1_000);
     if (this.stage === 'live' && this.blockedSinceMs !== NOT_BLOCKED) this.checkBuffer();
-    return writes;
+    return cost;
   }
 
   step(): number {
     const nowMs = this.context.clock.monotonicMs();
     let cost = STEP_COST;
-    for (let round = 0; round < ROUNDS; round++) {
-      cost += this.flush(nowMs) * STEP_COST;
-      if (!this.canRead()) return cost;
-      if (this.stage === 'initial' ? !this.readState() : !this.readHistory()) return cost;
+    const { effort } = this;
+    for (let round = 0; round < ROUNDS && !effort.isSpent; round++) {
+      if (this.matching?.next().done === false) break;
+      this.matching = undefined;
+      cost += this.flush(nowMs);
+      if (!this.canRead()) return cost + effort.take();
+      if (this.stage === 'catching_up') cost += this.awaitFeed();
+      if (this.stage === 'initial' ? !this.readState() : !this.readHistory()) return cost + effort.take();
       cost += PAGE_COST;
     }
     this.context.queue.add(this);
-    return cost;
+    return cost + effort.take();
   }
 
   /** Handles timeouts: an expired token, a stalled client, a due keep-alive or bookmark. */
@@ -227,6 +238,7 @@ export class Watcher implements WatchHandle, GroupMember {
     const { source, limits } = this.context;
     const scan = (this.scan ??= source.openScan(this.feed.ns, this.initialFilter ?? {}));
     const rows = scan.next(limits.pageBytes, (later) => this.stateArrived(scan, later));
+    if (scan.exhausted === false) this.effort.bytes += limits.pageBytes;
     if (rows === undefined) this.pageRequested = true;
     else this.loadState(scan, rows);
     return rows !== undefined;
@@ -266,12 +278,16 @@ export class Watcher implements WatchHandle, GroupMember {
     }
   }
 
+  /** Lets the feed advance if this stream is ahead of it. Returns the cost. */
+  private awaitFeed(): number {
+    if (this.readThrough > this.position) this.position = this.readThrough;
+    return this.position > this.feed.through ? this.feed.advanceTo(this.position) : 0;
+  }
+
   /** Reads one page of history or goes live. Returns `false` if there is nothing more to do now. */
   private readHistory(): boolean {
     const { source, limits } = this.context;
     const { feed } = this;
-    if (this.readThrough > this.position) this.position = this.readThrough;
-    if (this.position > feed.through) feed.advanceTo(this.position);
     if (this.position > feed.through) {
       feed.wakeOnProgress(this);
       return false;
@@ -289,9 +305,14 @@ export class Watcher implements WatchHandle, GroupMember {
       const { detail } = this.group.filter;
       const request = { ns: feed.ns, from, maxBytes: limits.pageBytes, detail };
       const page = source.changes(request, (later) => this.pageArrived(from, later));
-      if (page !== undefined) this.loadBatches(page.batches, page.through);
-      else this.pageRequested = true;
-      return page !== undefined && this.readThrough > this.position;
+      if (page === undefined) {
+        this.pageRequested = true;
+        // The source may have read the first part of a large batch.
+        this.effort.bytes += limits.pageBytes;
+        return false;
+      }
+      this.loadBatches(page.batches, page.through);
+      return page.through > this.position;
     }
     const ahead = feed.unappliedAfter(this.position, this.group.filter);
     this.loadBatches(ahead, ahead[ahead.length - 1]?.commitSeq ?? this.position);
@@ -311,11 +332,17 @@ export class Watcher implements WatchHandle, GroupMember {
   }
 
   private loadBatches(batches: readonly ChangeBatch[], through: CommitSeq): void {
+    if (batches.length > 0) this.matching = this.match(batches, through);
+    else this.readThrough = through;
+  }
+
+  private *match(batches: readonly ChangeBatch[], through: CommitSeq): Steps<void> {
+    const { filter } = this.group;
     const chain = new Chain(this.position);
-    this.lastLink = chain.tail;
-    const gatherer = new ChunkGatherer(chain);
-    for (const batch of batches) gatherMatches(gatherer, new BatchFrames(batch, -1), this.group.filter);
-    gatherer.cut();
+    const first = chain.tail;
+    const run = batches.map((batch) => new BatchFrames(batch, -1, filter.where));
+    yield* gatherMatches(chain, run, { filter, watchers: 0 }, this.effort);
+    this.lastLink = first;
     this.readThrough = through;
   }
 

@@ -2,8 +2,8 @@
 export const HISTORY_LIMITS = {
   /** Largest page that is sent to another node, unless a single batch is larger. */
   pageBytes: 1_048_576,
-  /** A batch is sent in parts of this size. JSON can escape a byte of a tag with six, and a part must fit into a frame. */
-  partBytes: 2_097_152,
+  /** A batch is read and sent in parts of this size, each in one turn of the event loop. */
+  partBytes: 1_048_576,
   /** Maximum number of outstanding page requests of this node. */
   pagesAsked: 32,
   /** Maximum time that a replica waits for a change before it responds without one, in milliseconds. */

@@ -18,6 +18,7 @@ import {
   type WatchHandle,
   type WatchSink,
 } from '#watch';
+import type { Driver } from '../replica/driver';
 import type { Replica } from '../replica/replica';
 import { LocalHistory } from './local-history';
 
@@ -161,7 +162,7 @@ function run(
       return model.commitSeq;
     },
   } as unknown as Replica;
-  const local = new LocalHistory(replica, clock);
+  const local = new LocalHistory(replica, { clock, driver: {} as Driver, onWarning: () => undefined });
   const source = isRemote ? remote(local, clock) : local;
   const hub = new WatchHub({ source, clock, limits: LIMITS, observer: OBSERVER });
   const clients: Asking[] = [];

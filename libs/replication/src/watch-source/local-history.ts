@@ -1,8 +1,11 @@
-import type { CommitSeq, GroupId, MemberId } from '#contracts';
-import { firstWatchable, openScan, readChanges } from '#state-machine';
-import type { ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
+import { type CommitSeq, type GroupId, type MemberId, StateError } from '#contracts';
+import { firstWatchable, openScan, readChangeParts } from '#state-machine';
+import type { Arrival, ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
 import type { Clock } from '../ports';
+import type { Driver } from '../replica/driver';
 import type { Replica } from '../replica/replica';
+import { HISTORY_LIMITS } from './history-limits';
+import { LargeBatches } from './large-batches';
 
 /**
  * Returns the replica that serves a peer's request. Throws `not_ready` if this node can't serve the namespace, and
@@ -10,12 +13,24 @@ import type { Replica } from '../replica/replica';
  */
 export type ReplicaFor = (asker: MemberId, group: GroupId, ns: string) => Replica;
 
-/** The history of a replica on this node. It responds immediately. */
+interface LocalHistoryOptions {
+  readonly driver: Driver;
+  readonly clock: Clock;
+  readonly onWarning: (what: string, error: Error) => void;
+}
+
+/** The history of a replica on this node. It responds immediately, except with a large batch. */
 export class LocalHistory implements ChangeSource {
+  private readonly large: LargeBatches;
+
   constructor(
     private readonly replica: Replica,
-    private readonly clock: Clock,
-  ) {}
+    private readonly options: LocalHistoryOptions,
+  ) {
+    const { driver } = options;
+    const store = () => (driver.get(replica.group) === replica ? replica.store : undefined);
+    this.large = new LargeBatches(store, driver.pageTurns);
+  }
 
   position(): CommitSeq {
     return this.replica.commitSeq;
@@ -25,12 +40,25 @@ export class LocalHistory implements ChangeSource {
     return firstWatchable(this.replica.store, ns);
   }
 
-  changes({ ns, from, maxBytes, detail }: PageRequest): ChangePage {
-    return readChanges(this.replica.store, ns, from, maxBytes, detail);
+  changes(request: PageRequest, arrive: Arrival<ChangePage>): ChangePage | undefined {
+    const page = readChangeParts(this.replica.store, request, { skip: 0, bytes: HISTORY_LIMITS.partBytes });
+    const last = page.batches.at(-1);
+    if (last === undefined || page.through >= last.commitSeq) return page;
+    if (page.batches.length > 1) return { batches: page.batches.slice(0, -1), through: page.through };
+    this.large.complete(last, request.detail).then(
+      (batch) => arrive(batch && { batches: [batch], through: batch.commitSeq }),
+      (error: unknown) => {
+        if (!(error instanceof StateError))
+          this.options.onWarning('reading a large commit for watchers failed; retrying', error as Error);
+        arrive(undefined);
+      },
+    );
+    return undefined;
   }
 
   openScan(ns: string, filter: WatchFilter): ObjectScan {
-    const { replica, clock } = this;
+    const { replica } = this;
+    const { clock } = this.options;
     const { store } = replica;
     const scan = openScan(store, ns, filter);
     return {

@@ -245,7 +245,9 @@ export class RemoteScan implements ObjectScan {
   /** Nodes of early releases don't evaluate `where`. */
   private matching(rows: readonly ScannedObject[]): readonly ScannedObject[] {
     const { where } = this.wanted.filter;
-    return where === undefined ? rows : rows.filter(({ json }) => new ComparedObject(json).meets(where));
+    return where === undefined
+      ? rows
+      : rows.filter(({ json }) => new ComparedObject(json, where).meets(where));
   }
 
   private take({ scan, position, rows }: ScanResponse): void {

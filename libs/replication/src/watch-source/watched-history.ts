@@ -190,7 +190,7 @@ export class WatchedHistory implements ChangeSource {
     if (replica === undefined) return this.remote;
     let local = this.locals.get(replica);
     if (local === undefined) {
-      local = new LocalHistory(replica, this.options.clock);
+      local = new LocalHistory(replica, this.options);
       this.locals.set(replica, local);
     }
     return local;
