@@ -18,6 +18,7 @@ import { queriesBench } from './queries/queries-bench';
 import { scaleBench } from './scale/scale-bench';
 import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
+import { stallsBench } from './stalls/stalls-bench';
 import { streamsBench } from './streams/streams-bench';
 import { TargetProcess } from './target-process';
 import { measureThroughput } from './throughput';
@@ -89,6 +90,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     about: 'write pauses while a namespace of 100000 objects is forked',
     run: (settings) => forksBench({ ...settings, objects: settings.objects ?? FORKED_OBJECTS }),
   },
+  stalls: {
+    about: 'the longest hold of the event loop by the largest requests',
+    run: stallsBench,
+  },
   overhead: {
     about: 'CPU time of puts with OIDC tokens and traces',
     run: overheadBench,
@@ -138,6 +143,10 @@ Options of scale:
   --rows A,B        only these rows, for example 3x1,etcd-grpc,start
   --baseline PATH   adds a row for bin/agentstate of an earlier build
   --connections N   connections in total (default ${CONNECTIONS})
+
+Options of stalls:
+  --rows A,B        only these of tags, objects, large, json, streams
+  --baseline PATH   measures bin/agentstate of another build instead
 `;
 
 async function singleNodeBench({
