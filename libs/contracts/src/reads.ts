@@ -198,7 +198,13 @@ export type ReadOutcome =
   /** Objects as JSON, in order. `nextCursor` is set if more may follow. */
   | { readonly kind: 'page'; readonly objects: readonly Uint8Array[]; readonly nextCursor?: string }
   /** `next` is set if more may follow; the next page begins behind this name. */
-  | { readonly kind: 'namespaces'; readonly namespaces: readonly NamespaceTotals[]; readonly next?: string }
+  | {
+      readonly kind: 'namespaces';
+      readonly namespaces: readonly NamespaceTotals[];
+      readonly next?: string;
+      /** The position of the group's last restore. */
+      readonly restoredAt?: number | undefined;
+    }
   /** `bytes` is the data that a deletion of these objects reads and writes. */
   | {
       readonly kind: 'matches';
