@@ -3,7 +3,7 @@ import { decodeUtf8 } from '#codec';
 import { type Command, type CommitSeq, type ForkStep, type PutOperation, STREAM_START } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { readApplied } from '../counters';
-import { dueErasure } from '../erasure/erasure-rows';
+import { dueErasure, readErasures } from '../erasure/erasure-rows';
 import { evaluateRead } from '../evaluate-read';
 import { nextExpiryMs } from '../next-expiry';
 import { openDump } from '../open-dump';
@@ -96,11 +96,11 @@ it('lets an erasure of the target wait until the draft is removed', () => {
   const erase = (): unknown => {
     while (dueErasure(target, { ns: 'fork', number: 2 }, nowMs))
       apply(target, { kind: 'erasureStep', ns: 'fork', id: 1, limit: 256, limitBytes: 1e6 });
-    return evaluateRead(target, { kind: 'erasure', ns: 'fork', id: 1 });
+    return readErasures(target, 2)[0]?.phase;
   };
-  expect(erase()).toMatchObject({ erasure: { state: 'removing' } });
+  expect(erase()).toBe('marks');
   wait(60_000);
-  expect(erase()).toMatchObject({ erasure: { state: 'queued' } });
+  expect(erase()).toBe('files');
 });
 
 it('gives the name to the first of two drafts', () => {
