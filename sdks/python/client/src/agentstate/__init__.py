@@ -99,7 +99,7 @@ from .options import (
     WriteOptions,
 )
 from .pages import AsyncPages, Pages
-from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorSettings
+from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
 from .tokens import TokenLimits, derive_token
 from .watch import AsyncWatch, Watch
@@ -220,6 +220,7 @@ __all__ = [
     "TokenLimits",
     "UnavailableError",
     "UnknownRouteError",
+    "VectorField",
     "VectorSettings",
     "Version",
     "Watch",

@@ -112,7 +112,7 @@ class _Copy(ABC):
                 self._notify(put)
         for removed in before.values():
             if removed.id not in self._objects:
-                self._notify(removal_of(removed.ns, removed.id, position, self._is_filtered))
+                self._notify(removal_of(removed.ns, removed.id, position, self._is_filtered, removed))
 
     def _notify(self, event: ChangeEvent) -> None:
         for listener in list(self._listeners):
@@ -143,7 +143,7 @@ class Mirror(_Copy):
     def __init__(self, transport: Transport, ns: str, prefix: str | None, filter: FilterOptions) -> None:
         super().__init__(compares_objects(filter))
         self._ns = ns
-        self._new_watch = partial(Watch, transport, ns, _options(prefix, filter))
+        self._new_watch = partial(Watch, transport, ns, _options(prefix, filter), self.get)
         self._starting = PerProcess(threading.Lock)
         self._start()
 
@@ -218,7 +218,7 @@ class AsyncMirror(_Copy):
     def __init__(self, transport: AsyncTransport, ns: str, prefix: str | None, filter: FilterOptions) -> None:
         super().__init__(compares_objects(filter))
         self._ns = ns
-        self._new_watch = partial(AsyncWatch, transport, ns, _options(prefix, filter))
+        self._new_watch = partial(AsyncWatch, transport, ns, _options(prefix, filter), self.get)
         self._start()
 
     async def wait_ready(self) -> None:
