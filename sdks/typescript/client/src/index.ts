@@ -60,6 +60,7 @@ export type {
   PutObject,
   Query,
   StoredObject,
+  Untyped,
   Version,
   Where,
 } from './objects.js';
