@@ -33,7 +33,7 @@ export class MethodNotAllowed extends StateError {
 const UNKNOWN_ROUTE =
   'No route has this path. Check the URL. If a gateway decodes %2F, use a tilde path such as /v1/~/agent~3A~2F~2Fdemo/objects.';
 
-/** The error for a path without a route. It differs from `not_found`, so that no client takes it for a missing object. */
+/** The error for a path without a route. It differs from `not_found`, so that no client mistakes it for a missing object. */
 export function unknownRoute(): StateError {
   return new StateError('unknown_route', UNKNOWN_ROUTE);
 }
