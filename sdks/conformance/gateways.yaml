@@ -144,3 +144,22 @@
     - call: stream_read
       id: a
       result: [hello]
+
+- name: 'the id {id} is sent in a tilde path, and never to an older node'
+  table:
+    - [id, path]
+    - ['.', /v1/~/demo/objects/~2E]
+    - ['..', /v1/~/demo/objects/~2E~2E]
+  steps:
+    - path: '{path}'
+    - path: '{path}'
+      answer: *older
+  calls:
+    - call: get
+      ns: demo
+      id: '{id}'
+      result: {}
+    - call: delete
+      ns: demo
+      id: '{id}'
+      error: { type: ConfigurationError }
