@@ -30,6 +30,16 @@ test('reads that continue from before a restore get 410 or a reset', async () =>
   const etag = await header('etag', get('streams/s'));
   const feed = await header('stream-next-offset', get('feed'));
   const cursor = await header('x-next-cursor', get('objects?limit=1'));
+  const namespaces = (search = '') => fetch(`${server.url}/v1/namespaces?limit=1${search}`);
+  const nextNamespaces = async () => {
+    await fetch(`${server.url}/v1/other/objects`, {
+      method: 'POST',
+      body: '{}',
+      headers: { 'content-type': 'application/json' },
+    });
+    return `&cursor=${await header('x-next-cursor', namespaces())}`;
+  };
+  const namespaceCursor = await nextNamespaces();
   let token: string | undefined;
   for await (const bytes of (await combined()).body!) {
     token = /^id: (.+)$/m.exec(Buffer.from(bytes as Uint8Array).toString())?.[1];
@@ -55,6 +65,8 @@ test('reads that continue from before a restore get 410 or a reset', async () =>
     `watch?from_commit=${seq}`,
   ])
     expect([path, (await get(path)).status]).toEqual([path, 410]);
+  expect((await namespaces(namespaceCursor)).status).toBe(410);
+  expect(await (await namespaces(await nextNamespaces())).json()).toMatchObject([{ ns: 'other' }]);
   expect((await combined({ 'last-event-id': token })).status).toBe(410);
   expect(await (await get(`feed?offset=${feed}`)).json()).toHaveProperty('0.headers.control', 'reset');
   expect(await (await get('streams/s', { 'if-none-match': etag })).text()).toBe('Transfer 100 to Ada');

@@ -60,7 +60,7 @@ it('accepts JSON as editors save it, and names the position of a syntax error', 
   await send('POST', 'streams/s', { body: Buffer.from('\ufeff"é"', 'utf16le') });
   expect((await send('POST', 'streams/s', { body: '[1,\nNaN]' })).json()).toMatchObject({
     code: 'invalid_json',
-    detail: expect.stringContaining('line 2'),
+    detail: expect.stringContaining('line 2') as string,
   });
   expect((await send('GET', 'streams/s')).text).toBe('[1,"é"]');
 });

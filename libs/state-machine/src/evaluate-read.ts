@@ -35,7 +35,7 @@ import { chooseAccessPath, countObjects, residualFilters } from './query/query-p
 import { readHistory, readPast } from './read-history';
 import { readNamespaces } from './read-namespaces';
 import { readSegments } from './read-segments';
-import { readSinceRestore } from './restores';
+import { lastRestore, readSinceRestore } from './restores';
 import type { StateReader } from './state-reader';
 import { readFeed } from './streams/read-feed';
 import { listStreams, readStream } from './streams/read-stream';
@@ -91,10 +91,14 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'objects':
       return readObjects(reader, request.ns, request.ids);
     case 'namespaces':
-      return readNamespaces(reader, request);
+      return withLastRestore(reader, readNamespaces(reader, request));
     case 'segments':
       return readSinceRestore(reader, request, (page) => readSegments(reader, page));
   }
+}
+
+function withLastRestore(reader: StateReader, outcome: ReadOutcome): ReadOutcome {
+  return outcome.kind === 'namespaces' ? { ...outcome, restoredAt: lastRestore(reader) } : outcome;
 }
 
 function readObject(reader: StateReader, ns: string, id: string): ReadOutcome {

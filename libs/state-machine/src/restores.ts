@@ -16,12 +16,17 @@ interface Restore {
 const RESTORES_KEY = Uint8Array.of(Table.restores);
 
 /** Returns the restores of a group, oldest first. */
-export function readRestores(reader: StateReader): readonly Restore[] {
+function readRestores(reader: StateReader): readonly Restore[] {
   const row = reader.get(RESTORES_KEY);
   const restores: Restore[] = [];
   for (const bytes = row && new ByteReader(row); bytes && bytes.remaining > 0;)
     restores.push({ restoredTo: bytes.u64(), continuedAt: bytes.u64() });
   return restores;
+}
+
+/** The commit position at which the last restore continued; `undefined` if the group was never restored. */
+export function lastRestore(reader: StateReader): number | undefined {
+  return readRestores(reader).at(-1)?.continuedAt;
 }
 
 /** Returns the row of the restores with one more. */
@@ -65,7 +70,7 @@ export function readSinceRestore<Request extends PagedRequest>(
   const isFirst = request.cursor === undefined;
   const outcome = read(isFirst ? request : { ...request, cursor });
   if (outcome.kind !== 'page' || (isFirst && outcome.nextCursor === undefined)) return outcome;
-  const restoredAt = readRestores(reader).at(-1)?.continuedAt;
+  const restoredAt = lastRestore(reader);
   if (restoredAt === undefined) return outcome;
   if (!isFirst && Number(issuedAt) < restoredAt) {
     const detail = 'the data was restored after this cursor was returned; begin again with the first page';

@@ -17,7 +17,7 @@ type RequestHead = Pick<IncomingMessage, 'method' | 'headers'>;
  * Converts the URL of a stream from the protocol's convention, `/v1/stream/{path}`, to `/v1/{ns}/streams/{id}`. The path
  * is the id. Other URLs stay as they are, including those of the namespace `stream`.
  */
-export function nativeStreamUrl(url: string, ns: string, request: RequestHead = { headers: {} }): string {
+export function nativeStreamUrl(url: string, ns: string, request: RequestHead): string {
   const path = CONVENTIONAL.exec(url)?.[1];
   if (path === undefined) return url;
   const search = url.slice('/v1/stream/'.length + path.length);

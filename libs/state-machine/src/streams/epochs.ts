@@ -2,7 +2,7 @@
 import { streamOffset, type StreamPlace } from '#contracts';
 import { NO_VALUE, Table } from '../format';
 import { keyAfter, tableRange } from '../keys';
-import { readRestores } from '../restores';
+import { lastRestore } from '../restores';
 import type { StateReader, WriteSet } from '../state-reader';
 import { decodeStream, encodeStream, type StreamRow } from './stream-row';
 
@@ -33,7 +33,7 @@ export function isOfOtherData(
 ): boolean {
   if (epoch === epochAt(stream, position)) return false;
   // Epoch 0 can be a bare position. After a restore, it can also be an offset that an older release returned.
-  return epoch !== 0 || (!FILE.test(stream.contentType) && readRestores(reader).length > 0);
+  return epoch !== 0 || (!FILE.test(stream.contentType) && lastRestore(reader) !== undefined);
 }
 
 const PART_STREAMS = 4_096;
