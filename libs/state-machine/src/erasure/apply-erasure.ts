@@ -14,13 +14,16 @@ import { applyOnce, recordedOutcome } from '../idempotency';
 import { namespacePrefix } from '../keys';
 import { rejected, unchanged } from '../rejection';
 import {
+  awaitsSnapshots,
   encodeRow,
+  hasErasedNothing,
+  NOTHING_ERASED,
+  readErasures,
   type Erasure,
   erasureKey,
   generationOf,
   isRoundOpen,
   readErasureRound,
-  readErasures,
   readRow,
   requestedRound,
   ROUND_KEY,
@@ -91,16 +94,21 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
   const erasure = readRow<Erasure>(rows, key);
   if (!erasure) return done(state);
   if (command.report) {
-    erasure.givenUp = command.report.givenUp;
-    erasure.snapshots = command.report.snapshots ?? erasure.snapshots;
+    const { snapshots, givenUp } = command.report;
+    if (givenUp.length > 0) erasure.givenUp = givenUp;
+    // A report that arrives late must not undo the confirmation, because marks may be gone.
+    if (snapshots && awaitsSnapshots(erasure)) erasure.snapshots = snapshots;
     rows.put(key, encodeRow(erasure));
-    if (command.report.snapshots) return done(state);
+    if (snapshots || awaitsSnapshots(erasure)) return done(state);
+    // Another erasure still needs the marks for its snapshots. The last one removes them.
+    const isOther = ({ id, phase }: Erasure): boolean => id !== erasure.id && phase !== 'files';
+    if (erasure.phase === 'marks' && readErasures(rows, ns.number).some(isOther)) erasure.phase = 'files';
   }
-  // Another erasure still needs the marks for its snapshots. The last one removes them.
-  const needsMarks = ({ id, phase }: Erasure): boolean => id !== erasure.id && phase !== 'files';
-  if (erasure.phase === 'marks' && erasure.snapshots && readErasures(rows, ns.number).some(needsMarks))
-    erasure.phase = 'files';
-  if (erasure.phase === 'files' && erasure.generation === generationOf(rows, ns.name)) {
+  if (
+    erasure.phase === 'files' &&
+    erasure.filter === undefined &&
+    erasure.generation === generationOf(rows, ns.name)
+  ) {
     if (erasure.round > readErasureRound(rows).confirmed.number) return done(state);
     const receipt = encodeRow({ ...statusOf(rows, ns.name, erasure), state: 'done', completedMs: tsMs });
     rows.put(erasureKey(Table.erasureReceipts, ns.number, erasure.id), receipt);
@@ -120,12 +128,13 @@ function joinNextRound(state: BatchState, ns: OpenNamespace, erasure: Erasure): 
   erasure.filter = undefined;
   erasure.round = readErasureRound(rows).number + 1;
   erasure.generation = generationOf(rows, ns.name);
+  if (erasure.snapshots && hasErasedNothing(erasure, ns, counters))
+    return requestRound(state, NOTHING_ERASED);
   // Without the whole history in this group, any snapshot may have a matching version that the state no longer has.
   const isComplete = ns.compactedThrough === 0 && counters.historyFloor <= 1 && erasure.generation === 0;
   requestRound(state, isComplete ? erasure.since : 0);
 }
 
-/** The round also deletes the snapshots from the commit position `since` on. */
 function requestRound({ rows }: BatchState, since: number): void {
   rows.put(ROUND_KEY, requestedRound(rows, since));
 }

@@ -1,17 +1,11 @@
 import { ByteReader, ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
-import type {
-  ErasureFilter,
-  ErasureStatus,
-  GivenUp,
-  LogIndex,
-  NodeConfirmation,
-  ReadOutcome,
-} from '#contracts';
+import type { ErasureFilter, ErasureStatus, LogIndex, NodeConfirmation, ReadOutcome } from '#contracts';
+import type { Counters } from '../counters';
 import { readFieldIndexes } from '../fields/field-indexes';
 import { hasDraft } from '../forks/fork-rows';
 import { Table } from '../format';
 import { namespaceNameKey, namespacePrefix, prefixRange, tableRange } from '../keys';
-import { readNamespace } from '../namespaces';
+import { type NamespaceRow, readNamespace } from '../namespaces';
 import { readOwnership } from '../ownerships';
 import type { StateReader } from '../state-reader';
 
@@ -20,6 +14,9 @@ export const PHASES = ['objects', 'versions', 'records', 'marks', 'files'] as co
 
 /** An erasure in progress; see FORMAT.md, "Erasures". */
 export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'startedMs'> {
+  /** The nodes that rewrite their named snapshots before the phase `marks`, because they need the filter and the marks. */
+  snapshots?: readonly NodeConfirmation[] | undefined;
+  givenUp?: ErasureStatus['givenUp'];
   phase: (typeof PHASES)[number];
   /** Dropped before the files are rewritten, because it often names the erased person. */
   filter?: ErasureFilter | undefined;
@@ -37,9 +34,6 @@ export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'star
   passed?: string | undefined;
   /** A matching version. The scan has returned to `passed`, and erases everything up to here. */
   matched?: string | undefined;
-  /** The nodes that rewrite their named snapshots, which needs the filter and the marks. Set before `marks` begins. */
-  snapshots?: readonly NodeConfirmation[] | undefined;
-  givenUp?: readonly GivenUp[] | undefined;
   /** The round that covers the erasure, as long as the namespace has this generation of ownership. */
   round: number;
   generation: number;
@@ -59,6 +53,9 @@ export interface ErasureRound {
   /** The newest round that all nodes have confirmed. */
   readonly confirmed: Pick<ErasureRound, 'number' | 'nodes'>;
 }
+
+/** The `since` of a round whose erasures have matched nothing. */
+export const NOTHING_ERASED = Number.MAX_SAFE_INTEGER;
 
 export const ROUND_KEY = Uint8Array.of(Table.erasureRound);
 const NO_ROUND: ErasureRound = {
@@ -115,8 +112,8 @@ export function readErasure(reader: StateReader, ns: string, id: number): ReadOu
 }
 
 export function statusOf(reader: StateReader, ns: string, erasure: Erasure): ErasureStatus {
-  const { id, provenance, startedMs, objects, versions, givenUp, snapshots } = erasure;
-  const status = { id, provenance, startedMs, objects, versions, givenUp, nodes: [] };
+  const { id, provenance, startedMs, objects, versions, snapshots, givenUp } = erasure;
+  const status = { id, provenance, startedMs, objects, versions, nodes: [], ...(givenUp && { givenUp }) };
   const waiting = snapshots ? 'rewriting' : 'queued';
   if (erasure.phase === 'marks') return { ...status, state: waiting, nodes: snapshots ?? [] };
   if (erasure.phase !== 'files') return { ...status, state: 'removing' };
@@ -124,6 +121,36 @@ export function statusOf(reader: StateReader, ns: string, erasure: Erasure): Era
   if (erasure.round > number || erasure.generation !== generationOf(reader, ns))
     return { ...status, state: waiting };
   return { ...status, state: 'rewriting', nodes: erasure.round > confirmed.number ? nodes : confirmed.nodes };
+}
+
+/** Returns the erasures of a namespace that are in progress, oldest first. */
+export function readErasures(reader: StateReader, number: number): readonly Erasure[] {
+  const rows = reader.scan(prefixRange(namespacePrefix(Table.erasures, number)));
+  return Array.from(rows, ([, row]) => JSON.parse(decodeUtf8(row)) as Erasure);
+}
+
+/** Whether an erasure has removed its rows, and some node may still have them in a named snapshot. */
+export function awaitsSnapshots({ phase, snapshots }: Erasure): boolean {
+  return phase === 'marks' && !snapshots?.every(({ erasedMs }) => erasedMs !== undefined);
+}
+
+/**
+ * Whether an erasure found no match in a history that has every version since the cluster began or was restored. No
+ * snapshot and no log of this cluster has a stored version that matches then. After an earlier erasure the history is
+ * incomplete, and the filter may name the erased person.
+ */
+export function hasErasedNothing(
+  { versions }: Erasure,
+  ns: Pick<NamespaceRow, 'compactedThrough' | 'erasedThrough'> | undefined,
+  { historyFloor }: Pick<Counters, 'historyFloor'>,
+): boolean {
+  return versions === 0 && Math.max(ns?.compactedThrough ?? 0, ns?.erasedThrough ?? 0) < historyFloor;
+}
+
+/** Whether rows that an erasure doesn't scan can still have its data. */
+export function hasUnscannedRows(reader: StateReader, ns: string, number: number): boolean {
+  // An index that is being built or dropped can still contain ids and values of deleted objects.
+  return hasDraft(reader, ns) || readFieldIndexes(reader, number).some(({ state }) => state !== 'ready');
 }
 
 /** Returns the first namespace with an erasure in progress whose number is at least `from`. */
@@ -138,12 +165,6 @@ export function nextErasingNamespace(
     return { number, ns: name && decodeUtf8(name) };
   }
   return undefined;
-}
-
-/** Returns the erasures of a namespace that are in progress, oldest first. */
-export function readErasures(reader: StateReader, number: number): readonly Erasure[] {
-  const rows = reader.scan(prefixRange(namespacePrefix(Table.erasures, number)));
-  return Array.from(rows, ([, row]) => JSON.parse(decodeUtf8(row)) as Erasure);
 }
 
 /** Time for watchers that read from the history to receive a deletion, before it is erased too. */
@@ -164,9 +185,7 @@ export function dueErasure(
     all.find(({ phase }) => phase === 'objects') ?? all.find((one) => one.phase !== 'files' && !isHeld(one));
   const isWaiting = ({ phase, deletedMs }: Erasure): boolean =>
     (phase === 'versions' && nowMs < deletedMs + WATCHERS_MS) ||
-    (phase === 'marks' && hasDraft(reader, ns)) ||
-    // An index that is being built or dropped can still contain ids and values of deleted objects.
-    (phase === 'marks' && readFieldIndexes(reader, number).some(({ state }) => state !== 'ready'));
+    (phase === 'marks' && hasUnscannedRows(reader, ns, number));
   if (removing && !isWaiting(removing)) return removing;
   const { confirmed } = readErasureRound(reader);
   const current = generationOf(reader, ns);
