@@ -40,11 +40,11 @@ export class RestorePoints {
 
   private constructor(
     private readonly node: Checkpoint['node'] | undefined,
-    /** Oldest first. */
-    private readonly runs: readonly Run[],
+    /** For each group, oldest first. */
+    private readonly runs: ReadonlyMap<GroupId, readonly Run[]>,
     private readonly stays: readonly Stay[],
   ) {
-    const ends = runs.flatMap(({ fromMs, untilMs }) => [fromMs, untilMs + 1]);
+    const ends = [...runs.values()].flat().flatMap(({ fromMs, untilMs }) => [fromMs, untilMs + 1]);
     const changes = stays.flatMap(({ fromMs, untilMs }) => [fromMs, (untilMs ?? 0) + 1]);
     // Whether a moment can be restored only changes at these times.
     const times = [...new Set([...ends, ...changes])].sort((left, right) => left - right);
@@ -60,10 +60,12 @@ export class RestorePoints {
   static async read(target: BackupTarget, cluster: StoredCluster): Promise<RestorePoints> {
     const checkpoints = await Promise.all(cluster.checkpoints.map((key) => readCheckpoint(target, key)));
     const marks = checkpoints.flatMap(({ groups }) => groups);
-    const runs: Run[] = [];
+    const runs = new Map<GroupId, readonly Run[]>();
     for (const stored of cluster.groups.values()) {
       const own = marks.filter(({ group }) => group === stored.group);
-      for (const base of basesOf(stored)) runs.push(await runOf(target, stored, base, own));
+      const found: Run[] = [];
+      for (const base of basesOf(stored)) found.push(await runOf(target, stored, base, own));
+      runs.set(stored.group, found);
     }
     const recorded = newestHeld(checkpoints)?.stays ?? [];
     // Without a record, a group counts as ended at its last mark.
@@ -101,8 +103,8 @@ export class RestorePoints {
 
   private perGroup(choose: (runs: readonly Run[]) => Run | undefined): ReadonlyMap<GroupId, Run> {
     const chosen = new Map<GroupId, Run>();
-    for (const group of new Set(this.runs.map(({ stored }) => stored.group))) {
-      const run = choose(this.runs.filter(({ stored }) => stored.group === group));
+    for (const [group, runs] of this.runs) {
+      const run = choose(runs);
       if (run !== undefined) chosen.set(group, run);
     }
     return chosen;
