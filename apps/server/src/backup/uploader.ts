@@ -26,7 +26,7 @@ export interface UploaderOptions extends BackupContext {
   readonly isResharding: () => boolean;
 }
 
-/** Only one replay at a time needs this memory for each group, in addition to that of the node. */
+/** Small, because a replay needs this memory in addition to the budget of the node. */
 const REPLAY_WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 
 /** Keeps the backups of the groups that this node uploads up to date. */
