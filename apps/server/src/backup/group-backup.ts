@@ -17,7 +17,7 @@ import {
 import type { GroupId, LogEntry, LogIndex } from '#contracts';
 import type { NodeManifest, SnapshotOperations, SnapshotPart, SnapshotRecord } from '#replication';
 import { partName } from '#snapshots';
-import { NamespaceRemoval, hasRemoval, type NamespaceRemovalOptions } from './namespace-removal';
+import { NamespaceRemoval, isRemoved, type NamespaceRemovalOptions } from './namespace-removal';
 
 /** Size of log entries that are read from the disk without a break. */
 const READ_BYTES = 512 * 1024;
@@ -145,10 +145,8 @@ export class GroupBackup {
   removeNamespace(ns: string, before: LogIndex): Promise<void> {
     const { target, removal } = this.options;
     return this.slow.run(async () => {
-      // Afterwards these entries are never uploaded, and the other namespaces would lack their moments.
-      await this.uploadLog(before);
       const stored = await this.log.run(() => this.list());
-      if (!hasRemoval(stored, ns, before))
+      if (!isRemoved(stored, ns, before))
         await new NamespaceRemoval({ ...this.options, ...removal, stored, ns, before }).run();
       for (const key of (await this.log.run(() => this.list())).leftovers) await target.remove(key);
     });

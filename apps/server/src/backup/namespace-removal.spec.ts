@@ -30,7 +30,7 @@ import { RowsOfNamespace, StatePieces, readApplied, rowsOfPiece } from '#state-m
 import { DEFAULT_STATE_MEMORY } from '#storage';
 import { MemoryStateStore, seededRandom, sha256 as digest } from '#testkit';
 import { nodeDisk } from '#wal';
-import { NamespaceRemoval, hasRemoval } from './namespace-removal';
+import { NamespaceRemoval, isRemoved } from './namespace-removal';
 
 const CLUSTER = 'c0ffee';
 const GROUP = 1 as GroupId;
@@ -215,10 +215,10 @@ describe('the removal of a namespace from a backup', () => {
       remove: (key) => target.remove(key),
     };
     await expect(remove('eu', failing)).rejects.toThrow('outage');
-    expect(hasRemoval(await listGroup(target, CLUSTER, GROUP), 'eu', ENTRIES as LogIndex)).toBe(false);
+    expect(isRemoved(await listGroup(target, CLUSTER, GROUP), 'eu', ENTRIES as LogIndex)).toBe(false);
     await expectStates([]);
     await remove('eu');
-    expect(hasRemoval(await listGroup(target, CLUSTER, GROUP), 'eu', ENTRIES as LogIndex)).toBe(true);
+    expect(isRemoved(await listGroup(target, CLUSTER, GROUP), 'eu', ENTRIES as LogIndex)).toBe(true);
     await expectStates(['eu']);
     await expect(readFile(path.join(folder, 'work/base'))).rejects.toThrow('ENOENT');
   });

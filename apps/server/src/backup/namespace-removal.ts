@@ -32,9 +32,10 @@ const NO_DATA = new Uint8Array(0);
 /** Older releases can't read a backup with revisions. They reject this content as a checkpoint. */
 const MARKER = Buffer.from('{"format":2}\n');
 
-/** Whether a removal has taken effect. The replaced objects may still have to be deleted. */
-export const hasRemoval = ({ removals }: StoredGroup, ns: string, before: LogIndex): boolean =>
-  removals.some((one) => one.nsDigest === nameDigest(ns) && one.before >= before);
+/** Whether a removal has taken effect, or has no object to rewrite. Leftovers may still have to be deleted. */
+export const isRemoved = (stored: StoredGroup, ns: string, before: LogIndex): boolean =>
+  keysUpTo(stored, before).length === 0 ||
+  stored.removals.some((one) => one.nsDigest === nameDigest(ns) && one.before >= before);
 
 /**
  * Replaces the objects of a group's backup that contain a namespace, and keeps every moment of the others. The new

@@ -1,9 +1,9 @@
 import { setTimeout } from 'node:timers/promises';
 import { listGroup } from '#backup';
-import type { GroupId, LogIndex } from '#contracts';
+import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import type { BackupPort } from '#replication';
-import { hasRemoval } from './namespace-removal';
-import { isLeaving, shareOf } from './shares';
+import { isRemoved } from './namespace-removal';
+import { groupsIn, isLeaving, shareOf } from './shares';
 import type { BackupContext, Uploader } from './uploader';
 
 /** A target that fails for longer must not hold up an erasure or a move. */
@@ -80,20 +80,27 @@ export class NodeRequests implements BackupPort {
     return 'lost';
   }
 
-  /** The node that uploads the group does the work; the others wait until the target shows its result. */
+  /**
+   * The node that uploads the group does the work, or that of the meta group if the group has left the region. The others
+   * wait until the target shows the result.
+   */
   private async remove(group: GroupId, ns: string, before: LogIndex): Promise<true | undefined> {
     const { target, engine, config, logger, uploader, signal, failed } = this.options;
     const intervalMs = config.backupIntervalSeconds * 1_000;
     for (let pauseMs = RETRY_MS / 4; !signal.aborted; pauseMs = Math.min(2 * pauseMs, intervalMs)) {
       try {
         const view = await engine.cluster.view();
-        if (shareOf(view, config).own.includes(group)) {
-          await uploader.backupOf(view.clusterId, group).removeNamespace(ns, before);
+        const { own } = shareOf(view, config);
+        if (own.includes(groupsIn(view, config.region).includes(group) ? group : META_GROUP)) {
+          const backup = uploader.backupOf(view.clusterId, group);
+          // Afterwards these entries are never uploaded, and the other namespaces would lack their moments.
+          if (own.includes(group)) await backup.uploadLog(before);
+          await backup.removeNamespace(ns, before);
           logger.info({ group, ns }, 'removed a pinned namespace from the backup of this region');
           return true;
         }
         const stored = await listGroup(target, view.clusterId, group);
-        if (hasRemoval(stored, ns, before) && stored.leftovers.length === 0) return true;
+        if (isRemoved(stored, ns, before) && stored.leftovers.length === 0) return true;
       } catch (error) {
         failed(error);
       }
