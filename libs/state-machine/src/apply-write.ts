@@ -69,7 +69,9 @@ export function* applyWrite(
     if (state.takePause()) yield;
     const rejection =
       checkPreconditions(target) ??
-      preparePatch(state, number, view, { target, budget }) ??
+      (target.operation.op === 'patch'
+        ? yield* preparePatch(state, number, view, { target, budget })
+        : undefined) ??
       budget.store(target);
     if (rejection) return view.operations.length === 1 ? rejection : withOperationIndex(rejection, at);
   }
@@ -189,21 +191,20 @@ function maxJsonBytes(bytes: Uint8Array, { content, body }: PutView): number {
 }
 
 /** Evaluates a patch before anything is changed, so that it can still be rejected. */
-function preparePatch(
+function* preparePatch(
   state: BatchState,
   ns: number,
   view: WriteView,
   { target, budget }: { readonly target: Target; readonly budget: WriteBudget },
-): Applied | undefined {
+): Steps<Applied | undefined> {
   const { operation, live, id } = target;
-  if (operation.op !== 'patch') return undefined;
-  if (!live) throw new Error('a patch without an object passed the checks');
+  if (operation.op !== 'patch' || !live) throw new Error('a patch without an object passed the checks');
   const row = state.rows.get(changeKey(ns, live.commitSeq, live.operation));
   if (!row) throw new Error(`missing version at commit position ${live.commitSeq}`);
   const version = { commitSeq: live.commitSeq, row: new ChangeRow(row) };
   const { effort } = budget;
   state.workBytes += row.length;
-  const patched = patchObject({
+  const patched = yield* patchObject({
     ...{ id: decodeUtf8(id), version, command: view.bytes, view: operation, effort },
     hasSchedule: view.withCreatedAt === true,
   });

@@ -1,16 +1,12 @@
 import { decodeUtf8 } from '#codec';
 import type { ChangeRow } from '../change-row';
 import { NO_VALUE } from '../format';
+import { JsonPaths } from '../json-paths';
+import { isContainerAt, isObjectAt } from '../json-spans';
 import { fieldKey } from '../keys';
 import type { Overlay } from '../overlay';
-import { valueAt } from '../query/singular-path';
 import type { FieldIndex } from './field-indexes';
 import { fieldValue } from './field-value';
-
-/** Parses the body of a version, for comparing and indexing. */
-export function bodyOf({ json, body }: ChangeRow): unknown {
-  return JSON.parse(decodeUtf8(json, body.start, body.end));
-}
 
 /** The namespace and object whose index rows are changed. */
 export interface FieldRowsOf {
@@ -30,12 +26,27 @@ export function changeFieldRows(
   before: ChangeRow | undefined,
   after: ChangeRow | undefined,
 ): void {
-  const [bodyBefore, bodyAfter] = [before && bodyOf(before), after && bodyOf(after)];
-  for (const { number, state, path } of indexes) {
+  const [valuesBefore, valuesAfter] = [
+    before && valuesOf(before, indexes),
+    after && valuesOf(after, indexes),
+  ];
+  for (const [at, { number, state }] of indexes.entries()) {
     // Build commands remove the rows of a dropped index, and queries don't use it.
     if (state === 'dropping') continue;
-    const [was, is] = [valueAt(bodyBefore, path), valueAt(bodyAfter, path)];
+    const [was, is] = [valuesBefore?.[at], valuesAfter?.[at]];
     if (was !== undefined) rows.delete(fieldKey(ns, number, fieldValue(was).bytes, id));
     if (is !== undefined) rows.put(fieldKey(ns, number, fieldValue(is).bytes, id), NO_VALUE);
   }
+}
+
+const PATHS = new WeakMap<readonly FieldIndex[], JsonPaths>();
+
+/** Returns the value of each index in a version. A row only has the type of an array or object, so these are empty. */
+function valuesOf({ json, body }: ChangeRow, indexes: readonly FieldIndex[]): readonly unknown[] {
+  const paths = PATHS.get(indexes) ?? new JsonPaths(indexes.map(({ path }) => path));
+  PATHS.set(indexes, paths);
+  return paths.find(json, body.start).map((span): unknown => {
+    if (span && isContainerAt(json, span.start)) return isObjectAt(json, span.start) ? {} : [];
+    return span && JSON.parse(decodeUtf8(json, span.start, span.end));
+  });
 }

@@ -14,6 +14,7 @@ import {
 import type { ChangeRow } from '../change-row';
 import { readLabels } from '../head-row';
 import { attemptsError, notBeforeError, parseTime, tagsError, ttlError, typeError } from '../object-rules';
+import type { Steps } from '../steps';
 import { applyJsonPatch, type PatchEffort } from './apply-json-patch';
 import { isJsonObject, type JsonObject, memberOf, setMember } from './json-pointer';
 import { parseJsonPatch, mergePatch } from './json-patch';
@@ -47,12 +48,12 @@ export interface PatchRequest {
 /**
  * Returns the put that creates the patched version. Its time to live starts again, as with every write; parents are
  * kept. A patch that the runtime can't evaluate is rejected, because it fails on every replica. Throws if another
- * replica may succeed: on a corrupt row, or if memory or stack run out.
+ * replica may succeed: on a corrupt row, or if memory or stack run out. Pauses between the passes over a large body.
  */
-export function patchObject(request: PatchRequest): PatchedObject {
+export function* patchObject(request: PatchRequest): Steps<PatchedObject> {
   const current = readObject(request.version.row);
   try {
-    return evaluate(request, current);
+    return yield* evaluate(request, current);
   } catch (error) {
     const isOfPatch = [TypeError, RangeError, SyntaxError].some((kind) => error instanceof kind);
     if (!isOfPatch || OUT_OF_RESOURCES.test((error as Error).message)) throw error;
@@ -61,16 +62,21 @@ export function patchObject(request: PatchRequest): PatchedObject {
 }
 
 const OUT_OF_RESOURCES = /call stack|allocation failed/;
+/** From this size on, a pass over an object and its patch can take as long as a whole step. */
+const LARGE_BYTES = 131_072;
 
-function evaluate(
+function* evaluate(
   { id, version, command, view, effort, hasSchedule }: PatchRequest,
   current: CurrentObject,
-): PatchedObject {
+): Steps<PatchedObject> {
+  const isLarge = current.bodyJson.length + view.patch.end - view.patch.start >= LARGE_BYTES;
   const patch = parseExactJson(decodeUtf8(command, view.patch.start, view.patch.end));
+  if (isLarge) yield;
   const visible = hasSchedule ? current : { ...current, schedule: {} };
   const changed =
     view.format === 'merge' ? merged(visible, patch) : patched(visible, patch, version.commitSeq, effort);
   if (changed.kind === 'refused') return changed;
+  if (isLarge) yield;
   const { document } = changed;
   if (isJsonObject(document)) roundFields(document);
   const errors = validate(document, hasSchedule);
@@ -78,10 +84,12 @@ function evaluate(
     const reasons = errors.map(({ field, reason }) => `${field}: ${reason}`).join('; ');
     return refused('invalid_request', `the patched object is not valid: ${reasons}`, { errors });
   }
+  if (isLarge) yield;
   const { limitBytes } = view;
   // Copies alone can make the result much longer than the object and the patch.
   if (view.format === 'json' && bytesLeft(memberOf(document as JsonObject, 'body'), limitBytes) < 0)
     return tooLarge(limitBytes);
+  if (isLarge) yield;
   const schedule = hasSchedule ? scheduleOf(document as JsonObject) : scheduleOf(current.schedule);
   return makePut(id, document as JsonObject, { parents: current.parents, schedule, limitBytes });
 }

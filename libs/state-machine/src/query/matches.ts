@@ -1,5 +1,6 @@
 import { LIMITS, type ReadRequest } from '#contracts';
 import { ChangeRow } from '../change-row';
+import { ComparedObject } from '../compared-object';
 import { readApplied } from '../counters';
 import { decodeCursor, encodeCursor } from '../cursor';
 import { buildingPaths } from '../fields/field-conditions';
@@ -22,7 +23,7 @@ import {
   type Search,
   searchFor,
 } from './query-planner';
-import { costOf, meets } from './where';
+import { costOf } from './where';
 
 /**
  * A page also ends, with a cursor, after this many rows or this much work, so that a selective query can't block
@@ -85,9 +86,10 @@ export function visitMatches(
     const version = readsVersions
       ? (candidate.version ?? readVersion(reader, namespace.number, head))
       : undefined;
-    cost += costPerByte * (version?.jsonBytes ?? 0);
-    if (version && !meets(version.json, version.body.start, where)) continue;
-    visitor.take(id, head, version);
+    const compared =
+      version && where.length > 0 ? new ComparedObject(version.json, where, version.body.start) : undefined;
+    if (compared?.meets(where) !== false) visitor.take(id, head, version);
+    cost += Math.max(costPerByte * (version?.jsonBytes ?? 0), compared?.workBytes ?? 0);
   }
   return { kind: 'visited', rows: read.rows };
 }
