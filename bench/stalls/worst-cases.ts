@@ -13,7 +13,7 @@ const configure = (api: Api, ns: string, settings: object) =>
 /** Bodies of almost 1 MiB. The first is like an agent's state; the others take the longest to parse. */
 const MESSAGES = { messages: times(3_400, () => ({ role: 'user', content: 'hello there, '.repeat(20) })) };
 const MANY_KEYS = Object.fromEntries(times(95_000, (at) => [`k${at}`, 0]));
-const EXACT_NUMBERS = `{"a":[${times(250_000, () => '1.0').join()}]}`;
+const EXACT_NUMBERS = `{${times(80_000, (at) => `"k${at}":1.0`).join()}}`;
 /** Time for the work that follows a request in the background. */
 const AFTERMATH_MS = 3_000;
 
@@ -118,7 +118,7 @@ async function denseJson(api: Api, measure: Measure): Promise<void> {
     api.send('POST', '/v1/keys/query', { where: { $: { in: times(128, (n) => ({ n })) } } }),
   );
   await measure('query that selects fields', () => api.send('POST', '/v1/keys/query', { fields: ['k1'] }));
-  await measure('put 250,000 numbers such as 1.0', async () => {
+  await measure('put 80,000 keys with numbers such as 1.0', async () => {
     for (const id of times(4, String))
       await api.send('PUT', `/v1/numbers/objects/${id}`, `{"body":${EXACT_NUMBERS}}`);
   });

@@ -47,6 +47,7 @@ export {
   oldestCommit,
   readChangeParts,
   readChanges,
+  readChangesInSteps,
 } from './read-changes';
 export { digestOfPiece, rowsOfPiece, stateDigest, type StatePiece, StatePieces } from './state-digest';
 export { toMessages } from './streams/json-messages';

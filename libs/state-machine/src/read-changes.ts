@@ -5,10 +5,18 @@ import { ChangeKind, Table } from './format';
 import { changeKey, commitKey, namespacePrefix, prefixRange, readCommitKey, readPosition } from './keys';
 import { readNamespace } from './namespaces';
 import type { StateReader } from './state-reader';
+import { STEP_BYTES, type Steps } from './steps';
 import { readProvenance } from './object-row';
 
 /** Bytes that each change adds to a page besides its object. */
 const EVENT_BYTES = 64;
+
+interface ChangesRequest {
+  readonly ns: string;
+  readonly from: CommitSeq;
+  readonly maxBytes: number;
+  readonly detail?: ReplacedDetail;
+}
 
 export interface ChangesPage {
   readonly batches: readonly ChangeBatch[];
@@ -39,20 +47,41 @@ export function readChanges(
   return readChangeParts(reader, { ns, from, maxBytes, detail }, { skip: 0, bytes: Infinity });
 }
 
+/**
+ * Like {@link readChanges}, but pauses within a large batch. Returns `undefined` if compaction or an erasure has reached
+ * the batch during a pause.
+ */
+export function* readChangesInSteps(
+  reader: StateReader,
+  request: ChangesRequest,
+): Steps<ChangesPage | undefined> {
+  let page = readChangeParts(reader, request, { skip: 0, bytes: STEP_BYTES });
+  const first = page.batches.at(-1);
+  if (first === undefined || page.through >= first.commitSeq) return page;
+  if (page.batches.length > 1) return { batches: page.batches.slice(0, -1), through: page.through };
+  const { ns, commitSeq: from } = first;
+  let { events } = first;
+  while (page.through < from) {
+    yield;
+    if (firstWatchable(reader, ns) > from) return undefined;
+    const replacedBytes = events.reduce((sum, { replaced }) => sum + (replaced?.object?.length ?? 0), 0);
+    const detail = limitedDetail(request.detail ?? ReplacedDetail.none, replacedBytes);
+    page = readChangeParts(
+      reader,
+      { ns, from, maxBytes: 0, detail },
+      { skip: events.length, bytes: STEP_BYTES },
+    );
+    const [part] = page.batches;
+    if (part?.commitSeq !== from) return undefined;
+    events = [...events, ...part.events];
+  }
+  return { batches: [{ ...first, events }], through: from };
+}
+
 /** Like {@link readChanges}, for a receiver that limits the size of a page. */
 export function readChangeParts(
   reader: StateReader,
-  {
-    ns,
-    from,
-    maxBytes,
-    detail = ReplacedDetail.none,
-  }: {
-    readonly ns: string;
-    readonly from: CommitSeq;
-    readonly maxBytes: number;
-    readonly detail?: ReplacedDetail;
-  },
+  { ns, from, maxBytes, detail = ReplacedDetail.none }: ChangesRequest,
   parts: BatchParts,
 ): ChangesPage {
   const { commitSeq: position } = readApplied(reader);

@@ -79,6 +79,8 @@ export interface AppliedRun {
   /** One for each applied entry, in order; `undefined` where no client can be waiting for it. */
   readonly outcomes: readonly (CommandOutcome | undefined)[];
   readonly changes: readonly ChangeBatch[];
+  /** Whether the run has done the work of a whole step. */
+  readonly isFull: boolean;
 }
 
 /**
@@ -177,7 +179,7 @@ export class AppliedState {
         outcomes.push(undefined);
       } else {
         const applied = yield* this.applyEntry(batch, entry);
-        if (!applied) return { outcomes: [...outcomes, undefined], changes: [] };
+        if (!applied) return { outcomes: [...outcomes, undefined], changes: [], isFull: false };
         outcomes.push(applied.outcome);
         for (const change of applied.changes) changes.push(change);
         snapshot = applied.snapshot;
@@ -195,7 +197,7 @@ export class AppliedState {
       snapshot = undefined;
     }
     const isWritten = yield* this.write(batch, confRow, at);
-    return { outcomes, changes: isWritten ? changes : [] };
+    return { outcomes, changes: isWritten ? changes : [], isFull: batch.workBytes >= STEP_BYTES };
   }
 
   private get position(): Position {

@@ -41,6 +41,8 @@ export class Driver {
   readonly pageTurns: PageTurns;
   private readonly replicas = new Map<GroupId, Replica>();
   private dirty = new Set<Replica>();
+  /** Replicas that apply nothing more before the event loop has handled its input. */
+  private readonly resting = new Set<Replica>();
   private scheduled = false;
   private running = true;
   private isHung = false;
@@ -102,7 +104,17 @@ export class Driver {
     this.dirty = new Set();
     this.guard(() => {
       this.gather(visited);
-      for (const replica of visited) replica.applyQueued();
+      for (const replica of visited)
+        if (!this.resting.has(replica) && replica.applyQueued()) this.rest(replica);
+    });
+  }
+
+  /** A sync starts a turn of its own, so one round of the event loop could otherwise have several steps of a replica. */
+  private rest(replica: Replica): void {
+    this.resting.add(replica);
+    this.options.clock.soon(() => {
+      this.resting.delete(replica);
+      this.wake(replica);
     });
   }
 

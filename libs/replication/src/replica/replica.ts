@@ -431,20 +431,19 @@ export class Replica {
   }
 
   /**
-   * Applies committed entries in one write to the state. Expensive commands take several turns. If the disk is full,
-   * the next tick tries again.
+   * Applies committed entries in one write to the state. Expensive commands take several turns: the result says whether
+   * this one was used up. If the disk is full, the next tick tries again.
    */
-  applyQueued(): void {
-    if (this.isHeld || (this.applying === undefined && this.queue.length === 0)) return;
+  applyQueued(): boolean {
+    if (this.isHeld || (this.applying === undefined && this.queue.length === 0)) return false;
     this.applying ??= this.state.apply([...this.queue]);
     const traceApplied = this.options.tracer?.applying(this.group);
     const step = this.applying.next();
     // A large write that is tried again takes several steps, and the disk counts as full until it succeeds.
     this.isDiskFull = step.done !== true && (this.isDiskFull || step.value === 'diskFull');
-    if (step.value === 'working') this.options.onWork(this);
-    if (step.done !== true) return;
+    if (step.done !== true) return step.value === 'working';
     this.applying = undefined;
-    const { outcomes, changes } = step.value;
+    const { outcomes, changes, isFull } = step.value;
     traceApplied?.(changes);
     const entries = this.queue.splice(0, outcomes.length);
     // Not the state's index: it is ahead if a snapshot that the core ignored has replaced the state.
@@ -454,6 +453,7 @@ export class Replica {
     for (const [at, entry] of entries.entries()) this.proposals.settle(entry.index, entry.term, outcomes[at]);
     this.reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
+    return isFull;
   }
 
   /** Resolves once everything applied by now survives a crash. */

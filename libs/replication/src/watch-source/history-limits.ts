@@ -2,7 +2,7 @@
 export const HISTORY_LIMITS = {
   /** Largest page that is sent to another node, unless a single batch is larger. */
   pageBytes: 1_048_576,
-  /** A batch is read and sent in parts of this size, each in one turn of the event loop. */
+  /** A batch is sent in parts of this size, each of which is read and encoded in one turn of the event loop. */
   partBytes: 1_048_576,
   /** Maximum number of outstanding page requests of this node. */
   pagesAsked: 32,

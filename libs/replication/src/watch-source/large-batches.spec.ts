@@ -30,7 +30,7 @@ it('reads the objects that a commit has deleted in several turns, for all watche
     clock.advance(0);
     turns.push(objectsRead());
   }
-  expect(turns.filter((objects) => objects > 0)).toEqual([2, 2, 2, 2, 2]);
+  expect(turns.filter((objects) => objects > 0)).toEqual(new Array(11).fill(1));
   for (const page of pages) {
     expect(page?.through).toBe(13);
     expect(page?.batches[0]?.events.map(({ id, replaced }) => replaced?.object && id)).toEqual(ids);

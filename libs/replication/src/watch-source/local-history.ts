@@ -1,10 +1,9 @@
 import { type CommitSeq, type GroupId, type MemberId, StateError } from '#contracts';
-import { firstWatchable, openScan, readChangeParts } from '#state-machine';
+import { firstWatchable, openScan, readChangesInSteps, type StateReader } from '#state-machine';
 import type { Arrival, ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
 import type { Clock } from '../ports';
 import type { Driver } from '../replica/driver';
 import type { Replica } from '../replica/replica';
-import { HISTORY_LIMITS } from './history-limits';
 import { LargeBatches } from './large-batches';
 
 /**
@@ -22,14 +21,19 @@ interface LocalHistoryOptions {
 /** The history of a replica on this node. It responds immediately, except with a large batch. */
 export class LocalHistory implements ChangeSource {
   private readonly large: LargeBatches;
+  /** Follows a replaced store like the replica's own reader, but doesn't fill its cache with old versions. */
+  private readonly reader: StateReader = {
+    get: (key) => this.replica.store.get(key),
+    scan: (range) => this.replica.store.scan(range),
+    pin: (range) => this.replica.store.pin(range),
+  };
 
   constructor(
     private readonly replica: Replica,
     private readonly options: LocalHistoryOptions,
   ) {
     const { driver } = options;
-    const store = () => (driver.get(replica.group) === replica ? replica.store : undefined);
-    this.large = new LargeBatches(store, driver.pageTurns);
+    this.large = new LargeBatches(() => driver.get(replica.group) === replica, driver.pageTurns);
   }
 
   position(): CommitSeq {
@@ -41,18 +45,18 @@ export class LocalHistory implements ChangeSource {
   }
 
   changes(request: PageRequest, arrive: Arrival<ChangePage>): ChangePage | undefined {
-    const page = readChangeParts(this.replica.store, request, { skip: 0, bytes: HISTORY_LIMITS.partBytes });
-    const last = page.batches.at(-1);
-    if (last === undefined || page.through >= last.commitSeq) return page;
-    if (page.batches.length > 1) return { batches: page.batches.slice(0, -1), through: page.through };
-    this.large.complete(last, request.detail).then(
-      (batch) => arrive(batch && { batches: [batch], through: batch.commitSeq }),
-      (error: unknown) => {
-        if (!(error instanceof StateError))
-          this.options.onWarning('reading a large commit for watchers failed; retrying', error as Error);
-        arrive(undefined);
-      },
-    );
+    let page = this.large.pending(request);
+    if (page === undefined) {
+      const steps = readChangesInSteps(this.reader, request);
+      const first = steps.next();
+      if (first.done) return first.value;
+      page = this.large.finish(request, steps);
+    }
+    page.then(arrive, (error: unknown) => {
+      if (!(error instanceof StateError))
+        this.options.onWarning('reading a large commit for watchers failed; retrying', error as Error);
+      arrive(undefined);
+    });
     return undefined;
   }
 
