@@ -9,7 +9,7 @@ cd "$(dirname "$0")/../.."
 files() {
   local extension=$1 interpreter=$2 file
   git ls-files --cached --others --exclude-standard | grep -vxFf tools/lint/unlinted.txt | while read -r file; do
-    [ -f "$file" ] && [ ! -L "$file" ] || continue
+    if [ ! -f "$file" ] || [ -L "$file" ]; then continue; fi
     case ${file##*/} in
       *."$extension") echo "$file" ;;
       *.*) ;;
