@@ -5,8 +5,8 @@ import { Client, type StoredObject } from './launcher/client';
 import { Scratch } from './launcher/scratch';
 import { listSnapshots } from './launcher/snapshots';
 
-const FIXTURES = path.join(__dirname, 'fixtures');
-const VERSIONS = readdirSync(FIXTURES).filter((name) => name.startsWith('data-v'));
+const FIXTURES = path.join(__dirname, 'fixtures/data-formats');
+const VERSIONS = readdirSync(FIXTURES);
 
 interface Expected {
   readonly ns: string;
