@@ -77,6 +77,8 @@ function checkApp(file: string, specifier: string): string | undefined {
     const app = file.split('/').slice(0, 2).join('/');
     const target = targetOf(file, specifier);
     if (target.startsWith(`${app}/`) || target === 'package.json') return undefined;
+    // Build scripts and test servers are not part of a program.
+    if (/^apps\/[^/]+\/(build\.mjs$|test\/)/.test(file)) return undefined;
     if (app === 'apps/cli' && SERVER_ENTRY.test(target)) return undefined;
     return `${specifier} is outside ${app}`;
   }
