@@ -12,16 +12,10 @@ RUN --mount=type=secret,id=npmrc --mount=type=secret,id=ca npm ci --no-update-no
 # This stage has few layers, because engines without a layered file system copy all files for each layer. .dockerignore
 # selects the input; /image contains the output with its final paths.
 COPY . .
-# The bundles contain the code of OpenTelemetry and gRPC. Their packages only remain for their licenses and versions.
-RUN node_modules/.bin/tsc -p tsconfig.build.json --noCheck --sourceMap false \
- && node tools/runner/bundle.mjs \
- && rm -rf dist/*/ dist/.tsbuildinfo \
- && node apps/console/build.mjs \
- && npm prune --omit=dev --offline \
- && rm -rf node_modules/@opentelemetry/*/build node_modules/@grpc/*/build node_modules/@grpc/*/src \
- && find node_modules \( -name '*.map' -o -name '*.d.ts' -o -name '*.md' \) -delete \
- && mkdir -p /image/app /image/data \
- && mv node_modules dist package.json LICENSE bin /image/app/
+RUN node tools/run.mjs program \
+ && mkdir -p /image/app/dist /image/data \
+ && mv dist/program /image/app/dist/ \
+ && mv LICENSE bin /image/app/
 
 FROM ${NODE_IMAGE} AS program
 ARG VERSION=0.1.0
@@ -38,7 +32,7 @@ COPY --from=build --chown=10001:10001 /image/data /data
 WORKDIR /app
 USER 10001:10001
 VOLUME /data
-# The Node flags must match the first line of bin/agentstate.
+# The Node flags must match those in bin/agentstate.
 ENTRYPOINT ["node", "--max-semi-space-size=32", "--heap-growing-percent=300", "/app/bin/agentstate"]
 
 FROM program AS agentstate-cli

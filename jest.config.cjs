@@ -15,7 +15,8 @@ module.exports = {
     '^@harperfast/rocksdb-js$': '<rootDir>/tools/jest/rocksdb.cjs',
     '^#client$': '<rootDir>/sdks/typescript/client/src/index.ts',
     // Jest can't compile the files of a worker thread.
-    '^#(search|write)-worker$': '<rootDir>/dist/$1-worker.js',
+    '^#write-worker$': '<rootDir>/dist/libs/storage/src/write-worker.js',
+    '^#search-worker$': '<rootDir>/dist/libs/search/src/search-worker.js',
     '^#(.*)$': '<rootDir>/libs/$1/src/index.ts',
     // The client is an ECMAScript module, so its imports use the names of the compiled files.
     '^(\\.{1,2}/.*)\\.js$': ['$1.ts', '$1.js'],

@@ -261,6 +261,6 @@ test.each(['--ns=!', '--max-tokens=1', '--endpoint=ftp://a'])('%s is a usage err
 });
 
 test('the program starts without the MCP library', async () => {
-  const program = await readFile(path.join(__dirname, '../dist/agentstate.js'), 'latin1');
+  const program = await readFile(path.join(__dirname, '../dist/program/agentstate.js'), 'latin1');
   expect(/node_modules\/(@modelcontextprotocol|zod)\//.test(program)).toBe(false);
 });

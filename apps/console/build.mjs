@@ -1,11 +1,12 @@
-// Builds the console into dist/console. apps/server/src/http/console-files.ts serves the files.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+// Builds the console into dist/program/console. apps/server/src/http/console-files.ts serves the files.
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
+import { bundledPackages, licensesOf } from '../../tools/runner/licenses.mjs';
 
 const inConsole = (...parts) => path.resolve(import.meta.dirname, ...parts);
-const outdir = inConsole('../../dist/console');
+const outdir = inConsole('../../dist/program/console');
 
 const { metafile } = await build({
   absWorkingDir: inConsole(),
@@ -27,17 +28,10 @@ const { metafile } = await build({
   logLevel: 'warning',
 });
 
-// The image contains the code of these packages without their folders, so it needs their licenses.
-const packages = new Set(
-  Object.keys(metafile.inputs).flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []),
+writeFileSync(
+  path.join(outdir, 'licenses.txt'),
+  licensesOf(bundledPackages(metafile).map((folder) => inConsole(folder))),
 );
-const licenses = [...packages].sort().map((folder) => {
-  const read = (file) => readFileSync(inConsole(folder, file), 'utf8');
-  const { name, version, license } = JSON.parse(read('package.json'));
-  const files = readdirSync(inConsole(folder)).filter((file) => /^licen[cs]e/i.test(file));
-  return [`${name} ${version} (${license})`, ...files.map(read)].join('\n\n');
-});
-writeFileSync(path.join(outdir, 'licenses.txt'), licenses.join('\n\n'));
 
 for (const file of ['console.js', 'console.css'].map((name) => path.join(outdir, name))) {
   writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }));

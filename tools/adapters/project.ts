@@ -23,11 +23,11 @@ const SDKS = {
 };
 type Language = DocumentedProgram['language'];
 
-/** Returns the folder names of the adapters: all packages of a language except the client. */
+/** Returns the folder names of the adapters: all packages of a language except the client and the server. */
 export function adapters(language: Language): string[] {
   const { folder, manifest } = SDKS[language];
   return readdirSync(path.join(ROOT, folder)).filter(
-    (name) => name !== 'client' && existsSync(path.join(ROOT, folder, name, manifest)),
+    (name) => name !== 'client' && name !== 'server' && existsSync(path.join(ROOT, folder, name, manifest)),
   );
 }
 

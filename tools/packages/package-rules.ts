@@ -26,12 +26,14 @@ export interface PackageData {
   readonly project: Pick<LockedPackage, 'dependencies' | 'devDependencies'>;
   /** Returns the package.json of a folder, or `undefined` if the package isn't installed. */
   readonly installed: (folder: string) => Manifest | undefined;
+  /** The folders of the packages whose code is part of the program. */
+  readonly bundled: readonly string[];
   readonly npmrc: string;
 }
 
 /**
- * Licenses that are compatible with Apache-2.0 and only require their text and notices, which the packages bring into
- * the image. Before adding another license, read it and note its conditions here.
+ * Licenses that are compatible with Apache-2.0 and only require their text and notices, which the build collects in
+ * `licenses.txt`. Before adding another license, read it and note its conditions here.
  */
 const LICENSES: ReadonlySet<string> = new Set([
   'MIT',
@@ -113,9 +115,9 @@ function checkEngines(folder: string, { engines }: LockedPackage): readonly stri
   return ['remove its `engines` from package-lock.json, or npm leaves it out on the oldest supported Node'];
 }
 
-/** Checks production packages only, because development packages are not distributed. */
+/** Checks only the packages that are distributed. */
 function checkInstalled(folder: string, entry: LockedPackage, data: PackageData): readonly string[] {
-  if (entry.dev === true) return [];
+  if (!data.bundled.includes(folder)) return [];
   const manifest = data.installed(folder);
   if (manifest === undefined && entry.optional !== true) return ['is not installed'];
   const problems: string[] = [];

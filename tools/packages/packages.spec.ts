@@ -11,7 +11,9 @@ const readJson = <Value>(file: string): Value =>
 
 test('the dependencies of this project follow the rules', () => {
   const { packages } = readJson<{ packages: Record<string, LockedPackage> }>('package-lock.json');
+  const bundled = readJson<string[]>('dist/bundled-packages.json');
   const problems = checkPackages({
+    bundled,
     locked: packages,
     project: readJson<LockedPackage>('package.json'),
     installed: (folder) => {
@@ -21,7 +23,7 @@ test('the dependencies of this project follow the rules', () => {
     npmrc: readFileSync(path.join(ROOT, '.npmrc'), 'utf8'),
   });
   expect(problems).toEqual([]);
-  expect(Object.values(packages).filter(({ dev }) => dev !== true).length).toBeGreaterThan(50);
+  expect(bundled.length).toBeGreaterThan(50);
 });
 
 describe('the rules', () => {
@@ -35,6 +37,7 @@ describe('the rules', () => {
       locked: { '': { dependencies: { a: '^1.0.0' } }, 'node_modules/a': { ...good, ...entry } },
       project: { dependencies: { a: '^1.0.0' } },
       installed: () => manifest,
+      bundled: ['node_modules/a'],
       npmrc: 'ignore-scripts=true\n',
       ...data,
     });
@@ -45,7 +48,7 @@ describe('the rules', () => {
     for (const license of ['(MIT OR GPL-3.0)', 'MIT AND ISC', { type: 'ISC' }])
       expect(check({}, { version: '1.0.0', license })).toEqual([]);
     expect(check({}, { version: '1.0.0', licenses: [{ type: 'MIT' }, { type: 'GPL-2.0' }] })).toEqual([]);
-    expect(check({ dev: true, license: 'GPL-3.0' }, { version: '1.0.0', license: 'GPL-3.0' })).toEqual([]);
+    expect(check({}, { version: '1.0.0', license: 'GPL-3.0' }, { bundled: [] })).toEqual([]);
   });
 
   test.each<[string, Partial<LockedPackage>, Manifest?]>([

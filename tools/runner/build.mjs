@@ -7,12 +7,13 @@ import { report, step } from './step.mjs';
 
 const STAMP = 'dist/.sources';
 /** The programs are compiled into dist/. The TypeScript SDK has its own dist/, which its npm package contains. */
-const BUILDS = [
-  // `npm test` checks the types, including those of the tests.
-  { label: 'build', args: ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json', '--noCheck'] },
-  { label: 'build SDK', args: ['sdks/typescript/client/build.mjs'] },
-  { label: 'console', args: ['apps/console/build.mjs'] },
-];
+const SDK = { label: 'build SDK', args: ['sdks/typescript/client/build.mjs'] };
+// `npm test` checks the types.
+const SERVER = {
+  label: 'build',
+  args: ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json', '--noCheck'],
+};
+const CONSOLE = { label: 'console', args: ['apps/console/build.mjs'] };
 const BUNDLE = { label: 'bundle', args: ['tools/runner/bundle.mjs'] };
 const ADAPTERS = { label: 'adapters', args: ['sdks/typescript/build-adapters.mjs'] };
 /** Folders that tsconfig.build.json compiles, and single files that affect its output. */
@@ -22,6 +23,13 @@ const SOURCE_FILES = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsc
 /** Builds when the sources differ from those of the last complete build. */
 export async function buildIfNeeded() {
   if (lastBuild() !== sourceHash()) await build();
+}
+
+/** Builds only dist/program, for the server's packages, unless a complete build is up to date. */
+export async function buildProgram() {
+  if (lastBuild() === sourceHash()) return;
+  await Promise.all([SERVER, CONSOLE].map(run));
+  await run(BUNDLE);
 }
 
 /** Builds from nothing, including the adapters for frameworks, which the programs don't need. */
@@ -36,7 +44,7 @@ async function build() {
   if (lastBuild() === undefined) rmSync(inRoot('dist'), { recursive: true, force: true });
   const hash = sourceHash();
   rmSync(inRoot(STAMP), { force: true });
-  await Promise.all(BUILDS.map(run));
+  await Promise.all([SERVER, SDK, CONSOLE].map(run));
   await run(BUNDLE);
   for (const folder of SOURCE_FOLDERS) removeOrphans(`dist/${folder}`);
   writeFileSync(inRoot(STAMP), hash);

@@ -1,15 +1,16 @@
-// Joins the compiled program and its packages in dist/agentstate.js, and stores V8's compiled code next to it. A node
-// then starts in half the time; see docs/adr/0090-one-file-to-start.md.
-import { spawn } from 'node:child_process';
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// Writes dist/program: everything that `bin/agentstate` needs, without node_modules. See
+// docs/adr/0090-one-file-to-start.md.
+import { hash } from 'node:crypto';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import os from 'node:os';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
 import { build } from 'esbuild';
-import { inRoot } from './root.mjs';
+import { bundledPackages, licensesOf } from './licenses.mjs';
+import { inRoot, ROOT } from './root.mjs';
+import { storeCompiledCode } from './store-code.mjs';
 
 const require = createRequire(import.meta.url);
+const inProgram = (...parts) => inRoot('dist/program', ...parts);
 
 /** NestJS loads these packages only for features that the server doesn't use. They are not installed. */
 const UNUSED = [
@@ -17,36 +18,47 @@ const UNUSED = [
   '@nestjs/websockets',
   '@nestjs/platform-express',
   'class-transformer',
+  '@fastify/view',
 ];
 
 /** Optional libraries have files of their own, so that only their users pay for their size. */
-const OPTIONAL = {
+const SEPARATE = {
+  // The threads share this one. It loads its native module from ../build/Release.
+  '@harperfast/rocksdb-js': { out: 'rocksdb/lib/index', in: require.resolve('@harperfast/rocksdb-js') },
   '#mcp': { out: 'agentstate-mcp', in: inRoot('dist/libs/mcp/src/index.js') },
   '#telemetry': { out: 'agentstate-telemetry', in: inRoot('dist/libs/telemetry/src/index.js') },
   '#nats': { out: 'agentstate-nats', in: inRoot('dist/libs/nats/src/index.js') },
   '@aws-sdk/client-s3': { out: 'agentstate-s3', in: require.resolve('@aws-sdk/client-s3') },
 };
 
+/** The files that the page at /docs loads. */
+const SWAGGER_FILES = /^(swagger-ui(-bundle\.js|-standalone-preset\.js|\.css)|favicon-.*)$/;
+
 const smallProgram = {
   name: 'small-program',
   setup: ({ onResolve, onLoad }) => {
-    onResolve({ filter: new RegExp(`^(${Object.keys(OPTIONAL).join('|')})$`) }, ({ path: name }) => ({
-      path: `./${OPTIONAL[name].out}.js`,
+    onResolve({ filter: new RegExp(`^(${Object.keys(SEPARATE).join('|')})$`) }, ({ path: name }) => ({
+      path: `./${SEPARATE[name].out}.js`,
       external: true,
     }));
     // class-validator loads these tables for `@IsPhoneNumber`, which no request has.
     onLoad({ filter: /[\\/]libphonenumber-js[\\/]/ }, () => ({ contents: '' }));
+    onLoad({ filter: /[\\/]swagger-ui-dist[\\/]absolute-path\.js$/ }, () => ({
+      contents: "module.exports = () => require('node:path').join(__dirname, 'swagger-ui');",
+    }));
   },
 };
 
-await build({
+const { metafile } = await build({
+  absWorkingDir: ROOT,
+  metafile: true,
   entryPoints: [
     { out: 'agentstate', in: inRoot('dist/apps/cli/src/main.js') },
     { out: 'write-worker', in: inRoot('dist/libs/storage/src/write-worker.js') },
     { out: 'search-worker', in: inRoot('dist/libs/search/src/search-worker.js') },
-    ...Object.values(OPTIONAL),
+    ...Object.values(SEPARATE),
   ],
-  outdir: inRoot('dist'),
+  outdir: inProgram(),
   plugins: [smallProgram],
   bundle: true,
   platform: 'node',
@@ -54,43 +66,44 @@ await build({
   // V8 can't evaluate import() in stored code.
   supported: { 'dynamic-import': false },
   // Without keepNames, which wraps every closure that a request creates: it made reads a quarter slower.
-  // Finds its native module next to its own files.
-  external: ['@harperfast/rocksdb-js', '@fastify/view', ...UNUSED],
+  // The RocksDB package works without the native part of its encoder.
+  external: ['msgpackr-extract', ...UNUSED],
   logLevel: 'warning',
 });
 
 // bin/agentstate reads the file as Latin-1, which takes half the memory and a fraction of the time of UTF-8. esbuild has
 // escaped all other characters, except in comments and regular expressions.
-const bundle = inRoot('dist/agentstate.js');
+const bundle = inProgram('agentstate.js');
 const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 writeFileSync(bundle, readFileSync(bundle, 'utf8').replace(/[\u0080-\uffff]/g, escaped));
 
-// The stored code includes the functions that ran, so start a node once. It is valid for these V8 flags only.
-const program = inRoot('bin/agentstate');
-const flags = readFileSync(program, 'utf8')
-  .split('\n')[0]
-  .match(/--[a-z][a-z-]*=\S+/g);
-const keepCode = require.resolve('./keep-code.cjs');
-const folder = mkdtempSync(path.join(os.tmpdir(), 'agentstate-build-'));
-const node = spawn(process.execPath, [...flags, '--require', keepCode, program, 'serve'], {
-  env: {
-    ...process.env,
-    DEV_MODE: 'true',
-    OTEL_SDK_DISABLED: 'true',
-    SHARDS: '1',
-    HTTP_PORT: '0',
-    ADMIN_PORT: '0',
-    DATA_DIR: path.join(folder, 'data'),
-  },
-  stdio: ['ignore', 'pipe', 'inherit'],
-});
-const ended = new Promise((resolve) => node.on('close', resolve));
-const lines = [];
-for await (const line of createInterface({ input: node.stdout })) {
-  lines.push(line);
-  if (line.includes('agentstate is serving')) node.kill('SIGTERM');
+const { version } = JSON.parse(readFileSync(inRoot('package.json'), 'utf8'));
+const digest = hash('sha256', readFileSync(bundle)).slice(0, 16);
+const imports = { '#write-worker': './write-worker.js', '#search-worker': './search-worker.js' };
+writeFileSync(
+  inProgram('package.json'),
+  JSON.stringify({ version, build: digest, type: 'commonjs', imports }),
+);
+for (const file of readdirSync(inProgram())) if (file.endsWith('.cache')) rmSync(inProgram(file));
+
+const packages = bundledPackages(metafile);
+writeFileSync(inProgram('licenses.txt'), licensesOf(packages.map((folder) => inRoot(folder))));
+// tools/packages checks their licenses and known vulnerabilities.
+writeFileSync(inRoot('dist/bundled-packages.json'), JSON.stringify(packages));
+
+const swagger = inRoot('node_modules/swagger-ui-dist');
+for (const file of readdirSync(swagger).filter((name) => SWAGGER_FILES.test(name)))
+  cpSync(path.join(swagger, file), inProgram('swagger-ui', file));
+
+// The RocksDB package selects the native module for this machine. A copy is replaced, not overwritten, because a running
+// node has it mapped.
+require('@harperfast/rocksdb-js');
+const native = Object.keys(require.cache).find((file) => path.basename(file) === 'rocksdb-js.node');
+const copy = inProgram('rocksdb/build/Release/rocksdb-js.node');
+if (!existsSync(copy) || !readFileSync(copy).equals(readFileSync(native))) {
+  rmSync(copy, { force: true });
+  mkdirSync(path.dirname(copy), { recursive: true });
+  cpSync(native, copy);
 }
-process.exitCode = await ended;
-if (process.exitCode === 0) chmodSync(inRoot('dist/agentstate.js.cache'), 0o644);
-else console.error(lines.join('\n'));
-rmSync(folder, { recursive: true, force: true });
+
+if (process.platform !== 'win32') process.exitCode = await storeCompiledCode();

@@ -11,8 +11,14 @@ export async function installIfNeeded() {
   refuseForeignFolder();
   const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
   console.log('installing dependencies (npm ci); the first time takes about a minute');
-  // The build needs the dev dependencies, even if NODE_ENV is `production`.
-  const { code, output, took } = await step('install', npm, ['ci', '--include=dev']);
+  // The build needs the dev dependencies, even if NODE_ENV is `production`. During `npm install --global` of a git URL,
+  // npm passes its own options on.
+  const { code, output, took } = await step('install', npm, [
+    'ci',
+    '--include=dev',
+    '--global=false',
+    '--ignore-scripts',
+  ]);
   report('install', code === 0, took);
   if (code === 0) return;
   const network = NETWORK_ERRORS.exec(output);

@@ -1,4 +1,4 @@
-import { buildIfNeeded, rebuild } from './build.mjs';
+import { buildIfNeeded, buildProgram, rebuild } from './build.mjs';
 import { Failure } from './failure.mjs';
 import { runFuzz } from './fuzz.mjs';
 import { installIfNeeded } from './install.mjs';
@@ -12,12 +12,16 @@ const USAGE = `usage: node tools/run.mjs <task> [arguments]
   test      run the quick checks: format, lint, types, unit tests, a node and a cluster
   test-all  also run all tests of whole processes, documented commands and long faults
   build     build everything into dist/
+  program   build only the server, as its packages contain it
+  release   build the packages of a release into dist/release
   bench     run the benchmarks
   cluster   run three nodes in three regions on this machine
   sim       run the deterministic simulator
   fuzz      test the parsers with mutated inputs
   keys      add new keys to .env
 `;
+
+const WINDOWS = 'The AgentState server does not run on Windows. Use WSL or Docker.';
 
 /** Compiled programs, by the task that runs them. */
 const PROGRAMS = {
@@ -29,6 +33,8 @@ const PROGRAMS = {
 /** Runs a task and resolves to the exit code: 0 for success, 1 for failure, 2 for invalid usage. */
 export async function main([task, ...rest]) {
   try {
+    if (process.platform === 'win32' && !['build', 'program', 'keys'].includes(task))
+      throw new Failure(WINDOWS);
     switch (task) {
       case 'start':
         await prepare();
@@ -43,6 +49,14 @@ export async function main([task, ...rest]) {
         await installIfNeeded();
         await rebuild();
         return 0;
+      case 'program':
+        await installIfNeeded();
+        await buildProgram();
+        return 0;
+      case 'release':
+        await installIfNeeded();
+        await rebuild();
+        return await runProgram('tools/release/build.mjs', rest, {});
       case 'fuzz':
         await installIfNeeded();
         return await runFuzz(rest);

@@ -15,14 +15,14 @@ const SAME_SIGNAL_MS = 500;
  */
 export function runProgram(file, args, defaults, { readsTerminal = false } = {}) {
   if (!existsSync(inRoot(file))) throw new Failure(`${file} does not exist in this version of AgentState.`);
-  // bin/agentstate is executed directly, because its first line sets Node flags.
-  const isExecutable = !file.endsWith('.js') && process.platform !== 'win32';
+  // bin/agentstate is executed directly, because it sets Node's flags.
+  const isExecutable = !file.endsWith('js');
   const [command, ...first] = isExecutable ? [inRoot(file)] : [process.execPath, inRoot(file)];
   const child = spawn(command, [...first, ...args], {
     cwd: ROOT,
     env: { ...defaults, ...process.env },
     stdio: 'inherit',
-    detached: process.platform !== 'win32' && !readsTerminal,
+    detached: !readsTerminal,
   });
   let lastMs = 0;
   const forward = (signal) => {

@@ -7,7 +7,7 @@ import { CODE, isTest, type Project, type Rule, walk } from './project';
  * configuration.
  */
 const ENTRY =
-  /^(apps\/[^/]+\/src\/main|libs\/[^/]+\/src\/(index|search-worker|write-worker)|((libs|sdks\/typescript)\/[^/]+\/)?bench\/[^/]+|tools\/(cluster\/run|compatibility\/record)|libs\/testkit\/src\/simulator\/run)\.ts$|^tools\/(run|runner\/(bundle|keep-code))\.[mc]js$|^tools\/packages\/audit\.mjs$|^tools\/jest\/[^/]+\.cjs$|^sdks\/typescript\/(build-adapters\.mjs|[^/]+\/src\/index\.ts|client\/(build\.mjs|src\/node\.ts))$|^sdks\/(conformance\/server\.mjs|session-log\/session-log\.ts)$|^[^/]+\.(mjs|cjs)$|^examples\/.*\.mjs$/;
+  /^(apps\/[^/]+\/src\/main|libs\/[^/]+\/src\/(index|search-worker|write-worker)|((libs|sdks\/typescript)\/[^/]+\/)?bench\/[^/]+|tools\/(cluster\/run|compatibility\/record)|libs\/testkit\/src\/simulator\/run)\.ts$|^tools\/(run|runner\/bundle)\.mjs$|^tools\/(packages\/audit|release\/build)\.mjs$|^bin\/|^tools\/jest\/[^/]+\.cjs$|^sdks\/typescript\/(build-adapters\.mjs|[^/]+\/src\/index\.ts|client\/(build\.mjs|src\/node\.ts))$|^sdks\/(conformance\/server\.mjs|session-log\/session-log\.ts)$|^[^/]+\.(mjs|cjs)$|^examples\/.*\.mjs$/;
 
 /** The console's page, and the scripts that build it and take its picture. */
 const CONSOLE_ENTRY = /^apps\/console\/(src\/main\.tsx|build\.mjs)$|^tools\/browser\/console-picture\.ts$/;

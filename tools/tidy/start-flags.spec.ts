@@ -9,18 +9,18 @@ function flagsOf(file: string, line: RegExp): readonly string[] {
     .split('\n')
     .find((text) => line.test(text));
   if (found === undefined) throw new Error(`${file} has no line that matches ${line.source}`);
-  return (found.split('bin/agentstate')[0] ?? '').match(/--[a-z][a-z-]*=[^\s",]+/g) ?? [];
+  return (found.split('bin/agentstate')[0] ?? '').match(/--[a-z][a-z-]*=[^\s"',]+/g) ?? [];
 }
 
 /**
- * Goal: every way to start a node uses the same Node flags. Method: compare them with the first line of
- * bin/agentstate.
+ * Goal: every way to start a node uses the same Node flags. Method: compare them with those in bin/agentstate.
  */
 test.each([
+  ['bin/installed.cjs', /^const FLAGS/],
   ['Dockerfile', /^ENTRYPOINT .*agentstate/],
   ['deploy/helm/templates/configmap.yaml', /exec node .*agentstate serve/],
 ])('%s uses the Node flags of bin/agentstate', (file, line) => {
-  const flags = flagsOf('bin/agentstate', /^#!/);
+  const flags = flagsOf('bin/agentstate', /exec /);
   expect(flags).not.toEqual([]);
   expect(flagsOf(file, line)).toEqual(flags);
 });

@@ -7,6 +7,6 @@ export function unsupportedPlatform(error: unknown): string | undefined {
   return (
     `RocksDB cannot be loaded on this machine (${process.platform}, ${process.arch}): ${error.message}. AgentState ` +
     'runs on Linux with glibc 2.34 or newer (such as Debian 12 or Ubuntu 22.04) or musl, and on macOS, with x64 or ' +
-    'arm64 processors. If this machine is one of these, run "npm ci" in the project folder and start again.'
+    'arm64 processors. A build contains RocksDB for the machine that made it: build or install AgentState here again.'
   );
 }

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 
 /**
- * Reads the version from the nearest package.json above, which is the same file for the sources and for `dist/`.
+ * Reads the version from the nearest package.json above, which the build also writes into `dist/program`.
  * Importing it as a module would make the compiler copy it into `dist/`, where its `imports` paths are wrong.
  */
 export function programVersion(): string {

@@ -1,4 +1,5 @@
 import { executionAsyncResource } from 'node:async_hooks';
+import { channel } from 'node:diagnostics_channel';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { unquoted } from '#contracts';
@@ -28,8 +29,13 @@ export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const) process.on(signal, () => undefined);
   }
   try {
+    // Windows can't sync a folder, which every acknowledged write depends on.
+    if (process.platform === 'win32')
+      throw new StartError('the server does not run on Windows. Use WSL or Docker.');
     const shards = unquoted(environment['SHARDS'] ?? '') || String(defaultShards(readConfig(environment)));
     const server = await serve({ ...environment, SHARDS: shards });
+    // bin/load-program.cjs stores the code that the start has compiled.
+    channel('agentstate:serving').publish({});
     setTimeout(dropStartGarbage, START_GARBAGE_DELAY_MS).unref();
     leave = () => {
       server.logger.info('received SIGUSR2; transferring leadership and reporting not ready');

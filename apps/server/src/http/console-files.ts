@@ -2,7 +2,7 @@ import path from 'node:path';
 import fastifyStatic from '@fastify/static';
 import type { FastifyInstance } from 'fastify';
 
-/** The build writes the console next to dist/agentstate.js, which contains this code. */
+/** The build writes the console next to dist/program/agentstate.js, which contains this code. */
 const FOLDER = path.join(__dirname, 'console');
 const FILES = ['console.js', 'console.css', 'inter.woff2', 'icon.svg', 'licenses.txt'];
 

@@ -147,7 +147,7 @@ def until(what: str, look: Callable[[], Value | None]) -> Value:
 
 def _build_if_missing() -> None:
     """Builds the server if needed, because these tests may run first in a fresh clone."""
-    if not (ROOT / "dist/agentstate.js").exists():
+    if not (ROOT / "dist/program/agentstate.js").exists():
         subprocess.run(["npm", "run", "--silent", "build"], cwd=ROOT, check=True)
 
 
