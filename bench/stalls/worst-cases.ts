@@ -38,7 +38,9 @@ async function manyObjects(api: Api, measure: Measure): Promise<void> {
   await api.fill('try', 10_000, { tags: tags(5, 'b'), body: 'x'.repeat(700) });
   await configure(api, 'main', { quota: { objects: 10_000 } });
   const before = /"newest":\{"commit_seq":(\d+)/.exec(await api.send('GET', '/v1/main/timeline'))?.[1] ?? '';
-  await measure('merge 10,000 changes of 9 MiB within a quota', () =>
+  for (const at of times(32, String))
+    await api.send('POST', '/v1/main/claim', { owner: 'a', ttl: 60, filter: { tags: { k0: at } } });
+  await measure('merge 10,000 changes of 9 MiB, with a quota and 32 filters of claims', () =>
     api.send('POST', '/v1/main/merge', { from: 'try' }),
   );
   await measure('diff across that merge', () =>
@@ -117,6 +119,14 @@ async function denseJson(api: Api, measure: Measure): Promise<void> {
   await measure('query that compares whole bodies', () =>
     api.send('POST', '/v1/keys/query', { where: { $: { in: times(128, (n) => ({ n })) } } }),
   );
+  await measure('query that compares with such a body', () =>
+    api.send('POST', '/v1/keys/query', { where: { $: { eq: MANY_KEYS } } }),
+  );
+  await measure('JSON Patch that copies 400,000 values', async () => {
+    await api.fill('copies', 1, { body: [times(400, () => 0)] });
+    const operations = times(1_000, () => ({ op: 'copy', from: '/body/0', path: '/body/-' }));
+    await api.send('PATCH', '/v1/copies/objects/0', operations, 'application/json-patch+json');
+  });
   await measure('query that selects fields', () => api.send('POST', '/v1/keys/query', { fields: ['k1'] }));
   await measure('put 80,000 keys with numbers such as 1.0', async () => {
     for (const id of times(4, String))

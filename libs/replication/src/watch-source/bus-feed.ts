@@ -20,6 +20,8 @@ const HEARTBEATS = 3;
 /** Maximum number of topics in memory, and of namespaces that get heartbeats at a time. */
 const TOPICS = 10_000;
 const KEY_CHARACTERS = 32;
+/** Of a batch with more events, only the position is published. Subscribers read it from the history, in parts. */
+const BATCH_EVENTS = 1_000;
 
 interface Heartbeats {
   readonly group: GroupId;
@@ -47,7 +49,9 @@ export class BusFeed {
     if (placement === undefined || !bus.carries(placement)) return;
     for (const batch of batches) {
       const { ns, commitSeq } = batch;
-      bus.publish(this.topicOf(ns, placement), encodeBatchMessage(group, batch));
+      const isLarge = batch.events.length > BATCH_EVENTS;
+      const message = isLarge ? encodeNewestMessage(group, ns, commitSeq) : encodeBatchMessage(group, batch);
+      bus.publish(this.topicOf(ns, placement), message);
       this.scheduleHeartbeats(group, ns, commitSeq);
     }
   }

@@ -33,7 +33,8 @@ export class LargeBatches {
   private async run(ns: string, steps: Steps<Page>): Promise<Page> {
     for (;;) {
       const step = await this.turns.run(ns, Infinity, () => (this.isOpen() ? steps.next() : undefined));
-      if (step?.done !== false) return step?.value;
+      if (step === undefined) return undefined;
+      if (step.done) return step.value;
     }
   }
 }

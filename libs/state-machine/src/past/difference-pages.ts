@@ -6,7 +6,7 @@ import { PAGE_SCAN_ROWS } from '../query/matches';
 import type { Candidate } from '../query/query-planner';
 import type { StateReader } from '../state-reader';
 import { hasSameContent, NO_OBJECT } from './object-content';
-import { changedBetween, LOOKUP_ROWS, retainedIds } from './past-objects';
+import { changedBetween, LOOKUP_ROWS, retainedIds, SEEK_ROWS } from './past-objects';
 
 /** The JSON of an object at two positions; empty where it doesn't exist. */
 export type Comparison = readonly [before: Uint8Array, after: Uint8Array];
@@ -25,7 +25,8 @@ export function pageOfDifferences(
   for (const { id, head } of idsToCompare(reader, namespace, request)) {
     const isUnchanged = head !== undefined && head.commitSeq <= Math.min(fromSeq, toSeq);
     const [before, after] = isUnchanged ? [NO_OBJECT, NO_OBJECT] : compare(id);
-    rows += isUnchanged ? 2 : LOOKUP_ROWS;
+    const needsNoScan = fromSeq === 0 && head !== undefined && head.commitSeq <= toSeq;
+    rows += isUnchanged ? 2 : needsNoScan ? LOOKUP_ROWS : 3 * SEEK_ROWS;
     bytes += before.length + after.length;
     if (last && (objects.length >= 2 * limit || rows > PAGE_SCAN_ROWS || bytes > LIMITS.pageBytes))
       return { kind: 'page', objects, nextCursor: decodeUtf8(last) };

@@ -23,8 +23,10 @@ import { type Candidate, isById, type Search } from '../query/query-planner';
 import { type Version, versionAt, versionOf } from '../read-history';
 import type { StateReader } from '../state-reader';
 
-/** The cost of finding a past version, in rows of a scan. */
+/** The cost of reading a version, in rows of a scan. */
 export const LOOKUP_ROWS = 10;
+/** The cost of a version that is found by a scan of its own. A page can have 1,000 of them. */
+export const SEEK_ROWS = 20;
 /** Maximum bytes that a page reads in addition to its candidates. */
 const PREPARED_BYTES = 2 * LIMITS.pageBytes;
 /** Maximum ids that are sorted for an order by commit position. */
@@ -227,7 +229,7 @@ function isReverse({ search }: PastPage): boolean {
 
 /** The head of a past version has only the fields that queries read. */
 function candidateOf(id: Uint8Array, position: Uint8Array, version: Version | undefined): Candidate {
-  if (!version?.row.isPut) return { id, position, rows: LOOKUP_ROWS };
+  if (!version?.row.isPut) return { id, position, rows: SEEK_ROWS };
   const { seq: commitSeq, operation, row } = version;
   const { createdSeq, expiresAtMs, jsonBytes, labels } = row;
   const fields = {
@@ -240,5 +242,5 @@ function candidateOf(id: Uint8Array, position: Uint8Array, version: Version | un
     notBeforeMs: 0,
     attempts: 0,
   };
-  return { id, position, head: new HeadRow(encodeHead(fields, labels)), version: row, rows: LOOKUP_ROWS };
+  return { id, position, head: new HeadRow(encodeHead(fields, labels)), version: row, rows: SEEK_ROWS };
 }

@@ -64,18 +64,22 @@ export function* patchObject(request: PatchRequest): Steps<PatchedObject> {
 const OUT_OF_RESOURCES = /call stack|allocation failed/;
 /** From this size on, a pass over an object and its patch can take as long as a whole step. */
 const LARGE_BYTES = 131_072;
+const LARGE_VISITS = 10_000;
 
 function* evaluate(
   { id, version, command, view, effort, hasSchedule }: PatchRequest,
   current: CurrentObject,
 ): Steps<PatchedObject> {
-  const isLarge = current.bodyJson.length + view.patch.end - view.patch.start >= LARGE_BYTES;
+  let isLarge = current.bodyJson.length + view.patch.end - view.patch.start >= LARGE_BYTES;
   const patch = parseExactJson(decodeUtf8(command, view.patch.start, view.patch.end));
   if (isLarge) yield;
+  const visitsLeft = effort?.visitsLeft ?? 0;
   const visible = hasSchedule ? current : { ...current, schedule: {} };
   const changed =
     view.format === 'merge' ? merged(visible, patch) : patched(visible, patch, version.commitSeq, effort);
   if (changed.kind === 'refused') return changed;
+  // Copies can make a small object large.
+  isLarge ||= visitsLeft - (effort?.visitsLeft ?? 0) >= LARGE_VISITS;
   if (isLarge) yield;
   const { document } = changed;
   if (isJsonObject(document)) roundFields(document);
