@@ -106,7 +106,7 @@ export interface StateStore extends StateReader {
    */
   write(writes: WriteSet): void;
   /**
-   * Like {@link write}, for many rows. Reads see none of them before the last step, and no other write may begin until
+   * Like {@link write}, for many rows, which may include `labels`. Reads see none of them before the last step, and no other write may begin until
    * then. After a step that yields `waiting`, the store calls `wake` when the next one has work.
    */
   writeInSteps?(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void>;

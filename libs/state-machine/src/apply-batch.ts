@@ -15,6 +15,7 @@ import { applyBuild, applyIndexes } from './fields/apply-indexes';
 import { applyFork, applyMerge } from './forks/apply-fork';
 import { applyOnce, recordedOutcome, recordOutcome } from './idempotency';
 import { COUNTERS_KEY } from './keys';
+import { encodeLabelChanges, type LabelChange } from './label-rows';
 import { type Digest, ObjectRowBuilder } from './object-row';
 import type { StateReader, WriteSet } from './state-reader';
 import { STEP_BYTES, type Steps, withoutPauses } from './steps';
@@ -32,9 +33,17 @@ import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/app
 export class ApplyBatch {
   private readonly state: BatchState;
   private readonly builder: ObjectRowBuilder;
+  private deferredLabels: readonly LabelChange[] | undefined;
 
-  /** Throws `UnknownStateFormat` if a newer program wrote the state. */
-  constructor(reader: StateReader, digest: Digest) {
+  /**
+   * Throws `UnknownStateFormat` if a newer program wrote the state. With `defersLabels`, the result may have
+   * {@link WriteSet.labels}, and the host must end the batch once {@link workBytes} has reached `STEP_BYTES`.
+   */
+  constructor(
+    reader: StateReader,
+    digest: Digest,
+    private readonly defersLabels = false,
+  ) {
     this.state = new BatchState(reader, digest);
     this.builder = new ObjectRowBuilder(digest);
   }
@@ -69,6 +78,7 @@ export class ApplyBatch {
 
   /** Like {@link apply}, but pauses within a large entry. The rows that the batch has not written must stay the same. */
   *applyInSteps(index: LogIndex, term: Term, data: Uint8Array): Steps<Applied> {
+    if (this.deferredLabels) throw new Error('an entry follows deferred index rows in one batch');
     this.skip(index, term);
     const { state } = this;
     const { counters } = state;
@@ -81,7 +91,7 @@ export class ApplyBatch {
     if (data.length >= STEP_BYTES) yield;
     const started = this.start(view, tsMs);
     const applied = 'outcome' in started ? started : yield* started;
-    yield* state.updateIndexes();
+    this.deferredLabels = yield* state.updateIndexes(this.defersLabels);
     return applied;
   }
 
@@ -149,7 +159,8 @@ export class ApplyBatch {
   finish(): WriteSet {
     this.state.closeNamespaces();
     this.state.rows.put(COUNTERS_KEY, encodeCounters(this.state.counters));
-    return this.state.rows.writeSet();
+    const writes = this.state.rows.writeSet();
+    return this.deferredLabels ? { labels: encodeLabelChanges(this.deferredLabels), ...writes } : writes;
   }
 }
 

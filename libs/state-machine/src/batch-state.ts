@@ -12,7 +12,7 @@ import { type Counters, readApplied } from './counters';
 import { ChangeKind, ExpiryKind, NO_VALUE } from './format';
 import { encodeFieldIndexes, type FieldIndex, readFieldIndexes } from './fields/field-indexes';
 import { changeFieldRows } from './fields/field-rows';
-import { encodeHead, type HeadRow, readLabelBytes } from './head-row';
+import { encodeHead, type HeadRow } from './head-row';
 import {
   changeKey,
   commitKey,
@@ -20,14 +20,13 @@ import {
   fieldIndexesKey,
   namespaceKey,
   namespaceNameKey,
-  tagKey,
-  typeKey,
   versionKey,
 } from './keys';
+import { countLabelRows, type LabelChange, labelKeys } from './label-rows';
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from './namespaces';
 import { Overlay } from './overlay';
 import type { StateReader } from './state-reader';
-import { STEP_BYTES, type Steps } from './steps';
+import { ROW_BYTES, STEP_BYTES, type Steps } from './steps';
 import { encodeVersionEntry } from './version-index';
 import type { Digest } from './object-row';
 
@@ -225,15 +224,32 @@ export class BatchState {
   /**
    * Updates the indexes for the objects that a command has stored and deleted. Must follow each command. This is most of
    * the work for objects with many tags or indexed bodies, and no command reads the index rows of its own changes.
+   *
+   * With `mayDefer`, it returns the changes of labels instead of writing their rows, if these take more than a step.
    */
-  *updateIndexes(): Steps<void> {
+  *updateIndexes(mayDefer: boolean): Steps<readonly LabelChange[] | undefined> {
     const changes = this.unindexed;
     this.unindexed = [];
+    const labels: LabelChange[] = [];
     for (const change of changes) {
       if (this.takePause()) yield;
-      this.updateLabelIndexes(change);
+      addLabelChanges(labels, change);
       if (change.indexes.length > 0) this.updateFieldIndexes(change);
     }
+    const workBytes = ROW_BYTES * labels.reduce((rows, change) => rows + countLabelRows(change), 0);
+    if (mayDefer && workBytes >= STEP_BYTES) {
+      this.workBytes += workBytes;
+      return labels;
+    }
+    for (const change of labels) {
+      if (this.takePause()) yield;
+      this.workBytes += change.labels.length;
+      for (const key of labelKeys(change)) {
+        if (change.isPut) this.rows.put(key, NO_VALUE);
+        else this.rows.delete(key);
+      }
+    }
+    return undefined;
   }
 
   /** Writes the rows of the namespaces that the batch has opened. */
@@ -257,14 +273,6 @@ export class BatchState {
     ns.endedBytes = (ns.endedBytes ?? 0) + previous.jsonBytes;
   }
 
-  private updateLabelIndexes({ ns, id, previous, version }: UnindexedChange): void {
-    const [before, after] = [previous?.labels, version?.labels];
-    if (before && after && equalBytes(before, after)) return;
-    this.workBytes += (before?.length ?? 0) + (after?.length ?? 0);
-    if (before) this.changeIndexRows(ns, id, before, 'delete');
-    if (after) this.changeIndexRows(ns, id, after, 'put');
-  }
-
   /** Reads the previous version, because its head doesn't contain the indexed values. */
   private updateFieldIndexes({ ns, id, indexes, previous, version }: UnindexedChange): void {
     const row = previous && this.rows.get(changeKey(ns, previous.commitSeq, previous.operation));
@@ -272,17 +280,13 @@ export class BatchState {
     this.workBytes += (previous?.jsonBytes ?? 0) + (version?.jsonBytes ?? 0);
     changeFieldRows({ rows: this.rows, ns, id }, indexes, row && new ChangeRow(row), version);
   }
+}
 
-  private changeIndexRows(ns: number, id: Uint8Array, labels: Uint8Array, change: 'put' | 'delete'): void {
-    const { type, tags } = readLabelBytes(labels);
-    this.changeIndexRow(typeKey(ns, type, id), change);
-    for (const [key, value] of tags) this.changeIndexRow(tagKey(ns, key, value, id), change);
-  }
-
-  private changeIndexRow(key: Uint8Array, change: 'put' | 'delete'): void {
-    if (change === 'put') this.rows.put(key, NO_VALUE);
-    else this.rows.delete(key);
-  }
+function addLabelChanges(changes: LabelChange[], { ns, id, previous, version }: UnindexedChange): void {
+  const [before, after] = [previous?.labels, version?.labels];
+  if (before && after && equalBytes(before, after)) return;
+  if (before) changes.push({ ns, id, labels: before, isPut: false });
+  if (after) changes.push({ ns, id, labels: after, isPut: true });
 }
 
 export function emptyNamespace(name: string, number: number): OpenNamespace {

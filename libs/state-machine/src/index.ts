@@ -51,6 +51,7 @@ export {
 } from './read-changes';
 export { digestOfPiece, rowsOfPiece, stateDigest, type StatePiece, StatePieces } from './state-digest';
 export { toMessages } from './streams/json-messages';
-export { feedPosition } from './streams/read-feed';
+export { feedPosition, readFeed } from './streams/read-feed';
+export { labelRows, withLabelRows } from './label-rows';
 export { JsonPaths } from './json-paths';
 export { findValue } from './json-spans';

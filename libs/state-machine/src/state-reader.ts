@@ -31,4 +31,9 @@ export interface PinnedRows {
 export interface WriteSet {
   readonly puts: readonly (readonly [key: Uint8Array, value: Uint8Array])[];
   readonly deletes: readonly Uint8Array[];
+  /**
+   * Many index rows of types and tags, in a short form that `labelRows` expands. They follow the other rows. Only set for a
+   * host that asks for it.
+   */
+  readonly labels?: Uint8Array | undefined;
 }

@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter } from '#codec';
 import type { RowPlace } from '#contracts';
 import { NAMESPACE_TABLES, NO_VALUE, Table } from './format';
+import { withLabelRows } from './label-rows';
 import { readNamespace } from './namespaces';
 import { keyString } from './overlay';
 import {
@@ -32,7 +33,8 @@ export class TouchedRows {
   }
 
   /** Must be called with everything that is written to the state, in order. */
-  wrote({ puts, deletes }: WriteSet): void {
+  wrote(writes: WriteSet): void {
+    const { puts, deletes } = withLabelRows(writes);
     for (const [key] of puts) this.touch(key);
     for (const key of deletes) this.touch(key);
   }

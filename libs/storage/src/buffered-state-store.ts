@@ -1,6 +1,13 @@
 import { compareBytes } from '#codec';
 import type { StateStore } from '#replication';
-import { type KeyRange, Overlay, type PendingWrite, type PinnedRows, type WriteSet } from '#state-machine';
+import {
+  type KeyRange,
+  Overlay,
+  type PendingWrite,
+  type PinnedRows,
+  withLabelRows,
+  type WriteSet,
+} from '#state-machine';
 import type { BackgroundWriter } from './write-thread';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
@@ -87,7 +94,7 @@ export class BufferedStateStore implements StateStore {
   *writeInSteps(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
     this.storeAll();
     if (this.store.writeInSteps) yield* this.store.writeInSteps(writes, wake);
-    else this.store.write(writes);
+    else this.store.write(withLabelRows(writes));
   }
 
   async flush(): Promise<void> {

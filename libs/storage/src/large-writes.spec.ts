@@ -2,8 +2,11 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { groupId } from '#contracts';
+import { encodeCommand } from '#codec';
+import { type Command, groupId, type LogIndex, type Term } from '#contracts';
 import type { StateStore } from '#replication';
+import { ApplyBatch, withLabelRows, type WriteSet } from '#state-machine';
+import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import { RocksStateStores } from './rocks-state-stores';
 
 const ROWS = 5_000;
@@ -29,10 +32,10 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-function begin() {
+function begin(writes: WriteSet = LARGE) {
   let wake = (): void => undefined;
   const woken = new Promise<void>((resolve) => (wake = resolve));
-  return { steps: store.writeInSteps!(LARGE, wake), woken };
+  return { steps: store.writeInSteps!(writes, wake), woken };
 }
 
 function visible(): unknown {
@@ -44,9 +47,7 @@ function visible(): unknown {
 
 it('shows no row before its last step, and all rows after it', async () => {
   const { steps, woken } = begin();
-  let working = 0;
-  for (; steps.next().value === 'working'; working++) expect(visible()).toEqual([1, 1, 2, 2]);
-  expect(working).toBeGreaterThan(2);
+  while (steps.next().value === 'working') expect(visible()).toEqual([1, 1, 2, 2]);
   await woken;
   // The other thread has committed the rows.
   expect(visible()).toEqual([1, 1, 2, 2]);
@@ -59,8 +60,8 @@ it('shows no row before its last step, and all rows after it', async () => {
 });
 
 it.each([
-  ['is filled', 2, [1, 1, 2, 2]],
-  ['is committed', 4, [2, 2, ROWS, ROWS]],
+  ['is prepared', 1, [1, 1, 2, 2]],
+  ['is committed', 2, [2, 2, ROWS, ROWS]],
 ])('stores all rows or none if the state is closed while the write %s', async (_, count, expected) => {
   const { steps } = begin();
   for (let step = 0; step < count; step++) steps.next();
@@ -68,4 +69,38 @@ it.each([
   expect(() => steps.next()).toThrow('is closed');
   store = await open();
   expect(visible()).toEqual(expected);
+});
+
+it('derives the same index rows from labels as the state machine writes', async () => {
+  const tagged = (count: number, value: string): Command => {
+    const tags = Object.fromEntries(
+      Array.from({ length: 64 }, (_, at) => [`${at}`, at < 8 ? 'same' : value]),
+    );
+    const fields = { op: 'put', type: 't', bodyJson: '1', tags, parents: [] } as const;
+    return {
+      kind: 'write',
+      ns: 'a',
+      operations: Array.from({ length: count }, (_, at) => ({ ...fields, id: `${at}` })),
+    };
+  };
+  // The first entry of the batch writes index rows that the second replaces.
+  const commands = [tagged(2, 'first'), tagged(100, 'second')];
+  const [expected, expanded] = [new MemoryStateStore(), new MemoryStateStore()];
+  const batch = new ApplyBatch(expanded, sha256, true);
+  for (const [at, command] of commands.entries()) {
+    applyNext(expected, command);
+    batch.apply((at + 1) as LogIndex, 1 as Term, encodeCommand(command, 1));
+  }
+  const writes = batch.finish();
+  expect(writes.puts.length + writes.deletes.length).toBeLessThan(400);
+  expanded.write(withLabelRows(writes));
+  const { steps, woken } = begin(writes);
+  while (steps.next().value === 'working');
+  await woken;
+  steps.next();
+  const rowsOf = (state: StateStore): string =>
+    Array.from(state.scan({ gte: ALL.lt, lt: Uint8Array.of(0xff) }), (row) =>
+      Buffer.concat(row).toString('hex'),
+    ).join();
+  expect([rowsOf(store), rowsOf(expanded)].map((rows) => rows === rowsOf(expected))).toEqual([true, true]);
 });

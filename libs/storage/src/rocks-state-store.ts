@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
+import { storeLargeWrite } from './large-write-thread';
 import { hasEndlessManifest } from './manifest-check';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
@@ -40,9 +41,6 @@ const MEMORY_TABLE_BYTES = 'rocksdb.cur-size-all-mem-tables';
 /** Upper estimate for one compaction: 25 table files of 6 MiB with the options of the stores. */
 const MOST_COMPACTED_BYTES = 150 * 1024 * 1024;
 
-/** Rows that one step adds to a large write. */
-const STEP_ROWS = 2_048;
-
 /** The binding would register an exit handler that writes all tables to disk. After a crash, the log replays them. */
 RocksDatabase.config({ shutdownOnExit: false });
 
@@ -54,6 +52,13 @@ const openFolders = new Set<string>();
  * path again until the process ends or they are destroyed.
  */
 const unclosed = new Map<string, RocksDatabase>();
+
+interface OpenOptions {
+  readonly memory: StateMemory;
+  readonly create: boolean;
+  readonly reportedLocation?: string;
+  readonly onCorruption?: ((error: StateCorruption) => void) | undefined;
+}
 
 /** Limits the cache that all states of this process share. */
 export function limitCache(bytes: number): void {
@@ -79,22 +84,14 @@ export class RocksStateStore implements StateStore {
     readonly location: string,
     private readonly folder: string,
     private readonly database: RocksDatabase,
-    private readonly onCorruption: ((error: StateCorruption) => void) | undefined,
+    private readonly options: OpenOptions,
   ) {}
 
   /**
    * Opens the database in the folder `location`, or creates a new one there with `create`. Errors name
    * `reportedLocation` if it is set. `onCorruption` receives corruption that is detected after opening.
    */
-  static async open(
-    location: string,
-    options: {
-      readonly memory: StateMemory;
-      readonly create: boolean;
-      readonly reportedLocation?: string;
-      readonly onCorruption?: ((error: StateCorruption) => void) | undefined;
-    },
-  ): Promise<RocksStateStore> {
+  static async open(location: string, options: OpenOptions): Promise<RocksStateStore> {
     const folder = resolve(location);
     const reported = options.reportedLocation ?? location;
     if (openFolders.has(folder)) throw new StateStoreFailure(reported, 'already open in this process');
@@ -114,7 +111,7 @@ export class RocksStateStore implements StateStore {
       }
       const database = RocksDatabase.open(folder, openOptions(options.memory));
       await lowerCompaction();
-      return new RocksStateStore(reported, folder, database, options.onCorruption);
+      return new RocksStateStore(reported, folder, database, options);
     } catch (error) {
       openFolders.delete(folder);
       throw toStateError(reported, error);
@@ -162,43 +159,24 @@ export class RocksStateStore implements StateStore {
     );
   }
 
-  /** Fills one transaction step by step, and lets another thread commit it. */
-  *writeInSteps({ puts, deletes }: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
+  /** Lets another thread store the rows. */
+  *writeInSteps(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
+    // Copying the rows for that thread is a step of its own.
+    yield 'working';
     if (this.syncFailure !== undefined) throw this.syncFailure;
-    const batch = this.guard(() => new Transaction(this.database.store, NO_SNAPSHOT));
-    try {
-      for (let at = 0; at < Math.max(puts.length, deletes.length); at += STEP_ROWS) {
-        yield 'working';
-        this.guard(() => {
-          for (const [key, value] of puts.slice(at, at + STEP_ROWS)) batch.putSync(key, outsideHeap(value));
-          for (const key of deletes.slice(at, at + STEP_ROWS)) batch.removeSync(key);
-        });
-      }
-      yield* this.commitInBackground(batch, wake);
-    } catch (error) {
-      abandon(batch);
-      throw error;
-    }
-  }
-
-  private *commitInBackground(batch: Transaction, wake: () => void): Generator<'waiting', void, void> {
     const before = this.snapshot();
-    let result: { readonly failure?: unknown } | undefined;
-    const end = (outcome: typeof result): void => {
-      result = outcome;
+    let result: { readonly failure: Error | undefined } | undefined;
+    const ended = storeLargeWrite(this.folder, this.options.memory, writes).then((failure) => {
+      result = { failure };
       wake();
-    };
-    const ended = batch.commit().then(
-      () => end({}),
-      (failure: unknown) => end({ failure }),
-    );
+    });
     this.commit = { before, ended };
     while (result === undefined) yield 'waiting';
     this.commit = undefined;
     const { failure } = result;
     this.guard(() => {
       before.release();
-      if (failure !== undefined) throw failure as Error;
+      if (failure) throw failure;
     });
   }
 
@@ -284,18 +262,9 @@ export class RocksStateStore implements StateStore {
       return call();
     } catch (cause) {
       const error = toStateError(this.location, cause);
-      if (error instanceof StateCorruption) this.onCorruption?.(error);
+      if (error instanceof StateCorruption) this.options.onCorruption?.(error);
       throw error;
     }
-  }
-}
-
-/** Releases the locks of a transaction that has failed. */
-function abandon(batch: Transaction): void {
-  try {
-    batch.abort();
-  } catch {
-    // Its failure, or the closing of the database, has already ended it.
   }
 }
 

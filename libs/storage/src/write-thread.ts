@@ -27,6 +27,17 @@ export interface Job {
   readonly status: Int32Array;
 }
 
+/** A write for which the thread opens the database and closes it again. It responds with a {@link LargeResult}. */
+export interface LargeJob extends Pick<Job, 'folder' | 'memory'> {
+  readonly rows: Uint8Array;
+  readonly labels: Uint8Array;
+}
+
+export interface LargeResult {
+  /** The message of RocksDB. */
+  readonly failure?: string;
+}
+
 /** All states of a process share one thread. It starts with the first batch, so a quiet node has none. */
 let thread: Worker | undefined;
 let isReady = false;
@@ -51,7 +62,7 @@ export function backgroundWriter(folder: string, memory: StateMemory): Backgroun
     start: (writes) => {
       thread ??= startThread();
       tables.step();
-      if (isReady) post(encode(writes));
+      if (isReady) post(encodeRows(writes));
       return isReady;
     },
     finish,
@@ -64,15 +75,19 @@ export function backgroundWriter(folder: string, memory: StateMemory): Backgroun
 }
 
 function startThread(): Worker {
-  // V8 reads this flag once for each thread. The value of the main thread would cost 96 MiB.
-  setFlagsFromString('--max-semi-space-size=1');
-  const worker = new Worker(createRequire(__filename).resolve('#write-worker'));
+  const worker = startWorker();
   worker.once('message', () => (isReady = true));
   worker.unref();
   return worker;
 }
 
-function encode({ puts, deletes }: WriteSet): Uint8Array<ArrayBuffer> {
+export function startWorker(): Worker {
+  // V8 reads this flag once for each thread. The value of the main thread would cost 96 MiB.
+  setFlagsFromString('--max-semi-space-size=1');
+  return new Worker(createRequire(__filename).resolve('#write-worker'));
+}
+
+export function encodeRows({ puts, deletes }: WriteSet): Uint8Array<ArrayBuffer> {
   encoded.reset();
   encoded.varint(puts.length);
   for (const [key, value] of puts) {

@@ -1,9 +1,10 @@
-// The program of the thread that write-thread.ts starts. All threads that open a folder share its database.
+// The program of the threads that write-thread.ts and large-write-thread.ts start. All threads that open a folder share its database.
 import { parentPort } from 'node:worker_threads';
 import { RocksDatabase } from '@harperfast/rocksdb-js';
 import { ByteReader } from '#codec';
+import { labelRows } from '#state-machine';
 import { NO_SNAPSHOT, openOptions } from './rocks-options';
-import { type Job, JobStatus } from './write-thread';
+import { type Job, JobStatus, type LargeJob, type LargeResult } from './write-thread';
 
 RocksDatabase.config({ shutdownOnExit: false });
 
@@ -18,14 +19,36 @@ function run({ folder, memory, rows }: Job): void {
   }
   const database = opened ?? RocksDatabase.open(folder, openOptions(memory));
   databases.set(folder, database);
+  write(database, rows);
+}
+
+function runLarge({ folder, memory, rows, labels }: LargeJob): LargeResult {
+  let database: RocksDatabase | undefined;
+  try {
+    database = RocksDatabase.open(folder, openOptions(memory));
+    write(database, rows, labels);
+    return {};
+  } catch (error) {
+    return { failure: (error as Error).message };
+  } finally {
+    database?.close();
+  }
+}
+
+function write(database: RocksDatabase, rows: Uint8Array, labels?: Uint8Array): void {
   database.transactionSync((batch) => {
     const reader = new ByteReader(rows);
     for (let puts = reader.varint(); puts > 0; puts--) batch.putSync(reader.sized(), reader.sized());
     while (reader.remaining > 0) batch.removeSync(reader.sized());
+    for (const [key, value] of labels ? labelRows(labels) : []) {
+      if (value) batch.putSync(key, value);
+      else batch.removeSync(key);
+    }
   }, NO_SNAPSHOT);
 }
 
-parentPort?.on('message', (job: Job) => {
+parentPort?.on('message', (job: Job | LargeJob) => {
+  if ('labels' in job) return parentPort?.postMessage(runLarge(job));
   try {
     run(job);
     Atomics.store(job.status, 0, JobStatus.done);

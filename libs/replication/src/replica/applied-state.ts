@@ -20,6 +20,7 @@ import {
   type Digest,
   type StateReader,
   type Ownership,
+  withLabelRows,
   type WriteSet,
 } from '#state-machine';
 import { entryName } from './entry-name';
@@ -68,7 +69,7 @@ interface Position {
   readonly conf: ConfState;
 }
 
-/** A write with more rows is made in steps. */
+/** A write with more rows is left to another thread. */
 const STEP_ROWS = 4_096;
 
 /** Why a run pauses: to let others have a turn, while another thread stores its rows, or until the disk has room. */
@@ -225,7 +226,7 @@ export class AppliedState {
   }
 
   private newBatch(): ApplyBatch {
-    return new ApplyBatch(this.cache, this.options.digest);
+    return new ApplyBatch(this.cache, this.options.digest, this.current.writeInSteps !== undefined);
   }
 
   /** Replaces the state by a newer, installed snapshot. Returns the previous store for the caller to close. */
@@ -283,9 +284,9 @@ export class AppliedState {
   private *tryToStore(writes: WriteSet): Generator<Pause, boolean, void> {
     const store = this.current;
     try {
-      const isLarge = writes.puts.length + writes.deletes.length > STEP_ROWS;
+      const isLarge = writes.labels !== undefined || writes.puts.length + writes.deletes.length > STEP_ROWS;
       if (isLarge && store.writeInSteps) yield* store.writeInSteps(writes, this.options.onWake);
-      else store.write(writes);
+      else store.write(withLabelRows(writes));
     } catch (error) {
       // A replaced store may be closed.
       if (store !== this.current) return false;
