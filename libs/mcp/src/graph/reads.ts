@@ -151,8 +151,8 @@ class GraphPage {
   async *remaining(section: number, filter: Filter): AsyncGenerator<GraphObject> {
     const { start } = this;
     if (this.isFull || section < start.section) return;
-    const id = section === start.section && start.id !== '' ? { gte: start.id } : undefined;
-    for await (const object of scan(this.call, { id, ...filter })) {
+    const range = section === start.section && start.id !== '' ? { id: { gte: start.id } } : {};
+    for await (const object of scan(this.call, { ...range, ...filter })) {
       yield object;
       if (this.isFull) return;
     }
