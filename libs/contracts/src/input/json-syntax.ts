@@ -14,6 +14,7 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^[+-]?Inf(?:inity)?\b/i, 'Infinity is not a JSON number. Use null or a string.'],
   [/^(?:True|False|None|undefined)\b/, 'JSON has only the words true, false and null.'],
   [/^(?:\/[/*]|#)/, 'JSON has no comments. Remove this one.'],
+  [/^```/, 'this is the code fence of Markdown. Remove it.'],
   [/^['‘’“”„«»]/, 'JSON strings need straight double quotes (").'],
   [/^[\s\u200b]/, 'this is an invisible character, such as a no-break space. Remove it.'],
 ];

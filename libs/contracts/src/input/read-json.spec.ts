@@ -35,6 +35,7 @@ describe('readJson', () => {
     ['{\r\n  "a": 1,\r\n}', /^line 2, column 9: JSON allows no comma after the last item/],
     ['{"a":1 "b":2}', /column 8: expected a comma or }/],
     ['{"a" 1}', /column 6: expected a colon/],
+    ['```json\n{}\n```', /column 1: .*Markdown/],
     ['{a:1}', /column 2: expected a name in double quotes/],
     ['{“a”:1}', /column 2: .*straight double quotes/],
     ['[1, // one\n2]', /column 5: JSON has no comments/],

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { readJson } from '#contracts';
+import { InputError, readJson } from '#contracts';
 import { Call, type Target } from '../call';
 import { ENTITY, RELATION } from './layout';
 import { addObservations, createEntities, createRelations } from './writes';
@@ -14,12 +14,9 @@ export async function importMemoryFile(
   target: Target,
   content: string,
 ): Promise<{ readonly entities: number; readonly relations: number }> {
-  const items = content.split(/\r\n?|\n/).flatMap((line, index) => {
-    if (line.trim() === '') return [];
-    const { data: item } = LINE.safeParse(readJson(line, { firstLine: index + 1 }));
-    if (item) return [item];
-    throw new Error(`line ${index + 1} is neither an entity nor a relation. Correct or remove it.`);
-  });
+  const items = content
+    .split(/\r\n?|\n/)
+    .flatMap((line, index) => (line.trim() === '' ? [] : [readItem(line, index + 1)]));
   const entities = items.filter((item) => 'name' in item);
   const relations = items.filter((item) => 'from' in item);
   const call = new Call(target, new AbortController().signal);
@@ -29,4 +26,19 @@ export async function importMemoryFile(
     .map(({ name, observations }) => ({ entityName: name, contents: observations }));
   await addObservations(call, additions);
   return { entities: created.size, relations: (await createRelations(call, relations)).length };
+}
+
+function readItem(line: string, number: number): z.infer<typeof LINE> {
+  let value: unknown;
+  try {
+    value = readJson(line, { firstLine: number });
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error;
+    throw new Error(`${error.message} Each line of the file must be one JSON object.`);
+  }
+  const { data: item } = LINE.safeParse(value);
+  if (item) return item;
+  throw new Error(
+    `line ${number} is neither an entity (name, entityType, observations) nor a relation (from, to, relationType). Correct or remove it.`,
+  );
 }
