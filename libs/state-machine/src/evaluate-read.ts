@@ -1,4 +1,4 @@
-import { encodeUtf8, ByteWriter, decodeUtf8 } from '#codec';
+import { encodeUtf8, decodeUtf8 } from '#codec';
 import {
   LIMITS,
   type ObjectVersion,
@@ -7,7 +7,6 @@ import {
   type ReadOutcome,
   type ReadRequest,
 } from '#contracts';
-import type { ChangeRow } from './change-row';
 import { readApplied } from './counters';
 import { buildingPaths } from './fields/field-conditions';
 import { readFieldIndexes } from './fields/field-indexes';
@@ -15,7 +14,6 @@ import { readCopy } from './forks/copy';
 import { readLinks } from './forks/fork-rows';
 import { HeadRow, readLabelBytes } from './head-row';
 import { ExpiryKind } from './format';
-import { isObjectAt, members } from './json-spans';
 import { expiryRange, headKey, readExpiryKey } from './keys';
 import { readLease } from './lease-row';
 import { readNamedRows } from './listings/named-rows';
@@ -23,6 +21,7 @@ import { readCommits } from './listings/commits';
 import { readNamespace } from './namespaces';
 import { readTimeline } from './past/moments';
 import { readDifferences } from './past/read-differences';
+import { bodyProjection } from './project-body';
 import {
   mayScan,
   PAGE_SCAN_ROWS,
@@ -37,11 +36,10 @@ import { readNamespaces } from './read-namespaces';
 import { readSegments } from './read-segments';
 import { lastRestore, readSinceRestore } from './restores';
 import type { StateReader } from './state-reader';
+import { withoutPauses } from './steps';
 import { readFeed } from './streams/read-feed';
 import { listStreams, readStream } from './streams/read-stream';
 import { readErasure } from './erasure/erasure-rows';
-
-const COMMA = 0x2c;
 
 /**
  * Evaluates a read on a replica's state. Expiry is evaluated at the time of the last command, as for writes, so a
@@ -69,7 +67,7 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'stream':
       return readStream(reader, request);
     case 'feed':
-      return readFeed(reader, request);
+      return withoutPauses(readFeed(reader, request));
     case 'streams':
       return listStreams(reader, request);
     case 'erasure':
@@ -144,7 +142,7 @@ function readIndexes(reader: StateReader, ns: string): ReadOutcome {
 
 /** Returns a page of objects, and the number of rows read for it. */
 function readPage(reader: StateReader, request: SearchRequest): { outcome: ReadOutcome; rows: number } {
-  const fields = request.kind === 'query' && request.fields ? new Set(request.fields) : undefined;
+  const project = request.kind === 'query' && request.fields ? bodyProjection(request.fields) : undefined;
   const objects: Uint8Array[] = [];
   let bytes = 0;
   const visited = visitMatches(reader, request, {
@@ -152,7 +150,7 @@ function readPage(reader: StateReader, request: SearchRequest): { outcome: ReadO
     isFull: () => objects.length >= request.limit || bytes >= LIMITS.pageBytes,
     take: (_id, _head, version) => {
       if (!version) throw new Error('a page needs the versions of its objects');
-      const json = fields ? projectBody(version, fields) : version.json;
+      const json = project ? project(version) : version.json;
       objects.push(json);
       bytes += json.length;
     },
@@ -255,24 +253,4 @@ function explainQuery(reader: StateReader, query: QueryRequest): ReadOutcome {
     rowsReturned: outcome.objects.length,
   };
   return { kind: 'plan', plan };
-}
-
-/**
- * Reduces the body in an object's JSON to these top-level keys. The text of their values is unchanged. A body that is
- * not an object stays as it is.
- */
-function projectBody(version: ChangeRow, fields: ReadonlySet<string>): Uint8Array {
-  const { json, body } = version;
-  if (!isObjectAt(json, body.start)) return json;
-  const writer = new ByteWriter(json.length);
-  writer.copy(json, 0, body.start + 1);
-  let first = true;
-  for (const { key, value } of members(json, body.start)) {
-    if (!fields.has(JSON.parse(decodeUtf8(json, key.start, key.end)) as string)) continue;
-    if (!first) writer.u8(COMMA);
-    first = false;
-    writer.copy(json, key.start, value.end);
-  }
-  writer.copy(json, body.end - 1, json.length);
-  return writer.finish();
 }

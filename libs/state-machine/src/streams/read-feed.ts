@@ -18,8 +18,9 @@ import { readNamespace } from '../namespaces';
 import { formatTime } from '../object-row';
 import { PAGE_SCAN_ROWS } from '../query/matches';
 import { invalidField } from '../rejection';
-import { firstAvailable, newestChange, readChanges } from '../read-changes';
+import { firstAvailable, newestChange, readChangesInSteps } from '../read-changes';
 import type { StateReader } from '../state-reader';
+import type { Steps } from '../steps';
 
 type FeedRequest = Extract<ReadRequest, { kind: 'feed' }>;
 
@@ -34,13 +35,15 @@ interface Place {
 }
 
 const NO_ID = new Uint8Array(0);
+/** Changes of a large commit that become messages between two pauses. */
+const STEP_CHANGES = 2_000;
 
 /**
  * Reads a page of a namespace's feed: its objects and their changes as messages of the Durable State format. If the
  * history no longer has all changes after `from`, or was restored since, the feed sends a reset, and begins again.
  */
-export function readFeed(reader: StateReader, { ns, from, maxBytes }: FeedRequest): ReadOutcome {
-  const newest = feedEnd(reader, ns);
+export function* readFeed(reader: StateReader, { ns, from, maxBytes }: FeedRequest): Steps<ReadOutcome> {
+  let newest = feedEnd(reader, ns);
   const place = placeOf(from, newest);
   if (place === undefined)
     return invalidField('offset', 'must be -1, now or a Stream-Next-Offset of this feed');
@@ -51,7 +54,9 @@ export function readFeed(reader: StateReader, { ns, from, maxBytes }: FeedReques
   if (seq === 0 || (seq <= newest && seq >= firstAvailable(reader, ns) - 1)) {
     next = after
       ? addObjects(messages, reader, ns, { seq, after }, maxBytes)
-      : addChanges(messages, reader, ns, seq, maxBytes);
+      : yield* addChanges(messages, reader, ns, seq, maxBytes);
+    // The namespace may have changed during a pause.
+    newest = feedEnd(reader, ns);
   }
   next ??= addObjects(messages.control('reset'), reader, ns, { seq: newest, after: NO_ID }, maxBytes);
   const page: StreamPage = {
@@ -84,19 +89,25 @@ function placeOf(offset: string, newest: CommitSeq): Place | undefined {
 }
 
 /** Adds the changes after a commit position. Returns `undefined` if the history does not have all of them. */
-function addChanges(
+function* addChanges(
   messages: Messages,
   reader: StateReader,
   ns: string,
   seq: number,
   maxBytes: number,
-): Place | undefined {
+): Steps<Place | undefined> {
   if (seq === feedEnd(reader, ns)) return { seq };
   if (seq < (readNamespace(reader, ns)?.erasedThrough ?? 0)) return undefined;
-  const { batches } = readChanges(reader, ns, (seq + 1) as CommitSeq, maxBytes, ReplacedDetail.labels);
+  const request = { ns, from: (seq + 1) as CommitSeq, maxBytes, detail: ReplacedDetail.labels };
+  const batches = (yield* readChangesInSteps(reader, request))?.batches ?? [];
   const [first] = batches;
   if (first === undefined || first.prevCommitSeq > seq) return undefined;
-  for (const batch of batches) messages.batch(batch);
+  for (const batch of batches) {
+    for (let at = 0; at < batch.events.length; at += STEP_CHANGES) {
+      if (at > 0) yield;
+      messages.batch({ ...batch, events: batch.events.slice(at, at + STEP_CHANGES) });
+    }
+  }
   return { seq: batches.at(-1)?.commitSeq ?? seq };
 }
 
