@@ -57,6 +57,53 @@ describe('a search', () => {
     expect((await search({ vector: [1] }, 'plain')).text).toContain('PUT /admin/namespaces/{ns}/search');
   });
 
+  it('returns and compares numbers as they were written', async () => {
+    const bodyJson = '{"text":"id","v":[1.0,1e-05],"id":1187340923451236419,"share":1.0}';
+    const put = { op: 'put', id: 'a', type: 'note', bodyJson, tags: {}, parents: [] } as const;
+    test.engine.run({ kind: 'write', ns: 'numbers', operations: [put] });
+    const reader = mint(claims({ ns: 'numbers', ops: ['GET'] }));
+    const found = async (json: object) => (await search(json, 'numbers', reader)).text;
+    const byVector = { vector: [1, 0], vector_field: { path: '$.v' } };
+    for (const query of [{ text: 'id' }, byVector, { fields: ['id', 'share'], ...byVector }])
+      expect(await found(query)).toContain('"id":1187340923451236419,"share":1.0}');
+    expect(await found({ text: 'id', filter: { where: { '$.id': 1187340923451236400 } } })).toBe('[]');
+  });
+
+  it('can name a vector field, which changes neither the settings nor other searches', async () => {
+    const tenant = mint(claims({ ns: 'own', ops: ['GET'] }));
+    const bodies = async (json: object) =>
+      (await search(json, 'own', tenant))
+        .json<{ object: { body: unknown } }[]>()
+        .map(({ object }) => object.body);
+    store(test.engine, 'own', 'a', { text: 'fig', v: [1, 0], w: [0] });
+    store(test.engine, 'own', 'b', { text: 'date', v: [0, 1], w: [5] });
+    expect(await bodies({ vector: [0, 1], vector_field: { path: '$.v' }, limit: 1 })).toEqual([
+      { text: 'date', w: [5] },
+    ]);
+    expect(
+      await bodies({ vector: [1], vector_field: { path: '$.w', metric: 'euclidean' }, limit: 1 }),
+    ).toEqual([{ text: 'fig', v: [1, 0] }]);
+    expect(await bodies({ text: 'fig' })).toEqual([{ text: 'fig', v: [1, 0], w: [0] }]);
+    expect(test.engine.namespaces.settings('own')).toBeUndefined();
+    expect((await search({ vector: [], vector_field: { path: '$.v' } }, 'own', tenant)).text).toContain(
+      '1 to 4096',
+    );
+    expect((await search({ vector: [1], vector_field: { path: 'v[' } }, 'own', tenant)).text).toContain(
+      'JSONPath',
+    );
+    await test.engine.namespaces.setSearch('own', { text: [] });
+    expect((await search({ vector: [0, 1], vector_field: { path: '$.v' } }, 'own', tenant)).status).toBe(400);
+  });
+
+  it('can name only the vector field of the settings, if they have one', async () => {
+    expect(await objects({ vector: [1, 0], vector_field: { path: '$.v' }, limit: 1 })).toMatchObject([
+      { id: 'n-0' },
+    ]);
+    expect((await search({ vector: [1, 0], vector_field: { path: '$.w' } })).text).toContain(
+      'have the path $.v',
+    );
+  });
+
   it('needs GET in the namespace', async () => {
     expect((await search({ text: 'a' }, 'other')).json()).toMatchObject({ code: 'namespace_denied' });
     const writer = mint(claims({ ns: 'notes', ops: ['PUT', 'WATCH'] }));
@@ -66,6 +113,7 @@ describe('a search', () => {
   it('limits the size of results, and the work of a filter', async () => {
     for (let n = 0; n < 10; n++) store(test.engine, 'plain', `${n}`, { text: 'large'.padEnd(1_000_000) });
     expect((await search({ text: 'large' }, 'plain')).status).toBe(413);
+    expect(await objects({ text: 'large', fields: [] }, 'plain')).toHaveLength(10);
     const filter = { where: { '$.text': { ne: [], eq: [] } } };
     expect((await search({ text: 'large', filter }, 'plain')).text).toContain('compares too much');
   });

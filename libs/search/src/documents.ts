@@ -1,5 +1,5 @@
 import { decodeUtf8 } from '#codec';
-import type { QueryRequest, Tags } from '#contracts';
+import { type QueryRequest, stringifyExactJson, type Tags } from '#contracts';
 import { costOf, findValue, meets } from '#state-machine';
 import { invalid } from './errors';
 import type { Candidates } from './ranking';
@@ -40,7 +40,7 @@ const ENCODER = new TextEncoder();
 
 export function documentOf(object: StoredObject): Document {
   const { id, type, tags, expires_at: expiresAt } = object;
-  const json = ENCODER.encode(JSON.stringify(object));
+  const json = ENCODER.encode(stringifyExactJson(object));
   let bytes = DOCUMENT_BYTES + json.length + id.length + type.length;
   for (const [key, value] of Object.entries(tags)) bytes += TAG_BYTES + key.length + value.length;
   const expiresAtMs = expiresAt ? Date.parse(expiresAt) : undefined;

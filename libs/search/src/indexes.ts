@@ -1,4 +1,4 @@
-import type { SearchSettings } from '#contracts';
+import { parseExactJson, type SearchSettings } from '#contracts';
 import { type FeedMessage, type Hit, SearchIndex, type SearchQuery } from './search-index';
 
 /** Messages of a namespace's feed, each followed by a comma. */
@@ -24,7 +24,7 @@ export class Indexes {
   /** Applies the next page of the feed. The first page creates the index; one that exceeds the memory drops it. */
   apply(number: number, settings: SearchSettings, { data, isAtEnd }: FeedPage): IndexStatus {
     let index = this.indexes.get(number) ?? new SearchIndex(settings);
-    const messages = JSON.parse(`[${new TextDecoder().decode(data).slice(0, -1)}]`) as FeedMessage[];
+    const messages = parseExactJson(`[${new TextDecoder().decode(data).slice(0, -1)}]`) as FeedMessage[];
     for (const message of messages) {
       if (message.headers.control === 'reset') index = new SearchIndex(settings);
       else index.apply(message);

@@ -59,6 +59,76 @@ describe('text', () => {
     expect(ids(index, { text })).toEqual(expected);
   });
 
+  const languages = indexOf({
+    tea: '用户喜欢喝乌龙茶',
+    university: '他在清华大学读书',
+    student: '大家都是学生',
+    city: '客户住在北京',
+    coffee: 'iPhoneでアイスコーヒーを注文した',
+    code: 'コードのレビュー',
+    rice: 'ฉันชอบข้าวผัดกุ้ง',
+    news: 'อ่านข่าวทุกวัน',
+    school: '서울대학교에서 API를 배웠다',
+    home: '집은 멀다',
+    company: '회사 사람',
+    book: 'قرأتُ وبالكِتَابِ',
+    arabicSchool: 'مدرسة أحمد',
+    house: 'וּבַבַּיִת שָׁלוֹם',
+    camel: 'call fetchInvoiceTotal on the HTTPServer for URLs',
+    snake: 'parse_user_name',
+    german: 'größeÄndern',
+    strokes: 'Łódź Tromsø đường sœur Þór',
+  });
+
+  it.each([
+    ['茶', ['tea']],
+    ['大学', ['university']],
+    ['北京市 天气', ['city']],
+    ['コーヒー', ['coffee']],
+    ['ｺｰﾄﾞ', ['code']],
+    ['注文の', ['coffee']],
+    ['iphone', ['coffee']],
+    ['ข้าว', ['rice']],
+    ['학교 ', ['school']],
+    ['서울은', ['school']],
+    ['학교를'.normalize('NFD'), ['school']],
+    ['api ', ['school']],
+    ['집에서', ['home']],
+    ['사과', []],
+    ['كتاب ', ['book']],
+    ['الكتاب', ['book']],
+    ['المدرسه', ['arabicSchool']],
+    ['احمد', ['arabicSchool']],
+    ['בית ', ['house']],
+    ['הבית', ['house']],
+    ['שלום', ['house']],
+    ['invoices ', ['camel']],
+    ['fetch_invoice_total', ['camel']],
+    ['fetchinvoicetotal', ['camel']],
+    ['fetchInv', ['camel']],
+    ['server ', ['camel']],
+    ['ls ', []],
+    ['userName', ['snake']],
+    ['andern ', ['german']],
+    ...['lodz', 'tromso', 'duong', 'soeur', 'thor'].map((text): [string, string[]] => [text, ['strokes']]),
+  ])('%j finds %j inside words, or without marks', (text, expected) => {
+    expect(ids(languages, { text })).toEqual(expected);
+  });
+
+  it('ranks a whole name or word above its parts', () => {
+    const ranked = indexOf({ a: 'getUser', b: 'userGet', c: '北京的大学', d: '北京大学的' });
+    expect(ids(ranked, { text: 'userGet ' })).toEqual(['b', 'a']);
+    expect(ids(ranked, { text: '北京大学' })).toEqual(['d', 'c']);
+  });
+
+  it.each([
+    ['大学', '他在清华<mark>大学</mark>读书'],
+    ['コーヒー', 'iPhoneでアイス<mark>コーヒー</mark>を注文した'],
+    ['invoice total', 'call <mark>fetchInvoiceTotal</mark> on the HTTPServer for URLs'],
+  ])('marks %j once', (text, expected) => {
+    expect(find(languages, { text, highlight: true })[0]!.highlights).toEqual([expected]);
+  });
+
   it('prefers rare words and short texts', () => {
     const ranked = indexOf({ a: 'red car on a long road', b: 'red car', c: 'blue car', d: 'red bus' });
     expect(ids(ranked, { text: 'red blue' })).toEqual(['c', 'b', 'd', 'a']);
@@ -76,7 +146,7 @@ describe('text', () => {
   const folder = sharedFolder('search', __dirname);
   if (folder === undefined) it.skip('left out: the Cranfield collection is not available', () => undefined);
   else
-    it('reaches an nDCG@10 of 0.36 on the Cranfield collection', () => {
+    it('reaches an nDCG@10 of 0.377 on the Cranfield collection', () => {
       type Line = { id: string; text: string; relevant: Record<string, number> };
       const read = (name: string) =>
         JSON.parse(
@@ -90,7 +160,7 @@ describe('text', () => {
         const found = ids(cranfield, { text }).map((id) => relevant[id] ?? 0);
         return gain(found) / gain(Object.values(relevant).sort().reverse());
       });
-      expect(scores.reduce((sum, score) => sum + score) / scores.length).toBeGreaterThan(0.36);
+      expect(scores.reduce((sum, score) => sum + score) / scores.length).toBeGreaterThan(0.377);
     });
 });
 

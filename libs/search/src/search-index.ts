@@ -1,17 +1,29 @@
-import { isVector, LIMITS, type SearchSettings } from '#contracts';
+import {
+  isVector,
+  JsonNumber,
+  LIMITS,
+  parseExactJson,
+  type SearchSettings,
+  stringifyExactJson,
+  type VectorSettings,
+  withDoubles,
+} from '#contracts';
 import { parseSingularPath, type SingularPath } from '#state-machine';
 import { type Document, documentOf, Filters, type SearchFilter, type StoredObject } from './documents';
 import { resultsTooLarge } from './errors';
 import { type Explained, fuse, FUSION_DEPTH } from './fusion';
+import { highlight } from './highlight';
 import { type Candidates, type Ranked, Ranking } from './ranking';
 import { TextIndex } from './text-index';
+import { parseQuery } from './text-query';
 import { VectorIndex } from './vector-index';
-import { highlight, parseQuery } from './words';
 
 export interface SearchQuery {
   readonly text?: string | undefined;
   /** Must fit the vector settings of the namespace. */
   readonly vector?: readonly number[] | undefined;
+  /** The vector field, for a namespace whose settings have none. */
+  readonly vectorField?: VectorSettings | undefined;
   readonly filter?: SearchFilter;
   readonly limit: number;
   /** Top-level keys of the body to return. */
@@ -82,7 +94,7 @@ export class SearchIndex {
 
   private add(object: StoredObject): void {
     const slot = this.freeSlots.pop() ?? this.documents.length;
-    const vector = takeValue(object.body, this.vectorPath);
+    const vector = withDoubles(takeValue(object.body, this.vectorPath));
     if (isVector(vector) && vector.length === this.settings.vector?.dimensions)
       this.vectors?.add(slot, vector);
     for (const { path, index } of this.texts) index.add(slot, stringsOf(valueAt(object.body, path)));
@@ -125,11 +137,12 @@ export class SearchIndex {
     return this.rank(query, this.filters.candidates(filter, nowMs)).map(({ slot, score, explanation }) => {
       const { id, json } = this.documents[slot]!;
       if (bytes > LIMITS.searchResultBytes) throw resultsTooLarge();
-      bytes += json.length;
+      const returned = fields && !needsVector ? project(json, fields) : json;
+      bytes += returned.length;
       return {
         id,
         score,
-        json: needsVector ? undefined : fields ? project(json, fields) : json,
+        json: needsVector ? undefined : returned,
         highlights: words && highlight(this.textsOf(json), words),
         explanation: query.explain === true ? explanation : undefined,
       };
@@ -172,10 +185,10 @@ function explained(ranked: readonly Ranked[], kind: 'text' | 'vector'): readonly
 }
 
 function project(json: Uint8Array, fields: readonly string[]): Uint8Array {
-  const object = JSON.parse(DECODER.decode(json)) as StoredObject;
+  const object = parseExactJson(DECODER.decode(json)) as StoredObject;
   if (!isRecord(object.body)) return json;
   object.body = Object.fromEntries(Object.entries(object.body).filter(([key]) => fields.includes(key)));
-  return ENCODER.encode(JSON.stringify(object));
+  return ENCODER.encode(stringifyExactJson(object));
 }
 
 function stepsOf(text: string): SingularPath {
@@ -185,7 +198,9 @@ function stepsOf(text: string): SingularPath {
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return (
+    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof JsonNumber)
+  );
 }
 
 function valueAt(body: unknown, path: SingularPath): unknown {

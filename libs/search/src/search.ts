@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import {
   type CommitSeq,
   type SearchSettings,
@@ -6,11 +7,13 @@ import {
   STREAM_END,
   STREAM_START,
   type StreamPage,
+  type VectorSettings,
 } from '#contracts';
 import type { Engine, NamespaceOperations } from '#replication';
 import { feedPosition } from '#state-machine';
-import { building, invalid, outOfMemory, overloaded } from './errors';
+import { building, outOfMemory, overloaded } from './errors';
 import type { IndexStatus } from './indexes';
+import { checkQuery, ownVectorField } from './query-settings';
 import type { Hit, SearchQuery } from './search-index';
 import { SearchThread } from './search-thread';
 
@@ -45,8 +48,13 @@ const REFUSAL_MS = 30_000;
 /** The main thread's record of an index in the search thread. */
 interface Index {
   readonly ns: string;
+  /** The key in the map of indexes. */
+  readonly key: string;
   readonly number: number;
+  /** The settings of the namespace. */
   readonly settings: SearchSettings | undefined;
+  /** A vector field that searches name instead of the settings. */
+  readonly vectorField: VectorSettings | undefined;
   /** The offset of the next page in the namespace's feed. */
   offset: string;
   status: IndexStatus;
@@ -65,7 +73,7 @@ interface Index {
 /** The search indexes of one node. Each follows the feed of its namespace, like a client. */
 export class Search {
   private readonly indexes = new Map<string, Index>();
-  /** Namespaces that lost their index for lack of memory, and the time until which searches are refused. */
+  /** The keys of indexes that were dropped for lack of memory, and the time until which searches are refused. */
   private readonly evicted = new Map<string, number>();
   private readonly lanes = Array.from({ length: PAGES_IN_FLIGHT }, () => Promise.resolve());
   private readonly thread: SearchThread;
@@ -96,9 +104,10 @@ export class Search {
     const target = feedPosition(page.next);
     const deadlineMs = performance.now() + this.options.patienceMs;
     for (;;) {
-      checkQuery(query, this.settingsOf(ns));
+      const settings = this.settingsOf(ns);
+      checkQuery(query, settings);
       if (target === 0) return { hits: [], commitSeq };
-      const index = this.open(ns);
+      const index = this.open(ns, ownVectorField(query, settings));
       index.searchedMs = performance.now();
       if (target > index.target) index.target = target;
       if (!hasReached(index, target)) await this.advance(index);
@@ -119,9 +128,9 @@ export class Search {
     const due = [...this.indexes.values()].slice(0, MAINTAINED_INDEXES);
     for (const index of due) {
       // Moves it to the end of the map, so that all indexes get their turn.
-      this.indexes.delete(index.ns);
-      this.indexes.set(index.ns, index);
-      if (this.isOutdated(index) || (isIdle(index) && !searchable.has(index.ns))) this.drop(index);
+      this.indexes.delete(index.key);
+      this.indexes.set(index.key, index);
+      if (this.isOutdated(index) || (isIdle(index) && !searchable.has(index.key))) this.drop(index);
     }
     await Promise.all(due.map((index) => this.follow(index)));
   }
@@ -137,17 +146,25 @@ export class Search {
     return this.thread.stop();
   }
 
-  private open(ns: string): Index {
-    const known = this.indexes.get(ns);
-    if (known !== undefined && !this.isOutdated(known)) return known;
+  /**
+   * An index hides its vector field from results, so a field that a search names gets a second index. There is no third,
+   * or one namespace could displace the others with many small indexes.
+   */
+  private open(ns: string, vectorField?: VectorSettings): Index {
+    const key = vectorField === undefined ? ns : `${ns} vector_field`;
+    const known = this.indexes.get(key);
+    const hasField = isDeepStrictEqual(known?.vectorField, vectorField);
+    if (known !== undefined && hasField && !this.isOutdated(known)) return known;
     if (known !== undefined) this.drop(known);
     if (this.isStopped) throw new StateError('draining', 'This node is shutting down; use another one.');
-    if (performance.now() < (this.evicted.get(ns) ?? 0)) throw outOfMemory(this.options.memoryBytes);
-    this.evicted.delete(ns);
+    if (performance.now() < (this.evicted.get(key) ?? 0)) throw outOfMemory(this.options.memoryBytes);
+    this.evicted.delete(key);
     const index: Index = {
       ns,
+      key,
       number: ++this.lastNumber,
       settings: this.settingsOf(ns),
+      vectorField,
       offset: STREAM_START,
       status: { isComplete: false, objects: 0, bytes: 0 },
       target: 0 as CommitSeq,
@@ -155,7 +172,7 @@ export class Search {
       lastSearch: Promise.resolve(),
       waitingSearches: 0,
     };
-    this.indexes.set(ns, index);
+    this.indexes.set(key, index);
     return index;
   }
 
@@ -197,7 +214,8 @@ export class Search {
     const { page } = await this.readFeed(index.ns, index.offset, staleRead(index));
     if (!this.isOpen(index)) return;
     const messages = { data: Buffer.concat(page.data), isAtEnd: page.isAtEnd };
-    const status = await this.thread.call('apply', index.number, index.settings ?? {}, messages);
+    const settings = { text: index.settings?.text, vector: index.vectorField ?? index.settings?.vector };
+    const status = await this.thread.call('apply', index.number, settings, messages);
     if (!this.isOpen(index)) return;
     this.bytes += status.bytes - index.status.bytes;
     index.status = status;
@@ -209,7 +227,7 @@ export class Search {
 
   /** Chooses an idle index, else one without settings; among equals the largest, so that it can't displace small ones. */
   private leastValuable(): Index {
-    const worth = (index: Index): number => (isIdle(index) ? 0 : 2) + (index.settings === undefined ? 0 : 1);
+    const worth = (index: Index): number => (isIdle(index) ? 0 : 2) + (isConfigured(index) ? 1 : 0);
     return [...this.indexes.values()].reduce((left, right) =>
       (worth(left) - worth(right) || right.status.bytes - left.status.bytes) <= 0 ? left : right,
     );
@@ -217,7 +235,7 @@ export class Search {
 
   private evict(victim: Index): void {
     this.drop(victim);
-    this.evicted.set(victim.ns, isIdle(victim) ? 0 : performance.now() + REFUSAL_MS);
+    this.evicted.set(victim.key, isIdle(victim) ? 0 : performance.now() + REFUSAL_MS);
   }
 
   private async inTurn(
@@ -250,7 +268,7 @@ export class Search {
 
   private drop(index: Index): void {
     if (!this.isOpen(index)) return;
-    this.indexes.delete(index.ns);
+    this.indexes.delete(index.key);
     this.bytes -= index.status.bytes;
     // The call only fails if the thread has ended, and the index with it.
     this.thread.call('drop', index.number).catch(() => undefined);
@@ -270,7 +288,7 @@ export class Search {
   }
 
   private isOpen(index: Index): boolean {
-    return this.indexes.get(index.ns) === index;
+    return this.indexes.get(index.key) === index;
   }
 }
 
@@ -282,6 +300,10 @@ function hasReached(index: Index, target: CommitSeq): boolean {
   return index.status.isComplete && positionOf(index) >= target;
 }
 
+function isConfigured({ settings, vectorField }: Index): boolean {
+  return settings !== undefined && vectorField === undefined;
+}
+
 function isIdle({ searchedMs }: Index): boolean {
   return performance.now() - searchedMs > IDLE_MS;
 }
@@ -290,20 +312,4 @@ function isIdle({ searchedMs }: Index): boolean {
 function staleRead(index: Index): ReadOptions {
   const minSeq = Math.max(index.target, positionOf(index)) as CommitSeq;
   return { consistency: { kind: 'stale', minSeq }, timeoutMs: READ_TIMEOUT_MS };
-}
-
-function checkQuery({ text, vector }: SearchQuery, settings: SearchSettings = {}): void {
-  if (text !== undefined && settings.text?.length === 0)
-    throw invalid('text', 'text search is off in this namespace; add paths to its setting search.text');
-  if (vector === undefined) return;
-  if (settings.vector === undefined)
-    throw invalid(
-      'vector',
-      'this namespace has no vector field; set one with PUT /admin/namespaces/{ns}/search',
-    );
-  const { dimensions, metric } = settings.vector;
-  if (vector.length !== dimensions)
-    throw invalid('vector', `must have ${dimensions} dimensions in this namespace, not ${vector.length}`);
-  if (metric === 'cosine' && vector.every((value) => value === 0))
-    throw invalid('vector', 'must not be all zeros, because the cosine metric needs a direction');
 }

@@ -1,4 +1,5 @@
-import { forEachWord, termOf, type TextQuery } from './words';
+import type { TextQuery } from './text-query';
+import { forEachWord, termOf, type Visitor } from './words';
 
 /** Parameters of BM25 (Robertson and Zaragoza, 2009): saturation of repeated terms, and weight of a text's length. */
 const K1 = 2;
@@ -29,10 +30,10 @@ export class TextIndex {
   /** The slot must be new, or have been removed before the last {@link purge}. */
   add(slot: number, texts: readonly string[]): void {
     let length = 0;
-    const count = (word: string): void => {
+    const count: Visitor = (word, _start, _end, isVariant) => {
       const postings = this.words.get(word) ?? this.addWord(word);
       const last = postings.at(-1) ?? -1;
-      length++;
+      if (!isVariant) length++;
       if (last >> COUNT_BITS !== slot) {
         postings.push((slot << COUNT_BITS) | 1);
         this.bytes += POSTING_BYTES;
@@ -80,10 +81,11 @@ export class TextIndex {
   }
 
   /** Adds to the score of each slot that has a term of the query. */
-  score({ terms, prefix }: TextQuery, scores: Float32Array): void {
+  score({ terms, compounds, prefix }: TextQuery, scores: Float32Array): void {
     // The last word shares its weight with its completions, so that an exact match ranks above them.
     const shared = prefix === undefined ? undefined : termOf(prefix);
     for (const term of terms) this.addScores(scores, this.terms.get(term) ?? [], term === shared ? 0.5 : 1);
+    for (const compound of compounds) this.addScores(scores, this.intersection(compound), 1);
     if (prefix !== undefined) this.addScores(scores, this.completions(prefix), 0.5);
   }
 
@@ -102,6 +104,22 @@ export class TextIndex {
       const saturation = count + K1 * (1 - B) + lengthWeight * length;
       scores[slot]! += (weight * rarity * count * (K1 + 1)) / saturation;
     }
+  }
+
+  /** Returns postings for the slots that have all terms, with the count of the least frequent one. */
+  private intersection(terms: readonly string[]): readonly number[] {
+    const lists = terms.map((term) => this.terms.get(term) ?? []);
+    lists.sort((left, right) => left.length - right.length);
+    return lists.reduce((shared, postings) => {
+      if (shared.length === 0) return shared;
+      const bySlot = new Map(shared.map((posting) => [posting >> COUNT_BITS, posting]));
+      const next: number[] = [];
+      for (const posting of postings) {
+        const other = bySlot.get(posting >> COUNT_BITS);
+        if (other !== undefined) next.push(Math.min(posting, other));
+      }
+      return next;
+    });
   }
 
   /** Merges the postings of the words that begin with a prefix, as if they were one term. */

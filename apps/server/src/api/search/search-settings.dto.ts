@@ -6,16 +6,13 @@ import { pathsError } from '../query/query.dto';
 import { FastValidator, Valid, wholeNumber } from '../validation';
 
 const VECTOR = new FastValidator(
-  {
-    path: vectorPathError,
-    dimensions: wholeNumber(1, LIMITS.vectorDimensions),
-    metric: (value) =>
-      VECTOR_METRICS.includes(value as VectorMetric)
-        ? undefined
-        : `must be one of ${VECTOR_METRICS.join(', ')}`,
-  },
+  { path: vectorPathError, dimensions: wholeNumber(1, LIMITS.vectorDimensions), metric: metricError },
   ['path', 'dimensions'],
 );
+
+/** Validates the vector field that a search names. */
+export const vectorFieldError = new FastValidator({ path: vectorPathError, metric: metricError }, ['path'])
+  .nested;
 
 /** The searchable fields of a namespace. */
 export class SearchSettingsDto {
@@ -53,6 +50,12 @@ export function searchSettingsOf({ text, vector }: SearchSettingsDto): SearchSet
   if (!vector) return { text: text ?? undefined };
   const { path, dimensions, metric } = vector;
   return { text: text ?? undefined, vector: { path, dimensions, metric: metric ?? 'cosine' } };
+}
+
+function metricError(value: unknown): string | undefined {
+  return VECTOR_METRICS.includes(value as VectorMetric)
+    ? undefined
+    : `must be one of ${VECTOR_METRICS.join(', ')}`;
 }
 
 function vectorPathError(value: unknown): string | undefined {

@@ -1,10 +1,20 @@
 import { ApiProperty, PickType } from '@nestjs/swagger';
 import { IsBoolean, IsOptional } from 'class-validator';
-import { isVector, LIMITS } from '#contracts';
+import { isVector, LIMITS, VECTOR_METRICS, type VectorMetric } from '#contracts';
 import { ObjectView } from '../objects/object.view';
 import { LiveFilterDto, liveFilterError } from '../query/live-filter';
 import { QueryDto, TRUE_OR_FALSE } from '../query/query.dto';
 import { Valid, wholeNumber } from '../validation';
+import { vectorFieldError } from './search-settings.dto';
+
+/** The vector field that a search names; used only for the documentation. */
+class VectorFieldDto {
+  @ApiProperty({ type: String, example: '$.embedding' })
+  path!: string;
+
+  @ApiProperty({ required: false, type: String, enum: VECTOR_METRICS, default: 'cosine' })
+  metric?: VectorMetric | null;
+}
 
 /** Body of a search. */
 export class SearchDto extends PickType(QueryDto, ['fields']) {
@@ -17,6 +27,15 @@ export class SearchDto extends PickType(QueryDto, ['fields']) {
   @IsOptional()
   @Valid((value) => (isVector(value) ? undefined : 'must be a list of numbers that fit 32-bit floats'))
   vector?: readonly number[] | null;
+
+  @ApiProperty({
+    required: false,
+    type: VectorFieldDto,
+    description: 'For a namespace without a vector field in its settings',
+  })
+  @IsOptional()
+  @Valid(vectorFieldError)
+  vector_field?: VectorFieldDto | null;
 
   @ApiProperty({ required: false, type: LiveFilterDto, description: 'Conditions that results must match' })
   @IsOptional()

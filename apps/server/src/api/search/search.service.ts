@@ -1,6 +1,6 @@
 import { Inject, Injectable, type OnModuleDestroy } from '@nestjs/common';
 import { Gauge } from 'prom-client';
-import { type CommitSeq, LIMITS } from '#contracts';
+import { type CommitSeq, LIMITS, type VectorSettings } from '#contracts';
 import type { Engine, ReadResponse } from '#replication';
 import { resultsTooLarge, Search, type SearchQuery } from '#search';
 import { memoryBudget, SERVER_CONFIG, type ServerConfig } from '../../config';
@@ -85,12 +85,20 @@ function queryOf(ns: string, search: SearchDto): SearchQuery {
   return {
     text,
     vector,
+    vectorField: vectorFieldOf(search),
     filter: liveFilter(ns, search.filter ?? {}),
     limit: search.limit ?? LIMITS.searchHitsDefault,
     fields: search.fields ?? undefined,
     highlight: search.highlight === true,
     explain: search.explain === true,
   };
+}
+
+function vectorFieldOf({ vector, vector_field: field }: SearchDto): VectorSettings | undefined {
+  if (!field || !vector) return undefined;
+  if (vector.length === 0 || vector.length > LIMITS.vectorDimensions)
+    throw invalidField('vector', `must have 1 to ${LIMITS.vectorDimensions} dimensions`);
+  return { path: field.path, dimensions: vector.length, metric: field.metric ?? 'cosine' };
 }
 
 function registerMetrics({ registry }: ServerMetrics, indexes: Search): void {
