@@ -2,7 +2,7 @@ import { ApiProperty, PickType } from '@nestjs/swagger';
 import { IsBoolean, IsOptional } from 'class-validator';
 import { isVector, LIMITS, VECTOR_METRICS, type VectorMetric } from '#contracts';
 import { ObjectView } from '../objects/object.view';
-import { LiveFilterDto, liveFilterError } from '../query/live-filter';
+import { LiveFilterDto, strictFilterError } from '../query/live-filter';
 import { QueryDto, TRUE_OR_FALSE } from '../query/query.dto';
 import { Valid, wholeNumber } from '../validation';
 import { vectorFieldError } from './search-settings.dto';
@@ -39,7 +39,7 @@ export class SearchDto extends PickType(QueryDto, ['fields']) {
 
   @ApiProperty({ required: false, type: LiveFilterDto, description: 'Conditions that results must match' })
   @IsOptional()
-  @Valid(liveFilterError)
+  @Valid(strictFilterError)
   filter?: LiveFilterDto | null;
 
   @ApiProperty({
