@@ -229,7 +229,20 @@ async function deletePrefix(objects: Namespace, prefix: string): Promise<void> {
 
 /** Turns any name into a distinct segment of an id. Short, plain names stay readable. */
 export function segment(name: string): string {
+  // A query would drop a condition that is undefined, and find the sessions of everyone.
+  if (name === undefined || name === null)
+    throw new TypeError(`a session id or project key is ${String(name)}; pass a string`);
   return /^[\w.:@-]{1,120}$/.test(name) ? name : `~${digest(name)}`;
+}
+
+/**
+ * A replacer for `JSON.stringify`, which would turn NaN and Infinity into null. A `bigint` is refused too, because the
+ * frameworks could not send it to a model.
+ */
+export function refuseOddNumber(key: string, value: unknown): unknown {
+  if (typeof value !== 'bigint' && (typeof value !== 'number' || Number.isFinite(value))) return value;
+  const number = typeof value === 'bigint' ? `the bigint ${value}` : value;
+  throw new TypeError(`a session cannot store ${number} (in ${JSON.stringify(key)}); use a string`);
 }
 
 /** Hashes UTF-16, because UTF-8 would give all lone surrogates the same bytes. */

@@ -232,6 +232,8 @@ class SessionLog:
 
 def segment(name: str) -> str:
     """Turns any name into a distinct segment of an id. Short, plain names stay readable."""
+    if not isinstance(name, str):
+        raise TypeError(f"a session id or project key is {name!r}; pass a string")
     if re.fullmatch(r"[\w.:@-]{1,120}", name, re.ASCII):
         return name
     return "~" + hashlib.sha256(name.encode("utf-16-le", "surrogatepass")).hexdigest()

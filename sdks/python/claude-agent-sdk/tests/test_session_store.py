@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import multiprocessing
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any
@@ -128,3 +129,36 @@ async def test_the_golden_transcript_can_be_continued(store: Open, objects: Asyn
     assert await store().load({**KEY, "subpath": "subagents/ü"}) == entries("c")
     await store().append(KEY, entries(*"bd"))
     assert await store().load(KEY) == entries(*"abd")
+
+
+async def test_a_missing_name_selects_nothing(store: Open) -> None:
+    missing: Any = None
+    await store().append(KEY, entries("a"))
+    for subpath in (missing, ""):
+        with pytest.raises(ValueError, match="leave the key out"):
+            await store().delete({**KEY, "subpath": subpath})
+    with pytest.raises(TypeError, match="project key is None"):
+        await store().list_sessions(missing)
+    assert await store().load(KEY) == entries("a")
+
+
+async def test_numbers_that_json_lacks_are_named(store: Open) -> None:
+    odd: Any = {"type": "user", "cost": float("-inf")}
+    with pytest.raises(ValueError, match="cannot store -Infinity"):
+        await store().append(KEY, [*entries("a"), odd])
+    await store().append(KEY, entries("NaN"))
+    assert await store().load(KEY) == entries("NaN")
+
+
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+@pytest.mark.parametrize("connect", [Client, AsyncClient])
+def test_a_store_works_in_later_loops_and_in_a_forked_child(connect: Callable[[], Client | AsyncClient]) -> None:
+    store = AgentStateSessionStore(connect(), namespace=str(uuid4()))
+    asyncio.run(store.append(KEY, entries("parent")))
+    child = multiprocessing.get_context("fork").Process(
+        target=lambda: asyncio.run(store.append(KEY, entries("parent", "child")))
+    )
+    child.start()
+    child.join()
+    asyncio.run(store.append(KEY, entries("child", "later")))
+    assert asyncio.run(store.load(KEY)) == entries("parent", "child", "later")

@@ -4,6 +4,7 @@ Method: use it against a real node, and run other calls between two of its reque
 """
 
 import asyncio
+import multiprocessing
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -180,3 +181,15 @@ async def test_a_missing_chunk_and_an_unknown_format_are_reported(sessions: Sess
     await sessions.objects.put({"id": "s/head", "body": {"format": 2}})
     with pytest.raises(IntegrityError, match="unknown format"):
         await sessions.open().add_items(items("a"))
+
+
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+@pytest.mark.parametrize("connect", [Client, AsyncClient])
+def test_odd_values_pass_through_a_forked_child_and_later_loops(connect: Callable[[], Client | AsyncClient]) -> None:
+    session = AgentStateSession(connect(), "cut \ud83c", namespace=str(uuid4()))
+    odd: list[Any] = [{"content": value} for value in ("cut \ud83c", 2**64 + 1, float("inf"))]
+    asyncio.run(session.add_items(odd[:1]))
+    child = multiprocessing.get_context("fork").Process(target=lambda: asyncio.run(session.add_items(odd[1:])))
+    child.start()
+    child.join()
+    assert asyncio.run(session.get_items()) == odd

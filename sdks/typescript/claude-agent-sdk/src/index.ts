@@ -6,7 +6,7 @@ import {
   type SessionStoreEntry,
   type SessionSummaryEntry,
 } from '@anthropic-ai/claude-agent-sdk';
-import { CallOrder, LATEST, segment, SessionLog } from './session-log.js';
+import { CallOrder, LATEST, refuseOddNumber, segment, SessionLog } from './session-log.js';
 
 /** Transcripts whose uuids stay in memory. An append to another transcript reads it first. */
 const CACHED_TRANSCRIPTS = 1_000;
@@ -51,6 +51,7 @@ export class AgentStateSessionStore implements SessionStore {
       const index = await this.indexOf(key, log);
       const added = withoutRepeats(entries, index.uuids);
       if (added.length === 0) return;
+      const text = JSON.stringify(added, refuseOddNumber);
       const summary = key.subpath
         ? undefined
         : JSON.stringify(foldSessionSummary(index.summary, key, added).data);
@@ -59,13 +60,13 @@ export class AgentStateSessionStore implements SessionStore {
         ...(summary && summary.length <= SUMMARY_CHARACTERS && { typescript_summary: summary }),
       };
       const parent = key.subpath ? sessionPath(key) : segment(key.projectKey);
-      await log.commit({ text: JSON.stringify(added), fields, tags: { parent } });
+      await log.commit({ text, fields, tags: { parent } });
       addChunk(index, key, added);
     });
   }
 
   /** Returns all entries of a transcript in order, or `null` if it doesn't exist. */
-  load(key: SessionKey): Promise<SessionStoreEntry[] | null> {
+  async load(key: SessionKey): Promise<SessionStoreEntry[] | null> {
     return this.transact(key, async (log) =>
       log.length === 0 ? null : (await log.read(0)).flatMap(entriesOf),
     );
@@ -89,8 +90,12 @@ export class AgentStateSessionStore implements SessionStore {
     return (await this.heads(sessionPath(key))).map(nameOf);
   }
 
-  /** Deletes a session with all its subpaths, or only the subpath that the key names. */
-  delete(key: SessionKey): Promise<void> {
+  /** Deletes only the subpath that the key names or, if it has no such property, the session with all its subpaths. */
+  async delete(key: SessionKey): Promise<void> {
+    if ('subpath' in key && !key.subpath)
+      throw new TypeError(
+        `subpath is ${JSON.stringify(key.subpath)}; to delete the whole session, leave the property out`,
+      );
     const prefix = `${sessionPath(key)}/`;
     return this.order.run(sessionPath(key), async () => {
       if (key.subpath) return SessionLog.delete(this.objects, prefixOf(key));

@@ -121,3 +121,19 @@ test('the golden transcript can be continued', async () => {
   await open().append(KEY, entries('b', 'd'));
   expect(await open().load(KEY)).toEqual(entries('a', 'b', 'd'));
 });
+
+test('a missing name selects nothing', async () => {
+  await open().append(KEY, entries('a'));
+  for (const subpath of [undefined, ''])
+    await expect(open().delete({ subpath, ...KEY })).rejects.toThrow('leave the property out');
+  await expect(open().listSessions(undefined as never)).rejects.toThrow('project key is undefined');
+  await expect(open().listSessionSummaries(null as never)).rejects.toThrow('project key is null');
+  expect(await open().load(KEY)).toEqual(entries('a'));
+});
+
+test.each([NaN, -Infinity, 2n ** 60n])('%s is named, and nothing is stored', async (cost) => {
+  await expect(open().append(KEY, [...entries('a'), { type: 'user', cost }])).rejects.toThrow(
+    `${cost} (in "cost")`,
+  );
+  expect(await open().load(KEY)).toBeNull();
+});

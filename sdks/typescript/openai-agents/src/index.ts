@@ -9,7 +9,15 @@ import {
   type SessionHistoryTransactionAwareSession,
   UserError,
 } from '@openai/agents-core';
-import { CallOrder, type Change, digest, LATEST, segment, SessionLog } from './session-log.js';
+import {
+  CallOrder,
+  type Change,
+  digest,
+  LATEST,
+  refuseOddNumber,
+  segment,
+  SessionLog,
+} from './session-log.js';
 
 /** Options of {@link AgentStateSession}. */
 export interface AgentStateSessionOptions {
@@ -145,7 +153,7 @@ function encode(items: unknown[]): string {
     // `value` is the result of `toJSON`, which a Buffer has.
     const original = this[key];
     if (original instanceof Uint8Array) return { $bytes: Buffer.from(original).toString('base64') };
-    return renameByteKeys(value, (name) => `$${name}`);
+    return renameByteKeys(refuseOddNumber(key, value), (name) => `$${name}`);
   });
 }
 

@@ -240,3 +240,9 @@ test('a missing chunk and an unknown format are reported', async () => {
   await client.put(namespace, { id: 's/head', body: { format: 2 } });
   await expect(open().addItems(items('a'))).rejects.toThrow('unknown format');
 });
+
+test.each([NaN, -Infinity, 2n ** 60n])('%s is named, and nothing is stored', async (cost) => {
+  const odd: AgentInputItem = { role: 'user', content: 'b', providerData: { cost } };
+  await expect(open().addItems([...items('a'), odd])).rejects.toThrow(`${cost} (in "cost")`);
+  expect(await open().getItems()).toEqual([]);
+});

@@ -7,6 +7,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import NoReturn
 
 from agentstate import AsyncClient, Client, StoredObject
 from claude_agent_sdk import (
@@ -80,7 +81,9 @@ class AgentStateSessionStore(SessionStore):
         return [_name(head) for head in await self._objects.tagged({"parent": _session_path(key)})]
 
     async def delete(self, key: SessionKey) -> None:
-        """Deletes a session with all its subpaths, or only the subpath that the key names."""
+        """Deletes only the subpath that the key names or, if it has none, the session with all its subpaths."""
+        if "subpath" in key and not key["subpath"]:
+            raise ValueError(f"subpath is {key['subpath']!r}; to delete the whole session, leave the key out")
         async with self._order.lock(_session_path(key)):
             if key.get("subpath"):
                 return await SessionLog.delete(self._objects, _prefix(key))
@@ -124,6 +127,9 @@ async def _append(log: SessionLog, index: _TranscriptIndex, key: SessionKey, ent
     added = list(index.without_repeats(entries))
     if not added:
         return
+    text = json_text(added)
+    if "NaN" in text or "Infinity" in text:
+        json.loads(text, parse_constant=_refuse_number)
     subpath = key.get("subpath")
     fields = {"name": json_text(subpath or key["session_id"])}
     if not subpath:
@@ -131,8 +137,13 @@ async def _append(log: SessionLog, index: _TranscriptIndex, key: SessionKey, ent
         if len(summary) <= _SUMMARY_CHARACTERS:
             fields["python_summary"] = summary
     parent = _session_path(key) if subpath else segment(key["project_key"])
-    await log.commit(json_text(added), fields=fields, tags={"parent": parent})
+    await log.commit(text, fields=fields, tags={"parent": parent})
     index.add_chunk(key, added)
+
+
+def _refuse_number(number: str) -> NoReturn:
+    """Neither Claude Code nor the TypeScript adapter could read the transcript."""
+    raise ValueError(f"a session cannot store {number}, which is not a JSON number; use None or a string")
 
 
 def _uuid(entry: SessionStoreEntry) -> str:
