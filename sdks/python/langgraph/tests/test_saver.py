@@ -78,6 +78,28 @@ async def test_an_async_client_does_not_block_its_loop(ns: str) -> None:
             AgentStateSaver(client, ns).get_tuple(thread())
 
 
+def test_a_missing_id_selects_no_thread(saver: AgentStateSaver) -> None:
+    for name in ("None", "a"):
+        put(saver, thread(name), by=name)
+    missing: Any = None
+    assert list(saver.list({"configurable": {"thread_id": missing}})) == []
+    assert list(saver.list(None, filter={"user": missing})) == []
+    for delete in (
+        lambda: saver.delete_thread(missing),
+        lambda: saver.prune(["a", missing], strategy="delete"),
+        lambda: saver.prune("abc", strategy="delete"),
+        lambda: saver.delete_for_runs([missing]),
+    ):
+        with pytest.raises(ValueError, match="None"):
+            delete()
+    assert len(list(saver.list(None))) == 2
+
+
+def test_half_a_character_in_a_thread_id_is_named(saver: AgentStateSaver) -> None:
+    with pytest.raises(ValueError, match="half of a character"):
+        put(saver, thread("cut \ud83c"))
+
+
 def test_odd_names_stay_apart(saver: AgentStateSaver) -> None:
     names = ["a", "a/c", "a%2Fc", "a!", "..", "", "\0\n", "😀" * 999, "😀" * 999 + "b", "x" * 100]
     for name in names:

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { Client, Fence } from '@agentstate/client';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
@@ -19,7 +18,9 @@ import {
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
 import { type Address, type Channel, Checkpoints, type Found, type Serialized } from './checkpoints.js';
+import { contains, refuseUndefined } from './filters.js';
 import { checkpointObjectId, checkpointPrefix, type Scope, threadPrefix } from './ids.js';
+import { keepingNumbers } from './numbers.js';
 import { Ownership } from './ownership.js';
 import { ThreadObjects } from './thread-objects.js';
 
@@ -29,7 +30,7 @@ const SPECIAL_INDEXES = new Map(Object.entries(WRITES_IDX_MAP));
 export interface SaverOptions {
   /** The AgentState namespace of all threads. Default `langgraph`. */
   readonly namespace?: string;
-  /** Converts values to bytes. Default: LangGraph's serializer. */
+  /** Converts values to bytes. Default: LangGraph's serializer, extended by `bigint`, NaN and Infinity. */
   readonly serde?: SerializerProtocol;
 }
 
@@ -43,6 +44,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     { namespace = 'langgraph', serde }: SaverOptions = {},
   ) {
     super(serde);
+    this.serde = serde ?? keepingNumbers(this.serde);
     this.checkpoints = new Checkpoints(new ThreadObjects(client.namespace(namespace)));
   }
 
@@ -81,12 +83,17 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     }
   }
 
-  /** Yields the matching checkpoints, newest first. The client evaluates `filter`. */
+  /**
+   * Yields the matching checkpoints, newest first. The metadata must contain `filter`, as with PostgreSQL: nested values
+   * may have more keys or elements.
+   */
   async *list(config: RunnableConfig, options: CheckpointListOptions = {}): AsyncGenerator<CheckpointTuple> {
     let remaining = options.limit ?? Infinity;
-    if (remaining <= 0) return;
+    const filter = options.filter ?? {};
+    refuseUndefined(filter);
+    if (remaining <= 0 || config.configurable?.['thread_id'] === null) return;
     for await (const found of this.candidates(config, getCheckpointId(options.before ?? {}))) {
-      const tuple = await this.checkpoints.unlessDeleted(found, () => this.tupleOf(found, options.filter));
+      const tuple = await this.checkpoints.unlessDeleted(found, () => this.tupleOf(found, filter));
       if (!tuple) continue;
       yield tuple;
       if (--remaining <= 0) return;
@@ -219,8 +226,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const { thread_id, checkpoint_ns, checkpoint_id, parent, type } = found.body;
     const state = await this.deserialize([type, await this.checkpoints.objects.unpack(found.body)]);
     const [checkpoint, metadata] = state as [Checkpoint, CheckpointMetadata<Record<string, unknown>>];
-    if (!Object.entries(filter).every(([key, value]) => isDeepStrictEqual(metadata[key], value)))
-      return undefined;
+    if (!contains({ ...metadata }, filter)) return undefined;
     checkpoint.channel_values = Object.fromEntries(await this.valuesOf(found));
     if (checkpoint.v < 4 && parent)
       await this.addSends(checkpoint, await this.checkpoints.find(found.body, parent));
@@ -270,6 +276,7 @@ function scopeOf(config: RunnableConfig): Scope {
 
 function required(config: RunnableConfig, name: string): string {
   const value: unknown = config.configurable?.[name];
-  if (typeof value === 'string' || typeof value === 'number') return String(value);
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint')
+    return String(value);
   throw new Error(`the config has no ${name}; pass { configurable: { ${name}: '…' } }`);
 }

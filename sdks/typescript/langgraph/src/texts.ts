@@ -1,18 +1,18 @@
 // Selects the texts of an item that get a vector.
+import { stringifyJson } from '@agentstate/client';
+import { wellFormed } from './json.js';
 
-/** Each vector is stored with a copy of the item, for filters. All of them must fit into one request. */
-const REQUEST_BYTES = 768 * 1024;
-const BYTES_PER_DIMENSION = 24;
-const MAX_VECTORS = 32;
+/** Returns the distinct texts at LangGraph's field paths. */
+export function textsToEmbed(value: object, paths: readonly string[]): string[] {
+  return [...new Set(paths.flatMap((path) => select(value, path)).flatMap(textOf))];
+}
 
-/** Returns the distinct texts at LangGraph's field paths. If there are too many, neighbours are joined. */
-export function textsToEmbed(value: object, paths: readonly string[], dimensions: number): string[] {
-  const texts = [...new Set(paths.flatMap((path) => select(value, path)).flatMap(textOf))];
-  const copyBytes = Buffer.byteLength(JSON.stringify(value)) + dimensions * BYTES_PER_DIMENSION;
-  const vectors = Math.max(1, Math.min(MAX_VECTORS, Math.floor(REQUEST_BYTES / copyBytes)));
-  const perVector = Math.ceil(texts.length / vectors);
+/** Joins neighbours if there are more texts than vectors. */
+export function joinTexts(texts: readonly string[], vectors: number): string[] {
+  const step = Math.ceil(texts.length / vectors);
   const joined: string[] = [];
-  while (texts.length > 0) joined.push(texts.splice(0, perVector).join('\n'));
+  for (let start = 0; start < texts.length; start += step)
+    joined.push(texts.slice(start, start + step).join('\n'));
   return joined;
 }
 
@@ -37,5 +37,5 @@ function children(value: unknown, step: string): unknown[] {
 
 function textOf(value: unknown): string[] {
   if (value === undefined || value === null) return [];
-  return [typeof value === 'string' ? value : JSON.stringify(value, null, 2)];
+  return [typeof value === 'string' ? wellFormed(value) : stringifyJson(value, 2)];
 }

@@ -1,6 +1,7 @@
 // Goal: shared parts, streams and deletions never change a stored value.
 import { createHash } from 'node:crypto';
 import { AgentStateSaver } from '@agentstate/langgraph';
+import { AIMessage } from '@langchain/core/messages';
 import { Annotation, Command, interrupt, START, StateGraph } from '@langchain/langgraph';
 import { type BaseCheckpointSaver, emptyCheckpoint, MemorySaver } from '@langchain/langgraph-checkpoint';
 import { client, emptySaver, history, METADATA, put, THREAD, values, written } from './threads.js';
@@ -141,3 +142,29 @@ it.each(['sync', 'async', 'exit'] as const)(
     expect(await states(emptySaver().saver)).toEqual(await states(new MemorySaver()));
   },
 );
+
+it('keeps the numbers that JSON lacks, also inside messages and collections', async () => {
+  const { saver } = emptySaver();
+  const numbers = [2n ** 63n, -5n, NaN, Infinity, -Infinity, null];
+  const message = new AIMessage({ content: 'cut 🌧'.slice(0, -1), additional_kwargs: { numbers } });
+  const state = { one: 7n, numbers, map: new Map([[1n, new Set(numbers)]]) };
+  await saver.putWrites(await put(saver, THREAD, state), [['messages', message]], 'task');
+  expect(await values(saver)).toEqual(state);
+  const [stored] = (await written(saver)) as AIMessage[];
+  expect(stored).toBeInstanceOf(AIMessage);
+  expect([stored?.content, stored?.additional_kwargs]).toEqual([message.content, { numbers }]);
+  expect(message.additional_kwargs['numbers']).toBe(numbers);
+  await expect(put(saver, THREAD, { hidden: { toJSON: () => 1n } })).rejects.toThrow('cannot be serialized');
+});
+
+it('selects no thread by a missing id or condition', async () => {
+  const { saver } = emptySaver();
+  for (const thread_id of ['undefined', 'null']) await put(saver, { configurable: { thread_id } });
+  await expect(saver.deleteThread(undefined as never)).rejects.toThrow('is undefined');
+  await expect(saver.list({}, { filter: { user: undefined } }).next()).rejects.toThrow(
+    'filter.user is undefined',
+  );
+  expect(await history(saver, { configurable: { thread_id: null } })).toEqual([]);
+  expect(await history(saver, {})).toHaveLength(2);
+  await expect(put(saver, { configurable: { thread_id: '\ud83c' } })).rejects.toThrow('half of a character');
+});

@@ -1,16 +1,10 @@
 // Goal: the store returns the same results as LangGraph's InMemoryStore, and its items expire.
 import { randomUUID } from 'node:crypto';
 import { AgentStateStore } from '@agentstate/langgraph';
-import { Embeddings } from '@langchain/core/embeddings';
 import { type BaseStore, InMemoryStore } from '@langchain/langgraph-checkpoint';
+import { index } from './letters.js';
 import { client } from './threads.js';
 
-class Letters extends Embeddings {
-  embedQuery = (text: string) => Promise.resolve([...'xyz'].map((letter) => text.split(letter).length - 0.9));
-  embedDocuments = (texts: string[]) => Promise.all(texts.map(this.embedQuery));
-}
-
-const index = { dims: 3, embeddings: new Letters({}), fields: ['texts[*]'] };
 let namespace: string;
 beforeEach(() => void (namespace = randomUUID()));
 

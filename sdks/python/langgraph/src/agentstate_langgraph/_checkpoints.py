@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from typing import Any, NamedTuple
 
 from agentstate import IntegrityError, NotFoundError, PreconditionFailedError, StoredObject
+from agentstate._per_process import PerProcess
 
 from ._connection import T
 from ._ids import Scope, digest
@@ -63,13 +64,14 @@ class RecentCheckpoints:
     def __init__(self) -> None:
         self._entries: dict[Scope, Base] = {}
         self._bytes = 0
-        self._lock = threading.Lock()
+        # A forked child must not inherit a lock that another thread holds.
+        self._lock = PerProcess(threading.Lock)
 
     def get(self, scope: Scope) -> Base | None:
         return self._entries.get(scope)
 
     def set(self, scope: Scope, base: Base) -> None:
-        with self._lock:
+        with self._lock.get():
             replaced = self._entries.pop(scope, None)
             self._bytes += base.size - (replaced.size if replaced else 0)
             while self._entries and self._bytes > _CACHE_BYTES:

@@ -4,15 +4,20 @@ The package is written as coroutines. With the synchronous client they never sus
 """
 
 import asyncio
-from collections.abc import AsyncIterable, Awaitable, Coroutine, Iterable, Mapping, Sequence
+import concurrent.futures
+import threading
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import suppress
 from inspect import isawaitable
 from typing import Any, TypeVar, cast
 
 from agentstate import AsyncClient, Client, Query, StoredObject
+from agentstate._per_process import PerProcess
 
 T = TypeVar("T")
 
 PAGE_OBJECTS = 1_000
+_LOOP_CHECK_SECONDS = 0.5
 
 
 async def result(value: Awaitable[T] | T) -> T:
@@ -32,26 +37,44 @@ class Connection:
         self.client = client
         self.namespace = client.namespace(namespace)
         self.is_async = isinstance(client, AsyncClient)
-        self._loop = _running_loop()
+        # The first two loops that have used the client. A forked child inherits loops that only seem to run.
+        self._loops: PerProcess[set[asyncio.AbstractEventLoop]] = PerProcess(set)
+        self._note_loop()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Runs the work of a synchronous method."""
         if self.is_async:
-            if self._loop and self._loop.is_running() and self._loop is not _running_loop():
-                return asyncio.run_coroutine_threadsafe(work, self._loop).result()
-            work.close()
-            raise RuntimeError("an AsyncClient cannot run this synchronous call; use the async method, or a Client")
+            return self._run_in_a_loop(work)
         try:
             work.send(None)
         except StopIteration as end:
             return cast(T, end.value)
         raise AssertionError("a call to the synchronous client was suspended")
 
+    def _run_in_a_loop(self, work: Coroutine[Any, Any, T]) -> T:
+        """Uses the loop of the program if it has only one, because its own HTTP client may be bound to that loop."""
+        loops = list(self._loops.get())
+        loop = loops[0] if len(loops) == 1 and loops[0].is_running() else None
+        if (current := _running_loop()) and loop in (None, current):
+            work.close()
+            raise RuntimeError("an AsyncClient cannot run this synchronous call; use the async method, or a Client")
+        future = asyncio.run_coroutine_threadsafe(work, loop or _SPARE_LOOP.get())
+        while not future.done() and (loop is None or loop.is_running()):
+            with suppress(concurrent.futures.TimeoutError, concurrent.futures.CancelledError):
+                future.exception(_LOOP_CHECK_SECONDS)
+        if future.cancelled() or not future.done():
+            raise RuntimeError("the event loop of the AsyncClient ended during this call; repeat it, or use a Client")
+        return future.result()
+
+    def _note_loop(self) -> None:
+        if self.is_async and (loop := _running_loop()) and len(loops := self._loops.get()) < 2:
+            loops.add(loop)
+
     async def arun(self, work: Coroutine[Any, Any, T]) -> T:
         """Runs the work of an asynchronous method."""
         if not self.is_async:
             return await asyncio.to_thread(self.run, work)
-        self._loop = asyncio.get_running_loop()
+        self._note_loop()
         return await work
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
@@ -61,6 +84,28 @@ class Connection:
         return await items(
             self.namespace.query(cast(Query, query), limit=limit, page_size=PAGE_OBJECTS, consistency="linearizable")
         )
+
+    async def scan(
+        self, query: Mapping[str, Any], page_objects: int, take: Callable[[Sequence[StoredObject]], Awaitable[bool]]
+    ) -> None:
+        """Passes pages to ``take`` while it returns true. They grow, because a caller that continues skips many."""
+        position: dict[str, Any] = {"consistency": "linearizable"}
+        while True:
+            size = min(page_objects, PAGE_OBJECTS)
+            pages = self.namespace.query(cast(Query, query), page_size=size, **position).pages()
+            page = await anext(pages) if isinstance(pages, AsyncIterator) else next(pages)
+            if not await take(page.items) or page.next_cursor is None:
+                return
+            position["cursor"], page_objects = page.next_cursor, size * 4
+
+
+def _start_loop() -> asyncio.AbstractEventLoop:
+    loop = asyncio.new_event_loop()
+    threading.Thread(target=loop.run_forever, name="agentstate-langgraph", daemon=True).start()
+    return loop
+
+
+_SPARE_LOOP = PerProcess(_start_loop)
 
 
 def _running_loop() -> asyncio.AbstractEventLoop | None:

@@ -2,11 +2,18 @@
 
 import hashlib
 from base64 import urlsafe_b64encode
+from collections.abc import Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
+from ._json import is_well_formed
+
 # Four segments and a digest fit into the 512 bytes of an id.
 _SEGMENT_CHARACTERS = 100
+ID_BYTES = 512
+# Leaves room for a digest, a key, and the rest of the id of a part.
+_LEADING_CHARACTERS = 352
+_PART_SUFFIX_CHARACTERS = 32
 
 
 def digest(content: bytes) -> str:
@@ -15,9 +22,42 @@ def digest(content: bytes) -> str:
 
 
 def segment(name: object) -> str:
+    """Returns the part of an id for a name in a thread. Bodies repeat these names, so they must be well-formed."""
+    if not is_well_formed(str(name)):
+        raise ValueError(f"the name {name!r} has half of a character (a lone surrogate); cut it elsewhere")
+    return _escape(name)
+
+
+def _escape(name: object) -> str:
     """Turns any name into a short part of an id, without separators. A long name becomes ``+`` and its digest."""
-    escaped = quote(str(name), safe="")
+    if name is None:
+        raise ValueError("an id, key or namespace label is None; pass a string")
+    escaped = quote(str(name), safe="", errors="surrogatepass")
     return f"+{digest(escaped.encode())}" if len(escaped) > _SEGMENT_CHARACTERS else escaped
+
+
+def namespace_prefix(labels: Sequence[str]) -> str:
+    return "/".join(["item", *map(_escape, labels), ""])
+
+
+def leading_labels(labels: Sequence[str]) -> Sequence[str]:
+    """Returns the labels that begin the ids of all items at or below a namespace."""
+    count = len(labels)
+    while len(namespace_prefix(labels[:count])) > _LEADING_CHARACTERS:
+        count -= 1
+    return labels[:count]
+
+
+def item_prefix(labels: Sequence[str], key: str, room: int = 1) -> str:
+    """Returns the prefix of an item's objects. If it leaves no room for the rest of an id, a digest shortens it."""
+    namespace, name = namespace_prefix(labels), f":{_escape(key)}:"
+    if len(namespace) + len(name) + room <= ID_BYTES:
+        return namespace + name
+    return f"{namespace_prefix(leading_labels(labels))}+{digest(namespace.encode())}+/{name}"
+
+
+def part_prefix(labels: Sequence[str], key: str) -> str:
+    return f"{item_prefix(labels, key, _PART_SUFFIX_CHARACTERS)}p"
 
 
 def thread_prefix(thread_id: str) -> str:

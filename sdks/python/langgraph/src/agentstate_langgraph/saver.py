@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import builtins
 import copy
-from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from agentstate import AsyncClient, Client, Fence
@@ -25,6 +25,7 @@ from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from ._checkpoints import Checkpoints, Draft, Found, RecentCheckpoints, scope_of
 from ._connection import Connection
+from ._filters import contains
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints
 from ._ownership import Ownership, claim
@@ -105,7 +106,10 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
         before: RunnableConfig | None = None,
         limit: int | None = None,
     ) -> Iterator[CheckpointTuple]:
-        """Yields the matching checkpoints, newest first. The client evaluates ``filter``."""
+        """Yields the matching checkpoints, newest first.
+
+        The metadata must contain ``filter``, as with PostgreSQL: nested values may have more keys or elements.
+        """
         candidates, count = self._candidates(config, before), 0
         while count != limit and (loaded := self._connection.run(self._next(candidates, filter or {}))):
             count += 1
@@ -128,6 +132,9 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
     async def _candidates(self, config: RunnableConfig | None, before: RunnableConfig | None) -> AsyncIterator[Found]:
         fields = (config or {}).get("configurable", {})
         thread_id, ns, wanted = fields.get("thread_id"), fields.get("checkpoint_ns"), fields.get("checkpoint_id")
+        if thread_id is None and "thread_id" in fields:
+            # A missing id must not list the threads of all users.
+            return
         end = get_checkpoint_id(before) if before else None
         if thread_id is not None and ns is not None:
             scope = scope_of(fields)
@@ -244,7 +251,7 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
         await self._connection.arun(self._delete_for_runs(run_ids))
 
     async def _delete_for_runs(self, run_ids: Sequence[str]) -> None:
-        for run_id in run_ids:
+        for run_id in _checked(run_ids, "run_ids"):
             for scope, ids in (await self._ids_by_scope(tags={"run_id": segment(run_id)})).items():
                 await delete_checkpoints(self._checkpoints.objects, scope, ids)
 
@@ -263,7 +270,7 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
         if strategy not in ("keep_latest", "delete"):
             raise ValueError(f"unknown strategy {strategy!r}; use 'keep_latest' or 'delete'")
         objects = self._checkpoints.objects
-        for thread_id in thread_ids:
+        for thread_id in _checked(thread_ids, "thread_ids"):
             if strategy == "delete":
                 await objects.delete_thread(thread_id)
                 continue
@@ -320,7 +327,7 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
 
     async def _tuple_of(self, found: Found, filter: Mapping[str, Any]) -> CheckpointTuple | None:
         checkpoint, metadata = await self._state_of(found)
-        if any(metadata.get(key) != value for key, value in filter.items()):
+        if not contains(metadata, filter):
             return None
         checkpoint["channel_values"] = await self._values_of(found)
         scope = scope_of(found.body)
@@ -341,6 +348,14 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
     async def _writes_of(self, found: Found) -> builtins.list[PendingWrite]:
         writes = await self._checkpoints.writes_of(found)
         return [(task_id, channel, self.serde.loads_typed(value)) for task_id, channel, value in writes]
+
+
+def _checked(ids: Iterable[str], name: str) -> list[str]:
+    """Checks all ids before the first deletion. A single string would count as one id for each of its characters."""
+    listed = list(ids)
+    if isinstance(ids, str) or any(id is None for id in listed):
+        raise ValueError(f"{name} must be a list of ids without None, but is {ids!r}")
+    return listed
 
 
 def _scope(config: RunnableConfig) -> Scope:

@@ -1,0 +1,152 @@
+"""Finds the items of the store that match a namespace prefix and a filter: in an order, or nearest to a vector."""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Literal, NamedTuple
+
+from agentstate import (
+    ApiError,
+    InvalidRequestError,
+    PayloadTooLargeError,
+    SearchHit,
+    StoredObject,
+)
+
+from ._connection import PAGE_OBJECTS, Connection, result
+from ._filters import Condition, alternatives, conditions_of
+from ._ids import leading_labels, namespace_prefix
+from ._items import FIELDS, ITEM, PACKED_TAGS, Items, item_id, outline_of, version_of
+
+Order = Literal["id", "newest"]
+
+_VECTOR_FIELD = {"path": "$.embedding", "metric": "cosine"}
+# A page with fewer objects is hardly faster.
+_MIN_PAGE_OBJECTS = 16
+
+
+class Hit(NamedTuple):
+    stored: StoredObject
+    score: float | None = None
+
+
+class VectorIndex:
+    """The server's index of the embeddings."""
+
+    def __init__(self, connection: Connection, dimensions: int) -> None:
+        self._connection = connection
+        self._dimensions = dimensions
+        self._options: dict[str, Any] = {"consistency": "linearizable"}
+
+    async def setup(self) -> None:
+        """Stores the vector field in the settings of the namespace. Without that right, each search names it."""
+        vector: Any = {**_VECTOR_FIELD, "dimensions": self._dimensions}
+        try:
+            await result(self._connection.client.configure_search(self._connection.namespace.name, vector=vector))
+        except ApiError as error:
+            # 404 means that only another port serves the requests of operators.
+            if error.status not in (403, 404):
+                raise
+            self._options = {**self._options, "vector_field": _VECTOR_FIELD}
+
+    async def search(self, **query: Any) -> Sequence[SearchHit]:
+        try:
+            return await result(self._connection.namespace.search(**query, **self._options))
+        except InvalidRequestError as error:
+            if "no vector" not in str(error):
+                raise
+        await self.setup()
+        return await result(self._connection.namespace.search(**query, **self._options))
+
+
+class Search:
+    """One search for the first ``wanted`` items."""
+
+    def __init__(self, connection: Connection, labels: Sequence[str], filter: Mapping[str, Any], wanted: int) -> None:
+        self._connection = connection
+        self._items = Items(connection)
+        self._wanted = wanted
+        leading = leading_labels(labels)
+        rest = [Condition(("namespace", at), "$eq", labels[at]) for at in range(len(leading), len(labels))]
+        self._conditions = rest + conditions_of(filter)
+        prefix = {"prefix": namespace_prefix(leading)}
+        wheres = alternatives(self._conditions)
+        # Each match meets one of these. The server cannot compare the values of packed items.
+        self._filters: list[dict[str, Any]] = (
+            [*({**prefix, "where": where} for where in wheres), {**prefix, "tags": PACKED_TAGS}]
+            if all(wheres)
+            else [prefix]
+        )
+
+    def matches(self, item: Mapping[str, Any]) -> bool:
+        return all(one.holds(item) for one in self._conditions)
+
+    async def _accepts(self, stored: StoredObject) -> bool:
+        outline = outline_of(stored)
+        omitted = outline.get("omitted", ())
+        decided = [
+            one
+            for one in self._conditions
+            if one.path[0] != "value"
+            or one.path[1] in outline["value"]
+            or (omitted is not None and one.path[1] not in omitted)
+        ]
+        if not all(one.holds(outline) for one in decided):
+            return False
+        if len(decided) == len(self._conditions):
+            return True
+        loaded = await self._items.load(stored)
+        return loaded is not None and self.matches(loaded[1])
+
+    async def in_order(self, order: Order) -> list[Hit]:
+        hits = [hit for filter in self._filters for hit in await self._scan(filter, order)]
+        if order == "id":
+            return _distinct(hits, lambda hit: hit.stored.id)
+        return _distinct(hits, lambda hit: version_of(hit.stored), reverse=True)
+
+    async def _scan(self, filter: Mapping[str, Any], order: Order) -> list[Hit]:
+        query = {"type": ITEM, "fields": FIELDS, "allow_scan": True, "order": "id" if order == "id" else "-commit_seq"}
+        found: dict[str, StoredObject] = {}
+
+        async def take(page: Sequence[StoredObject]) -> bool:
+            for one in page:
+                if await self._accepts(one):
+                    found[one.id] = one
+                if order == "id" and len(found) >= self._wanted:
+                    return False
+            if order == "id" or not page:
+                return True
+            # A read that restarts the time to live moves an item forward, so later pages can still have newer ones.
+            newest_to_come = page[-1].ts, page[-1].commit_seq
+            return sum(version_of(one) >= newest_to_come for one in found.values()) < self._wanted
+
+        await self._connection.scan({**query, **filter}, max(self._wanted, _MIN_PAGE_OBJECTS), take)
+        return [Hit(one) for one in found.values()]
+
+    async def nearest(self, index: VectorIndex, vector: list[float]) -> list[Hit]:
+        """Returns each item once, with the score of its best vector."""
+        hits = [hit for filter in self._filters for hit in await self._nearest(index, vector, filter)]
+        return _distinct(hits, lambda hit: (-(hit.score or 0), hit.stored.id))
+
+    async def _nearest(self, index: VectorIndex, vector: list[float], filter: Mapping[str, Any]) -> list[Hit]:
+        limit = self._wanted
+        best: dict[str, Hit | None] = {}
+        while True:
+            query = {"vector": vector, "filter": filter, "limit": min(limit, PAGE_OBJECTS)}
+            try:
+                hits = await index.search(**query)
+                known = {hit.object.id: hit.object for hit in hits if hit.object.type == ITEM}
+            except PayloadTooLargeError:
+                hits, known = await index.search(**query, fields=["updated_at"]), {}
+            ids = list({item_id(hit.object) for hit in hits} - known.keys() - best.keys())
+            originals = {**known, **dict(zip(ids, await self._connection.get(ids), strict=True))}
+            for hit in hits:
+                item = originals.get(item_id(hit.object))
+                if item and item.id not in best and version_of(item)[0] == version_of(hit.object)[0]:
+                    best[item.id] = Hit(item, hit.score) if await self._accepts(item) else None
+            accepted = [hit for hit in best.values() if hit]
+            if len(accepted) >= self._wanted or len(hits) < limit:
+                return accepted
+            limit *= 4
+
+
+def _distinct(hits: Sequence[Hit], key: Callable[[Hit], Any], reverse: bool = False) -> list[Hit]:
+    return sorted({hit.stored.id: hit for hit in hits}.values(), key=key, reverse=reverse)

@@ -1,0 +1,185 @@
+// Finds the items of the store that match a namespace prefix and a filter: in an order, or nearest to a vector.
+import type { ApiError, Client, SearchQuery } from '@agentstate/client';
+import { alternatives, type Condition, conditionsOf, holds } from './filters.js';
+import { leadingLabels, namespacePrefix } from './ids.js';
+import { FIELDS, ITEM, itemId, type Items, outlineOf, PACKED_TAGS, type Stored, versionOf } from './items.js';
+import { hasCode, LATEST } from './responses.js';
+
+/** The most results of one query or search. */
+export const PAGE_OBJECTS = 1_000;
+/** A page with fewer objects is hardly faster. */
+const MIN_PAGE_OBJECTS = 16;
+const VECTOR_FIELD = { path: '$.embedding', metric: 'cosine' } as const;
+
+export interface Hit {
+  readonly object: Stored;
+  readonly score?: number;
+}
+
+/** The server's index of the embeddings. */
+export class VectorIndex {
+  private namesField = false;
+
+  constructor(
+    private readonly client: Client,
+    private readonly namespace: string,
+    private readonly dimensions: number,
+  ) {}
+
+  /** Stores the vector field in the settings of the namespace. Without that right, each search names it. */
+  async setup(): Promise<void> {
+    try {
+      await this.client.configureSearch(this.namespace, {
+        vector: { dimensions: this.dimensions, ...VECTOR_FIELD },
+      });
+    } catch (error) {
+      // 404 means that only another port serves the requests of operators.
+      if (![403, 404].includes((error as ApiError).status)) throw error;
+      this.namesField = true;
+    }
+  }
+
+  async search(query: SearchQuery): Promise<readonly Hit[]> {
+    const send = (): Promise<readonly Hit[]> => {
+      const request = this.namesField ? { vector_field: VECTOR_FIELD, ...query } : query;
+      return this.client.search(this.namespace, request, LATEST);
+    };
+    return send().catch(async (error: unknown) => {
+      if (!hasCode(error, 'invalid_request') || !(error as Error).message.includes('no vector')) throw error;
+      await this.setup();
+      return send();
+    });
+  }
+}
+
+/** One search for the first `wanted` items. */
+export class Search {
+  private readonly conditions: readonly Condition[];
+  /** Each match meets one of these. */
+  private readonly filters: readonly object[];
+
+  constructor(
+    private readonly items: Items,
+    { labels, filter }: { readonly labels: readonly string[]; readonly filter: object },
+    private readonly wanted: number,
+  ) {
+    const leading = leadingLabels(labels);
+    const rest = labels.map((operand, at) => ({ path: ['namespace', at], operator: '$eq', operand }));
+    this.conditions = [...rest.slice(leading.length), ...conditionsOf(filter)];
+    const prefix = namespacePrefix(leading);
+    const wheres = alternatives(this.conditions);
+    // The server cannot compare the values of packed items.
+    this.filters = wheres.every((where) => Object.keys(where).length > 0)
+      ? [...wheres.map((where) => ({ prefix, where })), { prefix, tags: PACKED_TAGS }]
+      : [{ prefix }];
+  }
+
+  matches(item: object): boolean {
+    return this.conditions.every((one) => holds(one, item));
+  }
+
+  private async accepts(stored: Stored): Promise<boolean> {
+    const outline = outlineOf(stored);
+    const isKnown = (name: string): boolean =>
+      Object.hasOwn(outline.value, name) || outline.omitted?.includes(name) === false;
+    const decided = this.conditions.filter(({ path }) => path[0] !== 'value' || isKnown(String(path[1])));
+    if (!decided.every((one) => holds(one, outline))) return false;
+    if (decided.length === this.conditions.length) return true;
+    const loaded = await this.items.load(stored);
+    return loaded !== undefined && this.matches(loaded.fields);
+  }
+
+  async inOrder(order: 'id' | 'newest'): Promise<Hit[]> {
+    const found = await Promise.all(this.filters.map((filter) => this.scan(filter, order)));
+    const hits = distinct(found.flat().map((object) => ({ object })));
+    return hits.sort(
+      order === 'id' ? byId : (a, b) => compareVersions(versionOf(b.object), versionOf(a.object)),
+    );
+  }
+
+  private async scan(filter: object, order: 'id' | 'newest'): Promise<Stored[]> {
+    const query = {
+      type: ITEM,
+      fields: FIELDS,
+      allow_scan: true,
+      order: order === 'id' ? order : '-commit_seq',
+      ...filter,
+    } as const;
+    const found = new Map<string, Stored>();
+    let position = {};
+    // Pages grow, because a search that continues skips many items.
+    for (let size = Math.max(this.wanted, MIN_PAGE_OBJECTS); ; size *= 4) {
+      const options = { pageSize: Math.min(size, PAGE_OBJECTS), ...position, ...LATEST };
+      const { value: page } = await this.items.objects.query(query, options).pages().next();
+      const objects = (page?.items ?? []) as readonly Stored[];
+      for (const object of objects) {
+        if (await this.accepts(object)) found.set(object.id, object);
+        if (order === 'id' && found.size >= this.wanted) return [...found.values()];
+      }
+      if (!page?.nextCursor || this.hasNewest(found.values(), objects.at(-1))) return [...found.values()];
+      position = { cursor: page.nextCursor };
+    }
+  }
+
+  /** A read that restarts the time to live moves an item forward, so later pages can still have newer ones. */
+  private hasNewest(found: Iterable<Stored>, last: Stored | undefined): boolean {
+    if (last === undefined) return false;
+    const settled = [...found].filter(
+      (one) => compareVersions(versionOf(one), [last.ts, last.commit_seq]) >= 0,
+    );
+    return settled.length >= this.wanted;
+  }
+
+  /** Returns each item once, with the score of its best vector. */
+  async nearest(index: VectorIndex, vector: number[]): Promise<Hit[]> {
+    const found = await Promise.all(this.filters.map((filter) => this.rank(index, vector, filter)));
+    return distinct(found.flat()).sort((a, b) => (b.score ?? 0) - (a.score ?? 0) || byId(a, b));
+  }
+
+  private async rank(index: VectorIndex, vector: number[], filter: object): Promise<Hit[]> {
+    const seen = new Set<string>();
+    const accepted: Hit[] = [];
+    for (let limit = this.wanted; ; limit *= 4) {
+      const { hits, items } = await this.hitsAndItems(index, {
+        vector,
+        filter,
+        limit: Math.min(limit, PAGE_OBJECTS),
+      });
+      for (const { object, score } of hits) {
+        const item = items.get(itemId(object));
+        if (!item || seen.has(item.id) || versionOf(item)[0] !== versionOf(object)[0]) continue;
+        seen.add(item.id);
+        if (await this.accepts(item)) accepted.push({ object: item, score });
+      }
+      if (accepted.length >= this.wanted || hits.length < limit) return accepted;
+    }
+  }
+
+  /** Reads the items that the results lack: those of copies, and all if they are too large for one response. */
+  private async hitsAndItems(
+    index: VectorIndex,
+    query: SearchQuery,
+  ): Promise<{ readonly hits: readonly Hit[]; readonly items: ReadonlyMap<string, Stored> }> {
+    const items = new Map<string, Stored>();
+    let hits: readonly Hit[];
+    try {
+      hits = await index.search(query);
+      for (const { object } of hits) if (object.type === ITEM) items.set(object.id, object);
+    } catch (error) {
+      if (!hasCode(error, 'payload_too_large')) throw error;
+      hits = await index.search({ fields: ['updated_at'], ...query });
+    }
+    const missing = new Set(hits.map(({ object }) => itemId(object)).filter((id) => !items.has(id)));
+    for (const item of await this.items.get([...missing])) if (item) items.set(item.id, item);
+    return { hits, items };
+  }
+}
+
+const distinct = (hits: readonly Hit[]): Hit[] => [
+  ...new Map(hits.map((hit) => [hit.object.id, hit])).values(),
+];
+
+const byId = (a: Hit, b: Hit): number => (a.object.id < b.object.id ? -1 : 1);
+
+const compareVersions = (a: readonly [string, number], b: readonly [string, number]): number =>
+  Date.parse(a[0]) - Date.parse(b[0]) || a[1] - b[1];
