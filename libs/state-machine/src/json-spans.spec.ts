@@ -2,7 +2,23 @@ import * as fc from 'fast-check';
 import { encodeUtf8 } from '#codec';
 import { JsonPaths } from './json-paths';
 import { findValue } from './json-spans';
-import { valueAt } from './query/singular-path';
+import type { SingularPath } from './query/singular-path';
+
+/** Returns the value at a path, or `undefined` if there is none. */
+function valueAt(value: unknown, path: SingularPath): unknown {
+  let found = value;
+  for (const step of path) {
+    if (typeof found !== 'object' || found === null) return undefined;
+    if (Array.isArray(found)) {
+      if (typeof step !== 'number') return undefined;
+      found = found[step < 0 ? found.length + step : step] as unknown;
+    } else {
+      if (typeof step !== 'string' || !Object.hasOwn(found, step)) return undefined;
+      found = (found as Record<string, unknown>)[step];
+    }
+  }
+  return found;
+}
 
 const names = fc.constantFrom('a', '"', '\\', 'ü', '__proto__');
 const { body } = fc.letrec((tie) => ({

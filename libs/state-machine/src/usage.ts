@@ -35,7 +35,8 @@ export function* dryRun(
   command: Uint8Array,
 ): Steps<Applied & { readonly growth: Usage }> {
   const { appliedIndex, appliedTerm } = readApplied(reader);
-  const batch = new ApplyBatch(reader, digest);
+  // Index rows don't count, so they need not be derived.
+  const batch = new ApplyBatch(reader, digest, true);
   const applied = yield* batch.applyInSteps((appliedIndex + 1) as LogIndex, appliedTerm, command);
   const writes = batch.finish();
   const wanted = namespaceKey(ns);

@@ -90,19 +90,3 @@ function readQuoted(text: string, start: number, quote: string): { name: string;
   }
   return text.length;
 }
-
-/** Returns the value at a path, or `undefined` if there is none. */
-export function valueAt(value: unknown, path: SingularPath): unknown {
-  let found = value;
-  for (const step of path) {
-    if (typeof found !== 'object' || found === null) return undefined;
-    if (Array.isArray(found)) {
-      if (typeof step !== 'number') return undefined;
-      found = found[step < 0 ? found.length + step : step] as unknown;
-    } else {
-      if (typeof step !== 'string' || !Object.hasOwn(found, step)) return undefined;
-      found = (found as Record<string, unknown>)[step];
-    }
-  }
-  return found;
-}
