@@ -46,3 +46,17 @@ it('limits the tags of objects whose tags change, on both sides', async () => {
   await put('tags-fork', 'retagged', {});
   expect((await merge('tags')).json()).toMatchObject({ changed: 2, removed: 1 });
 });
+
+it('needs the history of a change only while the origin differs', async () => {
+  await put('old', 'a', { body: 1 });
+  await put('old', 'brief', { body: 1, ttl_seconds: 60 });
+  await fork('old');
+  await put('old-fork', 'a', { body: 2 });
+  test.engine.skippedMs += 60_000;
+  test.engine.run({ kind: 'expire', limit: 256 });
+  test.engine.run({ kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 256 });
+  await put('old-fork', 'b', { body: 1 });
+  expect((await merge('old')).json()).toMatchObject({ code: 'compacted' });
+  await put('old', 'a', { body: 2 });
+  expect((await merge('old')).json()).toMatchObject({ added: 1, changed: 0, removed: 0 });
+});
