@@ -1,5 +1,5 @@
 import { type ObjectVersion, type ReadRequest, StateError } from '#contracts';
-import { evaluateRead, refuseDiscarded } from '#state-machine';
+import { evaluateRead, readFeed, refuseDiscarded } from '#state-machine';
 import { moved } from '../errors';
 import type { Clock } from '../ports';
 import type { Driver } from '../replica/driver';
@@ -37,10 +37,12 @@ export async function readFrom(
   },
 ): Promise<ReadResponse> {
   const { consistency, timeoutMs, clock, driver } = options;
+  // The replica may have been removed while the page waited for its turn.
+  const refuseMoved = (): void => {
+    if (driver.get(replica.group) !== replica || !replica.ownership.mayRead(request.ns)) throw moved();
+  };
   const evaluate = (part = request): ReadResponse => {
-    // The replica may have been removed while the page waited for its turn.
-    const isHere = driver.get(replica.group) === replica;
-    if (!isHere || !replica.ownership.mayRead(request.ns)) throw moved();
+    refuseMoved();
     return {
       outcome: evaluateRead(replica.reader, part),
       commitSeq: replica.commitSeq,
@@ -59,7 +61,19 @@ export async function readFrom(
     if (discarded) throw new StateError(discarded.code, discarded.detail);
   }
   if (!isPaged) return evaluate();
-  return readAllParts(request, (part) => driver.pageTurns.run(request.ns, deadlineMs, () => evaluate(part)));
+  const inTurn = <Result>(read: () => Result): Promise<Result> =>
+    driver.pageTurns.run(request.ns, deadlineMs, read);
+  if (request.kind !== 'feed') return readAllParts(request, (part) => inTurn(() => evaluate(part)));
+  // A page of a feed has whole commits, however large they are.
+  const steps = readFeed(replica.reader, request);
+  for (;;) {
+    const response = await inTurn(() => {
+      refuseMoved();
+      const step = steps.next();
+      return step.done ? { outcome: step.value, commitSeq: replica.commitSeq } : undefined;
+    });
+    if (response) return response;
+  }
 }
 
 type ReadPart = (part: ReadRequest) => Promise<ReadResponse>;
