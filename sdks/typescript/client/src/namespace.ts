@@ -19,12 +19,14 @@ import type {
   Deleted,
   Deletion,
   Filter,
+  MergeBody,
   Patch,
   PutObject,
   Query,
   StoredObject,
   Untyped,
   Version,
+  Where,
 } from './objects.js';
 import type { Settings } from './options.js';
 import { type Page, Pages, type PageOptions } from './pages.js';
@@ -123,6 +125,7 @@ export class Namespace<Body = unknown> {
     ids: readonly string[],
     options: ReadOptions = {},
   ): Promise<readonly (StoredObject<Body> | null)[]> {
+    ids.forEach(checkCharacters);
     if (ids.length > IDS_PER_REQUEST) return this.getHalves(ids, IDS_PER_REQUEST, options);
     try {
       return pageOf<StoredObject<Body> | null>(await this.read('POST', '/get', {}, options, { ids })).items;
@@ -147,9 +150,9 @@ export class Namespace<Body = unknown> {
   }
 
   /** Applies a merge patch or, given an array, a JSON patch. Throws `NotFoundError` if there is no such object. */
-  async patch<Given extends Patch = never>(
+  async patch<const Given extends Patch = never>(
     id: string,
-    patch: Patch<Body> | Untyped<Given, 'body'>,
+    patch: Patch<Body> | Untyped<Given, 'body', MergeBody<Body>>,
     options?: WriteOptions,
   ): Promise<StoredObject<Body>> {
     const type = Array.isArray(patch) ? 'application/json-patch+json' : 'application/merge-patch+json';
@@ -171,8 +174,8 @@ export class Namespace<Body = unknown> {
    * Deletes the objects that match a filter: at most 10,000, all at one commit position. If more match, the result says
    * so.
    */
-  async deleteMatching<Given extends Filter = never>(
-    filter: Filter<Body> | Untyped<Given, 'where'>,
+  async deleteMatching<const Given extends Filter = never>(
+    filter: Filter<Body> | Untyped<Given, 'where', Where<Body>>,
     options?: BatchOptions,
   ): Promise<Deletion> {
     checkFilter(filter);
@@ -180,8 +183,8 @@ export class Namespace<Body = unknown> {
   }
 
   /** Erases every matching version, and all earlier versions of the same object, from the files of every node. */
-  async erase<Given extends Filter = never>(
-    filter: Filter<Body> | Untyped<Given, 'where'>,
+  async erase<const Given extends Filter = never>(
+    filter: Filter<Body> | Untyped<Given, 'where', Where<Body>>,
     options: ErasureOptions = {},
   ): Promise<Erasure> {
     checkFilter(filter);
@@ -229,8 +232,8 @@ export class Namespace<Body = unknown> {
   }
 
   /** Returns the objects that match all conditions of a query. */
-  query<Given extends Query = never>(
-    query: Query<Body> | Untyped<Given, 'where'>,
+  query<const Given extends Query = never>(
+    query: Query<Body> | Untyped<Given, 'where', Where<Body>>,
     options: GetOptions & PageOptions = {},
   ): Pages<StoredObject<Body>> {
     return new Pages(async (limit, cursor) => {
@@ -241,8 +244,9 @@ export class Namespace<Body = unknown> {
   }
 
   /** Returns the objects that best match a text, a vector or both, the best first. A string is short for `{ text }`. */
-  async search<Given extends Filter = never>(
-    query: string | SearchQuery<Body> | (SearchQuery & { readonly filter: Untyped<Given, 'where'> }),
+  async search<const Given extends Filter = never>(
+    query:
+      string | SearchQuery<Body> | (SearchQuery & { readonly filter: Untyped<Given, 'where', Where<Body>> }),
     options: ReadOptions = {},
   ): Promise<readonly SearchHit<Body>[]> {
     const given = typeof query === 'string' ? { text: query } : query;
@@ -253,8 +257,8 @@ export class Namespace<Body = unknown> {
   }
 
   /** Returns the number of objects that match a filter. */
-  async count<Given extends Filter = never>(
-    filter: Filter<Body> | Untyped<Given, 'where'> = {},
+  async count<const Given extends Filter = never>(
+    filter: Filter<Body> | Untyped<Given, 'where', Where<Body>> = {},
     options: GetOptions = {},
   ): Promise<number> {
     checkFilter(filter);

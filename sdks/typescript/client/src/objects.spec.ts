@@ -2,7 +2,7 @@ import path from 'node:path';
 import ts from 'typescript';
 
 const PROGRAM = `
-import type { Client, Filter, MergePatch, Patch, Query } from './index.js';
+import type { ChangeEvent, Client, Filter, LeaveEvent, MergePatch, Patch, Query } from './index.js';
 
 interface Task {
   readonly status: 'open' | 'done';
@@ -44,6 +44,16 @@ void tasks.count({ where: { '$.state': 'open' } });
 // @ts-expect-error: not a string
 void tasks.search({ filter: { where: { '$.owner.id': { gt: 1 } } } });
 
+// Variables whose literals have become strings.
+const change = { body: { status: 'done', owner: null } };
+const open = { where: { '$.status': 'open' } };
+void tasks.patch('a', change);
+tasks.query(open);
+// @ts-expect-error: not a list
+void tasks.patch('a', { body: { status: change.body.status, steps: 1 } });
+// @ts-expect-error: not a number
+tasks.query({ where: { '$.owner.since': change.body.status } });
+
 // Values that are declared without the type of a body.
 const patch: Patch = { body: { anything: [1] } };
 const query: Query = { where: { '$.any.path': { ne: [1] } } };
@@ -59,6 +69,7 @@ export async function untyped(any: Patch, merge: MergePatch, filter: Filter, bod
   await Promise.all([tasks.count(filter), tasks.deleteMatching(filter), tasks.erase(filter), tasks.search({ filter })]);
 }
 
+export const isLeave = (event: ChangeEvent<Task>): event is LeaveEvent => event.type === 'LEAVE';
 export async function watch(): Promise<void> {
   for await (const event of tasks.watch({ type: 'task' })) {
     if (event.type === 'DELETE') continue;

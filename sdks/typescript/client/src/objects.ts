@@ -240,19 +240,30 @@ export interface Query<Body = unknown> extends Filter<Body> {
 }
 
 /**
- * `Given` if its field has no specific type, as in a value that is declared as `Patch` or `Query` without the type of a
- * body; otherwise `never`. A typed namespace accepts such values, and still checks literals.
+ * `Given` if the type of its field is too general to compare with `Expected`; otherwise `never`. A typed namespace
+ * therefore checks literals, but accepts a value that is declared as `Patch` or `Query`, or a `string` for `'a' | 'b'`.
  */
-export type Untyped<Given, Field extends string> = Given &
-  (Given extends unknown
-    ? Field extends keyof Given
-      ? unknown extends Given[Field]
-        ? unknown
-        : string extends keyof NonNullable<Given[Field]>
-          ? unknown
-          : never
-      : never
-    : never);
+export type Untyped<Given, Field extends string, Expected> = Given &
+  (Given extends unknown ? (Field extends keyof Given ? General<Given[Field], Expected> : never) : never);
+
+type General<Given, Expected> = string extends Given | keyof NonNullable<Given>
+  ? unknown
+  : 'other' extends Fit<Given, Expected>
+    ? never
+    : 'wider' extends Fit<Given, Expected>
+      ? unknown
+      : never;
+
+/** How the members of `Given` compare with the expected ones. */
+type Fit<Given, Expected> = {
+  [Key in keyof Given]-?: Key extends keyof Expected
+    ? Given[Key] extends Expected[Key]
+      ? 'same'
+      : [Extract<NonNullable<Expected[Key]>, Given[Key]>] extends [never]
+        ? 'other'
+        : 'wider'
+    : 'other';
+}[keyof Given];
 
 /** The conditions of one operation in a batch. */
 export interface BatchCondition {

@@ -19,7 +19,8 @@ export interface PutEvent<Body = unknown> extends Provenance {
 }
 
 /** An object changed and no longer matches the filter of the watch. Only watches with a type, tags or `where` yield it. */
-export interface LeaveEvent<Body = unknown> extends Provenance {
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- A plain `LeaveEvent` must fit every `ChangeEvent<Body>`.
+export interface LeaveEvent<Body = any> extends Provenance {
   /** The type of the event. */
   readonly type: 'LEAVE';
   /** The watched namespace. */
