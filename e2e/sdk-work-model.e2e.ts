@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import {
   type BatchOperation,
   Client,
-  type Namespace,
   type StoredObject,
   type WorkResult,
 } from '../sdks/typescript/client/src';
@@ -75,7 +74,8 @@ test(`work() handles the last version of every task (SEED=${SEED})`, async () =>
     );
     return { id, plan, runs: [], revision: 0, writes: Promise.resolve() };
   });
-  let queue: Namespace<Body>;
+  const { url } = await scratch.start({ dataDir: await scratch.folder() });
+  const queue = new Client(url, { token: null }).namespace<Body>('agent://model');
   let stop = new AbortController();
   let isOver = false;
 
@@ -125,8 +125,6 @@ test(`work() handles the last version of every task (SEED=${SEED})`, async () =>
   const settled = () =>
     until('all tasks to end', async () => !(await queue.query(OPEN).all()).some(isWaiting));
 
-  const { url } = await scratch.start({ dataDir: await scratch.folder() });
-  queue = new Client(url, { token: null }).namespace<Body>('agent://model');
   const rounds = [tasks, ...[1, 2].map(() => tasks.filter(() => choose([true, false])))];
   const working = worker();
   try {

@@ -67,9 +67,9 @@ describe('a worker', () => {
       [{ op: 'patch', id: 'a', patch: [] }],
       DONE,
     ];
-    const attempts = await runs(async () => {
+    const attempts = await runs(() => {
       const result = results.shift();
-      return result === fail ? fail() : (result as object);
+      return result === fail ? fail() : Promise.resolve(result as object);
     });
     expect(attempts).toEqual([1, 2, 1, 2, 1, 2, 1]);
   });
@@ -111,7 +111,7 @@ describe('a worker', () => {
     [new RangeError(), 'RangeError'],
     [{ status: 502 }, '{"status":502}'],
   ])('keeps the beginning of error %#', async (error, text) => {
-    await runs(() => Promise.reject(error as Error), { maxAttempts: 1 });
+    await runs(() => Promise.reject(error), { maxAttempts: 1 });
     expect((await tasks.get('a')).tags['error']).toBe(text);
   });
 
@@ -134,6 +134,6 @@ describe('a worker', () => {
     const working = tasks.work(fail, { signal: stop.signal, maxAttempts: 1 });
     stop.abort();
     await working;
-    expect(await runs(async () => DONE, { maxAttempts: 1 })).toEqual([1]);
+    expect(await runs(() => Promise.resolve(DONE), { maxAttempts: 1 })).toEqual([1]);
   });
 });

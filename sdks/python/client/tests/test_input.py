@@ -5,7 +5,7 @@ from itertools import islice
 
 import pytest
 from blocking import blocking
-from nodes import cluster_of
+from nodes import cluster_of, until
 from pydantic import BaseModel
 
 import agentstate
@@ -104,3 +104,15 @@ def test_leave_has_the_last_version_that_matched(notes):
     with notes.watch(type="note", after=after) as watch:
         events = [(event.type, event.body) for event in islice(watch, 3)]
     assert events == [("PUT", "b"), ("LEAVE", {"user": "ada", "text": "hello"}), ("LEAVE", "b")]
+
+
+def test_a_mirror_adds_its_last_version_to_leave(url):
+    with agentstate.Client(url, token=False) as client:
+        notes, events = client.namespace("mirrored"), []
+        notes.put({"id": "a", "type": "note", "body": "a"})
+        with notes.mirror(type="note") as mirror:
+            mirror.wait_ready()
+            mirror.subscribe(events.append)
+            notes.put({"id": "a", "type": "archived"})
+            until("the change", lambda: events)
+    assert [(event.type, event.body) for event in events] == [("LEAVE", "a")]

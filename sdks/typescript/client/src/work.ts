@@ -316,6 +316,7 @@ class Run<Body, View extends WorkView> {
     const { task, options } = this;
     if (options.onError) return options.onError(error, task);
     const reason = this.isReplaced ? 'a newer version of the task runs next' : textOf(error);
+    // eslint-disable-next-line no-console -- The only output that every runtime has.
     console.warn(`agentstate: task ${JSON.stringify(task.id)}: ${problem}: ${reason}`);
   }
 }
