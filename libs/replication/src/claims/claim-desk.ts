@@ -17,6 +17,9 @@ const CONDITIONS = 64;
 const QUEUES = 1_024;
 /** A queue without waiting clients is removed after this time. */
 const IDLE_MS = 30_000;
+/** Work of examining changed objects in one turn, and of one lookup. Further queues search again, page by page. */
+const EXAMINED_BYTES = 8_388_608;
+const LOOKUP_BYTES = 2_048;
 
 /** When a wait for objects ends. */
 export interface ClaimLimits {
@@ -57,6 +60,8 @@ export class ClaimDesk implements StateFollower {
   private readonly unfollow: () => void;
   private queueCount = 0;
   private isScheduled = false;
+  /** An upper limit for the size of the touched objects. */
+  private writtenBytes = 0;
 
   constructor(
     private readonly replica: Replica,
@@ -129,6 +134,7 @@ export class ClaimDesk implements StateFollower {
   }
 
   wrote(writes: WriteSet): void {
+    for (const [, row] of writes.puts) this.writtenBytes += row.length;
     for (const signal of claimSignals(writes)) {
       if (signal.kind === 'namespace') {
         const created = this.namespaces.get(signal.name);
@@ -139,6 +145,7 @@ export class ClaimDesk implements StateFollower {
       const claims = this.byNumber.get(signal.ns);
       if (claims !== undefined) this.touch(claims, decodeUtf8(signal.id));
     }
+    if (!this.isScheduled) this.writtenBytes = 0;
   }
 
   lost(): void {
@@ -210,15 +217,23 @@ export class ClaimDesk implements StateFollower {
 
   private examineTouched(): void {
     this.isScheduled = false;
+    let bytesLeft = EXAMINED_BYTES;
     for (const { queues, touched } of this.namespaces.values()) {
       if (touched.size === 0) continue;
       const ids = [...touched];
       touched.clear();
-      for (const { queue } of queues.values()) {
+      for (const { queue, conditions } of queues.values()) {
+        const bytes = ids.length * LOOKUP_BYTES + (conditions > 0 ? this.writtenBytes : 0);
+        if (bytes > bytesLeft) {
+          queue.restart();
+          continue;
+        }
+        bytesLeft -= bytes;
         for (const id of ids) queue.examine(id);
         queue.serve();
       }
     }
+    this.writtenBytes = 0;
   }
 }
 
