@@ -20,57 +20,64 @@ describe('the SDK', () => {
   });
   afterAll(() => scratch.clear());
 
+  const strictCalls = (filter: object): Promise<unknown>[] => [
+    notes.deleteMatching(filter),
+    notes.erase(filter),
+    notes.claim({ filter }),
+    notes.work(() => Promise.resolve(), { filter, signal: AbortSignal.abort() }),
+    notes.search({ text: 'hello', filter }),
+  ];
+  async function expectRefused(calls: readonly Promise<unknown>[]): Promise<void> {
+    const outcomes = await Promise.all(calls.map((call) => call.catch((error: unknown) => error)));
+    expect(outcomes).toEqual(calls.map(() => expect.any(ConfigurationError) as unknown));
+  }
+
   test.each<object>([
     { prefix: undefined },
-    { type: 'note', prefix: null },
+    { type: 'note', tags: null },
     { type: undefined },
-    { tags: undefined },
+    { where: undefined },
+  ])('refuses the filter %p, except in plain reads', async (filter) => {
+    await expectRefused(strictCalls(filter));
+    expect([await notes.count(filter), (await notes.query(filter).all()).length]).toEqual([1, 1]);
+    await using mirror = notes.mirror(filter);
+    await mirror.ready;
+    expect(mirror.size).toBe(1);
+  });
+
+  test.each<object>([
     { type: 'note', tags: { user: undefined } },
     { tags: { user: null } },
     { type: 'note', tags: new Map([['user', 'bob']]) },
     { type: 'note', id: { gte: 'a', lt: undefined } },
-    { type: 'note', where: null },
     { type: 'note', where: { '$.user': undefined } },
     { type: 'note', where: { '$.user': () => 'bob' } },
     { where: { '$.user': { exists: true, eq: undefined } } },
     { where: { '$.user': { in: ['bob', undefined] } } },
-  ])('refuses the filter %p in every call', async (filter) => {
-    const calls = [
-      notes.deleteMatching(filter),
-      notes.erase(filter),
-      notes.claim({ filter }),
-      notes.work(() => Promise.resolve(), { filter, signal: AbortSignal.abort() }),
+  ])('refuses the filter %p in every call', (filter) =>
+    expectRefused([
+      ...strictCalls(filter),
       notes.query(filter).all(),
       notes.count(filter),
-      notes.search({ text: 'hello', filter }),
       notes.watch({ ...filter, initial: true }).next(),
       notes.mirror(filter).ready,
-    ];
-    const outcomes = await Promise.all(calls.map((call) => call.catch((error: unknown) => error)));
-    expect(outcomes).toEqual(calls.map(() => expect.any(ConfigurationError) as unknown));
-  });
+    ]),
+  );
 
-  test('refuses a claim or a write whose condition is missing', async () => {
-    const calls = [
+  test('refuses a claim, deletion or check whose condition is missing', () =>
+    expectRefused([
       notes.claim({ filter: undefined }),
       notes.delete('a', { ifMatch: undefined }),
-      notes.put({ id: 'a' }, { ifNoneMatch: undefined }),
-      notes.patch('a', { body: null }, { lease: undefined }),
-      notes.deleteAll({ lease: undefined }),
       notes.batch([{ op: 'delete', id: 'a', if_match: undefined }]),
-    ];
-    for (const outcome of await Promise.allSettled(calls))
-      expect(outcome).toEqual({ status: 'rejected', reason: expect.any(ConfigurationError) as unknown });
-    expect(() => notes.fencedBy(undefined as never)).toThrow('the condition "lease" is undefined');
-  });
+      notes.batch([{ op: 'check', id: 'a', if_match: undefined }]),
+    ]));
 
-  test('accepts omitted arguments of reads, null in where, and one of two conditions', async () => {
-    await notes.put({ id: 'b', body: { user: null } }, { ifMatch: undefined, ifNoneMatch: '*' });
+  test('accepts omitted arguments of reads and writes, and null in where', async () => {
+    await notes.put({ id: 'b', body: { user: null } }, { ifMatch: undefined, lease: undefined });
+    await notes.batch([{ op: 'patch', id: 'b', patch: {}, if_match: undefined }]);
     expect(await notes.list({ prefix: undefined }).all()).toHaveLength(2);
     expect(await notes.search({ text: 'hello', filter: undefined })).toHaveLength(1);
-    expect(await notes.query({ where: { '$.user': null }, order: undefined }).all()).toMatchObject([
-      { id: 'b' },
-    ]);
+    expect(await notes.query({ where: { '$.user': null } }).all()).toMatchObject([{ id: 'b' }]);
   });
 
   test('replaces half of a character in bodies, tags and conditions, and refuses it in ids', async () => {

@@ -20,14 +20,16 @@ it.each<[string, object]>([
   ['delete', { type: 'note', where: { '$.n': { lt: null } } }],
   ['claim', { owner: 'w', ttl: 5, filter: null }],
   ['claim', { owner: 'w', ttl: 5, filter: { tags: null } }],
+  ['search', { text: 'hello', filter: { where: null } }],
+  ['batch', { ops: [{ op: 'check', id: 'a', if_match: null }] }],
   ['batch', { ops: [{ op: 'delete', id: 'a', if_match: null }] }],
 ])('rejects %s with %j', async (path, json) => {
   expect((await post(path, json)).json()).toMatchObject({ code: 'invalid_request' });
 });
 
-it('accepts null as an omitted field of a read, and next to the other condition of an operation', async () => {
+it('accepts null as an omitted field of a read or a put', async () => {
   expect((await post('query', { prefix: 'a', type: null })).json()).toHaveLength(1);
   expect((await post('search', { text: 'hello', filter: null })).json()).toHaveLength(1);
-  const create = { op: 'put', id: 'b', if_match: null, if_none_match: true };
+  const create = { op: 'put', id: 'b', if_match: null };
   expect((await post('batch', { ops: [create] })).status).toBe(200);
 });

@@ -34,33 +34,34 @@ def notes(url, request):
 
 @pytest.mark.parametrize(
     "filter",
-    [{"type": "note", "prefix": None}, {"type": None}, {"tags": None}, {"tags": {"user": None}}, {"where": None}],
+    [{"type": "note", "prefix": None}, {"type": None}, {"tags": None}, {"where": None}],
     ids=str,
 )
-def test_every_call_refuses_a_filter_with_none(notes, filter):
+def test_only_plain_reads_accept_a_field_that_is_none(notes, filter):
     calls = [
         lambda: notes.delete_matching(filter),
         lambda: notes.erase(filter),
         lambda: notes.claim(filter=filter),
         lambda: notes.work(None, filter=filter),
-        lambda: notes.query(filter).all(),
-        lambda: notes.count(filter),
         lambda: notes.search("hello", filter=filter),
-        lambda: notes.watch(**filter),
     ]
     for call in calls:
         with pytest.raises(agentstate.ConfigurationError, match="is None; set or omit it"):
             call()
+    assert len(notes.query(filter).all()) == notes.count(filter) == 1
+    with notes.watch(initial=True, **filter) as watch:
+        assert next(iter(watch)).id == "a"
 
 
-def test_a_claim_or_write_refuses_a_missing_condition(notes):
+def test_other_missing_conditions_are_refused(notes):
     calls = [
         lambda: notes.claim(filter=None),
         lambda: notes.delete_matching({"type": "note", "id": {"lt": None}}),
         lambda: notes.delete("a", if_match=None),
-        lambda: notes.put({"id": "a"}, if_none_match=None),
+        lambda: notes.put({"id": "a"}, if_match=None),
         lambda: notes.patch("a", {"body": None}, lease=None),
-        lambda: notes.fenced_by(None),
+        lambda: notes.query({"tags": {"user": None}}).all(),
+        lambda: notes.watch(tags={"user": None}),
         lambda: notes.batch([{"op": "delete", "id": "a", "if_match": None}]),
     ]
     for call in calls:
@@ -71,6 +72,8 @@ def test_a_claim_or_write_refuses_a_missing_condition(notes):
 def test_omitted_arguments_of_reads_and_none_in_where_are_accepted(notes):
     notes.put({"id": "b", "body": {"user": None}}, if_match=None, if_none_match="*")
     assert len(notes.list(prefix=None).all()) == notes.count(None) == 2
+    assert notes.prefixes(prefix=None).all() == ["a", "b"]
+    notes.batch([{"op": "patch", "id": "b", "patch": {}, "if_match": None}])
     assert len(notes.search("hello", filter=None)) == 1
     assert [one.id for one in notes.query({"where": {"$.user": None}}).all()] == ["b"]
 

@@ -6,33 +6,35 @@ import type { WriteOptions } from './request-options.js';
 
 const FILTER_FIELDS = ['tags', 'type', 'prefix', 'id', 'where'] as const;
 
-/** Throws if a filter, or one of its conditions, has no value. Only in `where` is `null` a value. */
-export function checkFilter(filter: Partial<Record<keyof Filter, unknown>> | undefined): void {
+type Conditions = Partial<Record<keyof Filter, unknown>>;
+
+/** Throws if the filter of a deletion, erasure, claim or search, or one of its conditions, has no value. */
+export function checkFilter(filter: Conditions | undefined): void {
   checkValue(filter, 'filter', false, 0);
+  for (const name of FILTER_FIELDS)
+    if (name in (filter as object)) checkValue(filter?.[name], name, false, 0);
+  checkReadFilter(filter);
+}
+
+/** A plain read treats a field without a value as omitted, but not a value inside it. In `where`, `null` is a value. */
+export function checkReadFilter(filter: Conditions | undefined): void {
   for (const name of FILTER_FIELDS) {
-    if (!(name in (filter as object))) continue;
-    const value = filter?.[name];
-    checkValue(value, name, false, name === 'where' ? 0 : 1);
-    if (name === 'where') checkValue(value, name, true, MAX_DEPTH);
+    const value = filter?.[name] ?? undefined;
+    if (value !== undefined) checkValue(value, name, name === 'where', name === 'where' ? MAX_DEPTH : 1);
   }
 }
 
-/** Throws if a condition of a write has no value. */
-export function checkWriteOptions(options: WriteOptions): void {
-  checkVersion(options, 'ifMatch', 'ifNoneMatch', '');
-  if ('lease' in options) checkValue(options.lease, 'lease', false, 0);
+/** Throws if the version of a deletion has no value. For other writes, that means any version: `old?.commit_seq`. */
+export function checkDeletion(options: WriteOptions | undefined): void {
+  if (options && 'ifMatch' in options) checkValue(options.ifMatch, 'ifMatch', false, 0);
 }
 
-/** Throws if a condition of an operation has no value. */
+/** The same for the deletions and checks of a batch. */
 export function checkOperations(operations: readonly BatchOperation[]): void {
-  operations.forEach((operation, at) => checkVersion(operation, 'if_match', 'if_none_match', `ops[${at}].`));
-}
-
-/** One of the two conditions is enough: `{ ifMatch: old?.commit_seq, ifNoneMatch: old ? undefined : '*' }`. */
-function checkVersion(conditions: object, match: string, noneMatch: string, path: string): void {
-  const values = conditions as Readonly<Record<string, unknown>>;
-  if ((values[match] ?? undefined) !== undefined || values[noneMatch]) return;
-  for (const name of [match, noneMatch]) if (name in values) checkValue(values[name], path + name, false, 0);
+  operations.forEach((one, at) => {
+    if ((one.op === 'delete' || one.op === 'check') && 'if_match' in one && !one.if_none_match)
+      checkValue(one.if_match, `ops[${at}].if_match`, false, 0);
+  });
 }
 
 /** The server rejects deeper values, and this ends a cycle. */

@@ -1,4 +1,4 @@
-import { checkFilter, checkOperations, checkWriteOptions } from './conditions.js';
+import { checkDeletion, checkFilter, checkOperations, checkReadFilter } from './conditions.js';
 import {
   CHECK_ENDPOINT,
   ConfigurationError,
@@ -164,6 +164,7 @@ export class Namespace<Body = unknown> {
 
   /** Deletes an object. Throws `NotFoundError` if there is no such object. */
   async delete(id: string, options?: WriteOptions): Promise<Deleted> {
+    checkDeletion(options);
     return this.writeObject('delete', id, options, async (all) => {
       const response = await this.send('DELETE', objectPath(id), undefined, writeHeaders(all), options);
       return { commit_seq: positionOf(response) ?? 0 };
@@ -237,7 +238,7 @@ export class Namespace<Body = unknown> {
     options: GetOptions & PageOptions = {},
   ): Pages<StoredObject<Body>> {
     return new Pages(async (limit, cursor) => {
-      checkFilter(query);
+      checkReadFilter(query);
       const body = { ...query, limit, ...(cursor !== undefined && { cursor }) };
       return pageOf(await this.read('POST', '/query', atParameters(options), options, body));
     }, options);
@@ -261,7 +262,7 @@ export class Namespace<Body = unknown> {
     filter: Filter<Body> | Untyped<Given, 'where', Where<Body>> = {},
     options: GetOptions = {},
   ): Promise<number> {
-    checkFilter(filter);
+    checkReadFilter(filter);
     const body = { ...filter, count: true, fields: [], limit: 1 };
     const { headers } = await this.read('POST', '/query', atParameters(options), options, body);
     const total = headers.get('x-total-count');
@@ -453,14 +454,11 @@ export class Namespace<Body = unknown> {
 
   /** Returns a view of this namespace whose writes succeed only while the lease is held. */
   fencedBy(lease: Fence): Namespace<Body> {
-    checkWriteOptions({ lease });
     return new Namespace(this.client, this.name, this.embedder, lease);
   }
 
   private fenced(options: WriteOptions | undefined): WriteOptions | undefined {
-    const all = this.fence === undefined ? options : { ...options, lease: options?.lease ?? this.fence };
-    if (all) checkWriteOptions(all);
-    return all;
+    return this.fence === undefined ? options : { ...options, lease: options?.lease ?? this.fence };
   }
 
   private writeObject<Result extends Deleted>(
@@ -588,7 +586,7 @@ function callHeaders(options: CallOptions | undefined): Record<string, string> {
 function writeHeaders(options: WriteOptions | undefined): Record<string, string> {
   const headers = callHeaders(options);
   headers['idempotency-key'] = options?.idempotencyKey ?? randomId();
-  if ((options?.ifMatch ?? undefined) !== undefined) headers['if-match'] = `"${options?.ifMatch}"`;
+  if (options?.ifMatch !== undefined) headers['if-match'] = `"${options.ifMatch}"`;
   if (options?.ifNoneMatch) headers['if-none-match'] = options.ifNoneMatch;
   if (options?.lease !== undefined) Object.assign(headers, fenceHeaders(options.lease));
   return headers;

@@ -89,8 +89,10 @@ function conditionsOf(fields: Readonly<Record<string, unknown>>, path: string): 
   const ifMatch = seqOf(fields['if_match']);
   const wanted = fields['if_none_match'];
   const ifNoneMatch = wanted === true || wanted === '*';
-  // A missing version in the client's program must not make the operation unconditional.
-  if (fields['if_match'] === null && !ifNoneMatch) throw invalidField(`${path}.if_match`, NULL_CONDITION);
+  // A missing version in the client's program must not make a deletion or check unconditional.
+  const needsVersion = fields['op'] === 'delete' || fields['op'] === 'check';
+  if (needsVersion && fields['if_match'] === null && !ifNoneMatch)
+    throw invalidField(`${path}.if_match`, NULL_CONDITION);
   if (ifMatch !== undefined && ifNoneMatch)
     throw invalidField(`${path}.if_none_match`, 'cannot be combined with if_match');
   return {

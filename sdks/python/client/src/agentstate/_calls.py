@@ -14,7 +14,7 @@ from pydantic import BaseModel, TypeAdapter, ValidationError
 from pydantic_core import to_json
 
 from ._answers import Answer, Request
-from ._conditions import check_filter, check_version, missing
+from ._conditions import check_filter, check_read_filter, check_version, missing
 from ._numbers import refuse_non_finite
 from ._unicode import check_characters, well_formed_json
 from .erasure import Erasure
@@ -174,7 +174,8 @@ def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOption
     """Applies all operations atomically, at one commit position."""
     for number, operation in enumerate(operations):
         if isinstance(operation, Mapping):
-            check_version(operation, f"ops[{number}].")
+            if operation.get("op") in ("delete", "check"):
+                check_version(operation, f"ops[{number}].")
             check_characters(operation.get("id"))
     return _write(ns, "POST", "/batch", {"ops": operations}, cast(WriteOptions, options), _model(BatchResult))
 
@@ -199,7 +200,7 @@ def query_page(
     ns: str, query: Query, limit: int, cursor: str | None, options: GetOptions, session: Positions | None
 ) -> Call[Page[StoredObject]]:
     """Reads a page of the objects that match all conditions of a query."""
-    check_filter(query)
+    check_read_filter(query)
     content = {**query, "limit": limit, **({} if cursor is None else {"cursor": cursor})}
     return _read(ns, "POST", "/query", _at(options), options, session, _page(_OBJECTS), content)
 
@@ -213,7 +214,7 @@ def count(ns: str, filter: Filter, options: GetOptions, session: Positions | Non
             raise ProtocolError("the response has no X-Total-Count; check that the endpoint is an AgentState node")
         return int(total)
 
-    check_filter(filter)
+    check_read_filter(filter)
     content = {**filter, "count": True, "fields": [], "limit": 1}
     return _read(ns, "POST", "/query", _at(options), options, session, parse, content)
 
@@ -230,7 +231,7 @@ def diff_page(
     search = {**_moment("from", options.get("from_")), **_moment("to", options.get("to"))}
     if "with_" in options:
         search["with"] = options["with_"]
-    if "prefix" in options:
+    if options.get("prefix") is not None:
         search["prefix"] = options["prefix"]
     return _read(ns, "GET", "/diff", _paged(search, limit, cursor), options, session, _page(_DIFFERENCES))
 
@@ -281,6 +282,7 @@ def prefixes_page(
     ns: str, search: Mapping[str, str], limit: int, cursor: str | None, options: ReadOptions, session: Positions | None
 ) -> Call[Page[str]]:
     """Reads a page of the next segments of ids."""
+    search = {name: value for name, value in search.items() if value is not None}
     return _read(ns, "GET", "/prefixes", _paged(search, limit, cursor), options, session, _page(_NAMES))
 
 

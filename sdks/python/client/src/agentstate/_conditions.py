@@ -11,30 +11,32 @@ from typing import Any
 
 from .errors import ConfigurationError
 
+_FILTER_FIELDS = ("tags", "type", "prefix", "id", "where")
+
 
 def check_filter(filter: Mapping[str, Any] | None) -> None:
-    """Raises an error if a filter, or one of its conditions, is ``None``. Inside ``where``, that means JSON's null."""
+    """Raises an error if the filter of a deletion, erasure, claim or search, or one of its conditions, is ``None``."""
     if filter is None:
         raise missing("filter")
-    for name in ("tags", "type", "prefix", "id", "where"):
-        if name not in filter:
-            continue
-        value = filter[name]
-        if value is None:
+    for name in _FILTER_FIELDS:
+        if name in filter and filter[name] is None:
             raise missing(name)
-        if name != "where" and isinstance(value, Mapping):
-            for key, member in value.items():
-                if member is None:
-                    raise missing(f"{name}.{key}")
+    check_read_filter(filter)
+
+
+def check_read_filter(filter: Mapping[str, Any]) -> None:
+    """A plain read treats a field that is ``None`` as omitted, but not a tag or bound. In ``where``, it means null."""
+    for name in ("tags", "id"):
+        members = filter.get(name)
+        for key, member in members.items() if isinstance(members, Mapping) else ():
+            if member is None:
+                raise missing(f"{name}.{key}")
 
 
 def check_version(conditions: Mapping[str, Any], path: str = "") -> None:
-    """Raises an error if ``if_match`` or ``if_none_match`` is ``None``, unless the other one is set."""
-    if conditions.get("if_match") is not None or conditions.get("if_none_match"):
-        return
-    for name in ("if_match", "if_none_match"):
-        if name in conditions and conditions[name] is None:
-            raise missing(path + name)
+    """Raises an error if ``if_match`` is ``None``, unless ``if_none_match`` is set."""
+    if "if_match" in conditions and conditions["if_match"] is None and not conditions.get("if_none_match"):
+        raise missing(f"{path}if_match")
 
 
 def missing(path: str) -> ConfigurationError:

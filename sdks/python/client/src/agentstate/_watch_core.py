@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from typing import Annotated, Any, Literal, NamedTuple, Union
+from typing import Annotated, Any, Literal, NamedTuple, Union, cast
 from urllib.parse import quote, urlencode
 
 from pydantic import Field, TypeAdapter, ValidationError
@@ -13,7 +13,7 @@ from . import _calls
 from ._answers import Request
 from ._attempts import backoff, is_transient
 from ._calls import Call
-from ._conditions import check_filter
+from ._conditions import check_read_filter
 from ._event_stream import StreamEvent
 from ._last_versions import LastVersions
 from ._progress import Progress
@@ -78,7 +78,8 @@ class WatchCore:
     """The state of one watch across its connections."""
 
     def __init__(self, ns: str, options: WatchOptions, retry: Retry, copy: Copy | None = None) -> None:
-        check_filter(options)
+        check_read_filter(options)
+        options = cast(WatchOptions, {name: value for name, value in options.items() if value is not None})
         self._copy = copy
         self._last_versions = LastVersions() if copy is None and compares_objects(options) else None
         self._may_read = copy is None

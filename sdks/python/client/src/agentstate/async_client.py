@@ -16,7 +16,6 @@ from . import _calls
 from ._answers import Answer, Request
 from ._async_transport import AsyncTransport
 from ._calls import Page, Positions
-from ._conditions import missing
 from ._task_version import single, write_async
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
@@ -271,8 +270,6 @@ class AsyncNamespace:
 
     def fenced_by(self, lease: Fence) -> AsyncNamespace:
         """Returns a view of this namespace whose writes succeed only while the lease is held."""
-        if lease is None:
-            raise missing("lease")
         return AsyncNamespace(self._transport, self.name, lease, self._embedder)
 
     def _fenced(self, options: AnyWriteOptions) -> AnyWriteOptions:

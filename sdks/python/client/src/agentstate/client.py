@@ -17,7 +17,6 @@ from . import _calls
 from ._answers import Answer, Request
 from ._transport import Transport
 from ._calls import Page, Positions
-from ._conditions import missing
 from ._task_version import single, write
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
@@ -271,8 +270,6 @@ class Namespace:
 
     def fenced_by(self, lease: Fence) -> Namespace:
         """Returns a view of this namespace whose writes succeed only while the lease is held."""
-        if lease is None:
-            raise missing("lease")
         return Namespace(self._transport, self.name, lease, self._embedder)
 
     def _fenced(self, options: AnyWriteOptions) -> AnyWriteOptions:

@@ -270,7 +270,7 @@ class StreamReadOptions(TypedDict, total=False):
 
 def compares_objects(filter: FilterOptions) -> bool:
     """Whether an object can stop matching the filter. Its id never changes."""
-    return "type" in filter or "tags" in filter or "where" in filter
+    return any(filter.get(name) is not None for name in ("type", "tags", "where"))
 
 
 @dataclass(frozen=True)

@@ -28,7 +28,7 @@ export class TaskVersion {
   ): Promise<Result> {
     const written = this.lastWrite.then(async () => {
       const required: BatchCondition = this.isDeleted ? { if_none_match: '*' } : { if_match: this.seq };
-      const ownSeq = ifNoneMatch ? 0 : ifMatch;
+      const ownSeq = ifNoneMatch ? 0 : (ifMatch ?? undefined);
       const result = await send(ownSeq === undefined ? required : undefined);
       // With a condition of its own, the handler may have changed the version of a producer, which still needs a run.
       const isOwnVersion = ownSeq === undefined || ownSeq === this.seq;

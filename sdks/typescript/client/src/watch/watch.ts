@@ -1,4 +1,4 @@
-import { checkFilter } from '../conditions.js';
+import { checkReadFilter } from '../conditions.js';
 import {
   CompactedError,
   ConnectionError,
@@ -68,7 +68,7 @@ export class Watch {
 
   async *events<Body>(): AsyncGenerator<WatchEvent<Body>, void, undefined> {
     const { checkpoint, checkpointIntervalMs = 1_000, bookmarks = false } = this.options;
-    checkFilter(this.options);
+    checkReadFilter(this.options);
     if (this.client.versionAt && comparesObjects(this.options)) this.lastVersions = new LastVersions();
     const saved = await checkpoint?.load();
     const writer = checkpoint && new CheckpointWriter(checkpoint, checkpointIntervalMs);
