@@ -57,7 +57,7 @@ export function readOwnerships(reader: StateReader): ReadonlyMap<string, Ownersh
   return found;
 }
 
-function decodeOwnership(row: Uint8Array): Ownership {
+export function decodeOwnership(row: Uint8Array): Ownership {
   const reader = new ByteReader(row);
   const generation = reader.u64();
   const state = OWNERSHIP_STATES[reader.u8()];
