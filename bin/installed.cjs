@@ -5,7 +5,7 @@ const FLAGS = ['--max-semi-space-size=32', '--heap-growing-percent=300'];
 
 // V8 reads the first flag only at its start. Node has `execve` from version 22.15 on.
 if (
-  process.argv[2] === 'serve' &&
+  ['serve', 'dev'].includes(process.argv[2]) &&
   process.execve &&
   process.platform !== 'win32' &&
   !process.execArgv.includes(FLAGS[0])

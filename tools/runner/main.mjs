@@ -23,6 +23,9 @@ const USAGE = `usage: node tools/run.mjs <task> [arguments]
 
 const WINDOWS = 'The AgentState server does not run on Windows. Use WSL or Docker.';
 
+/** People get a greeting and readable logs; programs get JSON. */
+const READABLE = process.stdout.isTTY ? ['--readable'] : [];
+
 /** Compiled programs, by the task that runs them. */
 const PROGRAMS = {
   bench: 'dist/bench/run.js',
@@ -38,7 +41,7 @@ export async function main([task, ...rest]) {
     switch (task) {
       case 'start':
         await prepare();
-        return await runProgram('bin/agentstate', ['serve', ...rest], { DEV_MODE: 'true' });
+        return await runProgram('bin/agentstate', ['serve', ...READABLE, ...rest], { DEV_MODE: 'true' });
       case 'test':
         await prepare();
         return await runTests(rest, { all: false });

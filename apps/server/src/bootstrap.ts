@@ -15,6 +15,7 @@ import { ENGINE, ReplicationModule } from './replication';
 import { startErrorOf } from './storage';
 import { configOfShard, shardStartIn } from './shards/shard-settings';
 import { Shards } from './shards/shards';
+import { WholeNode } from './shards/whole-node';
 
 /** A running node. `stop` is idempotent and resolves once all data is flushed and closed. */
 export interface RunningServer {
@@ -23,6 +24,8 @@ export interface RunningServer {
   readonly shards: Shards;
   readonly httpPort: number;
   readonly adminPort: number;
+  /** Whether all checks of `/ready` pass. */
+  isReady(): Promise<boolean>;
   /** Reports the node as not ready and transfers its leaderships; requests are served until `stop`. */
   leave(): Promise<void>;
   stop(): Promise<void>;
@@ -37,7 +40,7 @@ export async function serve(
   engineModule: EngineModule = ReplicationModule,
 ): Promise<RunningServer> {
   const node = readConfig(environment);
-  const logger = createLogger(node.logLevel, shardStartIn(environment)?.shard);
+  const logger = createLogger(node.logLevel, shardStartIn(environment)?.shard, environment);
   const shards = new Shards(node, environment, logger);
   const config = configOfShard(node, shards.own);
   const edge = new Edge(config, logger, shards);
@@ -71,9 +74,11 @@ export async function serve(
       edge.lifecycle.isLeaving = true;
       await Promise.all([nest.get<Engine>(ENGINE).handOver(), shards.leave()]);
     };
+    const isReady = async (): Promise<boolean> =>
+      (await nest.get(WholeNode).readiness()).every(({ ok }) => ok);
     let stopped: Promise<void> | undefined;
     const stop = async (): Promise<void> => void (await Promise.all([nest.close(), shards.stop()]));
-    return { config, logger, shards, httpPort, adminPort, leave, stop: () => (stopped ??= stop()) };
+    return { config, logger, shards, httpPort, adminPort, isReady, leave, stop: () => (stopped ??= stop()) };
   } catch (error) {
     await edge.abandon();
     throw startErrorOf(error, config.dataDir);

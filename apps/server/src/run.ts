@@ -3,7 +3,7 @@ import { channel } from 'node:diagnostics_channel';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { unquoted } from '#contracts';
-import { serve } from './bootstrap';
+import { type RunningServer, serve } from './bootstrap';
 import { StartError, readConfig } from './config';
 import { endAtOnce } from './end-at-once';
 import { defaultShards, shardStartIn } from './shards/shard-settings';
@@ -13,8 +13,14 @@ const STOP_LIMIT_MS = 9_500;
 /** Lets the first probes and requests precede the garbage collection. */
 const START_GARBAGE_DELAY_MS = 250;
 
-/** Runs a node in the foreground until it receives a signal. Exits with 0, or with 1 after one line on stderr. */
-export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
+/**
+ * Runs a node in the foreground until it receives a signal, and resolves once it serves. Exits with 0, or with 1 after
+ * one line on stderr, which `reword` may change.
+ */
+export async function run(
+  environment: NodeJS.ProcessEnv,
+  reword: (line: string) => string = (line) => line,
+): Promise<RunningServer | undefined> {
   keepNextTickFast();
   // A node that is still waiting for its peers has acknowledged nothing, so it may exit at once.
   let stop: (signal: NodeJS.Signals) => void = () => process.exit(0);
@@ -63,9 +69,11 @@ export async function run(environment: NodeJS.ProcessEnv): Promise<void> {
     });
     server.shards.handle({ leave, stop: () => stop('SIGTERM') });
     await server.shards.call(0, 'report', server.shards.own, 'serving');
+    return server;
   } catch (error) {
     const line = error instanceof StartError ? error.message : `the server failed to start: ${String(error)}`;
-    process.stderr.write(`agentstate: ${line.replaceAll('\n', ' ')}\n`, () => process.exit(1));
+    process.stderr.write(`agentstate: ${reword(line).replaceAll('\n', ' ')}\n`, () => process.exit(1));
+    return undefined;
   }
 }
 

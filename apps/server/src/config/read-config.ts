@@ -53,6 +53,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     corsOrigins: read('CORS_ORIGINS') ?? (devMode ? ['localhost'] : []),
     memoryLimitBytes: read('MEMORY_LIMIT_BYTES') ?? availableBytes(),
     searchMemoryBytes: read('SEARCH_MEMORY_BYTES'),
+    writeBufferBytes: read('WRITE_BUFFER_BYTES'),
     maxBodyBytes: read('MAX_BODY_BYTES') ?? LIMITS.bodyBytes,
     rateLimitQps: read('RATE_LIMIT_QPS') ?? 0,
     defaultQuota: defaultQuota(read),

@@ -81,6 +81,8 @@ export interface ServerConfig {
   readonly memoryLimitBytes: number;
   /** Memory of all search indexes, if it differs from their share of the limit. */
   readonly searchMemoryBytes: number | undefined;
+  /** RocksDB's write buffers in each shard. It also reserves disk space in proportion to them. */
+  readonly writeBufferBytes?: number | undefined;
   readonly maxBodyBytes: number;
   /** Requests per second and namespace; 0 disables the limit. */
   readonly rateLimitQps: number;

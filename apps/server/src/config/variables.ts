@@ -57,6 +57,7 @@ export const VARIABLES = {
   CORS_ORIGINS: forms.list(forms.corsOrigin),
   MEMORY_LIMIT_BYTES: forms.size(128 * MEGABYTE, 1_048_576 * MEGABYTE, '1GiB'),
   SEARCH_MEMORY_BYTES: forms.size(MEGABYTE, 1_048_576 * MEGABYTE, '512MiB'),
+  WRITE_BUFFER_BYTES: forms.size(16 * MEGABYTE, 1_048_576 * MEGABYTE, '192MiB'),
   MAX_BODY_BYTES: forms.size(1, BODY_BYTES_MAX, '1MiB'),
   RATE_LIMIT_QPS: forms.wholeNumber(0, 1_000_000, 200),
   QUOTA_OBJECTS: forms.wholeNumber(1, 1_000_000_000_000, 100_000),

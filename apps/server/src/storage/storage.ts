@@ -99,9 +99,10 @@ export class Storage {
       const fields = { alarm: 'state_damaged', err: error };
       logger.error(fields, 'a read found corrupt data on disk; restore this node');
     };
-    const { blockCacheBytes, writeBufferBytes } = memoryBudget(config.memoryLimitBytes);
+    const budget = memoryBudget(config.memoryLimitBytes);
+    const writeBufferBytes = config.writeBufferBytes ?? budget.writeBufferBytes;
     const shares = Math.max(DEFAULT_STATE_MEMORY.shares, groupsPerShard(identity, config));
-    const memory = { cacheBytes: blockCacheBytes, writeBufferBytes, shares };
+    const memory = { cacheBytes: budget.blockCacheBytes, writeBufferBytes, shares };
     const stores = new RocksStateStores({ folder: join(config.dataDir, 'groups'), memory, onCorruption });
     const scratch = new RocksStateStores({ folder: join(config.dataDir, 'groups', 'scratch'), memory });
     this.log = await openLog({
