@@ -5,12 +5,20 @@ export { firstRowFrom } from './apply-erase';
 export { evaluateRead, isUnfiltered } from './evaluate-read';
 export { claimSignals, type FreeObject, FreeObjects, type FreePage } from './claims/free-objects';
 export {
+  awaitsSnapshots,
   dueErasure,
+  type Erasure,
   type ErasureRound,
+  hasErasedNothing,
   isRoundOpen,
   nextErasingNamespace,
+  NOTHING_ERASED,
   readErasureRound,
+  readErasures,
 } from './erasure/erasure-rows';
+export { type PendingErasure, pendingErasures } from './pending-erasures';
+export * from './snapshot-erasure';
+export { wasWritten } from './written-namespace';
 export { isCompactedVersion } from './forks/unmerged-changes';
 export { hasIdempotencyRecord } from './idempotency';
 export { STATE_FORMAT_VERSION, UnknownStateFormat } from './format';
