@@ -28,9 +28,12 @@ export function inheritedSettings(
   ).filter(([, limit]) => limit !== undefined);
   const audit = (level = defaults.auditDataAccess): number => AUDIT_LEVELS.indexOf(level);
   const replicas = (count = defaults.defaultReplicas): number => count;
+  // The regions of a pin may have fewer nodes than the default needs, so its number of replicas comes with it.
+  const takesPin = origin.regions !== undefined && target.regions === undefined;
+  const takesReplicas = takesPin || replicas(origin.replicas) >= replicas(target.replicas);
   return {
     regions: target.regions ?? origin.regions,
-    replicas: replicas(origin.replicas) >= replicas(target.replicas) ? origin.replicas : target.replicas,
+    replicas: takesReplicas ? origin.replicas : target.replicas,
     readReplicas: origin.readReplicas,
     // The node's own limits on requests apply in addition to these two.
     maxQps: lower(origin.maxQps, target.maxQps),
