@@ -1,13 +1,17 @@
 import type { GroupId } from '#contracts';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from '#replication';
+import type { Digest } from '#state-machine';
 import { POOL_COMPRESSION, type Compression } from './compression';
+import { SnapshotCorruption } from './errors';
 import { MANIFEST_NAME, readManifest, writeManifest } from './manifest';
 import { PartFile } from './part-file';
+import { readPart } from './read-part';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
 export const UNFINISHED = '.tmp';
 
-export const partName = (snapshotId: string, group: GroupId): string => `${snapshotId}.group-${group}`;
+export const partName = (snapshotId: string, group: GroupId, revision?: number): string =>
+  `${snapshotId}.group-${group}${revision === undefined ? '' : `.${revision}`}`;
 
 export interface OpenArchiveOptions {
   /**
@@ -43,6 +47,8 @@ export class Archive implements SnapshotArchive {
   private readonly writers = new Map<string, PartFile>();
   /** The last change of file names. Changes run one after another. */
   private last: Promise<unknown> = Promise.resolve();
+  /** Set while the manifest on the disk may differ from `named`, because writing it failed. */
+  private isManifestUncertain = false;
 
   constructor(
     private readonly options: OpenArchiveOptions,
@@ -53,8 +59,8 @@ export class Archive implements SnapshotArchive {
     return this.named;
   }
 
-  begin(snapshotId: string, group: GroupId): PartFile {
-    const name = partName(snapshotId, group) + UNFINISHED;
+  begin(snapshotId: string, group: GroupId, revision?: number): PartFile {
+    const name = partName(snapshotId, group, revision) + UNFINISHED;
     const { disk, compression = POOL_COMPRESSION } = this.options;
     const writer = new PartFile({ disk, path: this.path(name), snapshotId, compression });
     this.writers.set(name, writer);
@@ -63,16 +69,41 @@ export class Archive implements SnapshotArchive {
 
   publish(record: SnapshotRecord): Promise<void> {
     return this.exclusively(async () => {
-      const { disk, dir } = this.options;
-      for (const { group } of record.parts) {
-        const name = partName(record.snapshotId, group);
-        await completed((done) => disk.rename(this.path(name + UNFINISHED), this.path(name), done));
-        this.writers.delete(name + UNFINISHED);
-      }
-      await completed((done) => disk.syncFolder(dir, done));
+      await this.giveNames(record.snapshotId, record.parts);
       const known = this.named.find(({ snapshotId }) => snapshotId === record.snapshotId);
       const others = this.named.filter((one) => one !== known);
       await this.replaceManifest([...others, known ? withParts(known, [record]) : record].sort(byAge));
+    });
+  }
+
+  async read(
+    snapshotId: string,
+    part: SnapshotPart,
+    digest: Digest,
+    onPiece: (bytes: Uint8Array) => Promise<void>,
+  ): Promise<boolean> {
+    const { disk, dir } = this.options;
+    const name = partName(snapshotId, part.group, part.revision);
+    if (!disk.list(dir).includes(name)) return false;
+    try {
+      return (await readPart({ disk, path: this.path(name), digest, onPiece })).part.digest === part.digest;
+    } catch (error) {
+      if (error instanceof SnapshotCorruption) return false;
+      throw error;
+    }
+  }
+
+  replace(snapshotId: string, part: SnapshotPart): Promise<void> {
+    return this.exclusively(async () => {
+      await this.giveNames(snapshotId, [part]);
+      const replaced = (record: SnapshotRecord): SnapshotRecord => ({
+        ...record,
+        parts: record.parts.map((one) => (one.group === part.group ? part : one)),
+      });
+      await this.replaceManifest(
+        this.named.map((one) => (one.snapshotId === snapshotId ? replaced(one) : one)),
+      );
+      await this.removeUnnamed();
     });
   }
 
@@ -91,7 +122,8 @@ export class Archive implements SnapshotArchive {
         const parts = record.parts.filter((part) => keep(record, part));
         return parts.length === 0 ? [] : [{ ...record, parts }];
       });
-      if (partCount(kept) !== partCount(this.named)) await this.replaceManifest(kept);
+      if (partCount(kept) !== partCount(this.named) || this.isManifestUncertain)
+        await this.replaceManifest(kept);
       // Also removes files that an earlier attempt failed to remove.
       await this.removeUnnamed();
     });
@@ -99,6 +131,16 @@ export class Archive implements SnapshotArchive {
 
   bytes(): number {
     return this.named.flatMap(({ parts }) => parts).reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  private async giveNames(snapshotId: string, parts: readonly SnapshotPart[]): Promise<void> {
+    const { disk, dir } = this.options;
+    for (const { group, revision } of parts) {
+      const name = partName(snapshotId, group, revision);
+      await completed((done) => disk.rename(this.path(name + UNFINISHED), this.path(name), done));
+      this.writers.delete(name + UNFINISHED);
+    }
+    await completed((done) => disk.syncFolder(dir, done));
   }
 
   /** Removes all files except those that the manifest names or that are being written. */
@@ -118,7 +160,9 @@ export class Archive implements SnapshotArchive {
   }
 
   private async replaceManifest(records: readonly SnapshotRecord[]): Promise<void> {
+    this.isManifestUncertain = true;
     await writeManifest(this.options.disk, this.options.dir, records);
+    this.isManifestUncertain = false;
     const kept = new Set(records.map(({ snapshotId }) => snapshotId));
     const deleted = this.named.map(({ snapshotId }) => snapshotId).filter((id) => !kept.has(id));
     this.named = records;
@@ -127,7 +171,7 @@ export class Archive implements SnapshotArchive {
 
   private isNamed(name: string): boolean {
     return this.named.some(({ snapshotId, parts }) =>
-      parts.some(({ group }) => partName(snapshotId, group) === name),
+      parts.some(({ group, revision }) => partName(snapshotId, group, revision) === name),
     );
   }
 

@@ -85,6 +85,43 @@ it('survives a crash after every disk operation', async () => {
   }
 }, 120_000);
 
+async function rewrite(archive: Archive, snapshotId: string, part: SnapshotPart): Promise<void> {
+  const pieces = new StatePieces(sampleState(2), sha256);
+  const writer = archive.begin(snapshotId, part.group, 1);
+  await writer.write(pieces.next());
+  const { group, index, term, commitSeq } = part;
+  const next = await writer.finish({ group, index, term, commitSeq, rows: 2, digest: pieces.digest });
+  await archive.replace(snapshotId, { ...next, revision: 1 });
+}
+
+/** Goal: a part that is being replaced is the old one or the new one, and only that one has a file. Method: as above. */
+it('replaces a part despite a crash after every disk operation', async () => {
+  for (let operations = 0, isDone = false; !isDone; operations++) {
+    for (let fate = 0; fate < FATES; fate++) {
+      const disk = new SimDisk();
+      disk.automatic = true;
+      const life = { alive: true };
+      const before = await openOn(diskOf(disk, life));
+      const { parts } = await take(before, 'snap-1', states);
+      disk.automatic = false;
+      isDone = await drive(disk, rewrite(before, 'snap-1', parts[1]!), disk.history.length + operations);
+      life.alive = false;
+      if (fate === 0) disk.end();
+      else disk.crash(seededRandom(operations * 10 + fate));
+      disk.automatic = true;
+      const archive = await openOn(disk);
+      const part = archive.records()[0]!.parts[1]!;
+      expect(isDone ? [2] : [2, 150]).toContain(part.rows);
+      expect(await archive.read('snap-1', part, sha256, () => Promise.resolve())).toBe(true);
+      expect([...disk.list(FOLDER)].sort()).toEqual([
+        'MANIFEST',
+        'snap-1.group-0',
+        partName('snap-1', part.group, part.revision),
+      ]);
+    }
+  }
+});
+
 it('removes files that an earlier attempt failed to remove', async () => {
   const disk = new SimDisk();
   disk.automatic = true;

@@ -16,7 +16,7 @@ const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 /** Writes a snapshot into one synced file: a header, a manifest of this snapshot, and copies of its parts. */
 export async function exportSnapshot(
   disk: SnapshotDisk,
-  fileOf: (group: GroupId) => string,
+  fileOf: (group: GroupId, revision?: number) => string,
   record: SnapshotRecord,
   to: { readonly folder: string; readonly name: string },
 ): Promise<number> {
@@ -29,8 +29,8 @@ export async function exportSnapshot(
   try {
     await completed((done) => target.write([head.finish(), manifest], 0, done));
     let position = HEAD_BYTES + manifest.length;
-    for (const { group, bytes } of record.parts) {
-      const source = disk.open(fileOf(group), 'read');
+    for (const { group, bytes, revision } of record.parts) {
+      const source = disk.open(fileOf(group, revision), 'read');
       try {
         await copy(source, { at: 0, bytes }, target, position);
       } finally {

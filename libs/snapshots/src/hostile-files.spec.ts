@@ -57,6 +57,7 @@ describe('an exported snapshot', () => {
     ['a negative length', ({ parts }) => (parts[0]!['bytes'] = -1)],
     ['a length that is too large', ({ parts }) => (parts[0]!['bytes'] = 1e300)],
     ['a position that is not a number', ({ parts }) => (parts[1]!['commitSeq'] = '9')],
+    ['a revision that points outside the folder', ({ parts }) => (parts[0]!['revision'] = '/../../outside')],
     ['an invalid time', (record) => (record['createdMs'] = 1e16)],
     [
       'a node name with control characters',
@@ -66,6 +67,13 @@ describe('an exported snapshot', () => {
   ])('with %s is rejected', async (_, change) => {
     const disk = await exported(([record]) => change(record!));
     expect(() => readExported(disk, `${FOLDER}/changed`)).toThrow(SnapshotCorruption);
+  });
+
+  test('has version 2 in its frame, its manifest and its parts, so that readers of version 1 refuse each', async () => {
+    const file = Buffer.from((await exported(() => undefined)).contents(`${FOLDER}/valid`));
+    expect(file.readUInt32BE(8)).toBe(2);
+    expect(file.toString('latin1', HEAD_BYTES)).toMatch(/^agentstate-snapshots 2 /);
+    expect(file.readUInt32BE(file.indexOf('ASSNAP') + 8)).toBe(2);
   });
 
   test('with two snapshots is rejected', async () => {

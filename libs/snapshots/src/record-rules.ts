@@ -24,6 +24,7 @@ export function expectRecord(record: SnapshotRecord): void {
   for (const part of parts) {
     expectPart(part);
     expectNumber('bytes', part.bytes);
+    if (part.revision !== undefined) expectNumber('revision', part.revision);
   }
   expectDistinct(parts.map(({ group }) => group));
 }

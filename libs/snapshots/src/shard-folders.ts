@@ -25,8 +25,9 @@ export function shardsIn(dataDir: string): readonly number[] {
 }
 
 /** Returns the file of a part in the first shard that has it. */
-export function partFile(dataDir: string, snapshotId: string, group: GroupId): string {
-  const fileIn = (shard: number): string => join(snapshotsOf(dataDir, shard), partName(snapshotId, group));
+export function partFile(dataDir: string, snapshotId: string, group: GroupId, revision?: number): string {
+  const fileIn = (shard: number): string =>
+    join(snapshotsOf(dataDir, shard), partName(snapshotId, group, revision));
   return fileIn(shardsIn(dataDir).find((shard) => existsSync(fileIn(shard))) ?? 0);
 }
 
@@ -60,8 +61,8 @@ export async function spreadSnapshots(disk: SnapshotDisk, dataDir: string, shard
         const parts = record.parts.filter(
           ({ group }) => moves(group) && !known?.parts.some((one) => one.group === group),
         );
-        for (const { group } of parts) {
-          const name = partName(record.snapshotId, group);
+        for (const { group, revision } of parts) {
+          const name = partName(record.snapshotId, group, revision);
           await link(
             join(snapshotsOf(dataDir, from), name),
             join(snapshotsOf(dataDir, to), name + UNFINISHED),

@@ -42,7 +42,7 @@ export async function readWholePart(
 ): Promise<void> {
   const { partFile, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  const file = unpublished ?? partFile(dataDir, record.snapshotId, part.group);
+  const file = unpublished ?? partFile(dataDir, record.snapshotId, part.group, part.revision);
   if (!(await exists(file))) {
     throw new CommandFailure(
       `the snapshot ${record.snapshotId} is incomplete: ${file} is missing. Use another snapshot.`,

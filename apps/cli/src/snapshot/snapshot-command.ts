@@ -156,7 +156,12 @@ async function exportTo(dataDir: string, record: SnapshotRecord, file: string): 
   if (!(await exists(to.folder)))
     throw new CommandFailure(`the folder ${to.folder} does not exist. Create it first.`);
   try {
-    return await exportSnapshot(nodeDisk, (group) => partFile(dataDir, record.snapshotId, group), record, to);
+    return await exportSnapshot(
+      nodeDisk,
+      (group, revision) => partFile(dataDir, record.snapshotId, group, revision),
+      record,
+      to,
+    );
   } catch (error) {
     await rm(file, { force: true });
     throw error;
@@ -179,7 +184,7 @@ async function importFrom(dataDir: string, file: string): Promise<SnapshotRecord
     }
     try {
       for (const part of record.parts) {
-        const unpublished = `${dir}/${partName(record.snapshotId, part.group)}.tmp`;
+        const unpublished = `${dir}/${partName(record.snapshotId, part.group, part.revision)}.tmp`;
         await exported.extract(nodeDisk, part, unpublished);
         await readWholePart(dataDir, record, part, () => undefined, unpublished);
       }

@@ -1,5 +1,5 @@
 import type { CommitSeq, GroupId, LogIndex, MemberId, NodeName, Term } from '#contracts';
-import type { StatePiece } from '#state-machine';
+import type { Digest, StatePiece } from '#state-machine';
 
 /** One group's state in a named snapshot. */
 export interface SnapshotPart {
@@ -44,10 +44,22 @@ export interface SnapshotArchive {
   /** Oldest first. */
   records(): readonly SnapshotRecord[];
   /** Starts a part; one at a time for each group of a snapshot. */
-  begin(snapshotId: string, group: GroupId): PartWriter;
+  begin(snapshotId: string, group: GroupId, revision?: number): PartWriter;
   /** Publishes a snapshot whose parts are all finished; resolves once that survives a crash. */
   publish(record: SnapshotRecord): Promise<void>;
-  /** Deletes the files of an unpublished snapshot. */
+  /** Passes the pieces of a part in order. Resolves with false if it is corrupt or missing; they are then invalid. */
+  read(
+    snapshotId: string,
+    part: SnapshotPart,
+    digest: Digest,
+    onPiece: (bytes: Uint8Array) => Promise<void>,
+  ): Promise<boolean>;
+  /**
+   * Replaces a published part with its finished next revision; a crash leaves one of the two. Resolves once the bytes of
+   * the old one are gone.
+   */
+  replace(snapshotId: string, part: SnapshotPart): Promise<void>;
+  /** Deletes the unpublished files of a snapshot. */
   discard(snapshotId: string): Promise<void>;
   /** Deletes the parts for which `keep` returns false; resolves once neither their names nor their bytes are left. */
   retain(keep: (record: SnapshotRecord, part: SnapshotPart) => boolean): Promise<void>;

@@ -110,6 +110,8 @@ export class PartExchange {
     const { clock, nameOf, observer } = this.options;
     const other = await this.ask(peer, record.snapshotId, part.group);
     if (other === undefined) return clock.monotonicMs() >= untilMs;
+    // A rewritten part is no longer the state of its replica.
+    if (other.revision !== undefined) return true;
     this.found = this.found.filter((one) => one.group !== part.group || one.peer !== peer);
     if (other.digest === part.digest && other.index === part.index) return true;
     const what = `the state of group ${part.group} on ${nameOf(peer)} differs from the one here, as of the snapshot ${record.snapshotId}`;

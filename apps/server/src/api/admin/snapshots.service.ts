@@ -103,7 +103,7 @@ function rollsForward(record: SnapshotRecord, { clusterId, groups }: NodeManifes
   if (record.clusterId !== clusterId) return false;
   return record.parts.every((part) => {
     const held = groups.find(({ group }) => group === part.group);
-    return held !== undefined && held.firstIndex <= part.index + 1;
+    return held !== undefined && held.firstIndex <= part.index + 1 && part.revision === undefined;
   });
 }
 
