@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
 import { Client } from '../sdks/typescript/client/src';
+import { agentstate, dumped } from './launcher/agentstate';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { filesWith } from './launcher/folder-search';
@@ -70,7 +71,7 @@ test(
       const earlier = await snapshot();
       await store(client, erased);
       await store(client, kept);
-      await snapshot();
+      const rewritten = await snapshot();
       const follower = cluster.others(await cluster.leader(group))[0]!;
       // A restart writes the rows into table files.
       await follower.terminate();
@@ -101,12 +102,28 @@ test(
         expect(await kindsWith(node, kept)).toEqual(
           expect.arrayContaining([expect.stringMatching(/^\.(sst|log)$/), `.group-${group}`]),
         );
-        expect((await listSnapshots(node.url)).map((one) => one.snapshot_id)).toContain(earlier);
+        expect((await listSnapshots(node.url)).map((one) => one.snapshot_id)).toEqual(
+          expect.arrayContaining([earlier, rewritten]),
+        );
         expect(await clientOf(node).count(NS, { where: { '$.note': kept } })).toBe(301);
         expect(node.output).not.toContain(erased);
       }
       expect(await people.history('reassigned').all()).toHaveLength(3);
       expect(await people.list({ atSeq: first.commit_seq + 2 }).all()).toEqual([first]);
+      expect(receipt).toMatchObject({ restore_points_given_up: [{ kind: 'roll_forward', group_id: group }] });
+
+      await follower.kill();
+      const folder = path.join(follower.dataDir, 'imported');
+      const file = `${folder}.snapshot`;
+      for (const command of [
+        ['snapshot', 'export', '--data-dir', follower.dataDir, '--snapshot-id', rewritten, '--to', file],
+        ['snapshot', 'import', '--data-dir', folder, '--from', file],
+        ['restore', '--data-dir', folder, '--snapshot-id', rewritten, '--yes'],
+      ])
+        expect(await agentstate(command)).toMatchObject({ code: 0 });
+      const ids = Object.keys(await dumped(folder));
+      expect(ids.filter((one) => !one.startsWith(kept))).toEqual(['first', 'reassigned']);
+      expect(ids).toHaveLength(303);
     });
   },
   TEST_TIMEOUT_MS,
@@ -184,13 +201,14 @@ test(
         });
       };
       await store(client, marker);
-      await takeSnapshot(node.url);
+      const { snapshot_id: taken } = await takeSnapshot(node.url);
       await move(1);
       const erasing = client.erase(NS, { tags: { user: marker } }, { wait: true });
       await until('the first deletions', async () => (await client.count(NS, { type: marker })) < 301);
       await move(2);
       expect(await erasing).toMatchObject({ objects: 302, receipt: { nodes: [{ node: node.name }] } });
       expect(await kindsWith(node, marker)).toEqual([]);
+      expect((await listSnapshots(node.url))[0]).toMatchObject({ snapshot_id: taken, groups: { length: 4 } });
     });
   },
   TEST_TIMEOUT_MS,

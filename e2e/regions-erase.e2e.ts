@@ -9,6 +9,7 @@ import { filesWith, newCanary } from './launcher/folder-search';
 import { place, type NamespaceResponse } from './launcher/namespace-admin';
 import { NATS_SECRETS, natsEnvironment, startNatsRegions } from './launcher/nats-regions';
 import type { NatsServer } from './launcher/nats-server';
+import { admin, listSnapshots } from './launcher/snapshots';
 import { until } from './launcher/until';
 import { Watcher } from './launcher/watcher';
 
@@ -96,10 +97,10 @@ test(
         });
         expect(lease.status).toBe(200);
         await snapshot(first);
+        const [taken] = await listSnapshots(first.url);
         await write(40);
 
-        // The new region serves the namespace at once. Erasing needs a newer snapshot, because the old one has its
-        // data.
+        // The new region serves the namespace at once. The old region rewrites its snapshot without it.
         const before = (await client.list('?limit=1000')).body;
         await fetch(`${ap.url}/admin/namespaces/${encodeURIComponent(NS)}`, {
           method: 'PUT',
@@ -119,6 +120,10 @@ test(
           if ([us, otherUs].includes(node)) expect(found.length).toBeGreaterThan(0);
           else expect([node.name, found]).toEqual([node.name, []]);
         }
+        expect((await listSnapshots(first.url))[0]?.snapshot_id).toBe(taken?.snapshot_id);
+        expect(await admin(ap.url, 'GET', `namespaces/${encodeURIComponent(NS)}`)).toMatchObject({
+          restore_points_given_up: [{ kind: 'roll_forward' }],
+        });
         expect(leaks).toEqual([]);
         expect(listener.denied).toEqual(expect.arrayContaining(['>', 'agentstate.>']));
         expect(listener.received.filter((message) => Buffer.from(message).includes(bytes))).toEqual([]);

@@ -18,7 +18,7 @@ export interface ErasureStepCommand {
   readonly id: number;
   readonly limit: number;
   readonly limitBytes: number;
-  /** From command level 6 on. */
+  /** From command level 6 on. A step with a report keeps the filter until all nodes have rewritten their snapshots. */
   readonly report?: ErasureReport | undefined;
 }
 
@@ -26,7 +26,7 @@ export interface ErasureStepCommand {
 export interface ErasureReport {
   /** The nodes that must rewrite their named snapshots. A step with this field removes no rows. */
   readonly snapshots?: readonly NodeConfirmation[] | undefined;
-  /** Replaces the recorded list. */
+  /** Replaces the recorded list, unless it is empty. */
   readonly givenUp: readonly GivenUp[];
 }
 

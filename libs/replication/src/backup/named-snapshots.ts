@@ -1,4 +1,4 @@
-import { StateError, type GroupId, type LogIndex, type SnapshotCommand } from '#contracts';
+import { StateError, type GivenUp, type GroupId, type LogIndex, type SnapshotCommand } from '#contracts';
 import { StatePieces, type Digest } from '#state-machine';
 import type { NodeIdentity } from '../cluster/identity';
 import type { Clock } from '../ports';
@@ -80,7 +80,7 @@ export class NamedSnapshots {
   pointsOf(group: GroupId): HoldPoints {
     const published = this.records()
       .filter(({ clusterId }) => clusterId === this.options.identity.clusterId)
-      .flatMap(({ parts }) => parts.filter((part) => part.group === group).map(({ index }) => index));
+      .map((record) => indexIn(record, group));
     const coming = [...this.gathered.values()].map(({ taken }) => taken.get(group));
     return { published, coming: coming.filter((index) => index !== undefined) };
   }
@@ -137,25 +137,26 @@ export class NamedSnapshots {
       });
   }
 
+  /** Resolves once the snapshots that are being taken now have been published or have failed. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([...this.gathered.keys()].map((id) => this.published(id, GATHERING_MS)));
+  }
+
   /**
-   * Deletes snapshots that hold the group as it was before an entry, if there is a newer one. Resolves with whether all
-   * of them are gone from the disk, including failed and unfinished ones. Snapshots from before the commit position
-   * `since` stay: they don't contain the data.
+   * Returns the moments that can't be restored once the group's log, which begins after `floor`, is cut behind the entry
+   * `through`. Returns `undefined` until a snapshot exists from which the remaining log can be rolled forward.
    */
-  async forgetBefore(group: GroupId, before: LogIndex, since: number): Promise<boolean> {
-    const { identity, archive } = this.options;
-    const isOlder = ({ clusterId, parts }: SnapshotRecord): boolean =>
-      parts.some((part) => part.group === group && (clusterId !== identity.clusterId || part.index < before));
-    const coming = [...this.gathered.values()].filter(({ taken }) => (taken.get(group) ?? before) < before);
-    const records = this.records();
-    const isNewer = (record: SnapshotRecord): boolean =>
-      !isOlder(record) && record.parts.some((part) => part.group === group);
-    if ((coming.length > 0 || records.some(isOlder)) && !records.some(isNewer)) return false;
-    for (const gathering of coming) this.fail(gathering, new Error('it contains data that must be erased'));
-    const predatesData = ({ parts }: SnapshotRecord): boolean =>
-      parts.some((part) => part.group === group && part.commitSeq < since);
-    await archive.retain((record) => !isOlder(record) || predatesData(record));
-    return true;
+  lostByCut(group: GroupId, floor: number, through: LogIndex): readonly GivenUp[] | undefined {
+    const own = this.records().filter(({ clusterId }) => clusterId === this.options.identity.clusterId);
+    const firstFrom = (index: number): SnapshotRecord | undefined =>
+      own.find((record) => indexIn(record, group) >= index);
+    const [oldest, base] = [firstFrom(floor), firstFrom(through)];
+    if (base === undefined) {
+      const { published, coming } = this.pointsOf(group);
+      return published.length + coming.length === 0 ? [] : undefined;
+    }
+    if (oldest === undefined || oldest === base || floor >= through) return [];
+    return [{ kind: 'roll_forward', group, fromMs: oldest.createdMs, toMs: base.createdMs }];
   }
 
   async stop(): Promise<void> {
@@ -244,6 +245,11 @@ export class NamedSnapshots {
     }
     this.waiting.delete(snapshotId);
   }
+}
+
+/** A restore rebuilds a group that is younger than the snapshot from its whole log, which begins after entry 1. */
+function indexIn({ parts }: SnapshotRecord, group: GroupId): LogIndex {
+  return parts.find((part) => part.group === group)?.index ?? (1 as LogIndex);
 }
 
 function snapshotError(cause: Error): StateError {

@@ -1,9 +1,9 @@
-import type { GroupId, LogIndex, MemberId, SnapshotCommand } from '#contracts';
+import type { GivenUp, GroupId, LogIndex, MemberId, SnapshotCommand } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Driver } from '../replica/driver';
 import type { Forwarding } from '../requests/forwarding';
 import type { NodeIdentity } from '../cluster/identity';
-import type { Clock, LogStore, Network } from '../ports';
+import type { Clock, LogStore, Network, StateStores } from '../ports';
 import type { Replica } from '../replica/replica';
 import type { Routing } from '../requests/routing';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
@@ -11,7 +11,8 @@ import { LogHold } from './log-hold';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PartExchange } from './part-exchange';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
-import { expiredSnapshots, type SnapshotRetention } from './snapshot-retention';
+import { expiredSnapshots, kindOf, type SnapshotRetention } from './snapshot-retention';
+import { type Removal, SnapshotRewriter } from './snapshot-rewriter';
 import { SnapshotSchedule } from './snapshot-schedule';
 import { SnapshotService } from './snapshot-service';
 
@@ -27,6 +28,7 @@ export interface NodeSnapshotsOptions {
   readonly identity: NodeIdentity;
   readonly region: string;
   readonly archive: SnapshotArchive;
+  readonly scratch: StateStores;
   readonly policy: SnapshotPolicy;
   readonly driver: Driver;
   readonly log: LogStore;
@@ -55,6 +57,7 @@ export class NodeSnapshots {
   private readonly exchange: PartExchange;
   private readonly hold: LogHold;
   private readonly schedule: SnapshotSchedule;
+  private readonly rewriter: SnapshotRewriter;
   private isLogHeld = false;
 
   constructor(private readonly options: NodeSnapshotsOptions) {
@@ -81,6 +84,11 @@ export class NodeSnapshots {
       snapshots: this.named,
       exchange: this.exchange,
     });
+    this.rewriter = new SnapshotRewriter({
+      ...options,
+      clusterId: identity.clusterId,
+      settled: () => this.named.settled(),
+    });
     this.schedule = new SnapshotSchedule({
       clock: options.clock,
       intervalMs: policy.intervalMs,
@@ -89,7 +97,7 @@ export class NodeSnapshots {
       isAwaited: options.isAwaited,
       isResponsible: options.leadsMeta,
       hasChanged: () => this.hasChanged(),
-      take: () => this.operations.take('auto'),
+      take: (kind) => this.operations.take(kind),
       onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
     });
   }
@@ -133,9 +141,14 @@ export class NodeSnapshots {
     return this.named.forget(group, this.options.willReturn(group));
   }
 
-  /** See {@link NamedSnapshots.forgetBefore}. */
-  forgetBefore(group: GroupId, before: LogIndex, since: number): Promise<boolean> {
-    return this.named.forgetBefore(group, before, since);
+  /** See {@link SnapshotRewriter.remove}. */
+  remove(removals: readonly Removal[]): Promise<readonly GivenUp[]> {
+    return this.rewriter.remove(removals);
+  }
+
+  /** See {@link NamedSnapshots.lostByCut}. */
+  lostByCut(group: GroupId, through: LogIndex): readonly GivenUp[] | undefined {
+    return this.named.lostByCut(group, this.options.log.state(group)?.floorIndex ?? 0, through);
   }
 
   /** Periodic work between requests. */
@@ -148,8 +161,8 @@ export class NodeSnapshots {
     if (this.options.log.space() === 'low') void this.removeOld();
   }
 
-  stop(): Promise<void> {
-    return this.named.stop();
+  async stop(): Promise<void> {
+    await Promise.all([this.rewriter.stop(), this.named.stop()]);
   }
 
   /** Groups without a replica here count as changed: their positions are on other nodes. */
@@ -158,7 +171,7 @@ export class NodeSnapshots {
     const parts = new Map(
       this.named
         .records()
-        .at(-1)
+        .findLast((record) => kindOf(record) !== 'base')
         ?.parts.map((part) => [part.group, part.commitSeq]),
     );
     const held = [...driver.all()];

@@ -10,7 +10,7 @@ const FIRST_AFTER_MS = 600_000;
 /** Goal: snapshots are taken at their interval, by one node, and not too often. Method: steps in simulated time. */
 class Scheduled {
   readonly clock = new SimClock();
-  readonly records: { createdMs: number }[] = [];
+  readonly records: { snapshotId: string; createdMs: number; parts: { revision?: number }[] }[] = [];
   readonly errors: Error[] = [];
   isResponsible = true;
   hasChanged = true;
@@ -47,7 +47,7 @@ class Scheduled {
   private take(): Promise<void> {
     this.taken++;
     if (this.failure !== undefined) return Promise.reject(this.failure);
-    this.records.push({ createdMs: this.clock.wallMs() });
+    this.records.push({ snapshotId: 'auto-1', parts: [], createdMs: this.clock.wallMs() });
     this.outgrown = 0;
     return Promise.resolve();
   }
@@ -79,7 +79,7 @@ test('an idle cluster takes no snapshot', async () => {
 test('a snapshot that an operator requested counts', async () => {
   const scheduled = new Scheduled();
   await scheduled.pass(INTERVAL_MS / 2);
-  scheduled.records.push({ createdMs: scheduled.clock.wallMs() });
+  scheduled.records.push({ snapshotId: 'snap-1', parts: [], createdMs: scheduled.clock.wallMs() });
   await scheduled.pass(INTERVAL_MS - STEP_MS);
   expect(scheduled.taken).toBe(1);
   await scheduled.pass(STEP_MS);

@@ -1,6 +1,8 @@
 import { StateError } from '#contracts';
 import type { Clock } from '../ports';
 import type { SnapshotRecord } from './archive';
+import type { SnapshotKind } from './snapshot-operations';
+import { kindOf } from './snapshot-retention';
 
 export interface SnapshotScheduleOptions {
   readonly clock: Clock;
@@ -15,7 +17,7 @@ export interface SnapshotScheduleOptions {
   readonly isAwaited: () => Promise<boolean>;
   /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
   readonly isResponsible: () => boolean;
-  readonly take: () => Promise<unknown>;
+  readonly take: (kind: SnapshotKind) => Promise<unknown>;
   readonly onError: (error: Error) => void;
 }
 
@@ -31,7 +33,7 @@ const RELEASE_MS = 60_000;
 const OTHERS_OUTGROWN = 1.5;
 
 /**
- * Takes a snapshot when the newest one, scheduled or not, is older than the interval and something was written since.
+ * Takes a snapshot when the newest one, scheduled or requested, is older than the interval and something was written since.
  * Two things don't wait for the interval, because both need a newer snapshot: a log that exceeds its limit, and the
  * erasure of a namespace that has moved away.
  */
@@ -41,6 +43,8 @@ export class SnapshotSchedule {
   private nextErasureMs = 0;
   /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
   private erasurePauseMs = RELEASE_MS;
+  /** The time since which the newest snapshot can't be rolled forward. */
+  private rewrittenMs = Infinity;
   private readonly startedMs: number;
 
   constructor(private readonly options: SnapshotScheduleOptions) {
@@ -65,7 +69,7 @@ export class SnapshotSchedule {
     const isForLog = this.isDueToLog();
     const isForErasure = !isForLog && (await this.isDueToErasure());
     if (!isForLog && !isForErasure && !this.isDueByTime()) return;
-    await take();
+    await take(isForErasure ? 'base' : 'auto');
     if (isForLog) this.notBeforeMs = clock.monotonicMs() + RELEASE_MS;
     if (!isForErasure) return;
     this.nextErasureMs = clock.monotonicMs() + this.erasurePauseMs;
@@ -75,15 +79,26 @@ export class SnapshotSchedule {
   private async isDueToErasure(): Promise<boolean> {
     const { clock, isResponsible, isAwaited } = this.options;
     if (!isResponsible() || clock.monotonicMs() < this.nextErasureMs) return false;
-    const isDue = await isAwaited();
+    const isDue = this.lacksBase() || (await isAwaited());
     if (!isDue) this.erasurePauseMs = RELEASE_MS;
     return isDue;
+  }
+
+  /** The round of an erasure takes a base, but a node that is down can delay the round for long. */
+  private lacksBase(): boolean {
+    const nowMs = this.options.clock.monotonicMs();
+    const isRewritten = this.options
+      .records()
+      .at(-1)
+      ?.parts.some(({ revision }) => revision !== undefined);
+    this.rewrittenMs = isRewritten === true ? Math.min(this.rewrittenMs, nowMs) : Infinity;
+    return nowMs >= this.rewrittenMs + RELEASE_MS;
   }
 
   private isDueByTime(): boolean {
     const { clock, intervalMs, records, isResponsible, hasChanged } = this.options;
     if (intervalMs === 0 || !isResponsible()) return false;
-    const newest = records().at(-1);
+    const newest = records().findLast((record) => kindOf(record) !== 'base');
     const dueMs =
       newest === undefined
         ? this.startedMs + Math.min(intervalMs, FIRST_AFTER_MS)

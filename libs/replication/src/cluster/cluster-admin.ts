@@ -29,7 +29,7 @@ export interface ClusterAdminOptions {
   readonly directory: Directory;
   readonly network: Network;
   readonly writer: MetaWriter;
-  readonly erasure: () => Pick<NodeStatus, 'forgetting' | 'awaitsSnapshot'>;
+  readonly erasure: () => Pick<NodeStatus, 'forgetting' | 'awaitsSnapshot' | 'scrubbed' | 'rounds'>;
   readonly balance: () => Omit<BalanceStatus, 'chosen'>;
 }
 

@@ -1,5 +1,6 @@
 import { CodecError, decodeUtf8 } from '#codec';
-import type { GroupId, MemberId, NodeName } from '#contracts';
+import type { ErasureFilter, GivenUp, GroupId, LogIndex, MemberId, NodeName } from '#contracts';
+import type { ErasureMark } from '#state-machine';
 import type { FoundingMember, NodeIdentity } from './identity';
 import type { NodeDocument } from './documents';
 import type { SnapshotPart } from '../backup/archive';
@@ -84,6 +85,37 @@ export interface PartResponse {
   readonly part: SnapshotPart | null;
 }
 
+/** Requests that a node erases objects from its named snapshots (`PeerKind.rewriteSnapshots`). */
+export interface RewriteRequest {
+  readonly group: GroupId;
+  /** The group's state has none of the objects from this entry on. */
+  readonly index: LogIndex;
+  /** The ids of the erasures, and the groups whose parts may have their objects. */
+  readonly namespaces: readonly {
+    readonly ns: string;
+    readonly ids: readonly number[];
+    readonly groups: readonly GroupId[];
+  }[];
+}
+
+export interface RewriteResponse {
+  /** Absent until the work is done. */
+  readonly givenUp?: readonly GivenUp[] | undefined;
+}
+
+/** Requests the filter of an erasure, or with `after` the next marks of its namespace (`PeerKind.erasureFilter`). */
+export interface FilterRequest {
+  readonly group: GroupId;
+  readonly ns: string;
+  readonly id: number;
+  readonly after?: string;
+}
+
+export interface FilterResponse {
+  readonly filter: ErasureFilter;
+  readonly marks: readonly ErasureMark[];
+}
+
 type Body =
   | FormRequest
   | FormResponse
@@ -95,7 +127,11 @@ type Body =
   | StandingRequest
   | StandingResponse
   | PartRequest
-  | PartResponse;
+  | PartResponse
+  | RewriteRequest
+  | RewriteResponse
+  | FilterRequest
+  | FilterResponse;
 
 export function encodeBody(body: Body): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(body));

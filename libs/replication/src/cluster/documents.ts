@@ -1,6 +1,7 @@
 import {
   groupId,
   memberId,
+  type GivenUp,
   type GroupId,
   type LogIndex,
   type MemberId,
@@ -125,12 +126,16 @@ export interface NamespaceDocument {
   /** Groups that hold no rows of it any more, while files of their members may still hold bytes of it. */
   readonly scrubbing: readonly Scrubbing[];
   /**
-   * Groups of the same placement that served it before. They hold no rows of it, but their files and snapshots may. These
-   * are only rewritten when the namespace leaves the placement, or for an erasure.
+   * Groups that served it before. They hold no rows of it, but their files, snapshots and backups may. These are only
+   * rewritten in regions that a pin excludes, or for an erasure.
    */
   readonly visited: readonly GroupId[];
   /** The generation at which an erasure last had the files of `visited` rewritten. Their backups still exist. */
   readonly cleared?: number | undefined;
+  /** For each group of `visited` that a pin had scrubbed, the regions that may still have bytes. */
+  readonly confined?: Readonly<Record<number, readonly string[]>> | undefined;
+  /** The last restore points that its scrubbings have cost. */
+  readonly givenUp?: readonly GivenUp[] | undefined;
 }
 
 /** Requires the members of a group to erase from their disks everything that its log has removed up to this entry. */
@@ -140,6 +145,8 @@ export interface Scrubbing {
   readonly index: LogIndex;
   /** Set for an erasure, which any client can request. */
   readonly keepsBackups?: true;
+  /** Set if that erasure has already removed its objects from the named snapshots. */
+  readonly keepsObjects?: true;
 }
 
 export const NO_SETTINGS: NamespaceSettings = {
@@ -203,6 +210,8 @@ export function namespaceBody(document: NamespaceDocument): string {
     scrubbing,
     visited,
     cleared,
+    confined: document.confined,
+    given_up: document.givenUp,
   });
 }
 
@@ -260,6 +269,8 @@ export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument
     scrubbing: (body['scrubbing'] as Scrubbing[] | undefined) ?? [],
     cleared: body['cleared'] as number | undefined,
     visited: (body['visited'] as GroupId[] | undefined) ?? [],
+    confined: body['confined'] as NamespaceDocument['confined'],
+    givenUp: body['given_up'] as GivenUp[] | undefined,
   };
 }
 

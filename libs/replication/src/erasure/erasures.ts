@@ -1,19 +1,37 @@
 import { encodeCommand } from '#codec';
-import { type Command, logIndex, type NodeConfirmation, StateError } from '#contracts';
 import {
+  type Command,
+  type ErasureReport,
+  type GivenUp,
+  type GroupId,
+  logIndex,
+  type NodeConfirmation,
+  StateError,
+} from '#contracts';
+import {
+  awaitsSnapshots,
   dueErasure,
+  type Erasure,
   type ErasureRound,
+  hasErasedNothing,
   isRoundOpen,
   nextErasingNamespace,
+  type PendingErasure,
+  pendingErasures,
+  readApplied,
   readErasureRound,
+  readNamespace,
 } from '#state-machine';
 import type { Directory } from '../cluster/directory';
+import { expectedMembers } from '../cluster/expected-members';
+import { earlierGroups, joinGivenUp } from '../namespaces/earlier-groups';
 import { pauseAfter } from '../namespaces/indexes/build-pace';
 import type { NodeStatus } from '../node/node-status';
 import type { Clock } from '../ports';
 import type { Driver } from '../replica/driver';
 import type { Replica } from '../replica/replica';
 import type { MetaWriter } from '../cluster/meta-writer';
+import type { SnapshotErasures } from './snapshot-erasures';
 
 export interface ErasuresOptions {
   readonly driver: Driver;
@@ -24,6 +42,7 @@ export interface ErasuresOptions {
   readonly writer: Pick<MetaWriter, 'refreshed' | 'writeNamespace'>;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
+  readonly snapshots: Pick<SnapshotErasures, 'request'>;
   readonly takeSnapshot: () => Promise<unknown>;
   readonly onWarning: (what: string, error: Error) => void;
 }
@@ -34,14 +53,17 @@ const STEP_TIMEOUT_MS = 10_000;
 /** A run ends after this many namespaces in a row had no work; the next run continues behind them. */
 const IDLE_NAMESPACES = 16;
 const SNAPSHOT_PAUSE_MS = 3_000;
+/** The command level from which on nodes rewrite their snapshots. Older ones would delete them. */
+const REWRITING_LEVEL = 6;
 
 /**
  * Carries out the erasures of the groups that this node leads:
  *
  * 1. steps remove the rows, with namespaces taking turns;
- * 2. a round opens, and the `DataEraser` of each node rewrites its files of the group;
- * 3. the confirmations of all nodes end the round;
- * 4. a last step turns each erasure of the round into its receipt.
+ * 2. every node rewrites its named snapshots, while the state still has the filter; then steps remove the filter;
+ * 3. a round opens, and the `DataEraser` of each node rewrites its files of the group;
+ * 4. the confirmations of all nodes end the round;
+ * 5. a last step turns each erasure of the round into its receipt.
  *
  * All progress is in the group's state, so a new leader continues from there.
  */
@@ -94,11 +116,10 @@ export class Erasures {
   private async takeStep(replica: Replica, ns: string, number: number): Promise<boolean> {
     const { clock } = this.options;
     const startMs = clock.monotonicMs();
-    const due = dueErasure(replica.store, { ns, number }, clock.wallMs());
-    if (!due || (due.phase === 'files' && !(await this.clearOtherGroups(replica, ns)))) return false;
-    // No step may follow the freeze of a namespace in the log.
-    if (!replica.mayWrite(ns)) return false;
-    await this.propose(replica, { kind: 'erasureStep', ns, id: due.id, ...STEP });
+    const due = dueErasure(replica.store, { ns, number }, clock.wallMs(), awaitsSnapshots);
+    if (!due || (due.phase === 'files' && !(await this.clearOtherGroups(replica, ns, due)))) return false;
+    const givenUp = due.phase === 'files' ? await this.lossesOf(replica, ns, due) : [];
+    if (!(await this.proposeStep(replica, ns, due, { givenUp }))) return false;
     // Any client can start an erasure, so it also leaves time for reads and for other groups.
     const pauseMs = pauseAfter({ tookMs: clock.monotonicMs() - startMs, others: 1 });
     await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
@@ -106,24 +127,113 @@ export class Erasures {
   }
 
   /** Has the earlier groups of a namespace rewrite their files. Returns whether none has bytes of it any more. */
-  private async clearOtherGroups({ group }: Replica, ns: string): Promise<boolean> {
-    await this.options.writer.refreshed();
-    const document = this.options.directory.namespaces.get(ns);
+  private async clearOtherGroups({ group, store }: Replica, ns: string, erasure: Erasure): Promise<boolean> {
+    const { writer, directory } = this.options;
+    const isEmpty = hasErasedNothing(erasure, readNamespace(store, ns), readApplied(store));
+    await writer.refreshed();
+    const document = directory.namespaces.get(ns);
     if (document === undefined) return true;
-    const { movingTo, erasing, scrubbing, visited, cleared, generation } = document;
-    if (document.group !== group || movingTo !== undefined || erasing.length + scrubbing.length > 0)
-      return false;
-    if (visited.length === 0 || cleared === generation) return true;
-    await this.options.writer.writeNamespace({
+    if (!this.isSettled(group, ns)) return false;
+    const earlier = earlierGroups(document, directory);
+    if (earlier.length === 0 || document.cleared === document.generation || isEmpty) return true;
+    const scope = {
+      index: logIndex(0),
+      keepsBackups: true,
+      ...(erasure.snapshots && { keepsObjects: true as const }),
+    } as const;
+    await writer.writeNamespace({
       ...document,
-      cleared: generation,
-      scrubbing: visited.map((one) => ({ group: one, index: logIndex(0), keepsBackups: true })),
+      cleared: document.generation,
+      scrubbing: earlier.map((one) => ({ group: one, ...scope })),
     });
     return false;
   }
 
+  private isSettled(group: GroupId, ns: string): boolean {
+    const document = this.options.directory.namespaces.get(ns);
+    if (document === undefined) return true;
+    return (
+      document.group === group &&
+      document.movingTo === undefined &&
+      document.erasing.length + document.scrubbing.length === 0
+    );
+  }
+
+  /** Collects the restore points that an erasure has cost in its own group and in earlier ones, for its receipt. */
+  private async lossesOf({ group }: Replica, ns: string, erasure: Erasure): Promise<readonly GivenUp[]> {
+    const { gather, directory } = this.options;
+    const rounds = (await gather()).flatMap((status) => status.rounds ?? []);
+    return joinGivenUp([
+      ...(erasure.givenUp ?? []),
+      ...(directory.namespaces.get(ns)?.givenUp ?? []).filter(({ toMs }) => toMs >= erasure.startedMs),
+      ...rounds.flatMap((one) => (one.group === group && one.round === erasure.round ? one.givenUp : [])),
+    ]);
+  }
+
+  /**
+   * Has all nodes rewrite their snapshots for the erasures of the next round. With `mayBegin`, all that wait for it
+   * begin together. Returns whether the round must wait for them.
+   */
+  private async advanceSnapshots(replica: Replica, mayBegin: boolean): Promise<boolean> {
+    const { directory, writer } = this.options;
+    if (!nextErasingNamespace(replica.store, 0) || directory.commandLevel < REWRITING_LEVEL) return false;
+    await writer.refreshed();
+    if (!this.leads(replica)) return true;
+    const all = pendingErasures(replica.store).filter(
+      ({ ns }) => this.isSettled(replica.group, ns) && replica.mayWrite(ns),
+    );
+    const begun = all.filter(
+      ({ erasure, isBlocked }) => erasure.phase === 'marks' && erasure.snapshots && !isBlocked,
+    );
+    const { number } = readErasureRound(replica.store);
+    const isNextTaken = begun.length > 0 || all.some(({ erasure }) => erasure.round > number);
+    const due = (mayBegin && !isNextTaken ? all : begun).filter(
+      ({ erasure, isBlocked }) => awaitsSnapshots(erasure) && !isBlocked,
+    );
+    if (due.length > 0) await this.rewriteSnapshots(replica, due);
+    return begun.length + due.length > 0;
+  }
+
+  private async rewriteSnapshots(replica: Replica, due: readonly PendingErasure[]): Promise<void> {
+    const { directory, snapshots, clock } = this.options;
+    const { group, applied: index } = replica;
+    const namespaces = [...new Set(due.map(({ ns }) => ns))].map((ns) => {
+      const own = due.filter((one) => one.ns === ns);
+      const visited = directory.namespaces.get(ns)?.visited ?? [];
+      const groups = own.every(({ isEmpty }) => isEmpty) ? [] : [group, ...visited];
+      return { ns, ids: own.map(({ erasure }) => erasure.id), groups };
+    });
+    const nodes = expectedMembers(directory.nodes);
+    const results = await Promise.all(
+      nodes.map(({ member }) => snapshots.request(member, { group, index, namespaces })),
+    );
+    for (const { ns, erasure } of due) {
+      const confirmed = nodes.map((node, at) => {
+        const earlierMs = erasure.snapshots?.find(({ member }) => member === node.member)?.erasedMs;
+        return results[at] === undefined ? node : { ...node, erasedMs: earlierMs ?? clock.wallMs() };
+      });
+      const givenUp = joinGivenUp([...(erasure.givenUp ?? []), ...results.flatMap((one) => one ?? [])]);
+      // A new cluster has no documents of its nodes yet.
+      if (nodes.length > 0 && JSON.stringify(confirmed) !== JSON.stringify(erasure.snapshots))
+        await this.proposeStep(replica, ns, erasure, { snapshots: confirmed, givenUp });
+    }
+  }
+
+  /** Returns false if the namespace is frozen: no step may follow that in the log. */
+  private async proposeStep(
+    replica: Replica,
+    ns: string,
+    { id }: Erasure,
+    report: ErasureReport,
+  ): Promise<boolean> {
+    if (!replica.mayWrite(ns)) return false;
+    const reported = this.options.directory.commandLevel >= REWRITING_LEVEL ? { report } : {};
+    await this.propose(replica, { kind: 'erasureStep', ns, id, ...STEP, ...reported });
+    return true;
+  }
+
   private async advanceRound(replica: Replica): Promise<void> {
-    const { clock, roundsPerDay, writer, gather } = this.options;
+    const { clock, roundsPerDay, writer, gather, directory } = this.options;
     const round = readErasureRound(replica.store);
     // Erasures that were accepted before an operator disabled them still complete.
     const costMs = Math.floor(DAY_MS / Math.max(1, roundsPerDay));
@@ -131,8 +241,9 @@ export class Erasures {
     if (!isRoundOpen(round)) {
       this.snapshots.delete(replica);
       const isAllowed = round.spentUntilMs + costMs <= clock.wallMs() + DAY_MS;
+      if (await this.advanceSnapshots(replica, isAllowed)) return;
       if (round.nextSince !== undefined && isAllowed)
-        await this.propose(replica, { ...command, nodes: this.nodes() });
+        await this.propose(replica, { ...command, nodes: expectedMembers(directory.nodes) });
       return;
     }
     await writer.refreshed();
@@ -146,19 +257,13 @@ export class Erasures {
       await this.replaceSnapshots(replica);
   }
 
-  private nodes(): readonly NodeConfirmation[] {
-    return [...this.options.directory.nodes.values()]
-      .filter(({ state }) => state !== 'removed')
-      .map(({ member, name, region }) => ({ member, name, region }));
-  }
-
   /** Nodes without a replica confirm too, because they may have had one. */
   private confirmations(
     { group }: Replica,
     round: ErasureRound,
     statuses: readonly NodeStatus[],
   ): readonly NodeConfirmation[] {
-    return this.nodes().map((node) => {
+    return expectedMembers(this.options.directory.nodes).map((node) => {
       const status = statuses.find(({ member }) => member === node.member);
       const isClean =
         status?.forgetting === false &&

@@ -1,217 +1,246 @@
-import type { GroupId, LogIndex } from '#contracts';
-import { type ErasureRound, isRoundOpen, readErasureRound } from '#state-machine';
-import type { Driver } from '../replica/driver';
+import type { GivenUp, GroupId, LogIndex } from '#contracts';
+import {
+  type ErasureRound,
+  isRoundOpen,
+  NOTHING_ERASED,
+  pendingErasures,
+  readErasureRound,
+} from '#state-machine';
+import type { BackupPort } from '../backup/backup-port';
+import type { NodeSnapshots } from '../backup/node-snapshots';
+import type { Removal } from '../backup/snapshot-rewriter';
 import type { Directory } from '../cluster/directory';
-import type { Clock, LogStore, NextGeneration, StateStore, StateStores } from '../ports';
+import type { Scrubbing } from '../cluster/documents';
+import type { NodeStatus, RoundLoss } from '../node/node-status';
+import type { LogStore } from '../ports';
 import type { Replica } from '../replica/replica';
-import { UncertainInstall } from '../replica/uncertain-install';
-import { DoubledStore } from './doubled-store';
+import { isScrubbedIn, scrubbingKey } from './earlier-groups';
+import { StateRewriter, type StateRewriterOptions } from './state-rewriter';
 
-export interface DataEraserOptions {
-  readonly driver: Driver;
+export interface DataEraserOptions extends StateRewriterOptions {
+  readonly region: string;
   readonly directory: Directory;
-  readonly stores: StateStores;
   readonly log: LogStore;
-  readonly clock: Clock;
-  /** Groups whose next state is being built on this node; one at a time for each group. */
-  readonly building: Set<GroupId>;
+  readonly snapshots: Pick<NodeSnapshots, 'remove' | 'lostByCut' | 'trimmableTo'>;
+  readonly backups: BackupPort | undefined;
   /** Whether a replica is being deleted. Its leftovers in the log are purged only after that. */
   readonly isGivingUp: () => boolean;
-  /**
-   * Deletes named snapshots that hold the group as it was before an entry, if there is a newer one. Resolves with
-   * whether none is left. Keeps those from before the commit position `since`.
-   */
-  readonly forgetSnapshots: (group: GroupId, before: LogIndex, since: number) => Promise<boolean>;
-  /** The same for backups. */
-  readonly forgetBackups: (group: GroupId, before: LogIndex) => Promise<boolean>;
+  readonly onGivenUp: (givenUp: GivenUp) => void;
   readonly onWarning: (what: string, error: Error) => void;
-  /** Called when the process must end. */
-  readonly onFatal: (error: Error) => void;
 }
 
-/** Rows that are copied without a break, so that nothing waits for long. */
-const PIECE_ROWS = 512;
-const PIECE_BYTES = 1_048_576;
-const FIRST_KEY = new Uint8Array([0]);
-const AFTER_LAST_KEY = new Uint8Array([0xff]);
-/** Maximum time that open reads of a replaced state get to complete. */
-const READERS_MS = 60_000;
-const LOOK_AGAIN_MS = 50;
+interface NamedScrubbing extends Scrubbing {
+  readonly ns: string;
+  readonly key: string;
+}
+
+/** The progress of a scrubbing or a round. The work has to wait several times, and must not start again each time. */
+interface Progress {
+  step: 'snapshots' | 'files' | 'backups' | 'done';
+  readonly givenUp: GivenUp[];
+}
+
+/** Number of rounds whose lost restore points a node reports. The leader reads them right after a round. */
+const REPORTED_ROUNDS = 16;
 
 /**
- * Erases from this node's disk everything that groups have deleted from their states, such as namespaces that have
- * moved away. Deleted rows stay in a store's files until these are merged, their keys stay in its manifest for longer,
- * and log entries stay until their segments are deleted. So the state is copied, row by row, into a new folder that
- * replaces the old one; the log is trimmed and its remaining entries are written again; and older named snapshots are
- * deleted once there is a newer one. The records of removed replicas are erased from the log, too.
+ * Erases from this node's disk the data that groups have deleted from their states: namespaces whose pin excludes this
+ * region, and the objects of erasures. Named snapshots are rewritten without it, the state is copied, and the log is cut
+ * and its remaining entries are written again. The records of removed replicas are erased from the log, too.
  *
- * The progress is only kept in memory, as {@link Replica.scrubbedTo}. After a restart the node repeats the work if a
- * namespace or an erasure still waits for it.
+ * The progress is only kept in memory. After a restart the node repeats the work if a namespace or an erasure still waits
+ * for it.
  */
 export class DataEraser {
-  /** Whether old named snapshots have to stay because there is no newer one. */
+  /** Whether a log can't be cut, because no snapshot is new enough to be rolled forward afterwards. */
   awaitsSnapshot = false;
   /** Set when a leader waits for this node to confirm an erasure, perhaps of a group without a replica here. */
   isConfirming = false;
-  private readonly rewritten = new WeakMap<Replica, LogIndex>();
+  private readonly states: StateRewriter;
+  private readonly scrubbings = new Map<string, Progress>();
+  private readonly rounds = new WeakMap<Replica, Progress & { readonly index: LogIndex }>();
+  private losses: readonly RoundLoss[] = [];
+  private readonly awaiting = new Set<GroupId>();
   private run: Promise<void> | undefined;
   private stopped = false;
 
-  constructor(private readonly options: DataEraserOptions) {}
+  constructor(private readonly options: DataEraserOptions) {
+    this.states = new StateRewriter(options);
+  }
 
-  /** Starts on the next replica that has something to erase, unless one is under way. */
+  /** Starts the due work, unless some is under way. */
   step(): void {
     if (this.run !== undefined || this.stopped) return;
-    const work = this.nextWork();
-    if (work === undefined) return;
-    this.run = work()
-      .then(() => undefined)
-      .catch((error: unknown) => {
-        if (!this.stopped)
-          this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
-      })
-      .finally(() => (this.run = undefined));
+    const works = [...this.dueScrubbings(), ...this.dueRounds(), ...this.duePurge()];
+    if (works.length === 0) this.awaitsSnapshot = false;
+    else this.run = this.runAll(works).finally(() => (this.run = undefined));
+  }
+
+  /** Returns the completed work, for the node's status. */
+  report(): Pick<NodeStatus, 'scrubbed' | 'rounds'> {
+    const done = [...this.scrubbings].filter(([, { step }]) => step === 'done');
+    return {
+      scrubbed: Object.fromEntries(done.map(([key, { givenUp }]) => [key, givenUp])),
+      rounds: this.losses,
+    };
   }
 
   /** Resolves once no work is under way. */
   async stop(): Promise<void> {
     this.stopped = true;
+    this.states.stop();
     await this.run;
   }
 
-  private nextWork(): (() => Promise<unknown>) | undefined {
-    const { directory, driver, building, log, isGivingUp } = this.options;
-    for (const { scrubbing } of directory.unsettled()) {
-      for (const { group, index, keepsBackups = false } of scrubbing) {
-        const replica = driver.get(group);
-        if (replica === undefined || building.has(group)) continue;
-        if ((keepsBackups ? replica.clearedTo : replica.scrubbedTo) < index && replica.releasable >= index)
-          return () => this.scrub(replica, index, keepsBackups);
-      }
+  /** A group that waits or fails doesn't delay the others. */
+  private async runAll(works: readonly (() => Promise<unknown>)[]): Promise<void> {
+    this.awaiting.clear();
+    for (const work of works) {
+      if (this.stopped) return;
+      await work().catch((error: unknown) => {
+        if (!this.stopped)
+          this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
+      });
     }
-    for (const replica of driver.all()) {
+    this.awaitsSnapshot = this.awaiting.size > 0;
+  }
+
+  private *dueScrubbings(): Generator<() => Promise<void>> {
+    const { directory, driver, region } = this.options;
+    const all = [...directory.unsettled()].flatMap((document) =>
+      document.scrubbing
+        .filter(({ index }) => index > 0)
+        .map((one) => ({
+          ...one,
+          ns: document.ns,
+          key: scrubbingKey(document.ns, one),
+          isOwn: isScrubbedIn(region, document, one),
+        })),
+    );
+    const keys = new Set(all.map(({ key }) => key));
+    for (const key of this.scrubbings.keys()) if (!keys.has(key)) this.scrubbings.delete(key);
+    for (const group of new Set(all.map((one) => one.group))) {
+      const replica = driver.get(group);
+      const ofGroup = all.filter((one) => one.group === group);
+      const open = ofGroup.filter(({ key, isOwn }) => isOwn && this.scrubbings.get(key)?.step !== 'done');
+      // Leaders of older releases only read these two numbers.
+      if (open.length === 0 && replica !== undefined)
+        replica.scrubbedTo = replica.clearedTo = lastIndexOf(ofGroup);
+      const due = open.filter(({ index }) => index <= (replica?.releasable ?? index));
+      // Those that have begun share their progress, and complete first.
+      const begun = due.filter(({ key }) => this.scrubbings.has(key));
+      if (due.length > 0) yield () => this.scrub(group, replica, begun.length > 0 ? begun : due);
+    }
+  }
+
+  private *dueRounds(): Generator<() => Promise<void>> {
+    for (const replica of this.options.driver.all()) {
       const round = readErasureRound(replica.store);
-      if (!isRoundOpen(round) || building.has(replica.group)) continue;
-      if (replica.erasedTo < round.index && replica.releasable >= round.index)
-        return () => this.erase(replica, round);
+      if (isRoundOpen(round) && replica.erasedTo < round.index && replica.releasable >= round.index)
+        yield () => this.erase(replica, round);
     }
-    this.awaitsSnapshot = false;
+  }
+
+  private *duePurge(): Generator<() => Promise<boolean>> {
+    const { directory, log, isGivingUp } = this.options;
     const isWaitedFor = directory.unsettled().next().done !== true || this.isConfirming;
     this.isConfirming = false;
-    const isDue = log.holdsForgotten || (log.holdsAside && isWaitedFor);
-    return isDue && !isGivingUp() ? () => log.purge() : undefined;
+    if ((log.holdsForgotten || (log.holdsAside && isWaitedFor)) && !isGivingUp()) yield () => log.purge();
   }
 
-  private async scrub(replica: Replica, to: LogIndex, keepsBackups: boolean): Promise<void> {
-    const { forgetSnapshots, forgetBackups } = this.options;
+  /** A node without a replica of the group can still have parts of it in its snapshots and backups. */
+  private async scrub(
+    group: GroupId,
+    replica: Replica | undefined,
+    due: readonly NamedScrubbing[],
+  ): Promise<void> {
+    const { snapshots, backups } = this.options;
+    const progress = this.scrubbings.get(due[0]?.key ?? '') ?? { step: 'snapshots', givenUp: [] };
+    for (const { key } of due) this.scrubbings.set(key, progress);
+    if (progress.step === 'snapshots') {
+      const removals = due.map(({ ns, index, keepsObjects }): Removal => ({
+        ns,
+        of: keepsObjects ? 'filters' : 'namespace',
+        mayBeIn: (part) => part.group === group && part.index < index,
+      }));
+      progress.givenUp.push(...(await snapshots.remove(removals)));
+      progress.step = 'files';
+    }
+    if (replica !== undefined && !(await this.replaceFiles(replica, lastIndexOf(due), progress))) return;
+    const leaving = due.filter(({ keepsBackups }) => keepsBackups !== true);
+    if (!leaving.every(({ ns, index }) => backups?.removeNamespace(group, ns, index) ?? true)) return;
+    progress.step = 'done';
+  }
+
+  /** Backups stay: any client can start an erasure, and must not cause the rewriting of all backups. */
+  private async erase(replica: Replica, round: ErasureRound): Promise<void> {
+    const { snapshots, driver } = this.options;
     const { group } = replica;
-    this.awaitsSnapshot = !(
-      (await forgetSnapshots(group, to, 0)) &&
-      (keepsBackups || (await forgetBackups(group, to)))
-    );
-    if (this.awaitsSnapshot || !(await this.replaceFiles(replica, to))) return;
-    if (keepsBackups) replica.clearedTo = to;
-    else replica.scrubbedTo = to;
-  }
-
-  /** Backups stay: any client can start an erasure, and must not destroy the backups of all others. */
-  private async erase(replica: Replica, { index, since }: ErasureRound): Promise<void> {
-    this.awaitsSnapshot = !(await this.options.forgetSnapshots(replica.group, index, since));
-    if (!this.awaitsSnapshot && (await this.replaceFiles(replica, index))) replica.erasedTo = index;
+    const { index, number, since } = round;
+    if (driver.get(group) !== replica) return;
+    const known = this.rounds.get(replica);
+    const progress =
+      known?.index === index
+        ? known
+        : { index, step: 'snapshots' as Progress['step'], givenUp: [] as GivenUp[] };
+    this.rounds.set(replica, progress);
+    // The log then only has filters, which are not worth the restore points of other namespaces.
+    const isEmpty = since === NOTHING_ERASED;
+    if (progress.step === 'snapshots') {
+      if (!isEmpty) progress.givenUp.push(...(await snapshots.remove(removalsOf(replica, round))));
+      progress.step = 'files';
+    }
+    const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
+    const isDone = keepsLog
+      ? this.states.rewriteThrough(replica, index)
+      : this.replaceFiles(replica, index, progress);
+    if (!(await isDone)) return;
+    replica.erasedTo = index;
+    const { givenUp } = progress;
+    if (givenUp.length > 0)
+      this.losses = [...this.losses, { group, round: number, givenUp }].slice(-REPORTED_ROUNDS);
   }
 
   /** Returns whether the state and the log no longer contain anything that was removed by this entry. */
-  private async replaceFiles(replica: Replica, to: LogIndex): Promise<boolean> {
-    const { log } = this.options;
+  private async replaceFiles(replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
+    const { log, snapshots, backups, clock, onGivenUp } = this.options;
     const { group } = replica;
-    if ((this.rewritten.get(replica) ?? 0) < to) {
-      const at = replica.applied;
-      if (!(await this.rewrite(replica))) return false;
-      this.rewritten.set(replica, at);
+    if (progress.step === 'backups') return true;
+    if (snapshots.lostByCut(group, to) === undefined) this.awaiting.add(group);
+    if (this.awaiting.has(group) || !(await this.states.rewriteThrough(replica, to))) return false;
+    if (to > (log.state(group)?.floorIndex ?? 0) && log.term(group, to) !== undefined) {
+      const saved = backups?.saveLog(group, to);
+      const lost = snapshots.lostByCut(group, to);
+      if (saved === 'waiting' || lost === undefined) return false;
+      const givenUp: readonly GivenUp[] =
+        saved === 'lost' ? [...lost, { kind: 'backup', group, toMs: clock.wallMs() }] : lost;
+      givenUp.forEach(onGivenUp);
+      progress.givenUp.push(...givenUp);
+      // The new state contains these entries and became durable when it was installed.
+      log.compact(group, to);
     }
-    if (!this.isHeld(replica)) return false;
-    const floor = log.state(group)?.floorIndex ?? 0;
-    // The new state contains these entries and became durable when it was installed.
-    if (to > floor && log.term(group, to) !== undefined) log.compact(group, to);
-    return log.purge();
+    if (!(await log.purge())) return false;
+    progress.step = 'backups';
+    return true;
   }
+}
 
-  /** Copies a state into a new folder and installs the copy; returns whether that was completed. */
-  private async rewrite(replica: Replica): Promise<boolean> {
-    const { stores, building } = this.options;
-    const { group } = replica;
-    // A snapshot from the leader may have arrived while old named snapshots were deleted.
-    if (building.has(group) || !this.isHeld(replica)) return false;
-    building.add(group);
-    try {
-      const next = await stores.begin(group);
-      if (!this.isHeld(replica)) {
-        await next.abandon();
-        return false;
-      }
-      const before = await this.exchange(replica, next);
-      await this.waitForReaders(before);
-      await before.close();
-      await next.cleanUp();
-      return true;
-    } finally {
-      building.delete(group);
-    }
-  }
+function lastIndexOf(scrubbings: readonly Scrubbing[]): LogIndex {
+  return Math.max(...scrubbings.map(({ index }) => index)) as LogIndex;
+}
 
-  private async exchange(replica: Replica, next: NextGeneration): Promise<StateStore> {
-    const before = replica.store;
-    const doubled = new DoubledStore(before, next.store);
-    const rows = before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY })[Symbol.iterator]();
-    replica.exchangeState(doubled);
-    try {
-      while (this.copyPiece(rows, doubled)) {
-        await new Promise<void>((resolve) => this.options.clock.soon(resolve));
-        if (!this.isHeld(replica)) throw new Error('the replica is being removed');
-      }
-      replica.holdApplying();
-      await next.install();
-    } catch (error) {
-      if (error instanceof UncertainInstall) {
-        this.options.onFatal(error);
-        throw error;
-      }
-      rows.return?.();
-      replica.exchangeState(before);
-      replica.resumeApplying();
-      await next.abandon();
-      throw error;
-    }
-    replica.exchangeState(next.store);
-    replica.resumeApplying();
-    return before;
-  }
-
-  private copyPiece(rows: Iterator<readonly [Uint8Array, Uint8Array]>, into: DoubledStore): boolean {
-    const piece: (readonly [Uint8Array, Uint8Array])[] = [];
-    let isMore = true;
-    let bytes = 0;
-    while (isMore && piece.length < PIECE_ROWS && bytes < PIECE_BYTES) {
-      const row = rows.next();
-      if (row.done === true) isMore = false;
-      else {
-        piece.push(row.value);
-        bytes += row.value[1].length;
-      }
-    }
-    into.copyRows(piece);
-    return isMore;
-  }
-
-  private async waitForReaders(store: StateStore): Promise<void> {
-    const { clock } = this.options;
-    const deadlineMs = clock.monotonicMs() + READERS_MS;
-    while (store.openReads > 0 && !this.stopped && clock.monotonicMs() < deadlineMs) {
-      await new Promise<void>((resolve) => clock.after(LOOK_AGAIN_MS, resolve));
-    }
-  }
-
-  private isHeld(replica: Replica): boolean {
-    return !this.stopped && this.options.driver.get(replica.group) === replica;
-  }
+/** The objects have left the snapshots before the round, but snapshots from the time of an erasure have its filter. */
+function removalsOf({ store, group }: Replica, { number, index, since }: ErasureRound): readonly Removal[] {
+  return pendingErasures(store)
+    .filter(({ erasure }) => erasure.phase === 'files' && erasure.round === number)
+    .map(({ ns, erasure, isEmpty }) => {
+      // An older release has dropped the filter without rewriting the snapshots, so the objects can't be found.
+      const isUnknown = erasure.snapshots === undefined && !isEmpty;
+      return {
+        ns,
+        of: isUnknown ? 'namespace' : 'filters',
+        mayBeIn: (part) =>
+          part.group === group && part.index < index && part.commitSeq >= (isUnknown ? since : erasure.id),
+      };
+    });
 }

@@ -21,6 +21,7 @@ import {
 } from '../cluster/documents';
 import { cannotBegin } from '../cluster/groups-in-use';
 import type { MetaWriter } from '../cluster/meta-writer';
+import { withScrubbing } from './earlier-groups';
 import { groupsOfPlacement, nextGroup, placementOf, type Placement } from './namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../cluster/placement';
 import type { NodeStatus } from '../node/node-status';
@@ -214,7 +215,8 @@ export class NamespaceAdmin implements NamespaceOperations {
     const target = document.movingTo === undefined ? undefined : groups.get(document.movingTo);
     const isOnItsWay = target !== undefined && target.group !== group && !cannotBegin(target, nodes);
     if (known !== undefined && isOnItsWay) document = await this.options.cancelMove(known);
-    return { ...document, settings, dropped, movingTo: document.group === group ? undefined : group };
+    const movingTo = document.group === group ? undefined : group;
+    return withScrubbing({ ...document, settings, dropped, movingTo }, this.options.directory);
   }
 
   /** Chooses a group of the requested placement; `undefined` if the first one has only just been created. */
@@ -328,6 +330,7 @@ export class NamespaceAdmin implements NamespaceOperations {
       group,
       movingTo,
       isErasing: erasing.length + scrubbing.length > 0,
+      givenUp: document.givenUp,
       replicas: { placed: placed?.voters.length ?? 0, wanted: placed?.replicas ?? 0 },
     };
   }

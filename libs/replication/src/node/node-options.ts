@@ -1,4 +1,4 @@
-import type { ErrorCode, GroupId, LogIndex, MemberId, Term } from '#contracts';
+import type { ErrorCode, GroupId, MemberId, Term } from '#contracts';
 import type { RaftConfig } from '#raft';
 import type { Digest } from '#state-machine';
 import type { WatchLimits, WatchObserver } from '#watch';
@@ -27,7 +27,7 @@ export interface NodeOptions {
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
   readonly stores: StateStores;
   /** Temporary states, in which named snapshots are rewritten. */
-  readonly scratch?: StateStores;
+  readonly scratch: StateStores;
   readonly network: Network;
   /** Sends requests to addresses outside of the peer links; absent on a single node. */
   readonly introductions: Introductions | undefined;
@@ -36,11 +36,6 @@ export interface NodeOptions {
   readonly digest: Digest;
   /** Entries that no replica can apply and that the operator has configured every node to skip. */
   readonly skippedEntries?: readonly EntryName[];
-  /**
-   * Deletes backups that hold the group as it was before an entry, like the node's own snapshots. Resolves with whether
-   * none is left.
-   */
-  readonly forgetBackups?: ((group: GroupId, before: LogIndex) => Promise<boolean>) | undefined;
   readonly backups?: BackupPort | undefined;
   /** The address of this node for the others; the cluster is updated when it changes. */
   readonly address: NodeAddress;

@@ -1,4 +1,4 @@
-import type { GroupId, MemberId } from '#contracts';
+import type { GivenUp, GroupId, MemberId } from '#contracts';
 import { type ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
 import { Balancer } from '../balance/balancer';
 import type { Driver } from '../replica/driver';
@@ -18,6 +18,7 @@ import type { Replica } from '../replica/replica';
 import { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
 import type { Placements } from '../namespaces/placements';
 import { HistoryTrimming } from '../namespaces/history-trimming';
+import { SnapshotErasures } from '../erasure/snapshot-erasures';
 import { Erasures } from '../erasure/erasures';
 
 /** The parts of a node that the functions below connect. */
@@ -143,8 +144,16 @@ export function housekeepingOf(
   });
 }
 
+const GIVEN_UP: Readonly<Record<GivenUp['kind'], string>> = {
+  roll_forward:
+    'cut the log to erase data; the moments between two snapshots can only be restored from a backup',
+  backup:
+    'cut the log to erase data while its upload failed; the backup lacks the last moments before the cut',
+  snapshot: 'deleted a corrupt part of a snapshot: it may contain erased data',
+};
+
 export function dataEraserOf(
-  { stores, log, clock, observer, onFatal, forgetBackups }: NodeOptions,
+  { stores, log, clock, observer, onFatal, backups, address }: NodeOptions,
   parts: Pick<NodeParts, 'driver' | 'directory'> & {
     readonly snapshots: NodeSnapshots;
     readonly building: Set<GroupId>;
@@ -155,10 +164,24 @@ export function dataEraserOf(
   return new DataEraser({
     ...{ driver, directory, stores, log, clock, building },
     isGivingUp: () => host.isGivingUp,
-    forgetSnapshots: (group, before, since) => snapshots.forgetBefore(group, before, since),
-    forgetBackups: async (group, before) => (await forgetBackups?.(group, before)) ?? true,
+    ...{ snapshots, backups, region: address.region },
+    onGivenUp: (givenUp) => observer.restorePointsChanged?.(GIVEN_UP[givenUp.kind], givenUp),
     onWarning: (what, error) => observer.warning(what, error),
     onFatal,
+  });
+}
+
+export function snapshotErasuresOf(
+  { identity, network, clock, observer }: NodeOptions,
+  { driver, placements }: NodeParts,
+  snapshots: NodeSnapshots,
+  isOpened: () => boolean,
+): SnapshotErasures {
+  return new SnapshotErasures({
+    ...{ member: identity.member, driver, network, clock, isOpened },
+    regionPolicy: placements.regionPolicy,
+    remove: (removals) => snapshots.remove(removals),
+    onWarning: (what, error) => observer.warning(what, error),
   });
 }
 
@@ -166,11 +189,13 @@ export function erasuresOf(
   { clock, observer, erasureRoundsPerDay: roundsPerDay }: NodeOptions,
   { driver, directory, writer, admin }: NodeParts,
   snapshots: NodeSnapshots,
+  snapshotErasures: SnapshotErasures,
 ): Erasures {
   return new Erasures({
     ...{ driver, directory, clock, writer, roundsPerDay },
     gather: () => admin.gather(FOR_ERASURE),
-    takeSnapshot: () => snapshots.operations.take('auto'),
+    snapshots: snapshotErasures,
+    takeSnapshot: () => snapshots.operations.take('base'),
     onWarning: (what, error) => observer.warning(what, error),
   });
 }

@@ -1,4 +1,4 @@
-import type { CommitSeq, GroupId, LogIndex, MemberId, Term } from '#contracts';
+import type { CommitSeq, GivenUp, GroupId, LogIndex, MemberId, Term } from '#contracts';
 import type { ConfState, Role } from '#raft';
 import type { BalanceStatus } from '../balance/reports';
 
@@ -25,6 +25,12 @@ export interface ReplicaStatus {
   readonly matches: readonly { readonly member: MemberId; readonly match: LogIndex }[];
 }
 
+export interface RoundLoss {
+  readonly group: GroupId;
+  readonly round: number;
+  readonly givenUp: readonly GivenUp[];
+}
+
 /** A node's own status report (`PeerKind.status`). */
 export interface NodeStatus extends Partial<BalanceStatus> {
   readonly member: MemberId;
@@ -35,6 +41,10 @@ export interface NodeStatus extends Partial<BalanceStatus> {
   readonly forgetting: boolean;
   /** Whether it can't erase data until a newer named snapshot has completed. */
   readonly awaitsSnapshot?: boolean;
+  /** The scrubbings that it has completed, by their keys, with the restore points that each cost. Absent from older nodes. */
+  readonly scrubbed?: Readonly<Record<string, readonly GivenUp[]>>;
+  /** The last rounds of erasures that cost it restore points. */
+  readonly rounds?: readonly RoundLoss[];
   /** Whether its disk has room for writes that grow the data. */
   readonly space: 'ok' | 'low';
 }

@@ -39,6 +39,7 @@ import {
   receiverOf,
   dataEraserOf,
   erasuresOf,
+  snapshotErasuresOf,
   snapshotsOf,
 } from './node-parts';
 import {
@@ -64,6 +65,7 @@ import type { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
 import { CombinedStreams } from '../streams/combined-streams';
 import { SnapshotSender } from '../replica/snapshots/snapshot-sender';
 import type { Erasures } from '../erasure/erasures';
+import type { SnapshotErasures } from '../erasure/snapshot-erasures';
 
 /** One node: its replicas over one shared log, the event loop that drives them, its watchers, and its peer links. */
 export class Node {
@@ -92,6 +94,7 @@ export class Node {
   private readonly building = new Set<GroupId>();
   private readonly dataEraser: DataEraser;
   private readonly erasures: Erasures;
+  private readonly snapshotErasures: SnapshotErasures;
   private readonly claims: Claims;
   private readonly streams: CombinedStreams;
   private readonly claimService: ClaimService;
@@ -143,7 +146,7 @@ export class Node {
       onFatal: options.onFatal,
       onWarning: (what, error) => options.observer.warning(what, error),
     });
-    this.claims = new Claims({ driver, log, clock });
+    this.claims = new Claims({ driver, log, clock, digest });
     this.streams = new CombinedStreams(clock);
     this.quotas = this.newQuotas();
     this.book = new PeerBook({ ...options, directory });
@@ -166,6 +169,7 @@ export class Node {
         balancer: this.balancer.report,
       }),
       erasure: () => ({
+        ...this.dataEraser.report(),
         forgetting: this.host.isGivingUp || log.holdsForgotten || log.holdsAside,
         awaitsSnapshot: this.dataEraser.awaitsSnapshot && !this.snapshots.isWriting,
       }),
@@ -181,7 +185,8 @@ export class Node {
     this.balancer = balancerOf(options, this.tuning, parts, this.snapshots);
     const { host, snapshots, building } = this;
     this.dataEraser = dataEraserOf(options, { ...parts, host, snapshots, building });
-    this.erasures = erasuresOf(options, parts, snapshots);
+    this.snapshotErasures = snapshotErasuresOf(options, parts, snapshots, () => this.isOpened);
+    this.erasures = erasuresOf(options, parts, snapshots, this.snapshotErasures);
     this.housekeeping = housekeepingOf(options, this.tuning, {
       ...parts,
       snapshots: this.snapshots,
@@ -403,6 +408,14 @@ export class Node {
       [PeerKind.namespaceRows, (from, body) => this.placements.rows.serve(from, body)],
       ...this.history.answers,
       [PeerKind.snapshotPart, (_, body) => Promise.resolve(this.snapshots.answerPart(body))],
+      [
+        PeerKind.rewriteSnapshots,
+        (from, body) => Promise.resolve(this.snapshotErasures.answerRewrite(from, body)),
+      ],
+      [
+        PeerKind.erasureFilter,
+        (from, body) => Promise.resolve(this.snapshotErasures.answerFilter(from, body)),
+      ],
       [PeerKind.time, () => Promise.resolve(clock.answer())],
       [PeerKind.claim, (from, body) => this.claimService.serve(from, body)],
       [PeerKind.endClaim, (from, body) => this.claimService.end(from, body)],
@@ -489,7 +502,8 @@ export class Node {
     this.history.look();
     this.claims.look();
     this.erasures.step();
-    this.dataEraser.step();
+    // Until then, a replica that has data to erase may not be open yet.
+    if (this.isOpened) this.dataEraser.step();
     this.snapshots.maintain();
     void this.book.announce(this.writer).catch(() => undefined);
     void this.relief.step().catch(() => undefined);
@@ -523,8 +537,7 @@ export class Node {
     this.erasures.stop();
     this.sender.stop();
     this.receiver.stop();
-    await this.snapshots.stop();
-    await this.dataEraser.stop();
+    await Promise.all([this.dataEraser.stop(), this.snapshots.stop()]);
     await this.options.bus?.close();
     await this.options.network.close();
     await this.host.settled();

@@ -30,6 +30,9 @@ export const PeerKind = {
   join: 33,
   /** For a node that no member accepts: whether it was removed. */
   standing: 34,
+  /** For an erasure: its leader has a node rewrite its named snapshots, and the node reads the filter and the marks. */
+  rewriteSnapshots: 35,
+  erasureFilter: 36,
 } as const;
 export type PeerKind = (typeof PeerKind)[keyof typeof PeerKind];
 

@@ -32,11 +32,10 @@ test('one of two busy namespaces moves to a new group with another leader, and c
 
   await cluster.response(engine.namespaces.move(ns, groupId(1)));
   await cluster.until('return', () => directory.namespaces.get(ns)?.group === 1 && isSettled());
-  // A region pin erases the namespace from both groups.
+  // Both groups stay on record, for an erasure or a pin that excludes one of their nodes.
   await cluster.response(engine.namespaces.set(ns, { ...NO_SETTINGS, regions: ['local'] }));
-  const isErasing = (): boolean =>
-    directory.namespaces.get(ns)?.scrubbing.some(({ group }) => group === 2) === true;
-  await cluster.until('erasure in the earlier group', isErasing);
+  await cluster.until('pin', () => directory.namespaces.get(ns)?.group === 3 && isSettled());
+  expect(directory.namespaces.get(ns)?.visited).toEqual([2, 1]);
 }, 120_000);
 
 test('a single busy namespace stays', async () => {

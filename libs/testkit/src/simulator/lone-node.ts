@@ -147,6 +147,7 @@ export class LoneNode {
       snapshots: archive,
       newSnapshotId: (prefix) => `${prefix}-${++this.named}`,
       stores: this.stores,
+      scratch: new MemoryStateStores(),
       network: this.network,
       address: { region: 'local', host: 'h', httpUrl: 'http://h', port: 1 },
       addressOverrides: new Map(),

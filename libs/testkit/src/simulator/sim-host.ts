@@ -296,6 +296,7 @@ export class SimHost {
       ...LIMITS_OF_A_RUN.node,
       ...(this.options.forgets ? SHORT_HISTORY : {}),
       tuning: { ...LIMITS_OF_A_RUN.node.tuning, ...this.options.tuning },
+      scratch: new MemoryStateStores(),
       identity: this.identity,
       identities: {
         load: () => Promise.resolve(this.identity),

@@ -248,20 +248,18 @@ describe('a log above its size limit', () => {
 });
 
 /**
- * Goal: the data of a namespace that has moved away is erased without waiting for the snapshot schedule. Method: a
- * real node without a schedule, whose newest snapshot contains the namespace in its old group.
+ * Goal: a snapshot can be rolled forward past the creation of a group. Method: a real node that writes more to the new
+ * group than its log keeps otherwise.
  */
-test('a snapshot is taken if the newest one prevents the erasure of a moved namespace', async () => {
+test('the whole log of a group is kept for a snapshot that is older than the group', async () => {
   const host = new LoneNode(SEED, SEGMENT_BYTES);
   const run = await booted(host);
-  await host.drive(put(run, 10));
-  const old = (await host.drive(take(run))) as SnapshotRecord;
+  await host.drive(take(run));
   const elsewhere = { ...NO_SETTINGS, retention: { seconds: 3_600, commits: undefined } };
-  await host.drive(run.node.engine.namespaces.set(NS, elsewhere));
-  await until(host, 'the erasure', () => run.node.directory.unsettled().next().done === true);
-  expect(idsOf(run)).toHaveLength(1);
-  expect(snapshotsOnDisk(host)).toEqual(idsOf(run));
-  expect(newestPoint(run)).toBeGreaterThan(pointOf(old));
+  const { group } = (await host.drive(run.node.engine.namespaces.set(NS, elsewhere)))!;
+  await host.drive(put(run, 120));
+  await rounds(host);
+  expect(run.log.state(group)?.floorIndex).toBe(1);
 });
 
 /**

@@ -1,6 +1,7 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { SearchSettingsDto } from '../search/search-settings.dto';
 import { QuotaDto } from './namespace-settings.dto';
+import { GivenUpView } from './snapshots-given-up.view';
 
 /** A configured namespace. `null` means that the default applies. */
 export class NamespaceView {
@@ -95,4 +96,12 @@ export class NamespaceView {
     description: 'Whether its regions have fewer nodes than it needs replicas',
   })
   under_replicated!: boolean;
+
+  @ApiProperty({
+    required: false,
+    type: [GivenUpView],
+    description:
+      'The last restore points that were lost because its bytes had to leave its earlier groups, if any',
+  })
+  restore_points_given_up?: readonly GivenUpView[];
 }

@@ -9,6 +9,7 @@ import { ENGINE } from '../../replication';
 import { type SearchSettingsDto, searchSettingsOf } from '../search/search-settings.dto';
 import type { NamespaceSettingsDto } from './namespace-settings.dto';
 import type { NamespaceView } from './namespace.view';
+import { givenUpViews } from './snapshots-given-up.view';
 
 const INDEXES_TIMEOUT_MS = 2_000;
 
@@ -116,7 +117,7 @@ function notAmong(paths: readonly string[], others: readonly string[]): readonly
 }
 
 function viewOf(
-  { ns, settings, group, movingTo, isErasing, replicas }: EngineView,
+  { ns, settings, group, movingTo, isErasing, replicas, givenUp }: EngineView,
   building: readonly string[] | null,
 ): NamespaceView {
   return {
@@ -138,6 +139,7 @@ function viewOf(
     moving_to_group_id: movingTo ?? null,
     state: movingTo !== undefined ? 'moving' : isErasing ? 'erasing' : 'active',
     under_replicated: replicas.placed < replicas.wanted,
+    restore_points_given_up: givenUp && givenUpViews(givenUp),
   };
 }
 

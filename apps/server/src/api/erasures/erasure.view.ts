@@ -2,6 +2,7 @@ import { ApiProperty, ApiPropertyOptional } from '@nestjs/swagger';
 import type { ErasureStatus, NodeConfirmation } from '#contracts';
 import { formatTime } from '#state-machine';
 import { nodeOf } from '#replication';
+import { GivenUpView, givenUpViews } from '../admin/snapshots-given-up.view';
 
 /** Places that an erasure doesn't reach; docs/how-to/erase-data.md has the remedy for each. */
 const NOT_COVERED = [
@@ -37,6 +38,13 @@ class ReceiptView {
 
   @ApiProperty({ type: [String], description: 'Up to 1,000 namespaces that were forked from this one' })
   forks!: readonly string[];
+
+  @ApiProperty({
+    type: [GivenUpView],
+    description: 'Restore points that the erasure has cost; present if there are any',
+    required: false,
+  })
+  restore_points_given_up?: readonly GivenUpView[];
 }
 
 export class ErasureView {
@@ -93,8 +101,9 @@ export function viewOf(ns: string, erasure: ErasureStatus, forks: readonly strin
       region,
       erased_at: formatTime(erasedMs),
     })),
-    not_covered: NOT_COVERED,
+    not_covered: versions === 0 ? [...NOT_COVERED, 'filter'] : NOT_COVERED,
     forks,
+    ...(erasure.givenUp && { restore_points_given_up: givenUpViews(erasure.givenUp) }),
   };
   return { ...view, receipt };
 }

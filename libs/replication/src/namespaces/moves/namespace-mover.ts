@@ -2,20 +2,21 @@ import { encodeCommand } from '#codec';
 import {
   StateError,
   commitSeq,
+  logIndex,
   type Command,
   type CommandOutcome,
   type CommitSeq,
   type GroupId,
-  type LogIndex,
   type MemberId,
   type RowPlace,
   type OwnershipState,
 } from '#contracts';
-import { firstRowFrom, readNamespace, type Digest } from '#state-machine';
+import { firstRowFrom, readNamespace, type Digest, wasWritten } from '#state-machine';
 import type { Driver } from '../../replica/driver';
 import type { Forwarding } from '../../requests/forwarding';
 import type { Directory, Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
+import { expectedMembers } from '../../cluster/expected-members';
 import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import type { NodeStatus } from '../../node/node-status';
@@ -24,7 +25,15 @@ import { proposeOwnership } from '../../replica/propose-command';
 import type { Replica } from '../../replica/replica';
 import { NamespaceCopy } from './namespace-copy';
 import type { RowServer } from './row-server';
-import { isSamePlacement } from '../namespace-placement';
+import {
+  confinedToPin,
+  isScrubbedIn,
+  joinGivenUp,
+  scrubbingKey,
+  withGroup,
+  withoutGroup,
+  withScrubbing,
+} from '../earlier-groups';
 
 export interface NamespaceMoverOptions {
   readonly member: MemberId;
@@ -55,7 +64,7 @@ const ROWS_PER_ERASE = 512;
  * 5. it becomes `released` in the old group, so that no client reads outdated rows there;
  * 6. it becomes `owned` in the new group, where positions continue above all those of the old one;
  * 7. its document records the new group, and that the old one must erase it: the leader there removes the rows, and
- *    the members erase them from their disks.
+ *    the nodes that a region pin excludes erase them from their disks.
  *
  * All progress is in the document and in the states of the two groups, so a new leader continues from there.
  */
@@ -130,7 +139,7 @@ export class NamespaceMover {
     }
     if (!this.options.writer.leads) return undefined;
     const lost = [...erasing, ...scrubbing.map((one) => one.group)].find((one) => this.isLost(one));
-    return lost === undefined ? undefined : () => this.finish(document, { group: lost, index: NO_REPLICA });
+    return lost === undefined ? undefined : () => this.abandon(document, lost);
   }
 
   /** Whether a group can't erase anything any more: most of its voters were removed, or it was ended. */
@@ -169,19 +178,14 @@ export class NamespaceMover {
       const last = await this.decide(group, { ns, generation, state: 'released', seqFloor: NO_FLOOR });
       await copy.propose({ kind: 'ownership', ns, generation, state: 'owned', seqFloor: last.commitSeq });
     }
-    const visited = document.visited.filter((one) => one !== target.group);
-    const outside = visited.filter((one) => !this.areSiblings(one, target.group));
-    // The target of a fork usually has no rows. Erasing it would rewrite the files of the old group for every fork.
-    const isUnused = document.settings.inheritedFrom !== undefined && !readNamespace(target.store, ns);
-    const left = isUnused ? [] : [group];
-    const erasing = [...document.erasing.filter((one) => one !== target.group), ...left, ...outside];
-    await this.options.writer.writeNamespace({
-      ...document,
+    // The target of a fork usually has no rows, and neither has a namespace that is pinned before its first write.
+    const left = readNamespace(target.store, ns) === undefined ? [] : [group];
+    await this.write({
+      ...withoutGroup(document, target.group),
       group: target.group,
       generation: cancelledAt(document),
       movingTo: undefined,
-      erasing: [...new Set(erasing)],
-      visited: visited.filter((one) => !outside.includes(one)),
+      erasing: [...new Set([...document.erasing.filter((one) => one !== target.group), ...left])],
       scrubbing: document.scrubbing.filter((one) => one.group !== target.group),
     });
   }
@@ -210,53 +214,85 @@ export class NamespaceMover {
     await copy.frozen();
   }
 
-  /** Removes the rows; from then on the members of the group erase them from their disks. */
+  /** Removes the rows of a namespace from a group that it has left. */
   private async erase(document: Versioned<NamespaceDocument>, replica: Replica): Promise<void> {
-    const { group } = replica;
-    const propose = (command: Command) => this.propose(replica, command);
+    const { ns, visited, confined } = document;
+    const { group, store } = replica;
     // Without a recorded state, the move to this group was cancelled before it started.
-    if (replica.ownership.get(document.ns) !== undefined)
-      await eraseRows({ store: replica.store, propose }, document.ns);
-    const erasing = document.erasing.filter((one) => one !== group);
-    // Within a placement, the old bytes violate no region pin. Erasing them would rewrite the group and its snapshots.
-    if (document.erasing.includes(group) && this.areSiblings(group, document.group)) {
-      const visited = [...new Set([...document.visited, group])];
-      return this.options.writer.writeNamespace({ ...document, erasing, visited });
-    }
-    const others = document.scrubbing.filter((one) => one.group !== group);
-    const scrubbing = [...others, { group, index: replica.applied }];
-    await this.options.writer.writeNamespace({ ...document, erasing, scrubbing });
+    const state = replica.ownership.get(ns)?.state;
+    const hasBytes = state === 'loading' || (state !== undefined && wasWritten(store, ns));
+    // Recorded first, because nothing shows it once the rows are gone.
+    if (hasBytes && (!visited.includes(group) || confined?.[group] !== undefined))
+      return this.options.writer.writeNamespace(withGroup(document, group));
+    const propose = (command: Command) => this.propose(replica, command);
+    if (state !== undefined) await eraseRows({ store, propose }, ns);
+    await this.write({
+      ...document,
+      erasing: document.erasing.filter((one) => one !== group),
+      scrubbing: document.scrubbing.map((one) =>
+        one.group === group ? { ...one, index: logIndex(0) } : one,
+      ),
+    });
   }
 
-  private areSiblings(one: GroupId, other: GroupId): boolean {
-    const { groups } = this.options.directory;
-    return isSamePlacement(groups.get(one), groups.get(other));
-  }
-
-  /** Records that nothing of a namespace is left in a group, once all nodes have reported that. */
+  /** Ends a scrubbing once all nodes that take part in it have reported it. */
   private async finish(
     document: Versioned<NamespaceDocument>,
-    { group, index, keepsBackups }: Scrubbing,
-    replica?: Replica,
+    done: Scrubbing,
+    replica: Replica,
   ): Promise<void> {
     const { ns } = document;
-    const hasRows = replica !== undefined && readNamespace(replica.store, ns) !== undefined;
+    const { group, index, keepsBackups } = done;
+    const { directory, gather } = this.options;
     // A restore has brought the rows back.
-    if (hasRows && !replica.ownership.mayRead(ns)) return this.erase(document, replica);
-    const statuses = await this.options.gather();
-    // Every former member may still have bytes of the namespace, so all nodes must report that they have none.
-    const isClean = [...this.options.directory.nodes.values()].every(({ member, state }) => {
-      if (state === 'removed') return true;
-      const status = statuses.find((one) => one.member === member);
-      if (status === undefined || status.forgetting) return false;
-      return status.replicas.every(
-        (one) => one.group !== group || (keepsBackups ? (one.clearedTo ?? 0) : one.scrubbedTo) >= index,
-      );
+    if (readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
+      return this.erase(document, replica);
+    const statuses = await gather();
+    const key = scrubbingKey(ns, done);
+    const hasScrubbed = ({ scrubbed, replicas }: NodeStatus): boolean =>
+      scrubbed === undefined
+        ? replicas.every(
+            (one) => one.group !== group || (keepsBackups ? (one.clearedTo ?? 0) : one.scrubbedTo) >= index,
+          )
+        : key in scrubbed;
+    if (!this.haveAll(statuses, hasScrubbed, (region) => isScrubbedIn(region, document, done))) return;
+    const givenUp = joinGivenUp([
+      ...(document.givenUp ?? []),
+      ...statuses.flatMap(({ scrubbed }) => scrubbed?.[key] ?? []),
+    ]);
+    await this.options.writer.writeNamespace({
+      ...(keepsBackups ? document : confinedToPin(document, group, directory)),
+      scrubbing: document.scrubbing.filter((one) => one !== done),
+      givenUp: givenUp.length === 0 ? undefined : givenUp,
     });
-    if (!isClean) return;
-    const erasing = document.erasing.filter((one) => one !== group);
-    const scrubbing = document.scrubbing.filter((one) => one.group !== group);
-    await this.options.writer.writeNamespace({ ...document, erasing, scrubbing });
+  }
+
+  /** Forgets a group that can't erase anything, once no node has a replica of it. */
+  private async abandon(document: Versioned<NamespaceDocument>, group: GroupId): Promise<void> {
+    const statuses = await this.options.gather();
+    if (!this.haveAll(statuses, ({ replicas }) => replicas.every((one) => one.group !== group))) return;
+    await this.options.writer.writeNamespace({
+      ...withoutGroup(document, group),
+      erasing: document.erasing.filter((one) => one !== group),
+      scrubbing: document.scrubbing.filter((one) => one.group !== group),
+    });
+  }
+
+  /** Every former member may still have bytes of the namespace, so nodes without a replica count too. */
+  private haveAll(
+    statuses: readonly NodeStatus[],
+    isClean: (status: NodeStatus) => boolean,
+    counts: (region: string) => boolean = () => true,
+  ): boolean {
+    const { nodes } = this.options.directory;
+    return expectedMembers(nodes).every(({ member, region }) => {
+      const status = statuses.find((one) => one.member === member);
+      return !counts(region) || (status?.forgetting === false && isClean(status));
+    });
+  }
+
+  private write(document: Versioned<NamespaceDocument>): Promise<void> {
+    return this.options.writer.writeNamespace(withScrubbing(document, this.options.directory));
   }
 
   /** Changes the state of the namespace in a group, through the group's log. */
@@ -301,8 +337,6 @@ function cancelledAt({ generation }: NamespaceDocument): number {
 }
 
 const NO_FLOOR = commitSeq(0);
-/** No replica ever erases up to this entry: the condition is only met once no node has a replica of the group. */
-const NO_REPLICA = Number.MAX_SAFE_INTEGER as LogIndex;
 
 /**
  * Removes all rows of a namespace, page by page. Each page starts at the first remaining row. If it started at the

@@ -1,0 +1,180 @@
+/**
+ * Goal: no request about one namespace takes a snapshot from another, and an erasure leaves none of its data in one.
+ * Method: a real node over a simulated disk, whose snapshots are read back.
+ */
+import type { Command, ErasureFilter, ErasureStatus } from '#contracts';
+import { DEFAULT_GROUP, NO_SETTINGS, type NamespaceSettings, type SnapshotRecord } from '#replication';
+import { partName } from '#snapshots';
+import { sha256 } from '../state-replay';
+import { LoneNode, SNAPSHOT_FOLDER, type NodeRun } from './lone-node';
+
+const SEED = 31;
+const [NS, OTHER] = ['agent://people', 'agent://bank'];
+const [SECRET, KEPT] = ['~secret~', '~kept~'];
+const RETENTION = { retention: { seconds: 3_600, commits: undefined } };
+const WAIT = { timeoutMs: 60_000 };
+
+jest.setTimeout(120_000);
+
+let host: LoneNode;
+let run: NodeRun;
+let taken: SnapshotRecord;
+
+const drive = async <Value>(work: Promise<Value>): Promise<Value> => (await host.drive(work)) as Value;
+const floor = (): number | undefined => run.log.state(DEFAULT_GROUP)?.floorIndex;
+
+async function write(command: Command): Promise<number> {
+  const outcome = await drive(run.node.engine.write(command as never, WAIT));
+  if (outcome.kind === 'rejected') throw new Error(outcome.detail);
+  return outcome.commitSeq;
+}
+
+const put = (ns: string, user: string): Promise<number> =>
+  write({
+    ...{ kind: 'write', ns },
+    operations: [{ op: 'put', id: user, type: 'object', bodyJson: '1', tags: { user }, parents: [] }],
+  });
+
+async function until<Value>(look: () => Promise<Value | undefined>): Promise<Value> {
+  for (let round = 0; round < 1_000; round++) {
+    const found = await drive(look());
+    if (found !== undefined) return found;
+    host.passTime(250);
+    await drive(new Promise((resolve) => setImmediate(resolve)));
+  }
+  throw new Error(`it never happened; warnings: ${host.warnings.join()}`);
+}
+
+async function configure(ns: string, settings: Partial<NamespaceSettings>): Promise<void> {
+  const { namespaces } = run.node.engine;
+  await drive(namespaces.set(ns, { ...NO_SETTINGS, ...settings }));
+  await until(async () => {
+    const view = await namespaces.get(ns);
+    return view?.movingTo === undefined && view?.isErasing === false ? true : undefined;
+  });
+}
+
+const start = (filter: ErasureFilter): Promise<number> => write({ kind: 'erasure', ns: NS, filter });
+
+async function statusOf(id: number): Promise<ErasureStatus | undefined> {
+  const { outcome } = await run.node.engine.read(
+    { kind: 'erasure', ns: NS, id },
+    { ...WAIT, consistency: { kind: 'linearizable' } },
+  );
+  return outcome.kind === 'erasure' ? outcome.erasure : undefined;
+}
+
+const receiptOf = (id: number): Promise<ErasureStatus> =>
+  until(async () => {
+    const status = await statusOf(id);
+    return status?.state === 'done' ? status : undefined;
+  });
+
+/** Returns the rows of the snapshots as text. */
+async function textOf(records: readonly SnapshotRecord[]): Promise<string> {
+  let text = '';
+  const add = (bytes: Uint8Array) => Promise.resolve(void (text += Buffer.from(bytes).toString('latin1')));
+  for (const { snapshotId, parts } of records)
+    for (const part of parts) expect(await run.archive.read(snapshotId, part, sha256, add)).toBe(true);
+  return text;
+}
+
+async function expectErased(): Promise<void> {
+  const records = run.archive.records();
+  expect(records[0]?.snapshotId).toBe(taken.snapshotId);
+  expect((await textOf(records)).includes(SECRET)).toBe(false);
+  for (const kept of [KEPT, 'balance']) expect(await textOf(records.slice(0, 1))).toContain(kept);
+  expect(host.disk.list(SNAPSHOT_FOLDER)).toHaveLength(1 + records.flatMap(({ parts }) => parts).length);
+  expect(host.disk.files().filter((path) => Buffer.from(host.disk.contents(path)).includes(SECRET))).toEqual(
+    [],
+  );
+  expect(host.warnings).toEqual([]);
+}
+
+beforeEach(async () => {
+  host = new LoneNode(SEED, 4_096, { snapshotPolicy: { intervalMs: 0, keep: 1, logBytes: 1e9 } });
+  run = await drive(host.boot());
+  await put(OTHER, 'balance');
+  for (const user of [SECRET, KEPT]) await put(NS, user);
+  taken = await drive(run.node.engine.snapshots.take('auto'));
+  await put(OTHER, 'later');
+});
+
+test.each<[string, () => Promise<unknown>]>([
+  ['a pin of a name that was never written', () => configure('new', { regions: ['local'] })],
+  ['a pin that excludes no node', () => configure(NS, { regions: ['local'] })],
+  ['a retention', () => configure(NS, RETENTION)],
+  ['the removal of settings', () => configure(NS, RETENTION).then(() => configure(NS, {}))],
+  ['an erasure that matches nothing', async () => receiptOf(await start({ prefix: 'nobody' }))],
+  [
+    'an erasure that matches nothing after a move',
+    async () => {
+      await configure(NS, RETENTION);
+      await receiptOf(await start({ prefix: 'nobody' }));
+    },
+  ],
+])('%s keeps the snapshot and the log after it', async (_, request) => {
+  await request();
+  expect(run.archive.records()).toEqual([taken]);
+  expect(floor()).toBeLessThanOrEqual(taken.parts[1]!.index);
+});
+
+describe('an erasure', () => {
+  const filter = { tags: { user: SECRET } };
+
+  test('rewrites the snapshot, and reports the moments that it costs', async () => {
+    const { givenUp } = await receiptOf(await start(filter));
+    await expectErased();
+    const toMs = run.archive.records()[1]?.createdMs;
+    expect(givenUp).toEqual([{ kind: 'roll_forward', group: DEFAULT_GROUP, fromMs: taken.createdMs, toMs }]);
+  });
+
+  test('reaches the parts of an earlier group', async () => {
+    await configure(NS, RETENTION);
+    const { givenUp } = await receiptOf(await start(filter));
+    await expectErased();
+    expect(givenUp).toMatchObject([1, 2].map((group) => ({ kind: 'roll_forward', group })));
+  });
+
+  test('removes its filter from snapshots that were taken while it ran, also beside another erasure', async () => {
+    const ids = [await start(filter), await start({ prefix: SECRET })];
+    await until(async () => {
+      await run.node.engine.snapshots.take();
+      return (await statusOf(ids[0]!))?.nodes[0]?.erasedMs;
+    });
+    for (const id of ids) await receiptOf(id);
+    await expectErased();
+  });
+
+  test('continues after a power loss while it rewrites a part', async () => {
+    const id = await start(filter);
+    host.disk.inject = ({ kind, path }) => {
+      if (kind === 'rename' && path.startsWith(`${SNAPSHOT_FOLDER}/${taken.snapshotId}`)) isRenaming = true;
+      return undefined;
+    };
+    let isRenaming = false;
+    while (!isRenaming) {
+      host.passTime(50);
+      await new Promise((resolve) => setImmediate(resolve));
+      host.disk.runNext();
+    }
+    await host.crash(true);
+    run = await drive(host.boot());
+    await receiptOf(id);
+    await expectErased();
+  });
+
+  test('gives up only a part that is corrupt', async () => {
+    const { snapshotId, createdMs } = taken;
+    host.disk.corrupt(`${SNAPSHOT_FOLDER}/${partName(snapshotId, DEFAULT_GROUP)}`, 60, 0x20);
+    const { givenUp } = await receiptOf(await start(filter));
+    expect(givenUp?.[0]).toEqual({
+      kind: 'snapshot',
+      group: DEFAULT_GROUP,
+      fromMs: createdMs,
+      toMs: createdMs,
+      snapshotId,
+    });
+    expect(run.archive.records()[0]?.parts).toEqual([taken.parts[0]]);
+  });
+});
