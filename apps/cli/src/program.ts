@@ -10,6 +10,8 @@ import { searchCommand } from './client/search-command';
 import { watchCommand } from './client/watch-command';
 import { clusterCommand } from './cluster/cluster-command';
 import { completionCommand } from './completion/completion-command';
+import { devCommand } from './dev/dev-command';
+import { protectCommand } from './dev/protect-command';
 import { healthCommand } from './health-command';
 import { namespacesCommand } from './namespaces/namespaces-command';
 import { adminCommand } from './admin/admin-command';
@@ -27,7 +29,7 @@ import { walCommand } from './wal/wal-command';
 
 const EXAMPLES = `
 Examples:
-  $ DEV_MODE=true agentstate serve                             run a node without tokens on http://127.0.0.1:8080
+  $ agentstate dev                                             run a node without tokens on http://127.0.0.1:8080
   $ agentstate put agent://demo task-1 '{"status":"open"}'     store an object
   $ agentstate watch agent://demo                              print changes as they happen
   $ agentstate token mint --ns agent://demo --ops PUT,GET      create a token for a client
@@ -38,7 +40,9 @@ Examples:
 
 /** Commands in the order of the help text. */
 const COMMANDS = [
+  devCommand,
   serveCommand,
+  protectCommand,
   healthCommand,
   getCommand,
   putCommand,

@@ -1,4 +1,5 @@
 import { Command } from 'commander';
+import { greeting, isFurtherShard, READABLE_LOG } from './dev/greeting';
 import type { Terminal } from './terminal';
 
 const HELP = `
@@ -25,10 +26,13 @@ Examples:
 export function serveCommand(terminal: Terminal): Command {
   return new Command('serve')
     .description('run a node in the foreground, configured by environment variables')
+    .option('--readable', 'print a greeting, and log text to stderr instead of JSON to stdout')
     .addHelpText('after', HELP)
-    .action(async () => {
+    .action(async ({ readable }: { readonly readable?: true }) => {
       // Loaded on demand, because the other commands do not need the server.
       const { run } = await import('../../server/src/run.js');
-      await run(terminal.environment);
+      const { environment } = terminal;
+      const node = await run(readable ? { ...environment, ...READABLE_LOG } : environment);
+      if (readable && node && !isFurtherShard(environment)) terminal.out(greeting(node));
     });
 }
