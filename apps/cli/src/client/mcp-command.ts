@@ -1,5 +1,6 @@
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { NAMESPACE_PATTERN } from '#contracts';
+import { sharedNode } from '../dev/shared-node';
 import { readInput } from '../input';
 import { type Terminal, UsageError } from '../terminal';
 import { clientOptionsOf, type ConnectionOptions, withEndpointOptions } from './connection';
@@ -9,12 +10,14 @@ An MCP client starts this command, and exchanges messages with it on stdin and s
 tools of @modelcontextprotocol/server-memory, and tools for objects. A node serves the same at /mcp?ns=<namespace>.
 
 Examples:
+  $ agentstate mcp --data-dir ~/.agentstate
   $ agentstate mcp --endpoint http://127.0.0.1:8080 --ns agent://memory
   $ agentstate mcp --ns agent://memory --import memory.jsonl
 `;
 
 interface McpOptions extends ConnectionOptions {
-  readonly ns: string;
+  readonly ns?: string;
+  readonly dataDir?: string;
   readonly maxTokens?: string;
   readonly import?: string;
 }
@@ -22,19 +25,28 @@ interface McpOptions extends ConnectionOptions {
 export function mcpCommand(terminal: Terminal): Command {
   return withEndpointOptions(new Command('mcp'))
     .description('serve a namespace over the Model Context Protocol (stdio)')
-    .requiredOption('--ns <namespace>', 'namespace that the tools use')
+    .option('--ns <namespace>', 'namespace that the tools use (default with --data-dir: mcp)')
+    .addOption(
+      new Option('--data-dir <folder>', 'use the node of this folder, and start it if none runs').conflicts(
+        'endpoint',
+      ),
+    )
     .option('--max-tokens <n>', 'approximate size limit of a result (default: 20000)')
     .option('--import <file>', 'add a memory.jsonl of server-memory to the knowledge graph, and exit')
     .addHelpText('after', HELP)
     .action(async (options: McpOptions) => {
-      const { ns } = options;
+      const { dataDir, ns = dataDir === undefined ? '' : 'mcp' } = options;
       if (!NAMESPACE_PATTERN.test(ns))
         throw new UsageError('--ns must be a namespace, such as agent://memory');
       // Loaded on demand, because the other commands do not need it.
       const mcp = await import('#mcp');
+      const local = dataDir === undefined ? {} : await sharedNode(dataDir, terminal.environment);
       const target = {
         ns,
-        client: checked('--endpoint or --token', () => new mcp.Client(clientOptionsOf(options, terminal))),
+        client: checked(
+          '--endpoint or --token',
+          () => new mcp.Client({ ...clientOptionsOf(options, terminal), ...local }),
+        ),
         resultBytes: checked('--max-tokens', () => mcp.resultBytesOf(options.maxTokens)),
       };
       if (options.import === undefined)
