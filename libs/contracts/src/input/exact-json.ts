@@ -40,7 +40,7 @@ function writtenObject(members: Readonly<Record<string, unknown>>): string | und
   if (texts.every((text) => text === undefined)) return undefined;
   const parts: string[] = [];
   keys.forEach((key, at) => {
-    const text = texts[at] ?? (JSON.stringify(members[key]) as string | undefined);
+    const text = texts[at] ?? JSON.stringify(members[key]);
     if (text !== undefined) parts.push(`${JSON.stringify(key)}:${text}`);
   });
   return `{${parts.join(',')}}`;

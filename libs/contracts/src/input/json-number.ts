@@ -49,7 +49,7 @@ export class JsonNumber {
   }
 }
 
-/** Calls `JSON.stringify`, and gives up at the first {@link JsonNumber}. Ordinary values thus need no search for one. */
+/** Calls `JSON.stringify`, and stops at the first {@link JsonNumber}. Ordinary values thus need no search for one. */
 export function stringifyUnlessRounded(value: unknown): string | undefined {
   mayRound = false;
   try {
