@@ -181,7 +181,7 @@ export class SnapshotErasure {
     if (ns === undefined) throw new Error(`the snapshot has no namespace ${this.ns}`);
     act(state, ns);
     // Each change is small, so it needs no pauses of its own.
-    Array.from(state.updateIndexes());
+    Array.from(state.updateIndexes(false));
     state.closeNamespaces();
     state.rows.put(COUNTERS_KEY, encodeCounters(state.counters));
     this.store.write(state.rows.writeSet());
