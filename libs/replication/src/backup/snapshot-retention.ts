@@ -10,7 +10,7 @@ export interface SnapshotRetention {
 
 const BASE_SUFFIX = '-base';
 
-/** A base has the prefix of scheduled snapshots, so that no program takes it for a requested one. */
+/** A base has the prefix of scheduled snapshots, so that no program mistakes it for a requested one. */
 export function snapshotIdOf(kind: SnapshotKind, newId: (prefix: SnapshotPrefix) => string): string {
   return kind === 'base' ? newId('auto') + BASE_SUFFIX : newId(kind);
 }

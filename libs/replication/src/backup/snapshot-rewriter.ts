@@ -59,7 +59,7 @@ export class SnapshotRewriter {
 
   constructor(private readonly options: SnapshotRewriterOptions) {}
 
-  /** Resolves once no file of a snapshot has the data. Corrupt parts can't be rewritten, and are given up. */
+  /** Resolves once no file of a snapshot has the data. Corrupt parts can't be rewritten, and are deleted. */
   remove(removals: readonly Removal[]): Promise<readonly GivenUp[]> {
     const next = this.last.then(() => this.removeFromAll(removals));
     this.last = next.catch(() => undefined);

@@ -90,7 +90,7 @@ export interface NodeObserver {
   clockOff?(offsetMs: number): void;
   /** Replicas that should be equal differ; operators must be alerted. */
   statesDiffer?(what: string): void;
-  /** A named snapshot was deleted or rewritten, or restore points were given up. */
+  /** A named snapshot was deleted or rewritten, or restore points were lost. */
   restorePointsChanged?(what: string, fields: object): void;
   /** An error that the node tolerates. */
   warning(what: string, error: Error): void;

@@ -164,7 +164,7 @@ describe('an erasure', () => {
     await expectErased();
   });
 
-  test('gives up only a part that is corrupt', async () => {
+  test('deletes only a part that is corrupt', async () => {
     const { snapshotId, createdMs } = taken;
     host.disk.corrupt(`${SNAPSHOT_FOLDER}/${partName(snapshotId, DEFAULT_GROUP)}`, 60, 0x20);
     const { givenUp } = await receiptOf(await start(filter));
