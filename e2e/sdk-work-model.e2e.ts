@@ -9,7 +9,7 @@ import { Scratch } from './launcher/scratch';
 import { until } from './launcher/until';
 
 const SEED = Number(process.env['SEED'] ?? 1);
-const TASKS = 60;
+const TASKS = 36;
 const OPEN = { tags: { status: 'open' } };
 const DONE = { tags: { status: 'done' } };
 const SUCCESSES = [

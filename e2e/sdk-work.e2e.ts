@@ -109,7 +109,7 @@ describe('a worker', () => {
     [new Error('cut 🚧'.slice(0, -1)), 'cut \ufffd'],
     [new Error('x'.repeat(5_000_000)), 'x'.repeat(256)],
     [new RangeError(), 'RangeError'],
-    [{ status: 502 }, '{"status":502}'],
+    [{ status: 502 } as unknown as Error, '{"status":502}'],
   ])('keeps the beginning of error %#', async (error, text) => {
     await runs(() => Promise.reject(error), { maxAttempts: 1 });
     expect((await tasks.get('a')).tags['error']).toBe(text);
