@@ -30,7 +30,7 @@ interface Body {
 }
 type Outcome = (typeof OUTCOMES)[number];
 
-/** A task, with the plan of its runs and what has happened to it. */
+/** A task, with its planned and its past runs. */
 interface Task {
   readonly id: string;
   readonly plan: { readonly steps: readonly (typeof STEPS)[number][]; readonly outcome: Outcome }[];

@@ -254,7 +254,7 @@ type General<Given, Expected> = string extends Given | keyof NonNullable<Given>
       ? unknown
       : never;
 
-/** How the members of `Given` compare with the expected ones. */
+/** The relation of each member of `Given` to the expected one. */
 type Fit<Given, Expected> = {
   [Key in keyof Given]-?: Key extends keyof Expected
     ? Given[Key] extends Expected[Key]

@@ -1,5 +1,5 @@
-// The server counts the claims of a task in `attempts`, and every write keeps the number. A worker gives up only after
-// consecutive failures of one version, so it starts the count again after a success and for a new version.
+// The server counts the claims of a task in `attempts`, and every write keeps the number. A task is abandoned only after
+// consecutive failures of one version, so a worker starts the count again after a success and for a new version.
 import { ConfigurationError } from './errors.js';
 import type { BatchOperation, MergePatch, Patch, StoredObject, Version } from './objects.js';
 

@@ -1,7 +1,7 @@
 """One run of a task, from its claim to the release of its lease. Both clients share it.
 
-The server counts the claims of a task in ``attempts``, and every write keeps the number. A worker gives up only after
-consecutive failures of one version, so it starts the count again after a success and for a new version.
+The server counts the claims of a task in ``attempts``, and every write keeps the number. A task is abandoned only after
+consecutive failures of one version, so a worker starts the count again after a success and for a new version.
 """
 
 from __future__ import annotations
