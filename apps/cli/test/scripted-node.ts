@@ -2,6 +2,7 @@ import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { percentEncodedUrl } from '../../server/src/http/tilde-paths';
 import { runProgram } from '../src/program';
+import type { Terminal } from '../src/terminal';
 
 export interface ReceivedRequest {
   readonly method?: string;
@@ -55,13 +56,15 @@ export class ScriptedNode {
     {
       isInteractive = false,
       environment = { AGENTSTATE_ENDPOINT: this.endpoint },
-    }: { readonly isInteractive?: boolean; readonly environment?: NodeJS.ProcessEnv } = {},
+      person,
+    }: Partial<Pick<Terminal, 'isInteractive' | 'environment' | 'person'>> = {},
   ): Promise<{ readonly out: string; readonly err: string; readonly code: number }> {
     let out = '';
     let err = '';
     const code = await runProgram(args, {
       environment,
       isInteractive,
+      person,
       out: (text) => (out += text),
       err: (text) => (err += text),
       nowMs: Date.now,

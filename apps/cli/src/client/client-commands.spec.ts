@@ -298,3 +298,12 @@ test.each([
   const { out, code } = await run([name, '--help']);
   expect({ code, out }).toEqual({ code: 0, out: expect.stringContaining('Examples:') as string });
 });
+
+test.each([
+  ['', 0],
+  ['y', 1],
+])('delete --all asks a person, and after the reply %j sends %i requests', async (reply, requests) => {
+  node.reply = { status: 200, text: '{"deleted":1,"commit_seq":2,"more":false}' };
+  await node.run(['delete', 'n', '--all'], { person: { ask: () => Promise.resolve(reply) } });
+  expect(node.received).toHaveLength(requests);
+});

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
 import type { Client, Deletion, Filter, MergePatch, Patch, WriteOptions } from '#client';
 import { durationSeconds } from '../token/duration';
-import { type Terminal, UsageError } from '../terminal';
+import { CommandFailure, type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
 import { filterOf, filtering, type FilterOptions } from './list-commands';
 import { printJson, printObject } from './printing';
@@ -28,6 +28,7 @@ interface PutOptions extends Conditions {
 
 interface DeleteOptions extends Conditions, FilterOptions {
   readonly all?: true;
+  readonly yes?: true;
 }
 
 const GET_HELP = `
@@ -135,7 +136,8 @@ export function deleteCommand(terminal: Terminal): Command {
     .argument('[id]', 'id of the object');
   return filtering(withConnectionOptions(command))
     .option('--prefix <text>', 'only ids with this prefix')
-    .option('--all', 'all objects of the namespace')
+    .option('--all', 'all objects and streams of the namespace; asks first on a terminal')
+    .option('--yes', 'do not ask')
     .option('--if-match <n>', 'only if this is the current version')
     .addHelpText('after', DELETE_HELP)
     .action(async (ns: string, id: string | undefined, options: DeleteOptions) => {
@@ -146,6 +148,7 @@ export function deleteCommand(terminal: Terminal): Command {
       const conditions = conditionsOf(options);
       if (id === undefined) {
         if (options.ifMatch !== undefined) throw new UsageError('--if-match requires an id');
+        if (options.all && !options.yes) await confirmDeletion(terminal, ns);
         const deleted = await withClient(options, terminal, (client) =>
           hasFilter ? deleteMatching(client, ns, filter) : client.deleteAll(ns),
         );
@@ -156,6 +159,11 @@ export function deleteCommand(terminal: Terminal): Command {
       );
       print(terminal, options, { deleted: true, id, commit_seq: seq });
     });
+}
+
+async function confirmDeletion({ person }: Terminal, ns: string): Promise<void> {
+  const reply = await person?.ask(`Delete all objects and streams of ${ns}? [y/N] `);
+  if (reply !== undefined && !/^y(es)?$/i.test(reply.trim())) throw new CommandFailure('nothing was deleted');
 }
 
 /** Repeats the deletion until no object matches. */

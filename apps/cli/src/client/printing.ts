@@ -1,5 +1,5 @@
 import { type StoredObject, stringifyJson } from '#client';
-import { table } from '../cluster/table';
+import { shortened, table } from '../cluster/table';
 import { oneLine } from '../printable';
 import type { Terminal } from '../terminal';
 
@@ -8,7 +8,6 @@ export function printJson(terminal: Terminal, value: unknown): void {
   terminal.out(`${stringifyJson(value)}\n`);
 }
 
-const BODY_CHARACTERS = 80;
 const GAP = '  ';
 
 /** Prints objects as a table. */
@@ -52,9 +51,4 @@ export function printTable(
   rows: readonly (readonly string[])[],
 ): void {
   terminal.out(table([head, ...rows]));
-}
-
-export function shortened(text: string): string {
-  if (text.length <= BODY_CHARACTERS) return text;
-  return `${text.slice(0, BODY_CHARACTERS - 1).replace(/\p{Surrogate}$/u, '')}…`;
 }

@@ -3,7 +3,8 @@ import { type SearchQuery, stringifyJson } from '#client';
 import { type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { filtering, filterOf, type FilterOptions } from './list-commands';
-import { printJson, printTable, shortened } from './printing';
+import { shortened } from '../cluster/table';
+import { printJson, printTable } from './printing';
 import { jsonOf, wholeNumber } from './values';
 
 interface SearchOptions extends ConnectionOptions, FilterOptions {

@@ -1,7 +1,7 @@
 import { JsonNumber, type StoredObject, stringifyJson, type Version } from '#client';
 import { oneLine } from '../printable';
 import type { Terminal } from '../terminal';
-import { shortened } from './printing';
+import { shortened } from '../cluster/table';
 
 /** Prints up to `limit` versions, newest first, each with its differences from the version that follows in the list. */
 export function printVersions(terminal: Terminal, versions: readonly Version[], limit: number): void {

@@ -4,7 +4,8 @@ import { oneLine } from '../printable';
 import { type Terminal, UsageError } from '../terminal';
 import { withConnectionOptions, type ConnectionOptions, forPeople, withClient } from './connection';
 import { type FilterOptions, filtering, filterOf } from './list-commands';
-import { printJson, shortened } from './printing';
+import { shortened } from '../cluster/table';
+import { printJson } from './printing';
 import { wholeNumber } from './values';
 
 interface Options extends ConnectionOptions, FilterOptions {

@@ -19,8 +19,8 @@ const PINNED = {
   state: 'active',
   under_replicated: true,
 };
-const SHOWN = `NAMESPACE     REGIONS  REPLICAS           READERS  GROUP  STATE   LIMITS             INDEXES
-agent://demo  eu,us    3 (too few nodes)  eu=1     2      active  qps=5,history=60s  $.a,b,$.c (building)
+const SHOWN = `NAMESPACE     REGIONS  REPLICAS           READERS  GROUP  STATE   LIMITS            INDEXES
+agent://demo  eu,us    3 (too few nodes)  eu=1     2      active  qps=5,history=1m  $.a,b,$.c (building)
 `;
 
 const node = new ScriptedNode(PINNED);
@@ -44,6 +44,13 @@ test('list, get and delete', async () => {
   expect(JSON.parse((await run('get agent://demo --output json')).out)).toEqual(PINNED);
   node.reply = { status: 200, text: JSON.stringify([PINNED]) };
   expect((await run('list')).out).toBe(SHOWN);
+  const withObjects = { status: 200, text: '[{"ns":"agent://demo"},{"ns":"plain"}]' };
+  node.reply = { status: 200, text: JSON.stringify([PINNED]), next: withObjects };
+  expect((await run('list')).out.match(/^\S+ +\S+/gm)).toEqual([
+    'NAMESPACE     REGIONS',
+    'agent://demo  eu,us',
+    'plain         any',
+  ]);
   node.reply = { status: 200, text: '[]' };
   expect((await run('list')).out).toContain('No namespace has settings');
   node.reply = { status: 204, text: '' };

@@ -1,4 +1,5 @@
 import { Command } from 'commander';
+import { PermissionDeniedError } from '#client';
 import type { SearchSettings } from '#client';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from '../client/connection';
 import { printJson } from '../client/printing';
@@ -7,10 +8,11 @@ import { AdminClient } from '../cluster/admin-client';
 import { type RequestOptions, CONNECTION_HELP, requestCommand, print } from '../cluster/request-command';
 import { table } from '../cluster/table';
 import { type Terminal, UsageError } from '../terminal';
-import { durationSeconds, sizeBytes } from '../token/duration';
+import { describeBytes, describeSeconds, durationSeconds, sizeBytes } from '../token/duration';
 
 const LIST_HELP = `${CONNECTION_HELP}
-Lists only namespaces with settings; all others use the default placement.
+The table shows namespaces with settings, and those with objects that the token may read. The JSON output has only the
+settings; "namespaces usage" lists all names as JSON.
 
 Examples:
   $ agentstate namespaces list
@@ -59,11 +61,33 @@ export function namespacesCommand(terminal: Terminal): Command {
 
 function listCommand(terminal: Terminal): Command {
   return requestCommand('list', LIST_HELP)
-    .description('list the configured namespaces')
+    .description('list the namespaces with their settings')
     .action(async (options: RequestOptions) => {
       const all = (await new AdminClient(options, terminal).send('GET', '/admin/namespaces')) as Namespace[];
-      print(terminal, options, all, explainNamespaces(all));
+      const others = options.output === 'json' ? [] : await namesWithObjects(options, terminal);
+      const configured = new Set(all.map(({ ns }) => ns));
+      print(
+        terminal,
+        options,
+        all,
+        explainNamespaces(
+          all,
+          others.filter((ns) => !configured.has(ns)),
+        ),
+      );
     });
+}
+
+function namesWithObjects(options: RequestOptions, terminal: Terminal): Promise<readonly string[]> {
+  return withClient(options, terminal, async (client) => {
+    try {
+      return (await client.namespaces({ pageSize: 1_000 }).all()).map(({ ns }) => ns);
+    } catch (error) {
+      if (!(error instanceof PermissionDeniedError)) throw error;
+      terminal.err('Namespaces without settings are not shown, because the token lacks GET.\n');
+      return [];
+    }
+  });
 }
 
 function usageCommand(terminal: Terminal): Command {
@@ -81,9 +105,9 @@ function usageCommand(terminal: Terminal): Command {
         const rows = all.map((one) => [
           one.ns,
           `${one.objects}`,
-          `${one.bytes}`,
-          `${one.history_bytes}`,
-          `${one.history_retention_seconds}s, ${one.history_retention_bytes} bytes`,
+          describeBytes(one.bytes),
+          describeBytes(one.history_bytes),
+          `${describeSeconds(one.history_retention_seconds)}, ${describeBytes(one.history_retention_bytes)}`,
         ]);
         terminal.out(table([['NAMESPACE', 'OBJECTS', 'BYTES', 'HISTORY', 'RETENTION'], ...rows]));
       }
@@ -258,8 +282,8 @@ interface Namespace {
   readonly under_replicated: boolean;
 }
 
-function explainNamespaces(namespaces: readonly Namespace[]): string {
-  if (namespaces.length === 0) return 'No namespace has settings; all use the default placement.\n';
+function explainNamespaces(namespaces: readonly Namespace[], withDefaults: readonly string[] = []): string {
+  if (namespaces.length + withDefaults.length === 0) return 'No namespace has settings or objects.\n';
   const rows = namespaces.map((one) => [
     one.ns,
     one.regions?.join(',') ?? 'any',
@@ -275,6 +299,7 @@ function explainNamespaces(namespaces: readonly Namespace[]): string {
   return table([
     ['NAMESPACE', 'REGIONS', 'REPLICAS', 'READERS', 'GROUP', 'STATE', 'LIMITS', 'INDEXES'],
     ...rows,
+    ...withDefaults.map((ns) => [ns, 'any', 'default', '-', '-', 'active', '-', '-']),
   ]);
 }
 
@@ -287,13 +312,18 @@ function indexesOf({ indexes = [], indexes_building: building, search = {} }: Na
 }
 
 function limitsOf(one: Namespace): string {
+  const size = (bytes: number | null = null): string | null =>
+    bytes === null ? null : describeBytes(bytes).replace(' ', '');
+  const seconds = one.history_retention_seconds;
   const limits = [
     ['qps', one.max_qps],
-    ['bytes', one.max_bytes],
-    ...Object.entries(one.quota ?? {}).map(([resource, limit]) => [`quota-${resource}`, limit] as const),
+    ['bytes', size(one.max_bytes)],
+    ...Object.entries(one.quota ?? {}).map(
+      ([resource, limit]) => [`quota-${resource}`, resource === 'bytes' ? size(limit) : limit] as const,
+    ),
     ['audit', one.audit ?? null],
-    ['history', one.history_retention_seconds === null ? null : `${one.history_retention_seconds}s`],
-    ['history-bytes', one.history_retention_bytes ?? null],
+    ['history', seconds === null ? null : describeSeconds(seconds).replaceAll(' ', '')],
+    ['history-bytes', size(one.history_retention_bytes)],
     ['commits', one.history_retention_commits],
   ] as const;
   return limits
