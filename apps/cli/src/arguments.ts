@@ -4,7 +4,7 @@ import { homedir } from 'node:os';
 import type { Command } from 'commander';
 import { UsageError } from './terminal';
 
-const PATH_OPTION = /<(?:path|file|folder|location)>/;
+const PATH_OPTION = /[<[](?:path|file|folder|location)[>\]]/;
 const COMMAND_LINE = '/proc/self/cmdline';
 
 /** Prepares the arguments of any command, before its action runs. */

@@ -30,6 +30,7 @@ void runProgram(process.argv.slice(2), {
   out: (text) => process.stdout.write(text),
   err: (text) => process.stderr.write(text),
   isInteractive: process.stdout.isTTY,
+  showsProgress: process.stderr.isTTY,
   nowMs: Date.now,
   ...(process.stdin.isTTY && process.stderr.isTTY && { person: { ask } }),
 }).then((exitCode) => {

@@ -7,6 +7,7 @@ import { historyCommand, listCommand, prefixesCommand, queryCommand } from './cl
 import { mcpCommand } from './client/mcp-command';
 import { deleteCommand, getCommand, patchCommand, putCommand } from './client/object-commands';
 import { searchCommand } from './client/search-command';
+import { streamsCommand } from './client/stream-commands';
 import { watchCommand } from './client/watch-command';
 import { clusterCommand } from './cluster/cluster-command';
 import { completionCommand } from './completion/completion-command';
@@ -24,6 +25,8 @@ import { snapshotCommand } from './snapshot/snapshot-command';
 import { CommandFailure, ExitCode, type Terminal, UsageError } from './terminal';
 import { rolesCommand } from './token/roles-command';
 import { tokenCommand } from './token/token-command';
+import { exportCommand } from './transfer/export-command';
+import { importCommand } from './transfer/import-command';
 import { programVersion } from './version';
 import { walCommand } from './wal/wal-command';
 
@@ -60,6 +63,9 @@ const COMMANDS = [
   prefixesCommand,
   watchCommand,
   leaseCommand,
+  streamsCommand,
+  exportCommand,
+  importCommand,
   mcpCommand,
   tokenCommand,
   rolesCommand,

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+
 /** The environment of a command. Tests provide their own. */
 export interface Terminal {
   readonly environment: NodeJS.ProcessEnv;
@@ -10,10 +12,17 @@ export interface Terminal {
   err(text: string): void;
   /** Whether stdout is a terminal, so that output may be colored. */
   readonly isInteractive?: boolean;
+  /** Whether stderr is a terminal, so that a line can be redrawn. */
+  readonly showsProgress?: boolean;
   /** Milliseconds since 1970. */
   nowMs(): number;
   /** The user at an interactive terminal; undefined in scripts. */
   readonly person?: Person;
+}
+
+/** Writes a part of a long result, and waits while the reader is behind. */
+export async function outAndWait(terminal: Terminal, text: string): Promise<void> {
+  if (terminal.out(text) === false) await once(process.stdout, 'drain');
 }
 
 /** A user who can confirm actions and see progress. */

@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import path from 'node:path';
 import { Command } from 'commander';
 import { META_GROUP, NAMESPACE_PATTERN, type GroupId, type LogEntry, type LogIndex } from '#contracts';
@@ -6,7 +5,7 @@ import type { NodeIdentity } from '#replication';
 import type { LogReader } from '#wal';
 import { lockData, expectStopped, exists, foldersIn } from '../data/data-folder';
 import { sha256 } from '../data/sha256';
-import { CommandFailure, type Terminal, UsageError } from '../terminal';
+import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { nodeStates, openNodeLog } from '../data/stored-groups';
 
 interface DumpOptions {
@@ -102,8 +101,7 @@ async function print(
     for (;;) {
       const objects = dump.next(PIECE_BYTES);
       if (objects.length === 0) return;
-      const hasRoom = terminal.out(objects.map((json) => `${Buffer.from(json).toString()}\n`).join(''));
-      if (hasRoom === false) await once(process.stdout, 'drain');
+      await outAndWait(terminal, objects.map((json) => `${Buffer.from(json).toString()}\n`).join(''));
     }
   } finally {
     dump.close();

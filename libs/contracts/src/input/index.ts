@@ -1,5 +1,5 @@
 export { isWithinDoubles, parseExactJson, stringifyExactJson, withDoubles } from './exact-json';
 export { compareNumbers, isNumber, JsonNumber } from './json-number';
 export { JsonLimitError, readJson } from './read-json';
-export { decodeText, InputError } from './read-text';
+export { ChunkDecoder, decodeText, InputError } from './read-text';
 export { readTime, type ReadTime } from './read-time';

@@ -12,6 +12,8 @@ interface ReadJsonOptions {
   readonly exact?: true | ReadonlySet<string>;
   /** The line of the file at which the text begins. */
   readonly firstLine?: number;
+  /** The column at which the text begins in that line. */
+  readonly firstColumn?: number;
 }
 
 /**
@@ -21,12 +23,15 @@ interface ReadJsonOptions {
  */
 export function readJson(
   input: Uint8Array | string,
-  { exact, firstLine = 1 }: ReadJsonOptions = {},
+  { exact, firstLine = 1, firstColumn = 1 }: ReadJsonOptions = {},
 ): unknown {
   let text = typeof input === 'string' ? input : decodeText(input);
   if (text.charCodeAt(0) === 0xfeff) text = text.slice(1);
   const position = (offset: number): string =>
-    positionIn('\n'.repeat(firstLine - 1) + text, firstLine - 1 + offset);
+    positionIn(
+      '\n'.repeat(firstLine - 1) + ' '.repeat(firstColumn - 1) + text,
+      firstLine + firstColumn - 2 + offset,
+    );
   let value: unknown;
   try {
     value = JSON.parse(text);

@@ -31,6 +31,35 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
+/** Decodes a file in parts, with the encodings of {@link decodeText}. */
+export class ChunkDecoder {
+  /** The bytes that have arrived while the encoding is unknown. */
+  private first = new Uint8Array();
+  private decoders: readonly InstanceType<typeof TextDecoder>[] = [];
+
+  /** Yields the text before an invalid byte, and then throws. `undefined` is the end of the file. */
+  *add(given: Uint8Array | undefined): Generator<string> {
+    let bytes = given;
+    if (this.decoders.length === 0) {
+      bytes = this.first = new Uint8Array([...this.first, ...(given ?? [])]);
+      if (bytes.length < 4 && given !== undefined) return;
+      this.decoders = [false, true].map((fatal) => new TextDecoder(encodingOf(this.first), { fatal }));
+    }
+    const [lenient, strict] = this.decoders;
+    const options = { stream: given !== undefined };
+    const text = lenient?.decode(bytes, options) ?? '';
+    try {
+      strict?.decode(bytes, options);
+    } catch {
+      yield text.slice(0, text.indexOf('\ufffd'));
+      throw new InputError(
+        'a byte is not valid UTF-8. The text is cut off, or in another encoding such as Windows-1252. Save it as UTF-8.',
+      );
+    }
+    yield text;
+  }
+}
+
 /** Without a byte order mark, the zero bytes of the first character show the encoding (RFC 4627, section 3). */
 function encodingOf([first, second, third, fourth]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
   const isLittle = (first === 0xff && second === 0xfe) || (first !== 0 && second === 0);

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { InputError, readJson } from '#contracts';
 import { Call, type Target } from '../call';
-import { ENTITY, RELATION } from './layout';
+import { ENTITIES, ENTITY, RELATION, RELATIONS, scan } from './layout';
 import { addObservations, createEntities, createRelations } from './writes';
 
 const LINE = z.union([ENTITY, RELATION]);
@@ -26,6 +26,17 @@ export async function importMemoryFile(
     .map(({ name, observations }) => ({ entityName: name, contents: observations }));
   await addObservations(call, additions);
   return { entities: created.size, relations: (await createRelations(call, relations)).length };
+}
+
+/** Yields the graph as the lines of a `memory.jsonl`, which server-memory reads too. */
+export async function* memoryFileLines(target: Target): AsyncGenerator<string> {
+  const call = new Call(target, new AbortController().signal);
+  for (const prefix of [ENTITIES, RELATIONS]) {
+    for await (const { entity, relation } of scan(call, { prefix })) {
+      if (entity) yield `${JSON.stringify({ type: 'entity', ...entity })}\n`;
+      if (relation) yield `${JSON.stringify({ type: 'relation', ...relation })}\n`;
+    }
+  }
 }
 
 function readItem(line: string, number: number): z.infer<typeof LINE> {

@@ -1,0 +1,173 @@
+import { ApiError, type Namespace, type PutObject, type Stream, stringifyJson } from '#client';
+import { InputError, JsonNumber, LIMITS, readTime } from '#contracts';
+import type { Progress } from './progress';
+import type { FileRecord } from './records';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Fields of an exported object that a put accepts, and those that the server assigns again. */
+const STORED = ['id', 'type', 'body', 'tags', 'parents', 'ttl_seconds', 'not_before', 'attempts'];
+const ASSIGNED = [
+  'ns',
+  'commit',
+  'commit_seq',
+  'created_seq',
+  'created_at',
+  'ts',
+  'by',
+  'trace',
+  'expires_at',
+];
+/** With three bytes for each character, a batch still fits into a request of the default size. */
+const BATCH_CHARACTERS = 262_144;
+
+/** Stores records in their order. Objects are gathered in batches. */
+export class Importer {
+  /** The line of the record that is being stored, or that failed. All records before it are stored. */
+  line = 1;
+  expired = 0;
+  private readonly batch = new Map<string, { readonly object: PutObject; readonly line: number }>();
+  private batchCharacters = 0;
+  private stream: Stream | undefined;
+  private skippedStream: string | undefined;
+
+  constructor(
+    private readonly namespace: Namespace,
+    private readonly progress: Progress,
+    private readonly options: { readonly idField?: string; readonly nowMs: () => number },
+  ) {}
+
+  /** Throws an {@link InputError} for a record that is neither an object nor a part of a stream. */
+  async add({ value, line, characters }: FileRecord): Promise<void> {
+    if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof JsonNumber)
+      throw new InputError(`line ${line}: the record is not a JSON object.`);
+    const fields = value as Fields;
+    const { idField } = this.options;
+    if (idField === undefined && typeof fields['stream'] === 'string' && !('id' in fields)) {
+      await this.flush();
+      this.line = line;
+      return this.addToStream(fields['stream'], fields);
+    }
+    const object =
+      idField === undefined
+        ? this.exportedObject(fields, line)
+        : { id: idOf(fields, idField, line), body: fields };
+    if (object === undefined) return;
+    const isFull =
+      this.batch.size === LIMITS.batchOperations || this.batchCharacters + characters > BATCH_CHARACTERS;
+    if (isFull || this.batch.has(object.id)) await this.flush();
+    this.batch.set(object.id, { object, line });
+    this.batchCharacters += characters;
+  }
+
+  /** Stores the gathered objects. */
+  async flush(): Promise<void> {
+    const batch = [...this.batch.values()];
+    this.batch.clear();
+    this.batchCharacters = 0;
+    this.line = batch[0]?.line ?? this.line;
+    if (batch.length > 1 && (await this.storeTogether(batch.map(({ object }) => object)))) return;
+    // One by one, the error belongs to one line.
+    for (const { object, line } of batch) {
+      this.line = line;
+      await this.namespace.put(object);
+      this.progress.objects++;
+    }
+  }
+
+  async end(): Promise<void> {
+    await this.flush();
+    if (this.stream) throw this.incompleteStream();
+  }
+
+  /** Returns false if the server has refused the batch. */
+  private async storeTogether(objects: readonly PutObject[]): Promise<boolean> {
+    try {
+      await this.namespace.batch(objects.map((object) => ({ op: 'put', ...object })));
+      this.progress.objects += objects.length;
+      return true;
+    } catch (error) {
+      if (error instanceof ApiError && [400, 413, 507].includes(error.status)) return false;
+      throw error;
+    }
+  }
+
+  /** An object keeps its time of expiry. Returns `undefined` if that has passed. */
+  private exportedObject(fields: Fields, line: number): (PutObject & { readonly id: string }) | undefined {
+    const unknown = Object.keys(fields).find((name) => !STORED.includes(name) && !ASSIGNED.includes(name));
+    if (unknown !== undefined || !('body' in fields)) {
+      const cause =
+        unknown === undefined ? 'has no body' : `has the unknown field ${JSON.stringify(unknown)}`;
+      throw new InputError(
+        `line ${line}: the record ${cause}. To store each record as a body, name its id with --id-field.`,
+      );
+    }
+    const object = Object.fromEntries(Object.entries(fields).filter(([name]) => STORED.includes(name)));
+    const seconds = this.secondsUntil(fields['expires_at'], line);
+    if (seconds === undefined || seconds > 0)
+      return { ...object, id: idOf(fields, 'id', line), ...(seconds && { ttl_seconds: seconds }) };
+    this.expired++;
+    return undefined;
+  }
+
+  private secondsUntil(time: unknown, line: number): number | undefined {
+    if (time === undefined || time === null) return undefined;
+    const read = readTime(typeof time === 'string' ? time : '');
+    if ('reason' in read) throw new InputError(`line ${line}: expires_at ${read.reason}`);
+    return Math.ceil((read.timeMs - this.options.nowMs()) / 1_000);
+  }
+
+  private async addToStream(id: string, fields: Fields): Promise<void> {
+    const { content_type: contentType, messages, base64, closed } = fields;
+    if (typeof contentType === 'string') return this.beginStream(id, contentType, fields);
+    if (id === this.skippedStream) return;
+    const { stream } = this;
+    const mistake = (cause: string): InputError => new InputError(`line ${this.line}: ${cause}.`);
+    if (stream?.id !== id)
+      throw mistake(`no earlier line has the content_type of the stream ${JSON.stringify(id)}`);
+    if (Array.isArray(messages)) {
+      await stream.appendAll(messages);
+      this.progress.streamBytes += Buffer.byteLength(stringifyJson(messages));
+    } else if (typeof base64 === 'string') {
+      const bytes = Buffer.from(base64, 'base64');
+      if (bytes.toString('base64') !== base64) throw mistake('the field base64 is not valid base64');
+      await stream.append(bytes);
+      this.progress.streamBytes += bytes.length;
+    } else if (typeof closed === 'boolean') {
+      if (closed) await stream.close();
+      this.stream = undefined;
+      this.progress.streams++;
+    } else throw mistake('a line of a stream needs content_type, messages, base64 or closed');
+  }
+
+  /** Replaces a stream with this id, so that a repeated import doesn't append twice. */
+  private async beginStream(id: string, contentType: string, fields: Fields): Promise<void> {
+    if (this.stream) throw this.incompleteStream();
+    const { ttl_seconds: ttlSeconds, expires_at: expiresAt } = fields as {
+      ttl_seconds?: number;
+      expires_at?: string;
+    };
+    this.skippedStream = (this.secondsUntil(expiresAt, this.line) ?? 1) > 0 ? undefined : id;
+    if (this.skippedStream !== undefined) return void this.expired++;
+    const stream = this.namespace.stream(id);
+    await stream.delete();
+    this.stream = await stream.create({
+      contentType,
+      ...(ttlSeconds === undefined ? { expiresAt } : { ttlSeconds }),
+    });
+  }
+
+  private incompleteStream(): InputError {
+    return new InputError(
+      `line ${this.line}: the stream ${JSON.stringify(this.stream?.id)} is incomplete. The file may be cut off.`,
+    );
+  }
+}
+
+function idOf(fields: Fields, name: string, line: number): string {
+  const id = Object.hasOwn(fields, name) ? fields[name] : undefined;
+  if (id instanceof JsonNumber) return id.text;
+  if ((typeof id === 'string' && id !== '') || typeof id === 'number') return String(id);
+  const cause = id === undefined ? 'is missing' : 'must be a number, or text that is not empty';
+  throw new InputError(`line ${line}: the field ${JSON.stringify(name)} with the id ${cause}.`);
+}
