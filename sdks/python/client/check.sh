@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks the Python SDK in a virtual environment, which is created if needed. Commands:
 #   install     only create the environment
-#   types       check the types
+#   types       check the types, also those of the server's package
 #   reference   write the reference into dist/reference/python
 #   test        run the tests; further arguments go to pytest
 #   package     build the wheel and test it in a new environment
@@ -43,7 +43,7 @@ test_package() {
 
 case "${1:-all}" in
   install) ;;
-  types) .venv/bin/mypy ;;
+  types) .venv/bin/mypy && .venv/bin/mypy --config-file ../server/pyproject.toml ../server/src ;;
   reference) .venv/bin/pdoc --output-directory ../../../dist/reference/python agentstate ;;
   test) .venv/bin/pytest --quiet "${@:2}" ;;
   package) test_package python3 "${@:2}" ;;

@@ -1,0 +1,6 @@
+"""The AgentState server for Python projects: the command ``agentstate``, and nodes for tests."""
+
+from ._launch import ServerStartError
+from ._server import Server, start
+
+__all__ = ["Server", "ServerStartError", "start"]
