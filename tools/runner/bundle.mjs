@@ -5,6 +5,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, write
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { build } from 'esbuild';
+import ts from 'typescript';
 import { bundledPackages, licensesOf } from './licenses.mjs';
 import { inRoot, ROOT } from './root.mjs';
 import { storeCompiledCode } from './store-code.mjs';
@@ -54,6 +55,7 @@ const { metafile } = await build({
   metafile: true,
   entryPoints: [
     { out: 'agentstate', in: inRoot('dist/apps/cli/src/main.js') },
+    { out: 'testing', in: inRoot('dist/apps/testing/src/main.js') },
     { out: 'write-worker', in: inRoot('dist/libs/storage/src/write-worker.js') },
     { out: 'search-worker', in: inRoot('dist/libs/search/src/search-worker.js') },
     ...Object.values(SEPARATE),
@@ -85,6 +87,9 @@ writeFileSync(
   JSON.stringify({ version, build: digest, type: 'commonjs', imports }),
 );
 for (const file of readdirSync(inProgram())) if (file.endsWith('.cache')) rmSync(inProgram(file));
+
+const testing = readFileSync(inRoot('apps/testing/src/main.ts'), 'utf8');
+writeFileSync(inProgram('testing.d.ts'), ts.transpileDeclaration(testing, {}).outputText);
 
 const packages = bundledPackages(metafile);
 writeFileSync(inProgram('licenses.txt'), licensesOf(packages.map((folder) => inRoot(folder))));
