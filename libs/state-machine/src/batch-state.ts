@@ -227,7 +227,7 @@ export class BatchState {
    *
    * With `mayDefer`, it returns the changes of labels instead of writing their rows, if these take more than a step.
    */
-  *updateIndexes(mayDefer: boolean): Steps<readonly LabelChange[] | undefined> {
+  *updateIndexes(mayDefer = false): Steps<readonly LabelChange[] | undefined> {
     const changes = this.unindexed;
     this.unindexed = [];
     const labels: LabelChange[] = [];
