@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { CommandFailure } from '../terminal';
 
-/** Not an authority: whoever trusts this certificate trusts no other name because of it. */
+/** Not an authority: a client that trusts this certificate trusts no other name because of it. */
 const REQUEST = `
 [req]
 prompt = no

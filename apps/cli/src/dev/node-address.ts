@@ -1,4 +1,4 @@
-// How other processes find the `dev` node of a data folder. The node writes a port into a file there, and greets each
+// The address of the `dev` node of a data folder. The node writes a port into a file there, and greets each
 // connection to that port with a random id. After a crash the file stays, and the port may belong to another program:
 // the id shows that. The connections stay open, so each side notices when the other one ends in any way.
 import { randomUUID } from 'node:crypto';
