@@ -90,7 +90,8 @@ describe('a backup', () => {
     const corrupt = segmentsIn(folder).at(-1) ?? '';
     writeFileSync(corrupt, 'corrupt');
     const { code, out, err } = await agentstate(['backup', 'list', '--from', folder, '--verify', '--json']);
-    expect({ code, err }).toEqual({ code: 1, err: expect.stringContaining(path.relative(folder, corrupt)) });
+    expect(code).toBe(1);
+    expect(err).toContain(path.relative(folder, corrupt));
     const { ranges } = JSON.parse(out) as { ranges: { until: string }[] };
     expect(Math.max(...ranges.map((range) => Date.parse(range.until)))).toBeLessThan(laterMs);
   });

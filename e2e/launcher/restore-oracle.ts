@@ -12,7 +12,7 @@ export interface RecordedSnapshot extends Recorded {
   readonly id: string;
 }
 
-/** Decides what a restore point must contain. It only uses what clients and operators were told. */
+/** Computes the content that a restore point must have, from responses and metrics alone. */
 export class RestoreOracle {
   readonly moments: Recorded[] = [];
   readonly snapshots: RecordedSnapshot[] = [];

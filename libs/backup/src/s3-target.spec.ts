@@ -44,7 +44,7 @@ describe('an S3 target', () => {
     ['listing of objects', (target: S3Target) => target.list('')],
     ['deletion of a', (target: S3Target) => target.remove('a')],
   ])(
-    'gives up the %s if its response stalls after the headers, and closes the connection',
+    'abandons the %s if its response stalls after the headers, and closes the connection',
     async (what, call) => {
       const stall = (_: unknown, response: ServerResponse) =>
         response.writeHead(200, { 'content-length': 100 }).write('<');

@@ -145,7 +145,11 @@ describe('the removal of a namespace from a backup', () => {
     );
   }
 
-  async function remove(ns: string, through = target, onCorrupt = (_: readonly string[]): void => undefined) {
+  async function remove(
+    ns: string,
+    through = target,
+    onCorrupt: (keys: readonly string[]) => void = () => undefined,
+  ) {
     await new NamespaceRemoval({
       ...{
         target: through,
