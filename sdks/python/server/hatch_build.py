@@ -35,7 +35,7 @@ class ProgramHook(BuildHookInterface):
         program = Path(os.environ.get("AGENTSTATE_WHEEL_PROGRAM") or self.build_checkout())
         platform = os.environ.get("AGENTSTATE_WHEEL_PLATFORM") or re.sub("[-.]", "_", sysconfig.get_platform())
         build_data.update(pure_python=False, tag=f"py3-none-{platform}")
-        for part in ("bin/agentstate", "dist/program"):
+        for part in ("bin/agentstate", "bin/load-program.cjs", "dist/program"):
             build_data["force_include"][str(program / part)] = f"agentstate_server/_program/{part}"
 
     def build_checkout(self) -> Path:
