@@ -1,12 +1,28 @@
 import { cpSync, readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
+import { COMMAND_LEVEL } from '#replication';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Client, type StoredObject } from './launcher/client';
 import { Scratch } from './launcher/scratch';
 import { listSnapshots } from './launcher/snapshots';
 
 const FIXTURES = path.join(__dirname, 'fixtures/data-formats');
-const VERSIONS = readdirSync(FIXTURES);
+const VERSIONS = readdirSync(FIXTURES).sort((a, b) => Number(a) - Number(b));
+
+interface Identity {
+  readonly format: number;
+  readonly founders: readonly { readonly commandLevel?: number }[];
+}
+
+const identityIn = (dataDir: string): Identity =>
+  JSON.parse(readFileSync(path.join(dataDir, 'node.json'), 'utf8')) as Identity;
+const [LATEST, ...EARLIER] = VERSIONS.map((one) => identityIn(path.join(FIXTURES, one, 'data'))).reverse();
+
+/** Goal: a change of the stored commands can't be released without a new format, which all earlier releases refuse. */
+test('the latest stored folder has the commands of this build, and a format of its own', () => {
+  expect(LATEST?.founders[0]?.commandLevel).toBe(COMMAND_LEVEL);
+  for (const { format } of EARLIER) expect(format).toBeLessThan(LATEST!.format);
+});
 
 interface Expected {
   readonly ns: string;
@@ -16,6 +32,7 @@ interface Expected {
   readonly history: readonly object[];
   readonly lease_token: number;
   readonly other: { readonly ns: string; readonly objects: readonly StoredObject[] };
+  readonly reads?: Readonly<Record<string, object>>;
 }
 
 const bodies = (...objects: readonly StoredObject[]): Record<string, unknown> =>
@@ -25,7 +42,7 @@ const bodies = (...objects: readonly StoredObject[]): Record<string, unknown> =>
  * Goal: a data folder of every earlier version can be opened with all its data. Method: stored folders that
  * `fixtures/write-data-folder.mjs` created with the version of their time.
  */
-describe.each(VERSIONS)('%s', (version) => {
+describe.each(VERSIONS)('data format %s', (version) => {
   const scratch = new Scratch();
   afterEach(() => scratch.clear());
   const folder = path.join(FIXTURES, version);
@@ -39,7 +56,11 @@ describe.each(VERSIONS)('%s', (version) => {
   test('a node starts on it, returns its data, and accepts writes', async () => {
     // The stored history is older than the default retention.
     const environment = { HISTORY_RETENTION_SECONDS: '315360000' };
-    const server = await scratch.start({ dataDir: await copy(), environment });
+    const dataDir = await copy();
+    const server = await scratch.start({ dataDir, environment });
+    expect(identityIn(dataDir).format).toBe(LATEST?.format);
+    for (const [request, response] of Object.entries(expected.reads ?? {}))
+      expect(await (await fetch(server.url + request)).json()).toMatchObject(response);
     const client = new Client(server.url, expected.ns);
     expect((await client.list()).body).toEqual(expected.objects);
     expect((await new Client(server.url, expected.other.ns).list()).body).toEqual(expected.other.objects);
