@@ -119,7 +119,7 @@ export class ComparedObject {
     const known = this.scalars?.get(start);
     if (known) return known;
     const end = valueEnd(this.json, start);
-    const scalar = { value: parseExactJson(decodeUtf8(this.json, start, end)), end };
+    const scalar = { value: parseScalar(decodeUtf8(this.json, start, end)), end };
     if (end - start > REMEMBERED_BYTES) (this.scalars ??= new Map()).set(start, scalar);
     return scalar;
   }
@@ -129,6 +129,13 @@ function bodyStart(json: Uint8Array): number {
   const start = memberAt(json, 0, 'body');
   if (start === undefined) throw new Error('an object without a body');
   return start;
+}
+
+/** Most names and numbers need no parser. */
+function parseScalar(text: string): unknown {
+  if (text.startsWith('"')) return text.includes('\\') ? JSON.parse(text) : text.slice(1, -1);
+  const number = Number(text);
+  return String(number) === text ? number : parseExactJson(text);
 }
 
 function isSameScalar(found: unknown, wanted: unknown): boolean {

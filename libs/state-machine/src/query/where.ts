@@ -1,6 +1,7 @@
 import {
   type FieldError,
   isWithinDoubles,
+  JsonNumber,
   LIMITS,
   stringifyExactJson,
   type WhereCondition,
@@ -23,6 +24,15 @@ const OPERATORS = ['eq', 'ne', 'gt', 'gte', 'lt', 'lte', 'in', 'exists'] as cons
  */
 export function parseWhere(where: unknown): ParsedWhere {
   if (!isJsonObject(where)) return malformed('where', 'must be an object that maps paths to values');
+  const parsed = PARSED.get(where) ?? parseConditions(where);
+  PARSED.set(where, parsed);
+  return parsed;
+}
+
+/** A request's conditions are parsed when it is validated, and again when it runs. An operand can have a megabyte. */
+const PARSED = new WeakMap<object, ParsedWhere>();
+
+function parseConditions(where: object): ParsedWhere {
   const conditions: WhereCondition[] = [];
   for (const [text, wanted] of Object.entries(where)) {
     const field = `where.${text.slice(0, 100)}`;
@@ -30,16 +40,24 @@ export function parseWhere(where: unknown): ParsedWhere {
     if (parsed.kind === 'malformed')
       return malformed(field, `is not a singular JSONPath: at character ${parsed.at}, ${parsed.reason}`);
     for (const [operator, written] of operatorsOf(wanted)) {
-      const value = withDoubles(written);
+      const isPlain = !hasWrittenNumber(written);
+      const value = isPlain ? written : withDoubles(written);
       const reason = conditionError(operator, value);
       if (reason !== undefined) return malformed(field, reason);
-      const exact = isWithinDoubles(written) ? {} : { valueJson: stringifyExactJson(written) };
+      const exact = isPlain || isWithinDoubles(written) ? {} : { valueJson: stringifyExactJson(written) };
       conditions.push({ text, path: parsed.path, operator: operator as WhereOperator, value, ...exact });
     }
   }
   if (conditions.length > LIMITS.whereConditions)
     return malformed('where', `must have at most ${LIMITS.whereConditions} conditions`);
   return { kind: 'where', conditions };
+}
+
+function hasWrittenNumber(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  if (value instanceof JsonNumber) return true;
+  if (Array.isArray(value)) return value.some(hasWrittenNumber);
+  return Object.keys(value).some((key) => hasWrittenNumber((value as Record<string, unknown>)[key]));
 }
 
 /** A plain value is a shorthand for `eq`. */
