@@ -50,10 +50,10 @@ it.each([
   const json = encodeUtf8(`[${open.repeat(100)}[${'[0],'.repeat(5_000)}0]${close.repeat(100)}]`);
   let reads = 0;
   const counted = new Proxy(json, {
-    get: (target, name) => {
+    get: (target, name): unknown => {
       reads++;
-      const value = Reflect.get(target, name);
-      return typeof value === 'function' ? value.bind(target) : value;
+      const value: unknown = Reflect.get(target, name);
+      return typeof value === 'function' ? (value as () => unknown).bind(target) : value;
     },
   });
   const paths = Array.from({ length: 32 }, (_, at) => [`$[0]${step.repeat(68 + at)}`, { ne: [1] }]);

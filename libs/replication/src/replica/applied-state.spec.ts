@@ -117,9 +117,10 @@ describe('a large entry', () => {
     return store;
   }
   const entriesAfter = (before: number, commands: readonly Command[]): LogEntry[] =>
-    entries([...new Array(before), ...commands.map((command) => encodeCommand(command, 9_000))]).slice(
-      before,
-    );
+    entries([
+      ...new Array<Uint8Array>(before),
+      ...commands.map((command) => encodeCommand(command, 9_000)),
+    ]).slice(before);
   afterEach(() => jest.restoreAllMocks());
 
   it.each<[string, Command[], Command]>([

@@ -19,10 +19,12 @@ it('reads the objects that a commit has deleted in several turns, for all watche
   const driver = { get: () => replica, pageTurns: new PageTurns(clock) } as unknown as Driver;
   const history = new LocalHistory(replica, { driver, clock, onWarning: (_, error) => fail(error) });
   const get = jest.spyOn(store, 'get');
-  const objectsRead = (): number => get.mock.results.filter(({ value }) => value?.length > 600_000).length;
+  const objectsRead = (): number =>
+    get.mock.results.filter(({ value }) => value instanceof Uint8Array && value.length > 600_000).length;
   const pages: (ChangePage | undefined)[] = [];
   const request = { ns: 'a', from: commitSeq(13), maxBytes: 1_000, detail: ReplacedDetail.objects };
-  for (const _ of [1, 2]) expect(history.changes(request, (page) => pages.push(page))).toBeUndefined();
+  for (let watcher = 0; watcher < 2; watcher++)
+    expect(history.changes(request, (page) => pages.push(page))).toBeUndefined();
   const turns: number[] = [];
   while (pages.length < 2) {
     get.mockClear();

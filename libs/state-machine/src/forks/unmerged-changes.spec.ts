@@ -49,7 +49,11 @@ function unmerged(): unknown {
   const page = evaluateRead(store, { kind: 'differences', isForMerge: true, ...range });
   if (page.kind !== 'page') return page.kind === 'rejected' && page.code;
   const bodyOf = (json: Uint8Array) =>
-    isCompactedVersion(json) ? 'compacted' : json.length > 0 ? JSON.parse(decodeUtf8(json)).body : null;
+    isCompactedVersion(json)
+      ? 'compacted'
+      : json.length > 0
+        ? (JSON.parse(decodeUtf8(json)) as { body: unknown }).body
+        : null;
   const changes: Record<string, unknown> = {};
   for (let at = 0; at < page.objects.length; at += 2) {
     const pair = page.objects.slice(at, at + 2);
