@@ -33,13 +33,18 @@ async def items(source: AsyncIterable[T] | Iterable[T]) -> list[T]:
 class Connection:
     """One namespace. Reads are linearizable: a client with a session would miss the writes of other workers."""
 
-    def __init__(self, client: Client | AsyncClient, namespace: str) -> None:
-        self.client = client
-        self.namespace = client.namespace(namespace)
+    def __init__(self, client: Client | AsyncClient | str, namespace: str) -> None:
+        self.client = Client(client) if isinstance(client, str) else client
+        self._owns_client = isinstance(client, str)
+        self.namespace = self.client.namespace(namespace)
         self.is_async = isinstance(client, AsyncClient)
         # The first two loops that have used the client. A forked child inherits loops that only seem to run.
         self._loops: PerProcess[set[asyncio.AbstractEventLoop]] = PerProcess(set)
         self._note_loop()
+
+    def close(self) -> None:
+        if self._owns_client and isinstance(self.client, Client):
+            self.client.close()
 
     def run(self, work: Coroutine[Any, Any, T]) -> T:
         """Runs the work of a synchronous method."""

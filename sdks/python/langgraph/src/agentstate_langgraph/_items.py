@@ -17,7 +17,10 @@ from ._json import as_json, fits_a_body, json_bytes, json_text
 ITEM = "langgraph.item"
 _PACKED_FORMAT = 2
 PACKED_TAGS = {"format": str(_PACKED_FORMAT)}
-FIELDS = ["format", "namespace", "key", "value", "outline", "upload", "parts", "objects", "updated_at", "updated_seq"]
+FIELDS = [
+    *("format", "namespace", "key", "value", "outline", "upload", "parts", "objects"),
+    *("created_at", "updated_at", "updated_seq", "ttl_seconds"),
+]
 
 # Each vector is stored with a copy of the item, for filters. All of them must fit into one request.
 _REQUEST_BYTES = 1024 * 1024
@@ -176,7 +179,9 @@ class Items:
     async def refresh(self, stored: StoredObject) -> None:
         """Restarts the time to live, unless the item has changed."""
         put_at, position = version_of(stored)
-        patch = {"op": "patch", "patch": {"body": {"updated_at": put_at, "updated_seq": position}}}
+        # A copied item starts with the rest of its time, and has the whole time to live in its body.
+        expiry = {"ttl_seconds": stored.body["ttl_seconds"]} if "ttl_seconds" in stored.body else {}
+        patch = {"op": "patch", "patch": {"body": {"updated_at": put_at, "updated_seq": position}, **expiry}}
         parts = _part_ids(stored) if "upload" in stored.body else []
         with suppress(NotFoundError, PreconditionFailedError):
             for start in range(0, len(parts), _PARTS_PER_REFRESH):

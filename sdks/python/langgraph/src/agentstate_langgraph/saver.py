@@ -28,12 +28,14 @@ from ._connection import Connection
 from ._filters import contains
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints
+from ._opening import Done, Openable
 from ._ownership import Ownership, claim
 from ._thread_objects import ThreadObjects
 from ._values import Serialized
+from ._versions import next_version, storable
 
 
-class AgentStateSaver(BaseCheckpointSaver[int]):
+class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     """A LangGraph checkpointer. Each write is durable on a quorum when it returns.
 
     With a ``Client``, the asynchronous methods run in threads. With an ``AsyncClient``, the synchronous methods work
@@ -41,12 +43,24 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
     """
 
     def __init__(
-        self, client: Client | AsyncClient, namespace: str = "langgraph", *, serde: SerializerProtocol | None = None
+        self,
+        client: Client | AsyncClient | str,
+        namespace: str = "langgraph",
+        *,
+        serde: SerializerProtocol | None = None,
     ) -> None:
-        """Creates a checkpointer that keeps all threads in one AgentState namespace. It needs no setup."""
+        """Creates a checkpointer that keeps all threads in one AgentState namespace. ``client`` can be a URL."""
         super().__init__(serde=serde)
         self._connection = Connection(client, namespace)
         self._checkpoints = Checkpoints(ThreadObjects(self._connection), RecentCheckpoints())
+
+    def setup(self) -> Done:
+        """Does nothing, because there are no tables to create. Code for the PostgreSQL checkpointer calls it."""
+        return Done()
+
+    def get_next_version(self, current: Any, channel: None = None) -> Any:
+        """Continues integer versions with integers, and the string versions of a copied thread with strings."""
+        return next_version(current)
 
     def claim_write_ownership(self, thread_id: str) -> AgentStateSaver:
         """Takes over a thread at once, and returns a checkpointer for it.
@@ -180,6 +194,7 @@ class AgentStateSaver(BaseCheckpointSaver[int]):
         metadata: CheckpointMetadata,
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
+        checkpoint = storable(checkpoint)
         values = checkpoint["channel_values"]
 
         def serialize(channel: str) -> Serialized | None:

@@ -29,10 +29,11 @@ from ._connection import PAGE_OBJECTS, Connection, items
 from ._ids import item_prefix, leading_labels, namespace_prefix
 from ._items import ITEM, Draft, Items, outline_of, version_of
 from ._json import well_formed
+from ._opening import Done, Openable
 from ._search import Search, VectorIndex
 
 
-class AgentStateStore(BaseStore):
+class AgentStateStore(Openable, BaseStore):
     """A LangGraph store: JSON items in hierarchical namespaces, shared by all threads.
 
     It works with either client, like ``AgentStateSaver``.
@@ -42,7 +43,7 @@ class AgentStateStore(BaseStore):
 
     def __init__(
         self,
-        client: Client | AsyncClient,
+        client: Client | AsyncClient | str,
         namespace: str = "langgraph-store",
         *,
         index: IndexConfig | None = None,
@@ -51,6 +52,7 @@ class AgentStateStore(BaseStore):
     ) -> None:
         """Creates a store.
 
+        - ``client``: a client, or the URL of a node.
         - ``namespace``: the AgentState namespace of all items.
         - ``index``: enables semantic search. Without it, ``search`` ignores its ``query``.
         - ``ttl``: the expiry of items, in minutes. The server removes expired items, so there is no sweeper to start.
@@ -66,12 +68,14 @@ class AgentStateStore(BaseStore):
         self._vectors = VectorIndex(self._connection, self._index.get("dims", 0))
         self.ttl_config = ttl
 
-    def setup(self) -> None:
+    def setup(self) -> Done:
         """Prepares semantic search. The first such search calls it if needed.
 
         With an admin token, nodes keep the vector index ready. With any other, they build it for a search.
         """
-        self._connection.run(self._setup())
+        if self._index:
+            self._connection.run(self._setup())
+        return Done()
 
     async def asetup(self) -> None:
         """Like ``setup``."""
@@ -170,7 +174,7 @@ class AgentStateStore(BaseStore):
             "namespace": tuple(item["namespace"]),
             "key": item["key"],
             "value": item["value"],
-            "created_at": _time(stored.created_at or stored.ts),
+            "created_at": _time(stored.body.get("created_at") or stored.created_at or stored.ts),
             "updated_at": _time(version_of(stored)[0]),
         }
 
