@@ -6,7 +6,7 @@ import type { Content, ThreadObjects } from './thread-objects.js';
 import { join, type Layout, split, type Value } from './values.js';
 
 const FORMAT = 1;
-const CHECKPOINT = 'langgraph.checkpoint';
+export const CHECKPOINT = 'langgraph.checkpoint';
 /** Memory for the values of recent checkpoints, and the estimated overhead of each value and checkpoint. */
 const CACHE_BYTES = 64 * 1024 * 1024;
 const CACHE_ENTRY_BYTES = 2_048;

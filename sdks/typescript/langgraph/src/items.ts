@@ -8,6 +8,7 @@ import {
   type StoredObject,
   stringifyJson,
 } from '@agentstate/client';
+import type { Item } from '@langchain/langgraph-checkpoint';
 import { type Draft, type Fields, type Outline, PACKED_FORMAT } from './draft.js';
 import { itemPrefix, type ItemName, partPrefix } from './ids.js';
 import { hasCode, ignoreChanged, LATEST } from './responses.js';
@@ -16,7 +17,9 @@ export const ITEM = 'langgraph.item';
 export const PACKED_TAGS: Readonly<Record<string, string>> = { format: String(PACKED_FORMAT) };
 /** All of a body except its vector. */
 export const FIELDS: readonly string[] =
-  'format namespace key value outline upload parts objects updated_at updated_seq'.split(' ');
+  'format namespace key value outline upload parts objects created_at updated_at updated_seq ttl_seconds'.split(
+    ' ',
+  );
 
 /** Fits into a request even at four bytes per character. */
 const PART_CHARACTERS = 131_072;
@@ -29,6 +32,9 @@ export type Stored = StoredObject<
     readonly upload?: string;
     readonly parts?: number;
     readonly objects: number;
+    readonly embedding?: number[];
+    readonly ttl_seconds?: number;
+    readonly created_at?: string;
     readonly updated_at?: string;
     readonly updated_seq?: number;
   }
@@ -170,7 +176,10 @@ export class Items {
   /** Restarts the time to live, unless the item has changed. */
   async refresh(stored: Stored): Promise<void> {
     const [updated_at, updated_seq] = versionOf(stored);
-    const patch = { op: 'patch', patch: { body: { updated_at, updated_seq } } } as const;
+    // A copied item starts with the rest of its time, and has the whole time to live in its body.
+    const { ttl_seconds } = stored.body;
+    const expiry: Expiry = ttl_seconds === undefined ? {} : { ttl_seconds };
+    const patch = { op: 'patch', patch: { body: { updated_at, updated_seq }, ...expiry } } as const;
     const unchanged = { op: 'check', id: stored.id, if_match: stored.commit_seq } as const;
     const ids = Array.from({ length: stored.body.objects }, (_, at) => itemId(stored, at));
     try {
@@ -199,6 +208,12 @@ export const versionOf = ({ body, ts, commit_seq }: Stored): readonly [time: str
   body.updated_at ?? ts,
   body.updated_seq ?? commit_seq,
 ];
+
+export const itemOf = ({ stored, fields }: Loaded): Item => ({
+  createdAt: new Date(stored.body.created_at ?? stored.created_at ?? stored.ts),
+  updatedAt: new Date(versionOf(stored)[0]),
+  ...fields,
+});
 
 function partIds(stored: Stored): string[] {
   const { upload, parts = 0 } = stored.body;

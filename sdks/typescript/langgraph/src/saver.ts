@@ -1,4 +1,4 @@
-import type { Client, Fence } from '@agentstate/client';
+import { Client, type Fence } from '@agentstate/client';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -36,16 +36,30 @@ export interface SaverOptions {
 
 /** A LangGraph checkpointer. Each write is durable on a quorum when it resolves. */
 export class AgentStateSaver extends BaseCheckpointSaver {
+  private readonly client: Client;
   private checkpoints: Checkpoints;
 
-  /** Creates a checkpointer. It needs no setup. */
-  constructor(
-    private readonly client: Client,
-    { namespace = 'langgraph', serde }: SaverOptions = {},
-  ) {
+  /** Creates a checkpointer from a client, or from the URL of a node. It needs no setup. */
+  constructor(client: Client | string, { namespace = 'langgraph', serde }: SaverOptions = {}) {
     super(serde);
+    this.client = typeof client === 'string' ? new Client(client) : client;
     this.serde = serde ?? keepingNumbers(this.serde);
-    this.checkpoints = new Checkpoints(new ThreadObjects(client.namespace(namespace)));
+    this.checkpoints = new Checkpoints(new ThreadObjects(this.client.namespace(namespace)));
+  }
+
+  /** Creates a checkpointer from the URL of a node. */
+  static fromConnString(url: string, options?: SaverOptions): AgentStateSaver {
+    return new AgentStateSaver(url, options);
+  }
+
+  /** Does nothing, because there are no tables to create. Code for the PostgreSQL checkpointer calls it. */
+  setup(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  /** Does nothing, because a client needs no closing. Code for the PostgreSQL checkpointer calls it. */
+  end(): Promise<void> {
+    return Promise.resolve();
   }
 
   /**

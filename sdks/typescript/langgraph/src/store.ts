@@ -1,4 +1,4 @@
-import type { Client } from '@agentstate/client';
+import { Client } from '@agentstate/client';
 import {
   BaseStore,
   type IndexConfig,
@@ -12,9 +12,9 @@ import {
   type SearchOperation,
   validateNamespace,
 } from '@langchain/langgraph-checkpoint';
-import { draftOf, type Fields } from './draft.js';
+import { type Draft, draftOf, type Fields } from './draft.js';
 import { type ItemName, itemPrefix, leadingLabels, namespacePrefix } from './ids.js';
-import { ITEM, Items, type Loaded, outlineOf, type Stored, versionOf } from './items.js';
+import { ITEM, itemOf, Items, type Loaded, outlineOf, type Stored } from './items.js';
 import { asJson, wellFormed } from './json.js';
 import { LATEST } from './responses.js';
 import { PAGE_OBJECTS, Search, VectorIndex } from './search.js';
@@ -45,16 +45,22 @@ export class AgentStateStore extends BaseStore {
   private readonly items: Items;
   private readonly vectors: VectorIndex;
 
-  /** Creates a store. */
+  /** Creates a store from a client, or from the URL of a node. */
   constructor(
-    client: Client,
+    clientOrUrl: Client | string,
     private readonly options: StoreOptions = {},
   ) {
     super();
     const { order = 'id', index } = options;
     if (!['id', 'newest'].includes(order)) throw new Error(`unknown order ${order}; use 'id' or 'newest'`);
+    const client = typeof clientOrUrl === 'string' ? new Client(clientOrUrl) : clientOrUrl;
     this.items = new Items(client.namespace(options.namespace ?? 'langgraph-store'));
     this.vectors = new VectorIndex(client, this.items.objects.name, index?.dims ?? 0);
+  }
+
+  /** Creates a store from the URL of a node. */
+  static fromConnString(url: string, options?: StoreOptions): AgentStateStore {
+    return new AgentStateStore(url, options);
   }
 
   /**
@@ -106,15 +112,19 @@ export class AgentStateStore extends BaseStore {
         `the value of item ${JSON.stringify(key)} is undefined; pass an object, or call delete`,
       );
     const value = asJson(operation.value, true) as Fields['value'];
+    await this.items.put(...(await this.embed({ namespace, key, value }, paths)), minutes);
+  }
+
+  private async embed(fields: Fields, paths?: PutOperation['index']): Promise<[Draft, number[][]]> {
     const { index } = this.options;
-    const texts = index && paths !== false ? textsToEmbed(value, paths ?? index.fields ?? ['$']) : [];
-    const draft = draftOf({ namespace, key, value }, texts.length, index?.dims ?? 0);
+    const texts = index && paths !== false ? textsToEmbed(fields.value, paths ?? index.fields ?? ['$']) : [];
+    const draft = draftOf(fields, texts.length, index?.dims ?? 0);
     const vectors =
       index && texts.length > 0 ? await index.embeddings.embedDocuments(joinTexts(texts, draft.vectors)) : [];
     const wrong = vectors.find(({ length }) => length !== index?.dims);
     if (wrong)
       throw new Error(`the model returned ${wrong.length} dimensions; set index.dims to that number`);
-    await this.items.put(draft, vectors, minutes);
+    return [draft, vectors];
   }
 
   private async find(operation: SearchOperation): Promise<SearchItem[]> {
@@ -135,14 +145,11 @@ export class AgentStateStore extends BaseStore {
   }
 
   /** Returns the item of an object, and restarts its time to live. */
-  private async use({ stored, fields }: Loaded): Promise<Item> {
+  private async use(loaded: Loaded): Promise<Item> {
+    const { stored } = loaded;
     if (stored.ttl_seconds !== undefined && this.options.ttl?.refreshOnRead !== false)
       await this.items.refresh(stored);
-    return {
-      createdAt: new Date(stored.created_at ?? stored.ts),
-      updatedAt: new Date(versionOf(stored)[0]),
-      ...fields,
-    };
+    return itemOf(loaded);
   }
 
   private async namespaces(operation: ListNamespacesOperation): Promise<string[][]> {
