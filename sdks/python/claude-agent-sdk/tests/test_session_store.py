@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 from agentstate import AsyncClient, AsyncNamespace, Client
 from agentstate_claude_agent_sdk import AgentStateSessionStore
-from claude_agent_sdk import SessionKey, list_sessions_from_store
+from claude_agent_sdk import SessionKey, import_session_to_store, list_sessions_from_store
 from claude_agent_sdk.testing import run_session_store_conformance
 
 KEY: SessionKey = {"project_key": "p", "session_id": "s"}
@@ -162,3 +162,15 @@ def test_a_store_works_in_later_loops_and_in_a_forked_child(connect: Callable[[]
     child.join()
     asyncio.run(store.append(KEY, entries("child", "later")))
     assert asyncio.run(store.load(KEY)) == entries("parent", "child", "later")
+
+
+async def test_the_sdk_imports_a_local_session(store: Open, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("CLAUDE_CONFIG_DIR", str(tmp_path))
+    id = str(uuid4())
+    (tmp_path / f"projects/p/{id}/subagents").mkdir(parents=True)
+    for name, uuids in ((id, "abc"), (f"{id}/subagents/agent-1", "d")):
+        (tmp_path / f"projects/p/{name}.jsonl").write_text("".join(f"{json.dumps(one)}\n" for one in entries(*uuids)))
+    for _ in range(2):
+        await import_session_to_store(id, store(), batch_size=2)
+    assert await store().load({"project_key": "p", "session_id": id}) == entries(*"abc")
+    assert await store().load({"project_key": "p", "session_id": id, "subpath": "subagents/agent-1"}) == entries("d")

@@ -5,6 +5,7 @@ Method: use it against a real node, and run other calls between two of its reque
 
 import asyncio
 import multiprocessing
+import os
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -17,7 +18,7 @@ import httpx2
 import pytest
 from agents import Session, SessionABC, SessionSettings, SQLiteSession
 from agentstate import AsyncClient, Client, IntegrityError
-from agentstate_openai_agents import AgentStateSession
+from agentstate_openai_agents import AgentStateSession, copy_session
 
 LARGE = '😀"€' * 150_000
 
@@ -193,3 +194,19 @@ def test_odd_values_pass_through_a_forked_child_and_later_loops(connect: Callabl
     child.start()
     child.join()
     assert asyncio.run(session.get_items()) == odd
+
+
+async def test_a_conversation_moves_from_sqlite_and_back(sessions: Sessions) -> None:
+    items: list[Any] = [{"role": "user", "content": text} for text in ("one", LARGE, "three")]
+    ours = AgentStateSession(os.environ["AGENTSTATE_ENDPOINT"], "s", namespace=sessions.objects.name)
+    with closing(SQLiteSession("s", session_settings={"limit": 1})) as before, closing(SQLiteSession("s")) as after:
+        await before.add_items(items[:2])
+        assert [await copy_session(before, ours) for _ in range(2)] == [2, 2]
+        await ours.add_items(items[2:])
+        assert await copy_session(before, ours) == 2
+        assert await copy_session(ours, after) == 3
+        assert await after.get_items() == items
+        await before.add_items(items[:1])
+        with pytest.raises(ValueError, match="has other items"):
+            await copy_session(before, ours)
+        assert await ours.get_items() == items

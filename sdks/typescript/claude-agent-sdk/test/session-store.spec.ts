@@ -1,8 +1,10 @@
 // Goal: the store keeps the SDK's contract, also with many writers and odd input. Method: use it against a real node.
 import { randomUUID } from 'node:crypto';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { AgentStateSessionStore } from '@agentstate/claude-agent-sdk';
 import { Client } from '@agentstate/client';
-import { listSessions, type SessionStoreEntry } from '@anthropic-ai/claude-agent-sdk';
+import { importSessionToStore, listSessions, type SessionStoreEntry } from '@anthropic-ai/claude-agent-sdk';
 import { runSessionStoreConformance } from '@anthropic-ai/claude-agent-sdk/testing';
 import golden from './golden.json' with { type: 'json' };
 
@@ -136,4 +138,20 @@ test.each([NaN, -Infinity, 2n ** 60n])('%s is named, and nothing is stored', asy
     `${cost} (in "cost")`,
   );
   expect(await open().load(KEY)).toBeNull();
+});
+
+test('the SDK imports a local session', async () => {
+  const [folder, sessionId] = [mkdtempSync(`${tmpdir()}/claude-`), randomUUID()];
+  vi.stubEnv('CLAUDE_CONFIG_DIR', folder);
+  try {
+    mkdirSync(`${folder}/projects/-project`, { recursive: true });
+    const lines = entries('a', 'b', 'c').map((entry) => `${JSON.stringify(entry)}\n`);
+    writeFileSync(`${folder}/projects/-project/${sessionId}.jsonl`, lines.join(''));
+    for (let round = 0; round < 2; round++)
+      await importSessionToStore(sessionId, open(), { dir: '/project' });
+    expect(await open().load({ projectKey: '-project', sessionId })).toEqual(entries('a', 'b', 'c'));
+  } finally {
+    vi.unstubAllEnvs();
+    rmSync(folder, { recursive: true });
+  }
 });

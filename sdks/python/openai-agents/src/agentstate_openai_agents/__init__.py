@@ -10,9 +10,10 @@ from typing import Any
 from agents import SessionSettings, TResponseInputItem
 from agentstate import AsyncClient, Client
 
+from ._copy import copy_session
 from ._session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
 
-__all__ = ["AgentStateSession"]
+__all__ = ["AgentStateSession", "copy_session"]
 
 
 class AgentStateSession:
@@ -28,20 +29,20 @@ class AgentStateSession:
 
     def __init__(
         self,
-        client: Client | AsyncClient,
+        client: Client | AsyncClient | str,
         session_id: str | None = None,
         *,
         namespace: str = "openai-agents",
         session_settings: SessionSettings | dict[str, Any] | None = None,
     ) -> None:
-        """Opens a session. Its id is any string, by default a random UUID.
+        """Opens a session. Its id is any string, by default a random UUID. ``client`` can be a URL.
 
         A ``Client`` sends its requests from threads, and works with any number of event loops.
         """
         self.session_id = str(uuid.uuid4()) if session_id is None else session_id
         settings = session_settings or {}
         self.session_settings = SessionSettings(**settings) if isinstance(settings, dict) else settings
-        self._objects = Objects(client, namespace)
+        self._objects = Objects(Client(client) if isinstance(client, str) else client, namespace)
         self._prefix = f"{segment(self.session_id)}/"
         self._order = CallOrder()
 
