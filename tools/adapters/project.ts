@@ -81,7 +81,12 @@ export class Project {
   /** Runs the programs of an adapter's page and README, each against a new node. */
   async runDocuments(adapter: string, language: Language, interpreter: string): Promise<void> {
     const documents = [`docs/frameworks/${adapter}.md`, `${SDKS[language].folder}/${adapter}/README.md`];
-    const programs = await programsIn(documents, language);
+    const switching = await programsIn(['docs/how-to/switch-to-agentstate.md'], language);
+    const module = `agentstate_${adapter.replaceAll('-', '_')}`;
+    const programs = [
+      ...(await programsIn(documents, language)),
+      ...switching.filter(({ code }) => code.includes(module)),
+    ];
     expect(programs).not.toEqual([]);
     await withScriptedModel(async (model) => {
       // Frameworks must not use the settings and files of the developer.

@@ -63,7 +63,7 @@ async function documented(language: DocumentedProgram['language']): Promise<read
   }
   // tools/adapters runs the programs that need a framework.
   return programsIn(
-    documents.filter((document) => !document.startsWith('docs/frameworks/')),
+    documents.filter((document) => !/^docs\/(frameworks\/|how-to\/switch-to-)/.test(document)),
     language,
   );
 }
