@@ -86,6 +86,9 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
     const foreign = local?.refusal(request);
     if (foreign && !PROBES.test(request.routeOptions.url ?? '')) return done(foreign);
     if (!request.is404) return done();
+    // Not a route: the router would also match `GET *` with it, which Nest then refuses without running this hook.
+    if (request.url === '/' && request.method === 'GET' && !isOnAdminPort(request.raw))
+      return void reply.redirect('ui/');
     done(wrongMethod(routes, request) ?? unknownRoute());
   });
 
