@@ -32,8 +32,6 @@ export async function consoleFiles(fastify: FastifyInstance): Promise<void> {
   const serve = (url: string, file: string): void => {
     fastify.get(url, (_request, reply) => reply.headers(HEADERS).sendFile(file));
   };
-  // A relative address also works behind a gateway with a path prefix.
-  fastify.get('/', (_request, reply) => reply.redirect('ui/'));
   for (const url of ['/ui', '/ui/']) serve(url, 'index.html');
   for (const file of FILES) serve(`/ui/${file}`, file);
 }
