@@ -23,7 +23,12 @@ export interface SearchQuery<Body = unknown> {
   /** The embedding of the query. A namespace with `embed` computes it from `text`. */
   readonly vector?: ArrayLike<number>;
   /** The vector field of the objects, for a namespace whose settings have none. Needs no admin token. */
-  readonly vector_field?: { readonly path: string; readonly metric?: 'cosine' | 'dot' | 'euclidean' };
+  readonly vector_field?: {
+    /** The JSON path of the vector in a body, such as `$.embedding`. */
+    readonly path: string;
+    /** How vectors are compared. Default: `cosine`. */
+    readonly metric?: 'cosine' | 'dot' | 'euclidean';
+  };
   /** Conditions that every result matches. */
   readonly filter?: Omit<Filter<Body>, 'id'>;
   /** The number of results, at most 1,000. Default: 10. */
