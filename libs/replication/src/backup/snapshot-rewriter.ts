@@ -92,7 +92,11 @@ export class SnapshotRewriter {
     return givenUp;
   }
 
-  private async removeFrom({ snapshotId }: SnapshotRecord, part: SnapshotPart, removals: readonly Removal[]): Promise<void> {
+  private async removeFrom(
+    { snapshotId }: SnapshotRecord,
+    part: SnapshotPart,
+    removals: readonly Removal[],
+  ): Promise<void> {
     const { archive, scratch, observer } = this.options;
     const found = await this.find(snapshotId, part, removals);
     if (found.length === 0) return;
@@ -100,14 +104,20 @@ export class SnapshotRewriter {
     const store = await scratch.open(SCRATCH);
     try {
       await this.read(snapshotId, part, (piece) => {
-        store.write({ puts: piece.filter(([key]) => !dropped.some(({ rows }) => rows.has(key))), deletes: [] });
+        store.write({
+          puts: piece.filter(([key]) => !dropped.some(({ rows }) => rows.has(key))),
+          deletes: [],
+        });
       });
       for (const one of found) if (!dropped.includes(one)) await this.erase(store, one);
       const next = await this.write(snapshotId, part, store);
       if (next.digest === part.digest) return;
       await archive.replace(snapshotId, next);
       const fields = { snapshotId, group: part.group, namespaces: found.map(({ ns }) => ns) };
-      observer.changed(`rewrote the snapshot ${snapshotId} without erased data; it can't be rolled forward`, fields);
+      observer.changed(
+        `rewrote the snapshot ${snapshotId} without erased data; it can't be rolled forward`,
+        fields,
+      );
     } finally {
       await store.close();
       await scratch.destroy(SCRATCH);
@@ -115,12 +125,18 @@ export class SnapshotRewriter {
     }
   }
 
-  private async find(snapshotId: string, part: SnapshotPart, removals: readonly Removal[]): Promise<readonly Found[]> {
+  private async find(
+    snapshotId: string,
+    part: SnapshotPart,
+    removals: readonly Removal[],
+  ): Promise<readonly Found[]> {
     const all = removals.map((removal) => ({ ...removal, rows: new NamespaceInSnapshot(removal.ns) }));
     await this.read(snapshotId, part, (piece) => {
       for (const { rows } of all) for (const [key, value] of piece) rows.learn(key, value);
     });
-    return all.filter(({ of, rows }) => rows.isFound && (of !== 'filters' || rows.hasFilter || !rows.isServed));
+    return all.filter(
+      ({ of, rows }) => rows.isFound && (of !== 'filters' || rows.hasFilter || !rows.isServed),
+    );
   }
 
   private async read(
@@ -167,17 +183,26 @@ export class SnapshotRewriter {
     } finally {
       pieces.close();
     }
-    return { ...(await writer.finish({ group, index, term, commitSeq, rows, digest: pieces.digest })), revision };
+    return {
+      ...(await writer.finish({ group, index, term, commitSeq, rows, digest: pieces.digest })),
+      revision,
+    };
   }
 
-  private async giveUp({ snapshotId, createdMs }: SnapshotRecord, group: GroupId): Promise<readonly GivenUp[]> {
+  private async giveUp(
+    { snapshotId, createdMs }: SnapshotRecord,
+    group: GroupId,
+  ): Promise<readonly GivenUp[]> {
     const { archive, observer } = this.options;
     const isKept = (record: SnapshotRecord, part: SnapshotPart): boolean =>
       record.snapshotId !== snapshotId || part.group !== group;
     // The part is also unreadable if it was deleted in the meantime.
     if (archive.records().every((record) => record.parts.every((part) => isKept(record, part)))) return [];
     await archive.retain(isKept);
-    observer.changed(`deleted a corrupt part of the snapshot ${snapshotId}: it may contain erased data`, { snapshotId, group });
+    observer.changed(`deleted a corrupt part of the snapshot ${snapshotId}: it may contain erased data`, {
+      snapshotId,
+      group,
+    });
     return [{ kind: 'snapshot', group, fromMs: createdMs, toMs: createdMs, snapshotId }];
   }
 

@@ -23,11 +23,16 @@ export function earlierGroups({ visited }: NamespaceDocument, documents: Documen
  * Adds the scrubbing of all earlier groups that may have bytes outside of the namespace's pin. An inherited pin doesn't
  * count: any client can cause it, and the copy of a fork is only written after its target has moved.
  */
-export function withScrubbing<Document extends NamespaceDocument>(document: Document, documents: Documents): Document {
+export function withScrubbing<Document extends NamespaceDocument>(
+  document: Document,
+  documents: Documents,
+): Document {
   const { settings, erasing, scrubbing, movingTo } = document;
   const { regions: pin, inheritedFrom } = settings;
   if (pin === undefined || inheritedFrom !== undefined || movingTo !== undefined) return document;
-  const everywhere = [...documents.nodes.values()].flatMap(({ state, region }) => (state === 'removed' ? [] : [region]));
+  const everywhere = [...documents.nodes.values()].flatMap(({ state, region }) =>
+    state === 'removed' ? [] : [region],
+  );
   const due = earlierGroups(document, documents).filter(
     (group) =>
       !erasing.includes(group) &&
@@ -38,7 +43,11 @@ export function withScrubbing<Document extends NamespaceDocument>(document: Docu
 }
 
 /** Whether the nodes of a region take part in a scrubbing. An erasure concerns all, a pin those outside of it. */
-export function isScrubbedIn(region: string, { settings }: NamespaceDocument, { keepsBackups }: Scrubbing): boolean {
+export function isScrubbedIn(
+  region: string,
+  { settings }: NamespaceDocument,
+  { keepsBackups }: Scrubbing,
+): boolean {
   return keepsBackups === true || settings.regions?.includes(region) === false;
 }
 
@@ -48,11 +57,17 @@ export function scrubbingKey(ns: string, { group, index, keepsBackups }: Scrubbi
 }
 
 /** Records that only nodes inside the namespace's pin still have bytes from a group. */
-export function confinedToPin<Document extends NamespaceDocument>(document: Document, group: GroupId, documents: Documents): Document {
+export function confinedToPin<Document extends NamespaceDocument>(
+  document: Document,
+  group: GroupId,
+  documents: Documents,
+): Document {
   const pin = document.settings.regions;
   const visited = withGroup(document, group);
   if (pin === undefined) return visited;
-  const regions = (regionsWithBytes(document, group, documents) ?? pin).filter((region) => pin.includes(region));
+  const regions = (regionsWithBytes(document, group, documents) ?? pin).filter((region) =>
+    pin.includes(region),
+  );
   if (regions.length === 0) return withoutGroup(document, group);
   return { ...visited, confined: { ...document.confined, [group]: regions } };
 }
@@ -63,7 +78,10 @@ export function withGroup<Document extends NamespaceDocument>(document: Document
   return { ...others, visited: [...others.visited, group] };
 }
 
-export function withoutGroup<Document extends NamespaceDocument>(document: Document, group: GroupId): Document {
+export function withoutGroup<Document extends NamespaceDocument>(
+  document: Document,
+  group: GroupId,
+): Document {
   const confined = Object.entries(document.confined ?? {}).filter(([one]) => Number(one) !== group);
   return {
     ...document,
@@ -79,6 +97,10 @@ export function joinGivenUp(all: readonly GivenUp[]): readonly GivenUp[] {
 }
 
 /** Returns `undefined` for any region. */
-function regionsWithBytes({ confined }: NamespaceDocument, group: GroupId, { groups }: Documents): readonly string[] | undefined {
+function regionsWithBytes(
+  { confined }: NamespaceDocument,
+  group: GroupId,
+  { groups }: Documents,
+): readonly string[] | undefined {
   return confined?.[group] ?? groups.get(group)?.regions;
 }
