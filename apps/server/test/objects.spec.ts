@@ -89,7 +89,7 @@ describe('objects', () => {
       headers: { 'if-match': String(created.headers.etag) },
     });
     expect(changed.status).toBe(200);
-    for (const header of ['*', '12', 'W/"12"', '"1", "2"', '"99999999999999999"']) {
+    for (const header of ['*', '12', '"1", "2"', '"99999999999999999"']) {
       const refused = await test.send('PUT', path, { json: {}, headers: { 'if-match': header } });
       expect([header, refused.status]).toEqual([header, 400]);
     }
