@@ -30,16 +30,8 @@ test('reads that continue from before a restore get 410 or a reset', async () =>
   const etag = await header('etag', get('streams/s'));
   const feed = await header('stream-next-offset', get('feed'));
   const cursor = await header('x-next-cursor', get('objects?limit=1'));
-  const namespaces = (search = '') => fetch(`${server.url}/v1/namespaces?limit=1${search}`);
-  const nextNamespaces = async () => {
-    await fetch(`${server.url}/v1/other/objects`, {
-      method: 'POST',
-      body: '{}',
-      headers: { 'content-type': 'application/json' },
-    });
-    return `&cursor=${await header('x-next-cursor', namespaces())}`;
-  };
-  const namespaceCursor = await nextNamespaces();
+  const past = `objects?limit=1&at_seq=${seq}`;
+  const pastCursor = await header('x-next-cursor', get(past));
   let token: string | undefined;
   for await (const bytes of (await combined()).body!) {
     token = /^id: (.+)$/m.exec(Buffer.from(bytes as Uint8Array).toString())?.[1];
@@ -58,15 +50,15 @@ test('reads that continue from before a restore get 410 or a reset', async () =>
     `streams/s?offset=${discarded}`,
     `streams/s?offset=${discarded}&live=long-poll`,
     `streams/s?offset=${discarded}&live=sse`,
-    `objects?limit=1&cursor=${cursor}`,
+    `${past}&cursor=${pastCursor}`,
     `objects?at_seq=${seq}`,
     `objects/ghost?consistency=stale&min_seq=${seq}`,
     `diff?from_seq=${seq}`,
     `watch?from_commit=${seq}`,
   ])
     expect([path, (await get(path)).status]).toEqual([path, 410]);
-  expect((await namespaces(namespaceCursor)).status).toBe(410);
-  expect(await (await namespaces(await nextNamespaces())).json()).toMatchObject([{ ns: 'other' }]);
+  // Without a moment, a cursor is only a place in the order of ids.
+  expect(await (await get(`objects?limit=1&cursor=${cursor}`)).json()).toMatchObject([{ id: 'b' }]);
   expect((await combined({ 'last-event-id': token })).status).toBe(410);
   expect(await (await get(`feed?offset=${feed}`)).json()).toHaveProperty('0.headers.control', 'reset');
   expect(await (await get('streams/s', { 'if-none-match': etag })).text()).toBe('Transfer 100 to Ada');

@@ -202,8 +202,6 @@ export type ReadOutcome =
       readonly kind: 'namespaces';
       readonly namespaces: readonly NamespaceTotals[];
       readonly next?: string;
-      /** The position of the group's last restore. */
-      readonly restoredAt?: number | undefined;
     }
   /** `bytes` is the data that a deletion of these objects reads and writes. */
   | {

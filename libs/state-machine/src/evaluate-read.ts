@@ -34,7 +34,6 @@ import { chooseAccessPath, countObjects, residualFilters } from './query/query-p
 import { readHistory, readPast } from './read-history';
 import { readNamespaces } from './read-namespaces';
 import { readSegments } from './read-segments';
-import { lastRestore, readSinceRestore } from './restores';
 import type { StateReader } from './state-reader';
 import { withoutPauses } from './steps';
 import { readFeed } from './streams/read-feed';
@@ -51,7 +50,7 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'get':
       return request.at ? readPast(reader, request, request.at) : readObject(reader, request.ns, request.id);
     case 'history':
-      return readSinceRestore(reader, request, (page) => readHistory(reader, page));
+      return readHistory(reader, request);
     case 'timeline':
       return readTimeline(reader, request);
     case 'differences':
@@ -61,7 +60,7 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'forks':
       return { kind: 'forks', forks: readLinks(reader, request) };
     case 'explain':
-      return readSinceRestore(reader, request.query, (query) => explainQuery(reader, query));
+      return explainQuery(reader, request.query);
     case 'indexes':
       return readIndexes(reader, request.ns);
     case 'stream':
@@ -74,14 +73,14 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readErasure(reader, request.ns, request.id);
     case 'leases':
     case 'streamList':
-      return readSinceRestore(reader, request, (page) => readNamedRows(reader, page));
+      return readNamedRows(reader, request);
     case 'commits':
       return readCommits(reader, request);
     case 'lease':
       return readLease(reader, request.ns, request.key);
     case 'list':
     case 'query':
-      return readSinceRestore(reader, request, (page) => readPage(reader, page).outcome);
+      return readPage(reader, request).outcome;
     case 'count':
       return countMatches(reader, request.query);
     case 'matches':
@@ -89,14 +88,10 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
     case 'objects':
       return readObjects(reader, request.ns, request.ids);
     case 'namespaces':
-      return withLastRestore(reader, readNamespaces(reader, request));
+      return readNamespaces(reader, request);
     case 'segments':
-      return readSinceRestore(reader, request, (page) => readSegments(reader, page));
+      return readSegments(reader, request);
   }
-}
-
-function withLastRestore(reader: StateReader, outcome: ReadOutcome): ReadOutcome {
-  return outcome.kind === 'namespaces' ? { ...outcome, restoredAt: lastRestore(reader) } : outcome;
 }
 
 function readObject(reader: StateReader, ns: string, id: string): ReadOutcome {

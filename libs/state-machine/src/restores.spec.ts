@@ -1,6 +1,6 @@
 /**
  * Goal: no read that continues from before a restore joins discarded data with new data. Method: a copy of the rows is
- * the snapshot; reads take offsets and cursors after it, and continue in the restored copy.
+ * the snapshot; reads take offsets after it, and continue in the restored copy.
  */
 import fc from 'fast-check';
 import { encodeUtf8 } from '#codec';
@@ -176,30 +176,6 @@ describe('a feed', () => {
     put('c');
     expect(feed(next).text).toMatch(/^\{"type":"t","key":"c"/);
   });
-});
-
-it.each([
-  { kind: 'list' },
-  { kind: 'query', order: '-commit_seq' },
-  { kind: 'history', id: 'a' },
-  { kind: 'segments', prefix: '', delimiter: '/' },
-  { kind: 'leases', prefix: '' },
-  { kind: 'streamList', prefix: '' },
-])('refuses a cursor of $kind from before each restore', (request) => {
-  for (const id of ['a', 'b']) {
-    put('a');
-    put(id);
-    create('', { id });
-    run({ kind: 'lease', ns, action: 'acquire', key: id, owner: 'o', ttlMs: 1e6 });
-  }
-  const page = (cursor?: string) => evaluateRead(store, { ns, limit: 1, cursor, ...request } as ReadRequest);
-  const restore = snapshot();
-  for (let round = 0; round < 3; round++) {
-    const { nextCursor } = page() as { nextCursor: string };
-    expect(page(nextCursor)).toHaveProperty('objects.length', 1);
-    restore();
-    expect(page(nextCursor)).toHaveProperty('code', 'compacted');
-  }
 });
 
 it('refuses exactly the discarded positions as min_seq', () => {

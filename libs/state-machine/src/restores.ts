@@ -1,6 +1,5 @@
 // Lets reads that continue from before a restore notice it. See FORMAT.md, "Restores".
 import { ByteReader, ByteWriter } from '#codec';
-import type { ReadOutcome, ReadRequest } from '#contracts';
 import { Table } from './format';
 import { commitKey } from './keys';
 import { readNamespace } from './namespaces';
@@ -53,29 +52,4 @@ export function refuseDiscarded(reader: StateReader, ns: string, seq: number): R
     return undefined;
   const detail = `a restore has discarded commit position ${seq}; read again without min_seq`;
   return { kind: 'rejected', code: 'compacted', detail };
-}
-
-type PagedRequest = Extract<ReadRequest, { readonly limit: number }> & { readonly cursor?: string };
-
-/**
- * Reads a page, unless its cursor is older than the last restore: the earlier pages may contain discarded data. In a
- * restored group, each cursor therefore ends with a dot and the position of that restore.
- */
-export function readSinceRestore<Request extends PagedRequest>(
-  reader: StateReader,
-  request: Request,
-  read: (request: Request) => ReadOutcome,
-): ReadOutcome {
-  const [, cursor, issuedAt = 0] = /^(.*?)(?:\.(\d{1,16}))?$/s.exec(request.cursor ?? '') ?? [];
-  const isFirst = request.cursor === undefined;
-  const outcome = read(isFirst ? request : { ...request, cursor });
-  if (outcome.kind !== 'page' || (isFirst && outcome.nextCursor === undefined)) return outcome;
-  const restoredAt = lastRestore(reader);
-  if (restoredAt === undefined) return outcome;
-  if (!isFirst && Number(issuedAt) < restoredAt) {
-    const detail = 'the data was restored after this cursor was returned; begin again with the first page';
-    return { kind: 'rejected', code: 'compacted', detail };
-  }
-  const { nextCursor } = outcome;
-  return nextCursor === undefined ? outcome : { ...outcome, nextCursor: `${nextCursor}.${restoredAt}` };
 }

@@ -132,8 +132,6 @@ export interface NamespaceQuery {
 export interface NamespacePage {
   readonly namespaces: readonly NamespaceTotals[];
   readonly next?: string;
-  /** The position of the last restore of the groups that were read. */
-  readonly restoredAt?: number | undefined;
 }
 
 /** A stream that a client waits for. `owner` is the client's token, for the limit of watches. */

@@ -49,6 +49,5 @@ function joined(
   const names = [...byName.keys()].filter(isShown).sort();
   const namespaces = names.slice(0, limit).map((ns) => byName.get(ns) as NamespaceTotals);
   const next = names.length > limit ? names[limit - 1] : end;
-  const restoredAt = Math.max(0, ...pages.map((page) => page.restoredAt ?? 0)) || undefined;
-  return { namespaces, restoredAt, ...(next === undefined ? {} : { next }) };
+  return { namespaces, ...(next === undefined ? {} : { next }) };
 }

@@ -2,13 +2,7 @@ import { Controller, Get, Inject, Query, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import {
-  LIMITS,
-  NAMESPACE_PATTERN,
-  type NamespacePattern,
-  type NamespaceTotals,
-  StateError,
-} from '#contracts';
+import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, type NamespaceTotals } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf, Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
@@ -75,14 +69,9 @@ export class NamespaceListController {
     const { prefix = '', limit = LIMITS.pageRowsDefault, cursor } = parameters;
     const granted = this.authorizer.grantedNamespaces(accessOf(request));
     const patterns = granted.flatMap((pattern) => within(pattern, prefix));
-    const { after, issuedAt = Infinity } = cursor === undefined ? {} : placeOf(cursor);
+    const after = cursor === undefined ? undefined : nameOf(cursor);
     const page = await this.engine.listNamespaces({ patterns, after, limit }, readOptions(parameters));
-    if (issuedAt < (page.restoredAt ?? 0))
-      throw new StateError(
-        'compacted',
-        'The data was restored after this cursor was returned. Begin again with the first page.',
-      );
-    if (page.next !== undefined) reply.header('x-next-cursor', cursorOf(page.next, page.restoredAt));
+    if (page.next !== undefined) reply.header('x-next-cursor', Buffer.from(page.next).toString('base64url'));
     reply.code(200).send(page.namespaces.map((totals) => this.viewOf(totals)));
   }
 
@@ -107,17 +96,9 @@ function within(pattern: NamespacePattern, prefix: string): readonly NamespacePa
   return isGranted && (text === '' || NAMESPACE_PATTERN.test(text)) ? [{ text, isPrefix }] : [];
 }
 
-/**
- * A cursor is the last name of a page, and the position of the last restore if there was one. It only selects where the
- * next page begins, so it needs no protection.
- */
-function cursorOf(name: string, restoredAt: number | undefined): string {
-  return Buffer.from(restoredAt === undefined ? name : `${name} ${restoredAt}`).toString('base64url');
-}
-
-function placeOf(cursor: string): { readonly after?: string; readonly issuedAt?: number } {
-  const [, after = '', issuedAt = 0] =
-    /^(\S+)(?: (\d{1,16}))?$/.exec(Buffer.from(cursor, 'base64url').toString()) ?? [];
-  if (NAMESPACE_PATTERN.test(after)) return { after, issuedAt: Number(issuedAt) };
+/** A cursor is the last name of a page. It only selects where the next one begins, so it needs no protection. */
+function nameOf(cursor: string): string {
+  const name = Buffer.from(cursor, 'base64url').toString();
+  if (NAMESPACE_PATTERN.test(name)) return name;
   throw invalidField('cursor', 'must be the X-Next-Cursor of the previous page');
 }
