@@ -245,8 +245,9 @@ test('the documented configurations share one memory', async () => {
   const root = path.join(__dirname, '..');
   const page = (await readFile(path.join(root, 'docs/frameworks/mcp.md'), 'utf8'))
     .replaceAll('http://127.0.0.1:8080', url)
-    .replace('/path/to/agentstate', root);
-  const [http, stdio] = [...page.matchAll(/```json\n([^`]+)/g)].map(
+    .replaceAll('/path/to/agentstate', root);
+  // first-run.e2e.ts covers the first one, which has a node of its own.
+  const [, http, stdio] = [...page.matchAll(/```json\n([^`]+)/g)].map(
     ([, json]) =>
       (JSON.parse(json!) as { mcpServers: { memory: { url: string; command: string } } }).mcpServers.memory,
   );
