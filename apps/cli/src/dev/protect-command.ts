@@ -42,7 +42,7 @@ export function protectCommand(terminal: Terminal): Command {
     .option('--key-file <path>', 'file of the key', 'agentstate.key')
     .option('--ns <namespaces>', 'further namespaces, comma-separated; a trailing * matches a prefix', joined)
     .option('--ttl <time>', 'validity of the token', '30d')
-    .option('--admin', 'also grant administration, which creating a search index needs')
+    .option('--admin', 'also grant administration, such as changing the settings of namespaces')
     .option('--tls', 'also write a certificate for localhost next to the key (needs openssl)')
     .addHelpText('after', HELP)
     .action((options: ProtectOptions) => protect(options, terminal));
