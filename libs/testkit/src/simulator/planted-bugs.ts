@@ -53,9 +53,10 @@ const PRODUCT_BUGS = {
   /** A repeated command with the same idempotency key runs again. */
   replayIdempotentTwice: [
     [
-      'state-machine/src/idempotency.js',
-      'return known;',
-      '{ const { outcome, changes } = run(); return { outcome: { ...outcome, replayed: true }, changes }; }',
+      'state-machine/src/apply-batch.js',
+      'return (0, idempotency_1.recordedOutcome)(state, command, tsMs) ??',
+      'if ((0, idempotency_1.recordedOutcome)(state, command, tsMs)) { const { outcome, changes } = yield* steps; ' +
+        'return { outcome: { ...outcome, replayed: true }, changes }; } return',
     ],
   ],
   /** Fencing tokens are counted per lease, so they start over after it was released or has expired. */
@@ -81,7 +82,7 @@ const PRODUCT_BUGS = {
   ],
   /** Replacing an object leaves the rows of its old version in field indexes. */
   leaveReplacedFieldRow: [
-    ['state-machine/src/batch-state.js', 'const before = row ?', 'const before = row && !after ?'],
+    ['state-machine/src/fields/field-rows.js', 'if (was !== undefined)', 'if (was !== undefined && !after)'],
   ],
   /** A new index is ready after the first step of its build. */
   readyAfterOneStep: [['state-machine/src/fields/apply-indexes.js', 'const reached = through;', 'break;']],
