@@ -3,7 +3,7 @@ import type { Terminal } from '../terminal';
 
 const REDRAW_MS = 200;
 
-/** Counts what was transferred, and shows it on a terminal. */
+/** Counts the transferred objects and streams, and shows the counts on a terminal. */
 export class Progress {
   objects = 0;
   streams = 0;

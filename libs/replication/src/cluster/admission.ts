@@ -79,7 +79,7 @@ export class Admission {
     const { directory } = this.options;
     const members = [...directory.nodes.values()].filter(({ state }) => state !== 'removed');
     const isScaled = directory.homeGroups > 1 || members.some((one) => shardOf(one.name) > 0);
-    // The log may contain commands that the node would take for corruption.
+    // The log may contain commands that the node would mistake for corruption.
     if (commandLevel < Math.max(directory.commandLevel, isScaled ? SCALING_LEVEL : 1)) {
       throw new StateError('conflict', `This cluster runs a later release. Upgrade ${name} first.`);
     }

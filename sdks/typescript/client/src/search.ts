@@ -26,7 +26,7 @@ export interface SearchQuery<Body = unknown> {
   readonly vector_field?: {
     /** The JSON path of the vector in a body, such as `$.embedding`. */
     readonly path: string;
-    /** How vectors are compared. Default: `cosine`. */
+    /** The measure of similarity between vectors. Default: `cosine`. */
     readonly metric?: 'cosine' | 'dot' | 'euclidean';
   };
   /** Conditions that every result matches. */

@@ -13,7 +13,7 @@ export function keepingNumbers(serde: SerializerProtocol): SerializerProtocol {
       const withMarks = marked(value, new Set());
       const [type, bytes] = await serde.dumpsTyped(withMarks);
       if (typeof value === 'object' && type === 'json' && FAILURE.equals(bytes))
-        throw new Error('a value cannot be serialized; check its toJSON methods, and what they return');
+        throw new Error('a value cannot be serialized; check its toJSON methods and their results');
       return [Object.is(withMarks, value) ? type : TYPE, bytes];
     },
     async loadsTyped(type: string, bytes: Uint8Array | string): Promise<unknown> {
