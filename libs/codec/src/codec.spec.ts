@@ -182,7 +182,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     rows: fc.uint8Array(),
   }),
   fc.record(
-    { kind: fc.constant('erase' as const), ns, limit: fc.maxSafeNat(), from: place },
+    { kind: fc.constant('dropNamespace' as const), ns, limit: fc.maxSafeNat(), from: place },
     { requiredKeys: ['kind', 'ns', 'limit'] },
   ),
   fc.record({ kind: fc.constant('indexes' as const), ns, paths: fc.array(wellFormed, { maxLength: 3 }) }),

@@ -7,7 +7,7 @@ import {
   type Command,
   type CommitSeq,
   type CompactCommand,
-  type EraseCommand,
+  type DropNamespaceCommand,
   type ExpireCommand,
   type ForkCommand,
   type IndexesCommand,
@@ -124,7 +124,7 @@ export type CommandView =
       readonly generation: number;
       readonly rows: Uint8Array;
     }
-  | (EraseCommand & { readonly tsMs: number })
+  | (DropNamespaceCommand & { readonly tsMs: number })
   | { readonly kind: 'snapshot'; readonly tsMs: number; readonly command: SnapshotCommand }
   | (IndexesCommand & { readonly tsMs: number })
   | (BuildCommand & { readonly tsMs: number });
@@ -193,12 +193,12 @@ export function viewCommand(bytes: Uint8Array): CommandView {
     const ns = reader.string();
     const generation = reader.varint();
     view = { kind: 'import', tsMs, ns, generation, rows: reader.sized() };
-  } else if (kind === CommandKind.erase) {
-    view = { kind: 'erase', tsMs, ns: reader.string(), limit: reader.varint() };
-  } else if (kind === CommandKind.eraseFrom) {
+  } else if (kind === CommandKind.dropNamespace) {
+    view = { kind: 'dropNamespace', tsMs, ns: reader.string(), limit: reader.varint() };
+  } else if (kind === CommandKind.dropNamespaceFrom) {
     const ns = reader.string();
     const limit = reader.varint();
-    view = { kind: 'erase', tsMs, ns, limit, from: { table: reader.u8(), rest: reader.sized() } };
+    view = { kind: 'dropNamespace', tsMs, ns, limit, from: { table: reader.u8(), rest: reader.sized() } };
   } else if (kind === CommandKind.snapshot) {
     view = { kind: 'snapshot', tsMs, command: readSnapshot(reader) };
   } else if (kind === CommandKind.indexes) {
@@ -310,9 +310,9 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
         command: { kind: 'import', ns: view.ns, generation: view.generation, rows: view.rows },
         tsMs,
       };
-    case 'erase': {
+    case 'dropNamespace': {
       const { ns, limit, from } = view;
-      return { command: { kind: 'erase', ns, limit, ...(from === undefined ? {} : { from }) }, tsMs };
+      return { command: { kind: 'dropNamespace', ns, limit, ...(from === undefined ? {} : { from }) }, tsMs };
     }
     case 'trim':
     case 'erasure':

@@ -1,7 +1,7 @@
 import {
   type ClaimCommand,
   type Command,
-  type EraseCommand,
+  type DropNamespaceCommand,
   type ForkCommand,
   type IndexesCommand,
   type LeaseCommand,
@@ -89,8 +89,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       writer.sized(rows);
       return writer.finish();
     }
-    case 'erase':
-      return encodeErase(command, tsMs);
+    case 'dropNamespace':
+      return encodeDropNamespace(command, tsMs);
     case 'trim':
     case 'erasure':
     case 'erasureStep':
@@ -129,11 +129,11 @@ function encodeHistoryCommand(command: HistoryCommand, tsMs: number): Uint8Array
   return writer.finish();
 }
 
-function encodeErase(command: EraseCommand, tsMs: number): Uint8Array {
+function encodeDropNamespace(command: DropNamespaceCommand, tsMs: number): Uint8Array {
   const { ns, limit, from } = command;
   const placeBytes = from === undefined ? 0 : 1 + sizedLength(from.rest.length);
   const bodyBytes = 1 + sizedLength(ns.length) + varintLength(limit) + placeBytes;
-  const kind = from === undefined ? CommandKind.erase : CommandKind.eraseFrom;
+  const kind = from === undefined ? CommandKind.dropNamespace : CommandKind.dropNamespaceFrom;
   const writer = begin(kind, tsMs, bodyBytes);
   writer.string(ns);
   writer.varint(limit);

@@ -25,7 +25,7 @@ export type Command =
   | SnapshotCommand
   | OwnershipCommand
   | ImportCommand
-  | EraseCommand
+  | DropNamespaceCommand
   | IndexesCommand
   | BuildCommand;
 
@@ -250,11 +250,11 @@ export interface ImportCommand {
  * Removes about `limit` rows of a namespace that this group doesn't serve. The results contain one deletion while
  * rows remain, and are empty once all are removed.
  */
-export interface EraseCommand {
-  readonly kind: 'erase';
+export interface DropNamespaceCommand {
+  readonly kind: 'dropNamespace';
   readonly ns: string;
   readonly limit: number;
-  /** The first row to remove; the namespace's first row if absent. All rows before it have already been erased. */
+  /** The first row to remove; the namespace's first row if absent. All rows before it have already been removed. */
   readonly from?: RowPlace;
 }
 

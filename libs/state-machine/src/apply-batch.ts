@@ -1,7 +1,7 @@
 import { CodecError, type CommandView, viewCommand } from '#codec';
 import type { Applied, CommitSeq, LogIndex, Term } from '#contracts';
 import { applyCompact, applyTrim } from './apply-compact';
-import { applyErase } from './apply-erase';
+import { applyDropNamespace } from './apply-drop-namespace';
 import { applyExpire } from './apply-expire';
 import { applyImport } from './apply-import';
 import { applyLease } from './apply-lease';
@@ -132,8 +132,8 @@ export class ApplyBatch {
         return applyOwnership(state, view);
       case 'import':
         return applyImport(state, view);
-      case 'erase':
-        return applyErase(state, view);
+      case 'dropNamespace':
+        return applyDropNamespace(state, view);
       case 'indexes':
         return applyIndexes(state, view);
       case 'build':

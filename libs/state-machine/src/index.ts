@@ -1,7 +1,7 @@
 export * from './state-reader';
 export { ApplyBatch } from './apply-batch';
 export { type Counters, readApplied } from './counters';
-export { firstRowFrom } from './apply-erase';
+export { firstRowFrom } from './apply-drop-namespace';
 export { evaluateRead, isUnfiltered } from './evaluate-read';
 export { claimSignals, type FreeObject, FreeObjects, type FreePage } from './claims/free-objects';
 export {

@@ -15,7 +15,7 @@ import type {
 } from '#contracts';
 import { MemoryStateStore, sha256 } from '#testkit';
 import { ApplyBatch } from './apply-batch';
-import { firstRowFrom } from './apply-erase';
+import { firstRowFrom } from './apply-drop-namespace';
 import { readApplied } from './counters';
 import { evaluateRead } from './evaluate-read';
 import { expiryKeyOf } from './expiring-rows';
@@ -233,7 +233,7 @@ test.each([200, 2_000, 1e9])(
     expect(exportRows(to, NS, undefined, 1e9)).toEqual(exportRows(from, NS, undefined, 1e9));
     expect(readAll(to)).toEqual(readAll(from));
     // Erasing the copy also removes its rows completely.
-    while (run(to, { kind: 'erase', ns: NS, limit: 50 }).outcome.kind === 'done') {
+    while (run(to, { kind: 'dropNamespace', ns: NS, limit: 50 }).outcome.kind === 'done') {
       if (readNamespace(to, NS) === undefined) break;
     }
     expect(rowsOf(to).filter((row) => row.includes('o-1') && row.includes(NS))).toEqual([]);
@@ -245,11 +245,11 @@ test('a namespace is erased completely, in steps, and other namespaces are uncha
   const { from } = twoGroups();
   const others = readAll(from, OTHER);
   setOwnership(from, 'frozen');
-  expect(run(from, { kind: 'erase', ns: NS, limit: 10 }).outcome).toMatchObject({ kind: 'rejected' });
+  expect(run(from, { kind: 'dropNamespace', ns: NS, limit: 10 }).outcome).toMatchObject({ kind: 'rejected' });
   setOwnership(from, 'released');
   let steps = 0;
   for (let left = true; left; steps++) {
-    const { outcome } = run(from, { kind: 'erase', ns: NS, limit: 10 });
+    const { outcome } = run(from, { kind: 'dropNamespace', ns: NS, limit: 10 });
     if (outcome.kind !== 'done') throw new Error(outcome.detail);
     left = outcome.results.length > 0;
     // Expiry works while the namespace is being erased.
@@ -267,7 +267,7 @@ test('erasing continues at the first remaining row, and the namespace exists unt
   setOwnership(from, 'released');
   const erase = (place: RowPlace | undefined): boolean => {
     const command = {
-      kind: 'erase',
+      kind: 'dropNamespace',
       ns: NS,
       limit: 10,
       ...(place === undefined ? {} : { from: place }),
@@ -427,7 +427,7 @@ describe('an ownership', () => {
     setOwnership(from, 'released', 1);
     expect(setOwnership(from, 'loading', 2)).toBe('rejected');
     while (readApplied(from).appliedIndex < 1_000) {
-      const { outcome } = run(from, { kind: 'erase', ns: NS, limit: 1_000 });
+      const { outcome } = run(from, { kind: 'dropNamespace', ns: NS, limit: 1_000 });
       if (outcome.kind === 'done' && outcome.results.length === 0) break;
     }
     expect(setOwnership(from, 'loading', 2)).toBe('done');

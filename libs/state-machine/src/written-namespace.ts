@@ -1,4 +1,4 @@
-import { tablesFrom } from './apply-erase';
+import { tablesFrom } from './apply-drop-namespace';
 import { Table } from './format';
 import { readNamespace } from './namespaces';
 import type { StateReader } from './state-reader';

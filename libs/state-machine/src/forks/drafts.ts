@@ -1,6 +1,6 @@
 import { decodeBase64url, encodeBase64url } from '#codec';
 import { LIMITS } from '#contracts';
-import { eraseRow, tablesFrom } from '../apply-erase';
+import { dropRow, tablesFrom } from '../apply-drop-namespace';
 import type { BatchState } from '../batch-state';
 import { ExpiryKind, NO_VALUE, Table } from '../format';
 import { expiryKey, namespacePrefix } from '../keys';
@@ -34,7 +34,7 @@ export function sweepDraft(state: BatchState, number: number, tsMs: number): voi
         const rest = encodeBase64url(row[0].subarray(PREFIX_BYTES));
         return storeDraft(state, number, { dueMs: tsMs + 1, ns, next: { table, rest } });
       }
-      eraseRow(rows, { table, number }, row);
+      dropRow(rows, { table, number }, row);
       count += 1;
       bytes += row[1].length;
     }

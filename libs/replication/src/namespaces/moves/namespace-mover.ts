@@ -52,7 +52,7 @@ export interface NamespaceMoverOptions {
 
 const STEP_TIMEOUT_MS = 10_000;
 /** Maximum number of rows that one command removes, so that applying it never blocks for long. */
-const ROWS_PER_ERASE = 512;
+const ROWS_PER_DROP = 512;
 
 /**
  * Moves namespaces to the groups in their documents. The leader of the new group carries out the move:
@@ -196,7 +196,7 @@ export class NamespaceMover {
     copy: NamespaceCopy,
     { generation, known }: { readonly generation: number; readonly known: boolean },
   ): Promise<void> {
-    if (known) await eraseRows(copy, ns);
+    if (known) await dropRows(copy, ns);
     await copy.propose({ kind: 'ownership', ns, generation, state: 'loading', seqFloor: NO_FLOOR });
   }
 
@@ -210,7 +210,7 @@ export class NamespaceMover {
     await this.decide(group, { ns, generation, state: 'frozen', seqFloor: NO_FLOOR });
     if (isAhead && (await succeeds(() => copy.rest()))) return;
     // Rows that were copied ahead may have been deleted since, with no record of it.
-    await eraseRows(copy, ns);
+    await dropRows(copy, ns);
     await copy.frozen();
   }
 
@@ -225,7 +225,7 @@ export class NamespaceMover {
     if (hasBytes && (!visited.includes(group) || confined?.[group] !== undefined))
       return this.options.writer.writeNamespace(withGroup(document, group));
     const propose = (command: Command) => this.propose(replica, command);
-    if (state !== undefined) await eraseRows({ store, propose }, ns);
+    if (state !== undefined) await dropRows({ store, propose }, ns);
     await this.write({
       ...document,
       erasing: document.erasing.filter((one) => one !== group),
@@ -342,11 +342,11 @@ const NO_FLOOR = commitSeq(0);
  * Removes all rows of a namespace, page by page. Each page starts at the first remaining row. If it started at the
  * beginning, every replica would skip all removed rows again for each page, which takes quadratic time.
  */
-async function eraseRows(group: Pick<NamespaceCopy, 'propose' | 'store'>, ns: string): Promise<void> {
+async function dropRows(group: Pick<NamespaceCopy, 'propose' | 'store'>, ns: string): Promise<void> {
   let from: RowPlace | undefined;
   for (;;) {
     const place = from === undefined ? {} : { from };
-    const outcome = await group.propose({ kind: 'erase', ns, limit: ROWS_PER_ERASE, ...place });
+    const outcome = await group.propose({ kind: 'dropNamespace', ns, limit: ROWS_PER_DROP, ...place });
     if (outcome.results.length === 0) return;
     from = firstRowFrom(group.store, ns, from);
   }

@@ -10,7 +10,7 @@ import type { KeyRange, StateReader } from './state-reader';
 import { readOwnership } from './ownerships';
 import { STEP_BYTES } from './streams/stored-streams';
 
-type EraseView = Extract<CommandView, { kind: 'erase' }>;
+type DropView = Extract<CommandView, { kind: 'dropNamespace' }>;
 
 /**
  * Removes about `limit` rows of a namespace that this group doesn't serve; its number and name are removed last.
@@ -19,7 +19,7 @@ type EraseView = Extract<CommandView, { kind: 'erase' }>;
  * Rows from `from` on are removed first. When none are left, the whole namespace is scanned again, so that it can't
  * be dropped while any row remains.
  */
-export function applyErase(state: BatchState, { ns, limit, from }: EraseView): Applied {
+export function applyDropNamespace(state: BatchState, { ns, limit, from }: DropView): Applied {
   const { counters } = state;
   const ownership = readOwnership(state.rows, ns);
   if (ownership?.state !== 'released' && ownership?.state !== 'loading') {
@@ -27,13 +27,13 @@ export function applyErase(state: BatchState, { ns, limit, from }: EraseView): A
     return { outcome: { kind: 'rejected', code: 'conflict', detail }, changes: [] };
   }
   const namespace = state.namespace(ns);
-  const isDone = namespace === undefined || eraseAll(state, namespace.number, { limit, from });
+  const isDone = namespace === undefined || dropAll(state, namespace.number, { limit, from });
   if (isDone && namespace !== undefined) state.dropNamespace(namespace);
   const results = isDone ? [] : [{ kind: 'deleted' as const }];
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results }, changes: [] };
 }
 
-/** Returns the first row of a namespace at or after `from`, in the order in which rows are erased. */
+/** Returns the first row of a namespace at or after `from`, in the order in which rows are dropped. */
 export function firstRowFrom(
   reader: StateReader,
   ns: string,
@@ -50,21 +50,21 @@ export function firstRowFrom(
 }
 
 /** Returns whether all rows are removed. */
-function eraseAll(
+function dropAll(
   state: BatchState,
   number: number,
   { limit, from }: { readonly limit: number; readonly from?: RowPlace | undefined },
 ): boolean {
-  const left = eraseFrom(state, number, { limit: Math.max(1, limit), from });
+  const left = dropFrom(state, number, { limit: Math.max(1, limit), from });
   if (left === 0 || from === undefined) return left > 0;
-  return eraseFrom(state, number, { limit: left, from: undefined }) > 0;
+  return dropFrom(state, number, { limit: left, from: undefined }) > 0;
 }
 
 /**
  * Returns how many more rows could have been removed. Rows derived from a row are removed with it, so that an
- * interrupted erasure leaves no stray rows.
+ * interrupted drop leaves no stray rows.
  */
-function eraseFrom(
+function dropFrom(
   { rows }: BatchState,
   number: number,
   { limit, from }: { readonly limit: number; readonly from: RowPlace | undefined },
@@ -72,7 +72,7 @@ function eraseFrom(
   let left = limit;
   for (const { table, range } of tablesFrom(number, from)) {
     const found = firstRows(rows.scan({ ...range, limit: left }), table === Table.streamData);
-    for (const row of found.rows) eraseRow(rows, { table, number }, row);
+    for (const row of found.rows) dropRow(rows, { table, number }, row);
     left -= found.rows.length;
     if (left <= 0 || !found.isAll) return 0;
   }
@@ -82,7 +82,7 @@ function eraseFrom(
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 /** Removes a row of a namespace, and the rows that are derived from it. */
-export function eraseRow(
+export function dropRow(
   rows: BatchState['rows'],
   { table, number }: { readonly table: number; readonly number: number },
   [key, value]: Row,
