@@ -1,6 +1,6 @@
 import { StateError } from '#contracts';
 import type { ProposeOutcome } from '#raft';
-import { noLeader } from './replica/pending-requests';
+import { noLeader } from './group/pending-requests';
 
 export function overloaded(): StateError {
   return new StateError(

@@ -22,15 +22,15 @@ import {
   encodeChangesResponse,
   encodeRequest,
   encodeScanResponse,
-} from './watch-source/history-messages';
+} from './features/changes/history-messages';
 import {
   decodeRowResponse,
   decodeRowRequest,
   encodeRowResponse,
   encodeRowRequest,
-} from './namespaces/moves/row-request';
-import { decodeBusMessage, encodeBatchMessage, encodeNewestMessage } from './watch-source/bus-feed';
-import { PeerKind } from './peers/peer-kinds';
+} from './features/moves/row-request';
+import { decodeBusMessage, encodeBatchMessage, encodeNewestMessage } from './features/changes/bus-feed';
+import { PeerKind } from './protocol/peer-kinds';
 import { RaftFrame, readRaftFrame } from './peers/raft-frame';
 import {
   decodeForwardedClaim,
@@ -49,7 +49,7 @@ import {
   encodeConfState,
   encodeInstalled,
   readInstalled,
-} from './replica/replica-rows';
+} from './group/replica-rows';
 import {
   decodeChunk,
   decodeChunkRequest,
@@ -57,7 +57,7 @@ import {
   encodeChunkRequest,
   seal,
   unseal,
-} from './replica/snapshots/chunk';
+} from './group/catch-up/chunk';
 
 // Goal: the formats in FORMAT.md do not change, and can be read. Method: a sample of each format, and a golden file.
 

@@ -1,9 +1,9 @@
 import { META_GROUP, StateError, memberId, type MemberId } from '#contracts';
 import { decodeBody, encodeBody, type JoinResponse, type JoinRequest } from './cluster-messages';
-import type { Driver } from '../replica/driver';
+import type { Driver } from '../group/driver';
 import type { FoundingMember } from './identity';
-import { PeerKind } from '../peers/peer-kinds';
-import { noLeader } from '../replica/pending-requests';
+import { PeerKind } from '../protocol/peer-kinds';
+import { noLeader } from '../group/pending-requests';
 import type { Network } from '../ports';
 import type { Directory } from './directory';
 import type { NodeDocument } from './documents';

@@ -1,20 +1,20 @@
 import { StateError, type GroupId, type MemberId } from '#contracts';
 import { decodeBody, encodeBody, type TransferRequest } from './cluster-messages';
-import type { Driver } from '../replica/driver';
-import type { ClusterOperations, ClusterView } from '../requests/engine';
+import type { Driver } from '../group/driver';
+import type { ClusterOperations, ClusterView } from '../node/engine';
 import type { FoundingMember } from './identity';
 import { foundingNode } from './cluster-reconciler';
 import type { Directory, Versioned } from './directory';
 import type { NodeDocument } from './documents';
 import { isServing, hasEnded } from './groups-in-use';
-import type { Handover } from '../balance/leader-balance';
-import type { BalanceStatus } from '../balance/reports';
+import type { Handover } from '../features/balance/leader-balance';
+import type { BalanceStatus } from '../protocol/balance-reports';
 import { nodeOf, shardOf } from './shards';
 import type { MetaWriter } from './meta-writer';
 import { allowedNodes } from './placement';
-import type { NodeStatus } from '../node/node-status';
-import { PeerKind } from '../peers/peer-kinds';
-import { noLeader } from '../replica/pending-requests';
+import type { NodeStatus } from '../protocol/node-status';
+import { PeerKind } from '../protocol/peer-kinds';
+import { noLeader } from '../group/pending-requests';
 import type { Clock, LogStore, Network } from '../ports';
 
 export interface ClusterAdminOptions {

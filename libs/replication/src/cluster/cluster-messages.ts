@@ -3,8 +3,8 @@ import type { ErasureFilter, GivenUp, GroupId, LogIndex, MemberId, NodeName } fr
 import type { ErasureMark } from '#state-machine';
 import type { FoundingMember, NodeIdentity } from './identity';
 import type { NodeDocument } from './documents';
-import type { SnapshotPart } from '../backup/archive';
-import type { NodeStatus } from '../node/node-status';
+import type { SnapshotPart } from '../features/snapshots/archive';
+import type { NodeStatus } from '../protocol/node-status';
 
 /**
  * Messages between nodes about the cluster itself. They are rare and small, so they are JSON. The receiver checks the

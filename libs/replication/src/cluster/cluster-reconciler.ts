@@ -1,14 +1,14 @@
 import { META_GROUP, StateError, type MemberId } from '#contracts';
-import type { NodeStatus } from '../node/node-status';
-import type { Driver } from '../replica/driver';
+import type { NodeStatus } from '../protocol/node-status';
+import type { Driver } from '../group/driver';
 import type { FoundingMember } from './identity';
 import type { Directory } from './directory';
-import { placementOf } from '../namespaces/namespace-placement';
+import { placementOf } from './namespace-placement';
 import { NO_SETTINGS, type GroupDocument, type NodeDocument } from './documents';
 import { ENDED, cannotBegin, hasEnded, isServing, wasEnded } from './groups-in-use';
 import { reconcileMembership } from './reconcile-membership';
 import type { MetaWriter } from './meta-writer';
-import { DEFAULT_GROUP, homeGroupIds } from './default-group';
+import { DEFAULT_GROUP, homeGroupIds } from '../group/default-group';
 import { isSurplus, onePerNode, shardOf } from './shards';
 import type { LostNodes } from './lost-nodes';
 import { JoinGuard } from './join-guard';

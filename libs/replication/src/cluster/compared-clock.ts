@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter } from '#codec';
 import type { MemberId } from '#contracts';
 import type { Clock, Network } from '../ports';
-import { PeerKind } from '../peers/peer-kinds';
-import type { Replica } from '../replica/replica';
+import { PeerKind } from '../protocol/peer-kinds';
+import type { Replica } from '../group/replica';
 
 export interface ComparedClockOptions {
   readonly member: MemberId;

@@ -1,6 +1,6 @@
 import { commitSeq, type ChangeBatch, type CommitSeq, type GroupId, type MemberId } from '#contracts';
 import { evaluateRead, type StateReader } from '#state-machine';
-import { DEFAULT_GROUP, homeOf } from './default-group';
+import { DEFAULT_GROUP, homeOf } from '../group/default-group';
 import type { FoundingMember } from './identity';
 import {
   META_NAMESPACES,

@@ -9,7 +9,7 @@ import {
   type SearchSettings,
 } from '#contracts';
 import type { PeerAddress } from '../ports';
-import type { Quota } from '../quotas/quota';
+import type { Quota } from '../features/quotas/quota';
 
 /**
  * Namespaces of the meta group's documents. They are ordinary objects in reserved namespaces of its own state machine,

@@ -4,7 +4,7 @@ import { Formation, KnownUnderAnotherDisk, join, type ConfiguredNode, type Intro
 import { encodeBody, type JoinResponse } from './cluster-messages';
 import { COMMAND_LEVEL } from './documents';
 import type { NodeIdentity } from './identity';
-import { PeerKind } from '../peers/peer-kinds';
+import { PeerKind } from '../protocol/peer-kinds';
 import type { Clock } from '../ports';
 
 /** Goal: the first boot forms one cluster, or none. Method: real formations that send each other requests in memory. */

@@ -10,7 +10,7 @@ import {
 } from './cluster-messages';
 import type { FoundingMember, NodeIdentity } from './identity';
 import { COMMAND_LEVEL } from './documents';
-import { PeerKind } from '../peers/peer-kinds';
+import { PeerKind } from '../protocol/peer-kinds';
 import type { Clock } from '../ports';
 
 /** An initial member as configured by the operator. */

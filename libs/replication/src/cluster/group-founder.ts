@@ -1,8 +1,8 @@
 import { META_GROUP, StateError, type GroupId, type MemberId } from '#contracts';
-import { BOOTSTRAP_TERM } from '../replica/bootstrap';
-import type { Driver } from '../replica/driver';
+import { BOOTSTRAP_TERM } from '../group/bootstrap';
+import type { Driver } from '../group/driver';
 import type { Clock } from '../ports';
-import type { ReplicaHost } from '../replica/replica-host';
+import type { ReplicaHost } from '../group/replica-host';
 import type { Directory } from './directory';
 import { cannotBegin } from './groups-in-use';
 import type { MetaWriter } from './meta-writer';

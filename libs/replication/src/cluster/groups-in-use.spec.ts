@@ -2,7 +2,7 @@ import { groupId, memberId, type GroupId, type LogIndex, type MemberId, type Nod
 import type { Versioned } from './directory';
 import { NO_SETTINGS, type GroupDocument, type NamespaceDocument, type NodeDocument } from './documents';
 import { ENDED, cannotBegin, hasEnded, hasLostQuorum, isAbandoned, isServing } from './groups-in-use';
-import { groupsOfPlacement } from '../namespaces/namespace-placement';
+import { groupsOfPlacement } from './namespace-placement';
 
 /**
  * Goal: a group that no namespace needs and no node may hold does not prevent a node from leaving; a group that is

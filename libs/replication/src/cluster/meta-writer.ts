@@ -1,9 +1,9 @@
 import { encodeCommand } from '#codec';
 import { META_GROUP, StateError, type CommandOutcome, type CommitSeq, type WriteCommand } from '#contracts';
-import type { Driver } from '../replica/driver';
-import type { Forwarding } from '../requests/forwarding';
-import { whileLeaderless } from '../replica/leader-patience';
-import { noLeader } from '../replica/pending-requests';
+import type { Driver } from '../group/driver';
+import type { Forwarding } from '../peers/forwarding';
+import { whileLeaderless } from '../group/leader-patience';
+import { noLeader } from '../group/pending-requests';
 import type { Clock } from '../ports';
 import {
   META_NAMESPACES,
@@ -17,7 +17,7 @@ import {
   type NodeDocument,
 } from './documents';
 import type { Versioned } from './directory';
-import { DEFAULT_GROUP } from './default-group';
+import { DEFAULT_GROUP } from '../group/default-group';
 
 const TIMEOUT_MS = 5_000;
 

@@ -1,6 +1,6 @@
 import type { MemberId } from '#contracts';
 import type { ConfChange, ConfState, Status } from '#raft';
-import type { Replica } from '../replica/replica';
+import type { Replica } from '../group/replica';
 import type { GroupDocument } from './documents';
 
 /** A learner this close to the leader's last entry may become a voter, even if the log has only just grown. */

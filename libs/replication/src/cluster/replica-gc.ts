@@ -1,6 +1,6 @@
 import { META_GROUP, NO_MEMBER, type MemberId } from '#contracts';
-import type { NodeStatus } from '../node/node-status';
-import type { Replica } from '../replica/replica';
+import type { NodeStatus } from '../protocol/node-status';
+import type { Replica } from '../group/replica';
 import type { Directory } from './directory';
 import { cannotBegin, isAbandoned } from './groups-in-use';
 import { isRemovalKept } from './removal';

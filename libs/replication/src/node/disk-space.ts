@@ -1,6 +1,6 @@
 import { StateError, type Command, type MemberId } from '#contracts';
-import type { Driver } from '../replica/driver';
-import type { NodeStatus } from './node-status';
+import type { Driver } from '../group/driver';
+import type { NodeStatus } from '../protocol/node-status';
 import type { LogStore } from '../ports';
 
 /**

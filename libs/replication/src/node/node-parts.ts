@@ -1,25 +1,25 @@
 import type { GivenUp, GroupId, MemberId } from '#contracts';
 import { type ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
-import { Balancer } from '../balance/balancer';
-import type { Driver } from '../replica/driver';
-import { DataEraser } from '../namespaces/data-eraser';
-import type { Forwarding } from '../requests/forwarding';
-import { Housekeeping } from '../replica/housekeeping';
-import { FieldIndexing } from '../namespaces/indexes/field-indexing';
+import { Balancer } from '../features/balance/balancer';
+import type { Driver } from '../group/driver';
+import { DataEraser } from '../features/erasure/data-eraser';
+import type { Forwarding } from '../peers/forwarding';
+import { Housekeeping } from '../features/retention/housekeeping';
+import { FieldIndexing } from '../features/indexes/field-indexing';
 import { ClusterReconciler } from '../cluster/cluster-reconciler';
 import type { Directory } from '../cluster/directory';
 import { LostNodes } from '../cluster/lost-nodes';
 import type { MetaWriter } from '../cluster/meta-writer';
 import { shardFor, shardOf } from '../cluster/shards';
-import { NodeSnapshots } from '../backup/node-snapshots';
+import { NodeSnapshots } from '../features/snapshots/node-snapshots';
 import type { NodeOptions, NodeTuning } from './node-options';
-import type { ReplicaHost } from '../replica/replica-host';
-import type { Replica } from '../replica/replica';
-import { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
-import type { Placements } from '../namespaces/placements';
-import { HistoryTrimming } from '../namespaces/history-trimming';
-import { SnapshotErasures } from '../erasure/snapshot-erasures';
-import { Erasures } from '../erasure/erasures';
+import type { ReplicaHost } from '../group/replica-host';
+import type { Replica } from '../group/replica';
+import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
+import type { Placements } from '../features/moves/placements';
+import { HistoryTrimming } from '../features/retention/history-trimming';
+import { SnapshotErasures } from '../features/erasure/snapshot-erasures';
+import { Erasures } from '../features/erasure/erasures';
 
 /** The parts of a node that the functions below connect. */
 export interface NodeParts {

@@ -9,29 +9,29 @@ import {
 } from '#contracts';
 import type { Message } from '#raft';
 import { WatchHub, type WatchStats } from '#watch';
-import { Claims } from '../claims/claims';
-import { ClaimService } from '../claims/claim-service';
+import { Claims } from '../features/claims/claims';
+import { ClaimService } from '../features/claims/claim-service';
 import { ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
 import { ComparedClock } from '../cluster/compared-clock';
 import { encodeBody } from '../cluster/cluster-messages';
-import { WatchedHistory } from '../watch-source/watched-history';
+import { WatchedHistory } from '../features/changes/watched-history';
 import { DiskRelief } from './disk-space';
-import { Driver } from '../replica/driver';
-import type { Engine } from '../requests/engine';
-import { entryName } from '../replica/entry-name';
-import type { DataEraser } from '../namespaces/data-eraser';
-import type { Housekeeping } from '../replica/housekeeping';
-import { ReplicatedAccessDocuments } from '../cluster/access-documents';
+import { Driver } from '../group/driver';
+import type { Engine } from './engine';
+import { entryName } from '../group/entry-name';
+import type { DataEraser } from '../features/erasure/data-eraser';
+import type { Housekeeping } from '../features/retention/housekeeping';
+import { ReplicatedAccessDocuments } from '../features/access/access-documents';
 import { Admission } from '../cluster/admission';
 import type { ClusterReconciler } from '../cluster/cluster-reconciler';
 import { ReplicaGc } from '../cluster/replica-gc';
 import { Directory } from '../cluster/directory';
-import { refuseOutsideRegions } from '../namespaces/region-change';
+import { refuseOutsideRegions } from '../cluster/region-change';
 import { MetaWriter } from '../cluster/meta-writer';
-import { Placements } from '../namespaces/placements';
-import type { NodeSnapshots } from '../backup/node-snapshots';
-import type { Balancer } from '../balance/balancer';
-import { LoadMeter } from '../balance/load-meter';
+import { Placements } from '../features/moves/placements';
+import type { NodeSnapshots } from '../features/snapshots/node-snapshots';
+import type { Balancer } from '../features/balance/balancer';
+import { LoadMeter } from '../features/balance/load-meter';
 import {
   balancerOf,
   housekeepingOf,
@@ -49,23 +49,23 @@ import {
   NODE_TUNING,
   type NodeTuning,
 } from './node-options';
-import type { ReplicaStatus } from './node-status';
+import type { ReplicaStatus } from '../protocol/node-status';
 import { Outbox } from '../peers/raft-frame';
-import { PeerBook, type PeerStanding } from '../peers/peer-book';
-import { PeerKind } from '../peers/peer-kinds';
+import { PeerBook, type PeerStanding } from '../cluster/peer-book';
+import { PeerKind } from '../protocol/peer-kinds';
 import { PeerService } from '../peers/peer-service';
 import { StateDiskFull } from '../ports';
-import { Quotas } from '../quotas/quotas';
-import type { Replica } from '../replica/replica';
-import { ReplicaHost } from '../replica/replica-host';
-import { ReplicatedEngine } from '../requests/replicated-engine';
-import { StateCorruption } from '../replica/state-corruption';
-import { homeGroupIds } from '../cluster/default-group';
-import type { SnapshotReceiver } from '../replica/snapshots/snapshot-receiver';
-import { CombinedStreams } from '../streams/combined-streams';
-import { SnapshotSender } from '../replica/snapshots/snapshot-sender';
-import type { Erasures } from '../erasure/erasures';
-import type { SnapshotErasures } from '../erasure/snapshot-erasures';
+import { Quotas } from '../features/quotas/quotas';
+import type { Replica } from '../group/replica';
+import { ReplicaHost } from '../group/replica-host';
+import { ReplicatedEngine } from './replicated-engine';
+import { StateCorruption } from '../group/state-corruption';
+import { homeGroupIds } from '../group/default-group';
+import type { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
+import { CombinedStreams } from '../features/streams/combined-streams';
+import { SnapshotSender } from '../group/catch-up/snapshot-sender';
+import type { Erasures } from '../features/erasure/erasures';
+import type { SnapshotErasures } from '../features/erasure/snapshot-erasures';
 
 /** One node: its replicas over one shared log, the event loop that drives them, its watchers, and its peer links. */
 export class Node {

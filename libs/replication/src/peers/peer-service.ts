@@ -8,21 +8,21 @@ import {
   type ReadRequest,
 } from '#contracts';
 import type { Message } from '#raft';
-import type { Driver } from '../replica/driver';
-import type { Consistency, ReadResponse } from '../requests/engine';
-import type { Forwarding } from '../requests/forwarding';
-import type { RegionPolicy } from '../namespaces/region-policy';
-import type { NodeStatus } from '../node/node-status';
-import { noLeader } from '../replica/pending-requests';
-import { proposeForwarded } from '../replica/propose-command';
+import type { Driver } from '../group/driver';
+import type { Consistency, ReadResponse } from '../node/engine';
+import type { Forwarding } from './forwarding';
+import type { RegionPolicy } from '../cluster/region-policy';
+import type { NodeStatus } from '../protocol/node-status';
+import { noLeader } from '../group/pending-requests';
+import { proposeForwarded } from '../group/propose-command';
 import { moved } from '../errors';
 import type { Clock, LogStore, Network } from '../ports';
-import type { Quotas } from '../quotas/quotas';
-import type { WriteTracer } from '../requests/write-tracer';
-import type { Replica } from '../replica/replica';
-import { readFrom } from '../requests/replica-reads';
-import type { CombinedStreams } from '../streams/combined-streams';
-import { PeerKind } from './peer-kinds';
+import type { Quotas } from '../features/quotas/quotas';
+import type { WriteTracer } from '../group/write-tracer';
+import type { Replica } from '../group/replica';
+import { readFrom } from '../group/replica-reads';
+import type { CombinedStreams } from '../features/streams/combined-streams';
+import { PeerKind } from '../protocol/peer-kinds';
 import { readRaftFrame } from './raft-frame';
 import { RemoteLeaders } from './remote-leaders';
 import {

@@ -2,7 +2,7 @@ import { allocate, ByteReader, ByteWriter, CodecError } from '#codec';
 import { groupId, type GroupId, type MemberId } from '#contracts';
 import { decodeMessage, encodeMessageInto, messageBytes, type Message } from '#raft';
 import type { Network } from '../ports';
-import { PeerKind } from './peer-kinds';
+import { PeerKind } from '../protocol/peer-kinds';
 
 /**
  * Combines Raft messages of several groups for one peer into one frame: their count, then for each message its group

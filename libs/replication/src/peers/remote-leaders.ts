@@ -1,5 +1,5 @@
 import { NO_MEMBER, type GroupId, type MemberId } from '#contracts';
-import type { NodeStatus } from '../node/node-status';
+import type { NodeStatus } from '../protocol/node-status';
 import type { Clock, Network } from '../ports';
 
 export interface RemoteLeadersOptions {

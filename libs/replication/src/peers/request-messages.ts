@@ -10,7 +10,7 @@ import {
   encodeReadRequest,
 } from '#codec';
 import { commitSeq, groupId, type ClaimRequest, type GroupId, type ReadRequest } from '#contracts';
-import type { Consistency, ReadResponse } from '../requests/engine';
+import type { Consistency, ReadResponse } from '../node/engine';
 
 /** A command that is forwarded to a group's leader. */
 export interface ForwardedWrite {

@@ -89,15 +89,19 @@ const PRODUCT_BUGS = {
   /** Groups start, and their bytes are sent, as if no region was pinned. */
   ignorePin: [
     ['replication/src/cluster/placement.js', 'regions?.includes(region) ?? true', 'true'],
-    ['replication/src/namespaces/region-policy.js', 'if (regions === undefined)', 'if (true)'],
+    ['replication/src/cluster/region-policy.js', 'if (regions === undefined)', 'if (true)'],
   ],
   /** The new group serves a namespace without the rows that were written during the copy. */
   skipLastRows: [
-    ['replication/src/namespaces/moves/namespace-mover.js', 'await succeeds(() => copy.rest())', 'true'],
+    ['replication/src/features/moves/namespace-mover.js', 'await succeeds(() => copy.rest())', 'true'],
   ],
   /** Old history is also removed while a namespace is being copied. */
   tendFrozen: [
-    ['replication/src/replica/housekeeping.js', 'replica.ownership.hasUnserved(replica.store)', 'false'],
+    [
+      'replication/src/features/retention/housekeeping.js',
+      'replica.ownership.hasUnserved(replica.store)',
+      'false',
+    ],
   ],
 } as const satisfies Record<string, readonly Patch[]>;
 

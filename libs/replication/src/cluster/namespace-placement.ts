@@ -1,0 +1,52 @@
+import { META_GROUP, type GroupId } from '#contracts';
+import { DEFAULT_GROUP } from '../group/default-group';
+import type { Directory, Versioned } from './directory';
+import type { GroupDocument, NamespaceSettings } from './documents';
+import { cannotBegin, hasEnded, wasEnded } from './groups-in-use';
+
+/** Determines the groups that may serve a namespace. */
+export type Placement = Pick<GroupDocument, 'regions' | 'replicas' | 'readReplicas' | 'retention'>;
+
+/** Returns the placement that settings ask for. Missing settings are taken from the default placement. */
+export function placementOf(
+  settings: NamespaceSettings,
+  defaults: Pick<GroupDocument, 'replicas'>,
+): Placement {
+  const { regions, replicas, readReplicas, retention } = settings;
+  return {
+    regions: regions && [...regions].sort(),
+    replicas: replicas ?? defaults.replicas,
+    readReplicas: Object.fromEntries(Object.entries(readReplicas).sort()),
+    retention,
+  };
+}
+
+/** Returns the groups of a placement, except those that can't start or have ended. */
+export function groupsOfPlacement(
+  placement: Placement,
+  directory: Pick<Directory, 'groups' | 'nodes' | 'namespaces'>,
+): readonly Versioned<GroupDocument>[] {
+  return [...directory.groups.values()].filter((group) => {
+    if (group.group === META_GROUP || !isSamePlacement(group, placement)) return false;
+    return !cannotBegin(group, directory.nodes) && !wasEnded(group) && !hasEnded(group, directory);
+  });
+}
+
+export function isSamePlacement(one: Placement | undefined, other: Placement | undefined): boolean {
+  return one !== undefined && other !== undefined && keyOf(one) === keyOf(other);
+}
+
+export function nextGroup(groups: Directory['groups']): GroupId {
+  return (Math.max(DEFAULT_GROUP, ...groups.keys()) + 1) as GroupId;
+}
+
+function keyOf({ regions, replicas, readReplicas, retention }: Placement): string {
+  const { seconds, commits } = retention;
+  return JSON.stringify([
+    regions ?? null,
+    replicas,
+    Object.entries(readReplicas).sort(),
+    seconds ?? null,
+    commits ?? null,
+  ]);
+}

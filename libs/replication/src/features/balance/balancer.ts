@@ -1,0 +1,171 @@
+import { StateError, type GroupId } from '#contracts';
+import type { ClusterAdmin } from '../../cluster/cluster-admin';
+import type { Directory } from '../../cluster/directory';
+import type { MetaWriter } from '../../cluster/meta-writer';
+import { allowedNodes } from '../../cluster/placement';
+import { SCALING_LEVEL } from '../../cluster/shards';
+import type { NamespaceAdmin } from '../namespaces/namespace-admin';
+import { groupsOfPlacement } from '../../cluster/namespace-placement';
+import type { NodeTuning } from '../../node/node-options';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { Clock } from '../../ports';
+import type { SnapshotOperations } from '../snapshots/snapshot-operations';
+import { ledLoads, ledWrites, nextHandover } from './leader-balance';
+import { nextRelief } from './namespace-balance';
+import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/balance-reports';
+
+export interface BalancerOptions extends Pick<NodeTuning, 'balanceMs' | 'busyWritesPerSecond'> {
+  readonly mode: BalancerMode;
+  readonly clock: Clock;
+  readonly directory: Directory;
+  readonly writer: Pick<MetaWriter, 'leads'>;
+  readonly admin: Pick<ClusterAdmin, 'gather' | 'askToHandOver'>;
+  readonly namespaces: Pick<NamespaceAdmin, 'move' | 'addSibling'>;
+  readonly snapshots: Pick<SnapshotOperations, 'take' | 'manifest'>;
+  readonly onError: (error: Error) => void;
+}
+
+/** A group must be busy in this many checks in a row before a namespace leaves it. */
+const BUSY_CHECKS = 6;
+/** A namespace that was moved stays for this many checks. */
+const RESTING_CHECKS = 120;
+const REPORTED_STEPS = 10;
+
+/**
+ * Spreads the load, on the leader of the meta group. Transferring leadership is cheap, so that comes first. Namespaces
+ * move one at a time, and only out of a group that stays busy. The balancer stores nothing: a new leader starts over.
+ */
+export class Balancer {
+  private isChecking = false;
+  private checkedMs = 0;
+  private checks = 0;
+  private busyChecks = new Map<GroupId, number>();
+  /** The check in which each resting namespace was moved. */
+  private readonly moved = new Map<string, number>();
+  private hasAddedGroup = false;
+  private state = 'no check has run';
+  private steps: BalancerReport['steps'] = [];
+
+  constructor(private readonly options: BalancerOptions) {}
+
+  get report(): BalancerReport | undefined {
+    const { mode, writer } = this.options;
+    return writer.leads ? { mode, state: this.state, steps: this.steps } : undefined;
+  }
+
+  /** Starts a check if one is due; called periodically. */
+  step(): void {
+    const { mode, clock, writer, balanceMs, onError } = this.options;
+    if (!writer.leads) return this.busyChecks.clear();
+    if (mode === 'off' || this.isChecking || clock.monotonicMs() - this.checkedMs < balanceMs) return;
+    this.isChecking = true;
+    this.checkedMs = clock.monotonicMs();
+    this.checks += 1;
+    void this.check()
+      .catch((error: Error) => {
+        if (!(error instanceof StateError)) onError(error);
+        return `a step failed and will be retried: ${error.message}`;
+      })
+      .then((state) => {
+        this.state = state;
+        this.isChecking = false;
+      });
+  }
+
+  /** Takes the next steps, and describes the situation. */
+  private async check(): Promise<string> {
+    const { mode, admin, busyWritesPerSecond } = this.options;
+    const statuses = await admin.gather();
+    const busy = statuses
+      .flatMap((leader) => ledLoads(leader).map((load) => ({ leader, load })))
+      .filter(({ load }) => load.perSecond >= busyWritesPerSecond)
+      .sort((left, right) => right.load.perSecond - left.load.perSecond);
+    const checksOf = ({ group }: GroupLoad): number => this.busyChecks.get(group) ?? 0;
+    this.busyChecks = new Map(busy.map(({ load }) => [load.group, checksOf(load) + 1]));
+    if (await this.spreadLeaders(statuses)) return 'spreading leaders';
+    if (mode === 'leaders') return 'leaders are balanced';
+    const due = busy.filter(({ load }) => checksOf(load) >= BUSY_CHECKS);
+    // Busy groups take turns, because the busiest may have no namespace that fits.
+    const next = due[this.checks % due.length];
+    if (next === undefined) return `balanced; no group stays above ${busyWritesPerSecond} writes/s`;
+    return this.obstacle(statuses) ?? this.relieve(next.load, next.leader, statuses);
+  }
+
+  /** Each member takes part in at most one transfer for each check. Returns whether there was any. */
+  private async spreadLeaders(statuses: readonly NodeStatus[]): Promise<boolean> {
+    const { admin, directory } = this.options;
+    const fixed = statuses.flatMap(({ chosen }) => chosen ?? []);
+    const nameOf = (member: NodeStatus['member']): string => directory.nodes.get(member)?.name ?? '';
+    const active = statuses.filter(({ member }) => directory.nodes.get(member)?.state === 'active');
+    for (let rest = active; ;) {
+      const handover = nextHandover(rest, fixed);
+      if (handover === undefined) return rest !== active;
+      const { group, from, to } = handover;
+      const pair = rest.filter(({ member }) => member === from || member === to);
+      await admin.askToHandOver(handover);
+      const loads = pair.map(
+        (one) => `${nameOf(one.member)} led ${ledLoads(one).length} with ${ledWrites(one)} writes/s`,
+      );
+      this.record(`transfer group ${group} from ${nameOf(from)} to ${nameOf(to)}`, loads.join(', '));
+      rest = rest.filter((one) => !pair.includes(one));
+    }
+  }
+
+  /** Returns the reason why no namespace may move now. A move adds load, which a cluster in repair can't afford. */
+  private obstacle(statuses: readonly NodeStatus[]): string | undefined {
+    const { directory } = this.options;
+    const members = [...directory.nodes.values()].filter(({ state }) => state !== 'removed');
+    if (statuses.length < members.length) return 'waiting until all nodes respond';
+    if (directory.commandLevel < SCALING_LEVEL) return 'waiting until all nodes are upgraded';
+    const [unsettled] = directory.unsettled();
+    return unsettled && `waiting until ${unsettled.ns} has been moved or erased`;
+  }
+
+  private async relieve(
+    load: GroupLoad,
+    leader: NodeStatus,
+    statuses: readonly NodeStatus[],
+  ): Promise<string> {
+    const { directory, namespaces } = this.options;
+    const document = directory.groups.get(load.group);
+    const siblings = document === undefined ? [] : groupsOfPlacement(document, directory);
+    if (document === undefined || siblings.some(({ forming }) => forming)) return 'waiting for a new group';
+    for (const [ns, check] of this.moved) if (check + RESTING_CHECKS <= this.checks) this.moved.delete(ns);
+    // These rates were measured while the namespace was still in its old group.
+    if (load.busiest.some(({ ns }) => this.groupOf(ns) !== load.group))
+      return 'measuring the effect of a move';
+    const allowed = allowedNodes(document, directory.nodes.values()).map(({ member }) => member);
+    const relief = nextRelief({
+      ...{ load, leader, siblings: siblings.map(({ group }) => group) },
+      members: statuses.filter(({ member }) => allowed.includes(member)),
+      mayMove: (ns) => !this.moved.has(ns),
+    });
+    if (relief.kind === 'addGroup') {
+      this.record(`add group ${await namespaces.addSibling(document)}`, relief.reason);
+      this.hasAddedGroup = true;
+    } else if (relief.kind === 'move') {
+      await this.coverNewGroups();
+      this.moved.set(relief.ns, this.checks);
+      await namespaces.move(relief.ns, relief.to);
+      this.record(`move ${relief.ns} from group ${load.group} to group ${relief.to}`, relief.reason);
+    }
+    return relief.reason;
+  }
+
+  /** A snapshot can't be rolled forward past a move to a group that it lacks, once that group's log is trimmed. */
+  private async coverNewGroups(): Promise<void> {
+    const { snapshots } = this.options;
+    if (this.hasAddedGroup && (await snapshots.manifest()).snapshots.length > 0) await snapshots.take('base');
+    this.hasAddedGroup = false;
+  }
+
+  private groupOf(ns: string): GroupId {
+    const { directory } = this.options;
+    return directory.namespaces.get(ns)?.group ?? directory.homeOf(ns);
+  }
+
+  private record(action: string, reason: string): void {
+    const step = { timeMs: this.options.clock.wallMs(), action, reason };
+    this.steps = [step, ...this.steps].slice(0, REPORTED_STEPS);
+  }
+}

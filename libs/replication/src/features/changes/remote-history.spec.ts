@@ -1,0 +1,106 @@
+/**
+ * Goal: a node without a replica reads the same changes as a node with one, even if a commit exceeds a frame. Method: both
+ * ends of the `changes` request, joined by a link that has the frame limit of the transport.
+ */
+import { encodeChangeBatches } from '#codec';
+import {
+  type ChangeBatch,
+  commitSeq,
+  groupId,
+  LIMITS,
+  memberId,
+  type Operation,
+  ReplacedDetail,
+} from '#contracts';
+import { readApplied, readChanges } from '#state-machine';
+import { applyNext, MemoryStateStore } from '#testkit';
+import type { Clock, Network } from '../../ports';
+import type { Replica } from '../../group/replica';
+import { ChangesService } from './changes-service';
+import { RemoteHistory } from './remote-history';
+import { ReplicaClient } from './replica-client';
+
+const ns = 'agent://demo';
+const FRAME_BYTES = 16_777_216;
+const IDS = Array.from({ length: 17 }, (_, at) => `${at}`);
+const DELETIONS = { ns, from: commitSeq(IDS.length + 1), maxBytes: 1, detail: ReplacedDetail.objects };
+const NOW = { waitMs: 0, seen: commitSeq(0) };
+
+let store: MemoryStateStore;
+const write = (operations: readonly Operation[]) => applyNext(store, { kind: 'write', ns, operations }, 1);
+const putOf = (id: string, body: string): Operation => ({
+  op: 'put',
+  id,
+  type: 't',
+  bodyJson: JSON.stringify(body),
+  tags: {},
+  parents: [],
+});
+const put = (id: string, body: string) => write([putOf(id, body)]);
+
+beforeEach(() => {
+  store = new MemoryStateStore();
+  for (const id of IDS) put(id, 'x'.repeat(1e6));
+  write(IDS.map((id) => ({ op: 'delete', id })));
+  put('later', '');
+});
+
+function remoteHistory(afterResponse = (): unknown => undefined): RemoteHistory {
+  const [reader, holder] = [memberId(1), memberId(2)];
+  const service = new ChangesService({
+    clock: {} as Clock,
+    replica: () => ({ store, commitSeq: readApplied(store).commitSeq }) as unknown as Replica,
+  });
+  const link: Pick<Network, 'connected' | 'request'> = {
+    connected: () => true,
+    request: async (_member, _kind, body) => {
+      const response = await service.serve(reader, body);
+      if (response.length > FRAME_BYTES) throw new Error('the response exceeds the frame limit');
+      afterResponse();
+      return response;
+    },
+  };
+  const client = new ReplicaClient({ member: reader, network: link as Network, holders: () => [holder] });
+  return new RemoteHistory(client, () => groupId(1));
+}
+
+it('reads a commit that exceeds a frame', async () => {
+  const { batches, through } = await remoteHistory().page(DELETIONS, NOW);
+  const local = readChanges(store, ns, DELETIONS.from, 1, DELETIONS.detail);
+  expect([through, batches.map(({ events }) => events.map(({ id }) => id))]).toEqual([local.through, [IDS]]);
+  expect(Buffer.compare(encodeChangeBatches(batches), encodeChangeBatches(local.batches))).toBe(0);
+});
+
+it('returns no part of a commit that is compacted between two requests', async () => {
+  const compact = () =>
+    applyNext(store, { kind: 'compact', retentionMs: 1, retentionCommits: 1, limit: 1e3 }, 1);
+  const page = await remoteHistory(compact).page(DELETIONS, NOW);
+  expect(page).toMatchObject({
+    batches: [],
+    through: DELETIONS.from - 1,
+    firstAvailable: DELETIONS.from + 1,
+  });
+});
+
+it.each(['delete', 'put'] as const)('limits the objects that it holds for one commit of %ss', async (op) => {
+  const ids = Array.from({ length: 100 }, (_, at) => `large-${at}`);
+  for (const id of ids) put(id, 'x'.repeat(1e6));
+  write(ids.map((id) => (op === 'put' ? putOf(id, '') : { op, id })));
+  const request = { ...DELETIONS, from: readApplied(store).commitSeq };
+  const expectLimited = ([batch]: readonly ChangeBatch[]): void => {
+    const { events } = batch!;
+    const labels = events.map((event) => [event.id, (op === 'put' ? event.replaced : event)?.type]);
+    expect(labels).toEqual(ids.map((id) => [id, 't']));
+    const megabytes = events.filter(({ replaced }) => replaced?.object).length;
+    expect(Math.abs(megabytes - LIMITS.replacedBytes / 1e6)).toBeLessThan(4);
+  };
+  expectLimited(readChanges(store, ns, request.from, 1, request.detail).batches);
+  expectLimited((await remoteHistory().page(request, NOW)).batches);
+});
+
+it('counts the versions that it reads for their labels towards the size of a page', () => {
+  for (const id of IDS) put(id, 'x'.repeat(1e6));
+  const from = commitSeq(readApplied(store).commitSeq + 1);
+  for (const id of IDS) put(id, '');
+  expect(readChanges(store, ns, from, 1e6, ReplacedDetail.labels).batches).toHaveLength(1);
+});

@@ -1,0 +1,216 @@
+import { StateError, type ChangeBatch, type CommitSeq, type GroupId, type MemberId } from '#contracts';
+import type {
+  Arrival,
+  ChangePage,
+  ChangeSource,
+  ObjectScan,
+  PageRequest,
+  WatchFilter,
+  WatchHub,
+} from '#watch';
+import type { FoundingMember } from '../../cluster/identity';
+import type { Directory } from '../../cluster/directory';
+import type { Driver } from '../../group/driver';
+import type { Clock, Network, Random } from '../../ports';
+import { PeerKind } from '../../protocol/peer-kinds';
+import type { Replica } from '../../group/replica';
+import type { WatchBus } from './watch-bus';
+import { BusFeed, type BusMessage } from './bus-feed';
+import { ChangesService } from './changes-service';
+import { HISTORY_LIMITS } from './history-limits';
+import { ReplicaClient } from './replica-client';
+import { LocalHistory, type ReplicaFor } from './local-history';
+import { RemoteHistory } from './remote-history';
+import { ScanService } from './scan-service';
+import { RemoteTailer } from './remote-tailer';
+
+export interface WatchedHistoryOptions {
+  readonly member: MemberId;
+  readonly founders: readonly FoundingMember[];
+  readonly directory: Directory;
+  readonly driver: Driver;
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly digest: (bytes: Uint8Array) => string;
+  /** Optional fast transport between nodes. Without it, changes come from the local replica or over the peer links. */
+  readonly bus?: WatchBus;
+  readonly groupOf: (ns: string) => GroupId;
+  /** Whether a node may receive the data of a group. */
+  readonly mayHave: (member: MemberId, group: GroupId) => boolean;
+  readonly onWarning: (what: string, error: Error) => void;
+}
+
+type Answer = (from: MemberId, body: Uint8Array) => Promise<Uint8Array>;
+
+/**
+ * The history that the watchers of this node read: from local replicas, or from other nodes if there is none here. Also
+ * serves the same requests of other nodes.
+ */
+export class WatchedHistory implements ChangeSource {
+  private hub: WatchHub | undefined;
+  private readonly bus: BusFeed | undefined;
+  private readonly remote: RemoteHistory;
+  private readonly remoteTailer: RemoteTailer;
+  private readonly changesService: ChangesService;
+  private readonly scanService: ScanService;
+  private readonly locals = new WeakMap<Replica, LocalHistory>();
+
+  constructor(private readonly options: WatchedHistoryOptions) {
+    const { clock, random, directory, founders } = options;
+    const holders = (group: GroupId): readonly MemberId[] => directory.holdersOf(group, founders);
+    this.remote = new RemoteHistory(new ReplicaClient({ ...options, holders }), options.groupOf);
+    this.remoteTailer = new RemoteTailer({
+      clock,
+      random,
+      remote: this.remote,
+      isLocal: (ns) => this.replicaOf(ns) !== undefined,
+      isCarried: (ns) => this.bus?.carries(ns) === true,
+    });
+    const replica: ReplicaFor = (asker, group, ns) => this.replicaFor(asker, group, ns);
+    const { bus } = options;
+    this.bus =
+      bus &&
+      new BusFeed({
+        ...options,
+        bus,
+        placementOf: (group) => directory.placementOf(group),
+        onMessage: (message) => this.receive(message),
+      });
+    bus?.onChange(() => this.remoteTailer.wake());
+    this.changesService = new ChangesService({ clock, replica });
+    this.scanService = new ScanService({ clock, random, replica });
+  }
+
+  /** Handlers for the requests of peers. */
+  get answers(): readonly (readonly [kind: number, answer: Answer])[] {
+    return [
+      [PeerKind.changes, (from, body) => this.changesService.serve(from, body)],
+      [PeerKind.scan, (from, body) => this.scanService.serve(from, body)],
+    ];
+  }
+
+  /** Sets the receiver of the changes. To be called once, before the first of them. */
+  feed(hub: WatchHub): void {
+    this.hub = hub;
+    this.remoteTailer.feed(hub);
+  }
+
+  /**
+   * Batches were applied on this node, in order. Watchers only get those of the group that serves the namespace:
+   * another group that still changes its rows has different positions, which would make later changes look old.
+   */
+  applied(replica: Replica, batches: readonly ChangeBatch[]): void {
+    const served = batches.filter(({ ns }) => replica.ownership.mayRead(ns));
+    if (this.bus !== undefined && replica.isLeader) this.bus.publish(replica.group, served);
+    for (const batch of served) {
+      this.hub?.publish(batch, 'local');
+      this.changesService.published(batch);
+    }
+  }
+
+  watched(ns: string, watched: boolean): void {
+    if (!watched) this.remote.forget(ns);
+    this.bus?.set(ns, watched);
+    this.remoteTailer.set(ns, watched);
+  }
+
+  /** Called periodically, because replicas come and go. */
+  look(): void {
+    this.bus?.look();
+    this.remoteTailer.look();
+  }
+
+  /** This node no longer holds the group. Its watchers must reconnect, and then read from another replica. */
+  gone(group: GroupId): void {
+    this.scanService.endGroup(group);
+    this.hub?.endNamespaces((ns) => this.options.groupOf(ns) === group, 'draining');
+  }
+
+  stop(): void {
+    this.bus?.stop();
+    this.remoteTailer.stop();
+    this.scanService.stop();
+  }
+
+  /**
+   * Prepares a watch from position `from`. If this node has not reached that position, only a quorum can tell whether
+   * it exists.
+   */
+  async reach(ns: string, from: CommitSeq | undefined): Promise<void> {
+    const seen = (from === undefined ? 0 : from - 1) as CommitSeq;
+    if (this.replicaOf(ns) === undefined) await this.remote.open(ns, seen);
+    // A new replica may have received its state in the meantime, and be behind the history that was just read.
+    const replica = this.replicaOf(ns);
+    if (replica !== undefined && seen > replica.commitSeq) {
+      const deadlineMs = this.options.clock.monotonicMs() + HISTORY_LIMITS.confirmTimeoutMs;
+      await replica.readLinearizable(() => undefined, deadlineMs);
+    }
+  }
+
+  /** Whether a watch can start; after {@link reach} it almost always can. */
+  knows(ns: string): boolean {
+    return this.replicaOf(ns) !== undefined || this.remote.knows(ns);
+  }
+
+  /** A prepared watch did not start. */
+  abandoned(ns: string): void {
+    this.remote.forget(ns);
+  }
+
+  position(ns: string): CommitSeq {
+    return this.sourceOf(ns).position(ns);
+  }
+
+  firstAvailable(ns: string): CommitSeq {
+    return this.sourceOf(ns).firstAvailable(ns);
+  }
+
+  changes(request: PageRequest, arrive: Arrival<ChangePage>): ChangePage | undefined {
+    return this.sourceOf(request.ns).changes(request, arrive);
+  }
+
+  openScan(ns: string, filter: WatchFilter): ObjectScan {
+    return this.sourceOf(ns).openScan(ns, filter);
+  }
+
+  /** A message on the bus is only a hint: it may be new or old, or show that another one was lost. */
+  private receive(message: BusMessage): void {
+    if (message.kind === 'newest') {
+      this.remote.noteChange(message.ns, message.commitSeq);
+      this.hub?.notice(message.ns, message.commitSeq);
+    } else {
+      this.remote.noteChange(message.batch.ns, message.batch.commitSeq);
+      this.hub?.publish(message.batch, 'nats');
+    }
+  }
+
+  private sourceOf(ns: string): ChangeSource {
+    const replica = this.replicaOf(ns);
+    if (replica === undefined) return this.remote;
+    let local = this.locals.get(replica);
+    if (local === undefined) {
+      local = new LocalHistory(replica, this.options);
+      this.locals.set(replica, local);
+    }
+    return local;
+  }
+
+  /** Returns the local replica of a namespace, if it has a state and, after a move, all of the namespace's rows. */
+  private replicaOf(ns: string): Replica | undefined {
+    const replica = this.options.driver.get(this.options.groupOf(ns));
+    const isReady = replica !== undefined && replica.applied > 0 && replica.ownership.mayRead(ns);
+    return isReady ? replica : undefined;
+  }
+
+  private replicaFor(asker: MemberId, group: GroupId, ns: string): Replica {
+    if (!this.options.mayHave(asker, group)) {
+      throw new StateError('region_not_allowed', 'The namespace may not leave the regions of its placement.');
+    }
+    const replica = this.replicaOf(ns);
+    if (replica === undefined || replica.group !== group) {
+      throw new StateError('not_ready', 'This node does not hold the namespace.', { retry_after: 1 });
+    }
+    return replica;
+  }
+}

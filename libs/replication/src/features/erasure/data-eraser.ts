@@ -1,0 +1,246 @@
+import type { GivenUp, GroupId, LogIndex } from '#contracts';
+import {
+  type ErasureRound,
+  isRoundOpen,
+  NOTHING_ERASED,
+  pendingErasures,
+  readErasureRound,
+} from '#state-machine';
+import type { BackupPort } from '../snapshots/backup-port';
+import type { NodeSnapshots } from '../snapshots/node-snapshots';
+import type { Removal } from '../snapshots/snapshot-rewriter';
+import type { Directory } from '../../cluster/directory';
+import type { Scrubbing } from '../../cluster/documents';
+import type { NodeStatus, RoundLoss } from '../../protocol/node-status';
+import type { LogStore } from '../../ports';
+import type { Replica } from '../../group/replica';
+import { isScrubbedIn, scrubbingKey } from '../../cluster/earlier-groups';
+import { StateRewriter, type StateRewriterOptions } from './state-rewriter';
+
+export interface DataEraserOptions extends StateRewriterOptions {
+  readonly region: string;
+  readonly directory: Directory;
+  readonly log: LogStore;
+  readonly snapshots: Pick<NodeSnapshots, 'remove' | 'lostByCut' | 'trimmableTo'>;
+  readonly backups: BackupPort | undefined;
+  /** Whether a replica is being deleted. Its leftovers in the log are purged only after that. */
+  readonly isGivingUp: () => boolean;
+  readonly onGivenUp: (givenUp: GivenUp) => void;
+  readonly onWarning: (what: string, error: Error) => void;
+}
+
+interface NamedScrubbing extends Scrubbing {
+  readonly ns: string;
+  readonly key: string;
+}
+
+/** The progress of a scrubbing or a round. The work has to wait several times, and must not start again each time. */
+interface Progress {
+  step: 'snapshots' | 'files' | 'backups' | 'done';
+  readonly givenUp: GivenUp[];
+}
+
+/** Number of rounds whose lost restore points a node reports. The leader reads them right after a round. */
+const REPORTED_ROUNDS = 16;
+
+/**
+ * Erases from this node's disk the data that groups have deleted from their states: namespaces whose pin excludes this
+ * region, and the objects of erasures. Named snapshots are rewritten without it, the state is copied, and the log is cut
+ * and its remaining entries are written again. The records of removed replicas are erased from the log, too.
+ *
+ * The progress is only kept in memory. After a restart the node repeats the work if a namespace or an erasure still waits
+ * for it.
+ */
+export class DataEraser {
+  /** Whether a log can't be cut, because no snapshot is new enough to be rolled forward afterwards. */
+  awaitsSnapshot = false;
+  /** Set when a leader waits for this node to confirm an erasure, perhaps of a group without a replica here. */
+  isConfirming = false;
+  private readonly states: StateRewriter;
+  private readonly scrubbings = new Map<string, Progress>();
+  private readonly rounds = new WeakMap<Replica, Progress & { readonly index: LogIndex }>();
+  private losses: readonly RoundLoss[] = [];
+  private readonly awaiting = new Set<GroupId>();
+  private run: Promise<void> | undefined;
+  private stopped = false;
+
+  constructor(private readonly options: DataEraserOptions) {
+    this.states = new StateRewriter(options);
+  }
+
+  /** Starts the due work, unless some is under way. */
+  step(): void {
+    if (this.run !== undefined || this.stopped) return;
+    const works = [...this.dueScrubbings(), ...this.dueRounds(), ...this.duePurge()];
+    if (works.length === 0) this.awaitsSnapshot = false;
+    else this.run = this.runAll(works).finally(() => (this.run = undefined));
+  }
+
+  /** Returns the completed work, for the node's status. */
+  report(): Pick<NodeStatus, 'scrubbed' | 'rounds'> {
+    const done = [...this.scrubbings].filter(([, { step }]) => step === 'done');
+    return {
+      scrubbed: Object.fromEntries(done.map(([key, { givenUp }]) => [key, givenUp])),
+      rounds: this.losses,
+    };
+  }
+
+  /** Resolves once no work is under way. */
+  async stop(): Promise<void> {
+    this.stopped = true;
+    this.states.stop();
+    await this.run;
+  }
+
+  /** A group that waits or fails doesn't delay the others. */
+  private async runAll(works: readonly (() => Promise<unknown>)[]): Promise<void> {
+    this.awaiting.clear();
+    for (const work of works) {
+      if (this.stopped) return;
+      await work().catch((error: unknown) => {
+        if (!this.stopped)
+          this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
+      });
+    }
+    this.awaitsSnapshot = this.awaiting.size > 0;
+  }
+
+  private *dueScrubbings(): Generator<() => Promise<void>> {
+    const { directory, driver, region } = this.options;
+    const all = [...directory.unsettled()].flatMap((document) =>
+      document.scrubbing
+        .filter(({ index }) => index > 0)
+        .map((one) => ({
+          ...one,
+          ns: document.ns,
+          key: scrubbingKey(document.ns, one),
+          isOwn: isScrubbedIn(region, document, one),
+        })),
+    );
+    const keys = new Set(all.map(({ key }) => key));
+    for (const key of this.scrubbings.keys()) if (!keys.has(key)) this.scrubbings.delete(key);
+    for (const group of new Set(all.map((one) => one.group))) {
+      const replica = driver.get(group);
+      const ofGroup = all.filter((one) => one.group === group);
+      const open = ofGroup.filter(({ key, isOwn }) => isOwn && this.scrubbings.get(key)?.step !== 'done');
+      // Leaders of older releases only read these two numbers.
+      if (open.length === 0 && replica !== undefined)
+        replica.scrubbedTo = replica.clearedTo = lastIndexOf(ofGroup);
+      const due = open.filter(({ index }) => index <= (replica?.releasable ?? index));
+      // Those that have begun share their progress, and complete first.
+      const begun = due.filter(({ key }) => this.scrubbings.has(key));
+      if (due.length > 0) yield () => this.scrub(group, replica, begun.length > 0 ? begun : due);
+    }
+  }
+
+  private *dueRounds(): Generator<() => Promise<void>> {
+    for (const replica of this.options.driver.all()) {
+      const round = readErasureRound(replica.store);
+      if (isRoundOpen(round) && replica.erasedTo < round.index && replica.releasable >= round.index)
+        yield () => this.erase(replica, round);
+    }
+  }
+
+  private *duePurge(): Generator<() => Promise<boolean>> {
+    const { directory, log, isGivingUp } = this.options;
+    const isWaitedFor = directory.unsettled().next().done !== true || this.isConfirming;
+    this.isConfirming = false;
+    if ((log.holdsForgotten || (log.holdsAside && isWaitedFor)) && !isGivingUp()) yield () => log.purge();
+  }
+
+  /** A node without a replica of the group can still have parts of it in its snapshots and backups. */
+  private async scrub(
+    group: GroupId,
+    replica: Replica | undefined,
+    due: readonly NamedScrubbing[],
+  ): Promise<void> {
+    const { snapshots, backups } = this.options;
+    const progress = this.scrubbings.get(due[0]?.key ?? '') ?? { step: 'snapshots', givenUp: [] };
+    for (const { key } of due) this.scrubbings.set(key, progress);
+    if (progress.step === 'snapshots') {
+      const removals = due.map(({ ns, index, keepsObjects }): Removal => ({
+        ns,
+        of: keepsObjects ? 'filters' : 'namespace',
+        mayBeIn: (part) => part.group === group && part.index < index,
+      }));
+      progress.givenUp.push(...(await snapshots.remove(removals)));
+      progress.step = 'files';
+    }
+    if (replica !== undefined && !(await this.replaceFiles(replica, lastIndexOf(due), progress))) return;
+    const leaving = due.filter(({ keepsBackups }) => keepsBackups !== true);
+    if (!leaving.every(({ ns, index }) => backups?.removeNamespace(group, ns, index) ?? true)) return;
+    progress.step = 'done';
+  }
+
+  /** Backups stay: any client can start an erasure, and must not cause the rewriting of all backups. */
+  private async erase(replica: Replica, round: ErasureRound): Promise<void> {
+    const { snapshots, driver } = this.options;
+    const { group } = replica;
+    const { index, number, since } = round;
+    if (driver.get(group) !== replica) return;
+    const known = this.rounds.get(replica);
+    const progress =
+      known?.index === index
+        ? known
+        : { index, step: 'snapshots' as Progress['step'], givenUp: [] as GivenUp[] };
+    this.rounds.set(replica, progress);
+    // The log then only has filters, which are not worth the restore points of other namespaces.
+    const isEmpty = since === NOTHING_ERASED;
+    if (progress.step === 'snapshots') {
+      if (!isEmpty) progress.givenUp.push(...(await snapshots.remove(removalsOf(replica, round))));
+      progress.step = 'files';
+    }
+    const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
+    const isDone = keepsLog
+      ? this.states.rewriteThrough(replica, index)
+      : this.replaceFiles(replica, index, progress);
+    if (!(await isDone)) return;
+    replica.erasedTo = index;
+    const { givenUp } = progress;
+    if (givenUp.length > 0)
+      this.losses = [...this.losses, { group, round: number, givenUp }].slice(-REPORTED_ROUNDS);
+  }
+
+  /** Returns whether the state and the log no longer contain anything that was removed by this entry. */
+  private async replaceFiles(replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
+    const { log, snapshots, backups, clock, onGivenUp } = this.options;
+    const { group } = replica;
+    if (progress.step === 'backups') return true;
+    if (snapshots.lostByCut(group, to) === undefined) this.awaiting.add(group);
+    if (this.awaiting.has(group) || !(await this.states.rewriteThrough(replica, to))) return false;
+    if (to > (log.state(group)?.floorIndex ?? 0) && log.term(group, to) !== undefined) {
+      const saved = backups?.saveLog(group, to);
+      const lost = snapshots.lostByCut(group, to);
+      if (saved === 'waiting' || lost === undefined) return false;
+      const givenUp: readonly GivenUp[] =
+        saved === 'lost' ? [...lost, { kind: 'backup', group, toMs: clock.wallMs() }] : lost;
+      givenUp.forEach(onGivenUp);
+      progress.givenUp.push(...givenUp);
+      // The new state contains these entries and became durable when it was installed.
+      log.compact(group, to);
+    }
+    if (!(await log.purge())) return false;
+    progress.step = 'backups';
+    return true;
+  }
+}
+
+function lastIndexOf(scrubbings: readonly Scrubbing[]): LogIndex {
+  return Math.max(...scrubbings.map(({ index }) => index)) as LogIndex;
+}
+
+/** The objects have left the snapshots before the round, but snapshots from the time of an erasure have its filter. */
+function removalsOf({ store, group }: Replica, { number, index, since }: ErasureRound): readonly Removal[] {
+  return pendingErasures(store)
+    .filter(({ erasure }) => erasure.phase === 'files' && erasure.round === number)
+    .map(({ ns, erasure, isEmpty }) => {
+      // An older release has dropped the filter without rewriting the snapshots, so the objects can't be found.
+      const isUnknown = erasure.snapshots === undefined && !isEmpty;
+      return {
+        ns,
+        of: isUnknown ? 'namespace' : 'filters',
+        mayBeIn: (part) =>
+          part.group === group && part.index < index && part.commitSeq >= (isUnknown ? since : erasure.id),
+      };
+    });
+}

@@ -1,0 +1,167 @@
+import { type GivenUp, type GroupId, type LogIndex, type MemberId, StateError } from '#contracts';
+import {
+  awaitsSnapshots,
+  type ErasureMark,
+  type ErasureSelection,
+  readErasures,
+  readMarks,
+  readNamespace,
+} from '#state-machine';
+import type { ErasureSource, Removal } from '../snapshots/snapshot-rewriter';
+import {
+  decodeBody,
+  encodeBody,
+  type FilterRequest,
+  type FilterResponse,
+  type RewriteRequest,
+  type RewriteResponse,
+} from '../../cluster/cluster-messages';
+import type { RegionPolicy } from '../../cluster/region-policy';
+import { PeerKind } from '../../protocol/peer-kinds';
+import type { Clock, Network } from '../../ports';
+import type { Driver } from '../../group/driver';
+
+export interface SnapshotErasuresOptions {
+  readonly member: MemberId;
+  readonly driver: Driver;
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly regionPolicy: RegionPolicy;
+  /** Whether all replicas of this node are open. */
+  readonly isOpened: () => boolean;
+  readonly remove: (removals: readonly Removal[]) => Promise<readonly GivenUp[]>;
+  readonly onWarning: (what: string, error: Error) => void;
+}
+
+/** The work for one request of a group's leader. */
+interface Job {
+  readonly key: string;
+  /** From the first request: later ones have higher indexes, which a busy replica might never reach. */
+  readonly index: LogIndex;
+  leader: MemberId;
+  /** Set while the work runs, and after a failure. */
+  notBeforeMs: number;
+  givenUp?: readonly GivenUp[];
+}
+
+const TIMEOUT_MS = 2_000;
+const RETRY_MS = 5_000;
+const MARKS_PER_PAGE = 2_048;
+
+/**
+ * Erases objects from the named snapshots of every node. Snapshots can have versions that the state no longer has, and
+ * can be on nodes without a replica, so a node reads the filters and marks from the leader. They are never stored here.
+ *
+ * Results are only kept in memory: a restart can move parts between shards, so the leader's next request starts again.
+ */
+export class SnapshotErasures {
+  private readonly jobs = new Map<GroupId, Job>();
+
+  constructor(private readonly options: SnapshotErasuresOptions) {}
+
+  /** Starts the work on a node. Resolves with the restore points that it gave up, or `undefined` until it is done. */
+  async request(member: MemberId, request: RewriteRequest): Promise<readonly GivenUp[] | undefined> {
+    const body = await this.send(member, PeerKind.rewriteSnapshots, encodeBody(request)).catch(
+      () => undefined,
+    );
+    return body && decodeBody<RewriteResponse>(body, {}).givenUp;
+  }
+
+  answerRewrite(leader: MemberId, body: Uint8Array): Uint8Array {
+    const request = decodeBody<RewriteRequest>(body, {
+      group: 'number',
+      index: 'number',
+      namespaces: 'object',
+    });
+    const { group, index, namespaces } = request;
+    const key = JSON.stringify(namespaces);
+    const known = this.jobs.get(group);
+    const job = known?.key === key ? known : { key, index, leader, notBeforeMs: 0 };
+    this.jobs.set(group, job);
+    job.leader = leader;
+    if (this.options.clock.monotonicMs() >= job.notBeforeMs && this.hasCaughtUp(job, request))
+      void this.run(job, request);
+    const response: RewriteResponse = { givenUp: job.givenUp };
+    return encodeBody(response);
+  }
+
+  answerFilter(from: MemberId, body: Uint8Array): Uint8Array {
+    const { group, ns, id, after } = decodeBody<FilterRequest>(body, {
+      group: 'number',
+      ns: 'string',
+      id: 'number',
+    });
+    const store = this.options.regionPolicy.allows(group, from)
+      ? this.options.driver.get(group)?.store
+      : undefined;
+    const number = store && readNamespace(store, ns)?.number;
+    const erasure = store && number !== undefined && readErasures(store, number).find((one) => one.id === id);
+    if (!erasure || !awaitsSnapshots(erasure))
+      throw new StateError('not_ready', 'This node has no such erasure.');
+    const response: FilterResponse =
+      after === undefined
+        ? { filter: erasure.filter ?? {}, marks: [] }
+        : { filter: {}, marks: readMarks(store, number, after, MARKS_PER_PAGE) };
+    return encodeBody(response);
+  }
+
+  /** A replica that is behind may still take a snapshot with the data. */
+  private hasCaughtUp({ index }: Job, { group, namespaces }: RewriteRequest): boolean {
+    const { driver, isOpened } = this.options;
+    const hasLeft = (ns: string, earlier: GroupId): boolean => {
+      const replica = driver.get(earlier);
+      return !replica?.ownership.mayRead(ns) || readNamespace(replica.store, ns) === undefined;
+    };
+    const haveLeft = namespaces.every(({ ns, groups }) =>
+      groups.every((one) => one === group || hasLeft(ns, one)),
+    );
+    return isOpened() && haveLeft && (driver.get(group)?.applied ?? index) >= index;
+  }
+
+  private async run(job: Job, { group, namespaces }: RewriteRequest): Promise<void> {
+    const { remove, regionPolicy, member, clock, onWarning } = this.options;
+    const removals = namespaces.map(({ ns, ids, groups }): Removal => ({
+      ns,
+      // The filter must not leave the regions of a pin, and no row of the namespace belongs outside of them.
+      of: regionPolicy.allows(group, member) ? this.sourceOf(job, { group, ns }, ids) : 'namespace',
+      mayBeIn: (part) => groups.includes(part.group),
+    }));
+    job.notBeforeMs = Infinity;
+    try {
+      job.givenUp = await remove(removals);
+    } catch (error) {
+      job.notBeforeMs = clock.monotonicMs() + RETRY_MS;
+      if (!(error instanceof StateError))
+        onWarning('rewriting snapshots for an erasure failed; retrying', error as Error);
+    }
+  }
+
+  private sourceOf(
+    job: Job,
+    place: Pick<FilterRequest, 'group' | 'ns'>,
+    ids: readonly number[],
+  ): ErasureSource {
+    const read = async (request: FilterRequest): Promise<FilterResponse> =>
+      decodeBody<FilterResponse>(await this.send(job.leader, PeerKind.erasureFilter, encodeBody(request)), {
+        filter: 'object',
+        marks: 'object',
+      });
+    return {
+      selections: async (): Promise<readonly ErasureSelection[]> => {
+        const selections: ErasureSelection[] = [];
+        for (const id of ids) selections.push({ id, filter: (await read({ ...place, id })).filter });
+        return selections;
+      },
+      marks: async (after): Promise<readonly ErasureMark[]> =>
+        (await read({ ...place, id: ids[0] ?? 0, after })).marks,
+    };
+  }
+
+  private async send(to: MemberId, kind: PeerKind, body: Uint8Array): Promise<Uint8Array> {
+    const { member, network } = this.options;
+    if (to !== member) return network.request(to, kind, body, { timeoutMs: TIMEOUT_MS });
+    return kind === PeerKind.rewriteSnapshots
+      ? this.answerRewrite(member, body)
+      : this.answerFilter(member, body);
+  }
+}

@@ -1,0 +1,60 @@
+import { StateError, type GroupId, type MemberId } from '#contracts';
+import { exportRows, type Digest } from '#state-machine';
+import type { RegionPolicy } from '../../cluster/region-policy';
+import type { Directory } from '../../cluster/directory';
+import type { Clock } from '../../ports';
+import { moved } from '../../errors';
+import type { Replica } from '../../group/replica';
+import { seal } from '../../group/catch-up/chunk';
+import { ROW_PAGE_BYTES, RowCopies } from './row-copies';
+import { decodeRowRequest, encodeRowResponse, type RowResponse, type RowRequest } from './row-request';
+
+export interface RowServerOptions {
+  readonly directory: Pick<Directory, 'namespaces' | 'commandLevel'>;
+  readonly regionPolicy: RegionPolicy;
+  readonly digest: Digest;
+  readonly clock: Clock;
+  readonly replica: (group: GroupId) => Replica | undefined;
+}
+
+/** Serves the rows of a namespace that leaves a group of this node. */
+export class RowServer {
+  private readonly copies: RowCopies;
+
+  constructor(private readonly options: RowServerOptions) {
+    this.copies = new RowCopies(options.clock);
+  }
+
+  /** Serves another node, which must be one that may hold the namespace's new group. */
+  serve(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
+    const request = decodeRowRequest(body);
+    const { directory, regionPolicy, digest } = this.options;
+    const to = directory.namespaces.get(request.ns)?.movingTo;
+    if (to === undefined || !regionPolicy.allows(to, from)) {
+      return Promise.reject(
+        new StateError('region_not_allowed', 'The namespace is not being moved to this node.'),
+      );
+    }
+    return Promise.resolve(seal(encodeRowResponse(this.page(from, request)), digest));
+  }
+
+  /** Throws if the namespace is not in the requested stage in the group, or not yet. */
+  page(from: MemberId, request: RowRequest): RowResponse {
+    const page = this.rowsOf(from, request);
+    // Replicas of older releases would import pieces of a value as rows of their own.
+    if (page.next?.from !== undefined && this.options.directory.commandLevel < 2) throw moved();
+    return page;
+  }
+
+  private rowsOf(from: MemberId, request: RowRequest): RowResponse {
+    const { group, ns, generation, stage, after } = request;
+    const replica = this.options.replica(group);
+    if (replica === undefined) throw moved();
+    if (stage !== 'frozen') return this.copies.page(from, replica, request);
+    const ownership = replica.ownership.get(ns);
+    const isFinal = ownership?.state === 'frozen' || ownership?.state === 'released';
+    if (!isFinal || ownership.generation !== generation) throw moved();
+    const page = exportRows(replica.store, ns, after, ROW_PAGE_BYTES);
+    return { ...page, commitSeq: replica.commitSeq, waiting: 0, given: 0 };
+  }
+}

@@ -1,0 +1,136 @@
+import { decodeCommand, encodeCommand } from '#codec';
+import { EntryKind, groupId, type CommitSeq, type LogEntry, type LogIndex, type Term } from '#contracts';
+import type { Ownership } from '#state-machine';
+import { MemoryStateStore, sha256, SimClock } from '#testkit';
+import { Housekeeping, type HousekeepingOptions } from './housekeeping';
+import type { Replica } from '../../group/replica';
+import { rollForward } from '../../restore/roll-forward';
+import { NamespaceOwnership } from '../../group/namespace-ownership';
+
+const ROUND_MS = 500;
+const KEPT_COMMITS = 1;
+/** Time of the commands in the log: shortly before the test's clock starts. */
+const WRITTEN_MS = 1_699_999_999_800;
+
+const put = (index: number, ttlSeconds?: number): LogEntry => ({
+  index: index as LogIndex,
+  term: 1 as Term,
+  kind: EntryKind.normal,
+  data: encodeCommand(
+    {
+      kind: 'write',
+      ns: 'agent://kept',
+      operations: [
+        { op: 'put', id: `o-${index}`, type: 'thing', bodyJson: '1', tags: {}, parents: [], ttlSeconds },
+      ],
+    },
+    WRITTEN_MS,
+  ),
+});
+
+interface Led {
+  readonly isReadyLeader: boolean;
+  readonly ownerships?: ReadonlyMap<string, Ownership>;
+  readonly commandLevel?: number;
+}
+
+/** Starts the housekeeping of a leader on a test clock; returns the commands that it proposes. */
+async function startHousekeeping(
+  entries: LogEntry[],
+  { isReadyLeader, ownerships = new Map(), commandLevel = 2 }: Led,
+) {
+  const store = new MemoryStateStore();
+  await rollForward({ store, digest: sha256, entries, target: { kind: 'latest' } });
+  const proposed: string[] = [];
+  const led = {
+    isReadyLeader,
+    isLeader: true,
+    group: groupId(1),
+    commitSeq: entries.length as CommitSeq,
+    applied: entries.length as LogIndex,
+    releasable: 0 as LogIndex,
+    configured: { isKept: true },
+    ownership: new NamespaceOwnership(groupId(1), ownerships),
+    store,
+    propose: (bytes: Uint8Array) => {
+      const { command } = decodeCommand(bytes);
+      proposed.push('servedOnly' in command ? `${command.kind} served` : command.kind);
+      return Promise.resolve({ kind: 'rejected' });
+    },
+  };
+  const clock = new SimClock();
+  const housekeeping = new Housekeeping({
+    driver: { all: () => [led as unknown as Replica].values() },
+    log: { state: () => undefined, stats: () => ({ bytes: 0 }) } as unknown as HousekeepingOptions['log'],
+    indexing: { due: () => Promise.resolve(undefined) },
+    trimming: { check: () => Promise.resolve(), due: () => undefined },
+    directory: { commandLevel },
+    clock,
+    intervalMs: ROUND_MS,
+    retentionOf: () => ({ retentionMs: 10 * 365 * 86_400_000, retentionCommits: KEPT_COMMITS }),
+    trimEveryEntries: 10,
+    keepEntries: 10,
+    logBytes: 1,
+    trimmableTo: () => undefined,
+    onRound: () => undefined,
+    onError: (error) => {
+      throw error;
+    },
+  });
+  const pass = async (ms: number): Promise<void> => {
+    clock.advance(ms);
+    await new Promise(setImmediate);
+  };
+  return { proposed, pass, housekeeping };
+}
+
+/** Returns the commands that a leader with too much history proposes in two rounds. */
+async function proposedBy(replica: Led): Promise<string[]> {
+  const { proposed, pass, housekeeping } = await startHousekeeping(
+    [1, 2, 3].map((index) => put(index)),
+    replica,
+  );
+  for (let round = 0; round < 2; round++) await pass(ROUND_MS);
+  housekeeping.stop();
+  return proposed;
+}
+
+/**
+ * Goal: a leader's own removals never follow a freeze that it has not applied yet. Method: a leader with too much
+ * history, before and after it has applied an entry of its own term.
+ */
+test('a leader that has not applied all earlier entries removes nothing', async () => {
+  expect(await proposedBy({ isReadyLeader: false })).toEqual([]);
+});
+
+test('a leader that has applied them removes old history', async () => {
+  expect(await proposedBy({ isReadyLeader: true })).toEqual(['compact', 'compact']);
+});
+
+/**
+ * Goal: for clients a TTL ends on time, although reads compare it with the log's time. Method: a TTL that ends between
+ * two rounds.
+ */
+test('a leader proposes an expiry when it is due, not in the next round', async () => {
+  const { proposed, pass, housekeeping } = await startHousekeeping([put(1, 1)], { isReadyLeader: true });
+  await pass(ROUND_MS);
+  await pass(299);
+  expect(proposed).toEqual([]);
+  await pass(1);
+  housekeeping.stop();
+  expect(proposed).toEqual(['expire']);
+});
+
+test.each([
+  ['agent://kept', ['compact served', 'compact served']],
+  ['agent://erased', ['compact', 'compact']],
+] as const)(
+  'rows of a namespace that has moved away are kept until they are erased: %s',
+  async (ns, expected) => {
+    const ownerships = new Map([[ns, { generation: 1, state: 'released' as const }]]);
+    expect(await proposedBy({ isReadyLeader: true, ownerships })).toEqual(expected);
+    // Replicas of the previous version can't read the new command.
+    const before = await proposedBy({ isReadyLeader: true, ownerships, commandLevel: 1 });
+    expect(before).toEqual(expected.filter((command) => command === 'compact'));
+  },
+);

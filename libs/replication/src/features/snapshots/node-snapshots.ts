@@ -1,0 +1,209 @@
+import type { GivenUp, GroupId, LogIndex, MemberId, SnapshotCommand } from '#contracts';
+import type { Digest } from '#state-machine';
+import type { Driver } from '../../group/driver';
+import type { Forwarding } from '../../peers/forwarding';
+import type { NodeIdentity } from '../../cluster/identity';
+import type { Clock, LogStore, Network, StateStores } from '../../ports';
+import type { Replica } from '../../group/replica';
+import type { Routing } from '../../cluster/routing';
+import type { SnapshotArchive, SnapshotRecord } from './archive';
+import { LogHold } from './log-hold';
+import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
+import { PartExchange } from './part-exchange';
+import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
+import { expiredSnapshots, kindOf, type SnapshotRetention } from './snapshot-retention';
+import { type Removal, SnapshotRewriter } from './snapshot-rewriter';
+import { SnapshotSchedule } from './snapshot-schedule';
+import { SnapshotService } from './snapshot-service';
+
+/** A node's settings for named snapshots. */
+export interface SnapshotPolicy extends SnapshotRetention {
+  /** Interval of scheduled snapshots; 0 disables them. */
+  readonly intervalMs: number;
+  /** Size that the log may reach while snapshots need it, before a newer one is taken. */
+  readonly logBytes: number;
+}
+
+export interface NodeSnapshotsOptions {
+  readonly identity: NodeIdentity;
+  readonly region: string;
+  readonly archive: SnapshotArchive;
+  readonly scratch: StateStores;
+  readonly policy: SnapshotPolicy;
+  readonly driver: Driver;
+  readonly log: LogStore;
+  readonly clock: Clock;
+  readonly network: Network;
+  readonly digest: Digest;
+  readonly routing: Routing;
+  readonly forwarding: Pick<Forwarding, 'write'>;
+  readonly groups: () => Iterable<GroupId>;
+  readonly holders: (group: GroupId) => readonly MemberId[];
+  readonly nameOf: (member: MemberId) => string;
+  readonly leadsMeta: () => boolean;
+  /** Whether any shard of this node should hold the group. Its snapshots change shards before its replica does. */
+  readonly isPlannedHere: (group: GroupId) => boolean;
+  /** Whether the group belongs in this shard, but an earlier `SHARDS` first takes it to another one of the node. */
+  readonly willReturn: (group: GroupId) => boolean;
+  readonly isAwaited: () => Promise<boolean>;
+  readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
+  readonly observer: SnapshotObserver;
+}
+
+/** Connects all parts of a node that deal with named snapshots. */
+export class NodeSnapshots {
+  readonly operations: SnapshotOperations;
+  private readonly named: NamedSnapshots;
+  private readonly exchange: PartExchange;
+  private readonly hold: LogHold;
+  private readonly schedule: SnapshotSchedule;
+  private readonly rewriter: SnapshotRewriter;
+  private isLogHeld = false;
+
+  constructor(private readonly options: NodeSnapshotsOptions) {
+    const { identity, driver, log, policy, observer } = options;
+    this.exchange = new PartExchange({
+      ...options,
+      member: identity.member,
+      snapshots: () => this.named,
+      replica: (group) => driver.get(group),
+    });
+    this.named = new NamedSnapshots({
+      ...options,
+      holds: (group) => driver.get(group) !== undefined,
+      onPublished: (record) => this.published(record),
+    });
+    this.hold = new LogHold({
+      log,
+      pointsOf: (group) => this.named.pointsOf(group),
+      logBytes: policy.logBytes,
+    });
+    this.operations = new SnapshotService({
+      ...options,
+      clusterId: identity.clusterId,
+      snapshots: this.named,
+      exchange: this.exchange,
+    });
+    this.rewriter = new SnapshotRewriter({
+      ...options,
+      clusterId: identity.clusterId,
+      settled: () => this.named.settled(),
+    });
+    this.schedule = new SnapshotSchedule({
+      clock: options.clock,
+      intervalMs: policy.intervalMs,
+      records: () => this.named.records(),
+      logOutgrown: () => (this.hold.wouldRelease ? this.hold.outgrown : 0),
+      isAwaited: options.isAwaited,
+      isResponsible: options.leadsMeta,
+      hasChanged: () => this.hasChanged(),
+      take: (kind) => this.operations.take(kind),
+      onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
+    });
+  }
+
+  get mismatches(): readonly string[] {
+    return this.exchange.mismatches;
+  }
+
+  get isWriting(): boolean {
+    return this.named.isWriting;
+  }
+
+  /** Deletes old snapshots, and leftovers of groups that this node no longer holds, once all replicas are open. */
+  async begin(): Promise<void> {
+    const { archive, driver, identity, isPlannedHere } = this.options;
+    const { clusterId, member } = identity;
+    await archive.retain(
+      (record, { group }) =>
+        record.clusterId !== clusterId ||
+        record.node.member !== member ||
+        driver.get(group) !== undefined ||
+        isPlannedHere(group),
+    );
+    await this.removeOld();
+  }
+
+  take(replica: Replica, command: SnapshotCommand): void {
+    this.named.take(replica, command);
+  }
+
+  trimmableTo(group: GroupId): LogIndex | undefined {
+    return this.hold.trimmableTo(group);
+  }
+
+  answerPart(body: Uint8Array): Uint8Array {
+    return this.exchange.answer(body);
+  }
+
+  /** The group leaves this node: deletes its parts from all snapshots, unless it will return. */
+  forget(group: GroupId): Promise<void> {
+    return this.named.forget(group, this.options.willReturn(group));
+  }
+
+  /** See {@link SnapshotRewriter.remove}. */
+  remove(removals: readonly Removal[]): Promise<readonly GivenUp[]> {
+    return this.rewriter.remove(removals);
+  }
+
+  /** See {@link NamedSnapshots.lostByCut}. */
+  lostByCut(group: GroupId, through: LogIndex): readonly GivenUp[] | undefined {
+    return this.named.lostByCut(group, this.options.log.state(group)?.floorIndex ?? 0, through);
+  }
+
+  /** Periodic work between requests. */
+  maintain(): void {
+    this.schedule.step();
+    const { isOverdue } = this.hold;
+    if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
+    this.isLogHeld = isOverdue;
+    void this.exchange.step();
+    if (this.options.log.space() === 'low') void this.removeOld();
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.rewriter.stop(), this.named.stop()]);
+  }
+
+  /** Groups without a replica here count as changed: their positions are on other nodes. */
+  private hasChanged(): boolean {
+    const { driver, groups } = this.options;
+    const parts = new Map(
+      this.named
+        .records()
+        .findLast((record) => kindOf(record) !== 'base')
+        ?.parts.map((part) => [part.group, part.commitSeq]),
+    );
+    const held = [...driver.all()];
+    return (
+      held.some(({ group, commitSeq }) => commitSeq > (parts.get(group) ?? 0)) ||
+      [...groups()].some((group) => driver.get(group) === undefined)
+    );
+  }
+
+  private published(record: SnapshotRecord): void {
+    this.exchange.compare(record);
+    void this.removeOld();
+  }
+
+  private async removeOld(): Promise<void> {
+    const { archive, policy, observer, log } = this.options;
+    const isDiskFull = log.space() === 'low';
+    const expired = expiredSnapshots(archive.records(), policy, isDiskFull).map(
+      ({ snapshotId }) => snapshotId,
+    );
+    if (expired.length === 0) return;
+    const reason = isDiskFull ? 'the disk is nearly full' : 'newer ones have reached SNAPSHOT_KEEP';
+    const deleted: string[] = [];
+    try {
+      await archive.retain(({ snapshotId }) => {
+        if (expired.includes(snapshotId)) deleted.push(snapshotId);
+        return !expired.includes(snapshotId);
+      });
+      for (const snapshotId of new Set(deleted))
+        observer.changed(`deleted the snapshot ${snapshotId}: ${reason}`, { snapshotId });
+    } catch (error) {
+      observer.warning('old snapshots could not be deleted', error as Error);
+    }
+  }
+}

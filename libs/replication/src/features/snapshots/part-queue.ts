@@ -1,0 +1,108 @@
+import type { GroupId, LogIndex, Term, CommitSeq } from '#contracts';
+import type { StatePieces } from '#state-machine';
+import type { Clock } from '../../ports';
+import type { SnapshotArchive, SnapshotPart } from './archive';
+
+/** A state that is kept open until it is written. */
+export interface PartToWrite {
+  readonly snapshotId: string;
+  readonly group: GroupId;
+  readonly index: LogIndex;
+  readonly term: Term;
+  readonly commitSeq: CommitSeq;
+  readonly pieces: StatePieces;
+  readonly done: (part: SnapshotPart) => void;
+  readonly failed: (error: Error) => void;
+}
+
+/** Time for other work between two pieces, as a multiple of the duration of the previous piece. */
+const OTHERS_SHARE = 2;
+/** A turn of the event loop without other work takes less than this. */
+const IDLE_TURN_MS = 0.2;
+
+/**
+ * Writes parts one after the other, beside everything else that the node does. It writes pieces of about 64 KiB.
+ * Between two pieces, all input that has arrived is handled, so a write or a heartbeat never waits for more than one
+ * piece. A busy node keeps two thirds of its time for clients; an idle one continues at once.
+ */
+export class PartQueue {
+  private readonly waiting: PartToWrite[] = [];
+  private current: PartToWrite | undefined;
+  private running = true;
+
+  constructor(
+    private readonly archive: SnapshotArchive,
+    private readonly clock: Clock,
+  ) {}
+
+  get isWriting(): boolean {
+    return this.current !== undefined;
+  }
+
+  add(part: PartToWrite): void {
+    this.waiting.push(part);
+    if (this.current === undefined) void this.run();
+  }
+
+  /** Cancels unwanted parts; a part that is being written ends at its next piece. */
+  cancel(unwanted: (part: PartToWrite) => boolean): void {
+    for (const part of [...this.waiting.filter(unwanted)]) {
+      this.waiting.splice(this.waiting.indexOf(part), 1);
+      part.pieces.close();
+    }
+    if (this.current !== undefined && unwanted(this.current)) this.current.pieces.close();
+  }
+
+  /** Resolves once no part is being written: the states may then be closed. */
+  async stop(): Promise<void> {
+    this.running = false;
+    this.cancel(() => true);
+    while (this.current !== undefined) await this.soon();
+  }
+
+  private async run(): Promise<void> {
+    for (let part = this.waiting.shift(); part !== undefined; part = this.waiting.shift()) {
+      this.current = part;
+      try {
+        part.done(await this.write(part));
+      } catch (error) {
+        part.pieces.close();
+        part.failed(error instanceof Error ? error : new Error(String(error)));
+      }
+      this.current = undefined;
+    }
+  }
+
+  private async write(part: PartToWrite): Promise<SnapshotPart> {
+    const { snapshotId, group, index, term, commitSeq, pieces } = part;
+    const { clock } = this;
+    const writer = this.archive.begin(snapshotId, group);
+    let rows = 0;
+    let [startMs, endMs] = [0, 0];
+    for (;;) {
+      await this.yieldToOthers(endMs + OTHERS_SHARE * (endMs - startMs));
+      if (!this.running) throw new Error('the node is stopping');
+      startMs = clock.monotonicMs();
+      const piece = pieces.next();
+      endMs = clock.monotonicMs();
+      rows += piece.rows;
+      await writer.write(piece);
+      if (piece.isLast) break;
+    }
+    return writer.finish({ group, index, term, commitSeq, rows, digest: pieces.digest });
+  }
+
+  /** Resolves after one turn of the event loop; while there is other work, not before `untilMs`. */
+  private async yieldToOthers(untilMs: number): Promise<void> {
+    for (;;) {
+      const turnMs = this.clock.monotonicMs();
+      await this.soon();
+      const nowMs = this.clock.monotonicMs();
+      if (nowMs >= untilMs || nowMs - turnMs < IDLE_TURN_MS || !this.running) return;
+    }
+  }
+
+  private soon(): Promise<void> {
+    return new Promise((resolve) => this.clock.soon(resolve));
+  }
+}

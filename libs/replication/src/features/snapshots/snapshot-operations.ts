@@ -1,0 +1,67 @@
+import type { CommitSeq, GroupId, LogEntry, LogIndex } from '#contracts';
+import type { LogSegment } from '../../ports';
+import type { SnapshotRecord } from './archive';
+
+/** The data on a node's disk. */
+export interface NodeManifest {
+  readonly clusterId: string;
+  readonly segments: readonly LogSegment[];
+  readonly groups: readonly HeldGroup[];
+  readonly snapshots: readonly SnapshotRecord[];
+  readonly bytes: { readonly wal: number; readonly state: number; readonly snapshots: number };
+}
+
+export interface HeldGroup {
+  readonly group: GroupId;
+  /** The range of its entries in the log; it is empty if the last index is below the first. */
+  readonly firstIndex: LogIndex;
+  readonly lastIndex: LogIndex;
+  readonly commit: LogIndex;
+  readonly applied: LogIndex;
+  readonly commitSeq: CommitSeq;
+}
+
+/** The live objects at one moment, as a stream: each call returns some of them, and none at the end. */
+export interface DumpStream {
+  /** Returns the JSON of objects as a GET does: at most about `maxBytes`, but at least one object. */
+  next(maxBytes: number): readonly Uint8Array[];
+  /** Must be called at the end. */
+  close(): void;
+}
+
+/** Prefix of a snapshot's id: `snap` for requested ones, `auto` for those of the schedule. */
+export type SnapshotPrefix = 'snap' | 'auto';
+
+/** A `base` is taken outside of the schedule, when the log no longer continues the earlier snapshots. */
+export type SnapshotKind = SnapshotPrefix | 'base';
+
+/** Operators' requests about snapshots, available on every node. */
+export interface SnapshotOperations {
+  /**
+   * Takes a snapshot of every group as it is now. Resolves once this node has stored its parts; the result also
+   * contains the parts of groups that are only on other nodes. Rejects with `no_leader`, `overloaded`, `storage_full`,
+   * `not_ready` (it failed) or `timeout` (it may still complete).
+   */
+  take(kind?: SnapshotKind): Promise<SnapshotRecord>;
+  /**
+   * Trims this node's log as far as the snapshot contains it and RocksDB has persisted it. Resolves with the deleted
+   * segments. Rejects with `not_found`, or with `conflict` if the snapshot belongs to another log.
+   */
+  trim(snapshotId: string): Promise<readonly LogSegment[]>;
+  manifest(): Promise<NodeManifest>;
+  /**
+   * Streams the live objects of a namespace, or of all that this node holds, as of one linearizable point in each
+   * group. Resolves with `undefined` if this node holds none. Rejects with `no_leader` or `timeout`.
+   */
+  dump(ns?: string): Promise<DumpStream | undefined>;
+  /**
+   * Returns the log index up to which this node has applied a group's log, at least up to everything acknowledged
+   * before the call. Rejects with `not_ready` if this node does not hold the group, with `no_leader` or with `timeout`.
+   */
+  committed(group: GroupId): Promise<LogIndex>;
+  /**
+   * Returns entries of a group's log after `after`, up to `through`: at least one, then as many as fit into `maxBytes`.
+   * Rejects if they are compacted.
+   */
+  entries(group: GroupId, after: LogIndex, through: LogIndex, maxBytes: number): Promise<readonly LogEntry[]>;
+}

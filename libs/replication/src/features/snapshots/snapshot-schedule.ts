@@ -1,0 +1,113 @@
+import { StateError } from '#contracts';
+import type { Clock } from '../../ports';
+import type { SnapshotRecord } from './archive';
+import type { SnapshotKind } from './snapshot-operations';
+import { kindOf } from './snapshot-retention';
+
+export interface SnapshotScheduleOptions {
+  readonly clock: Clock;
+  /** Interval between two snapshots; 0 disables them. */
+  readonly intervalMs: number;
+  readonly records: () => readonly SnapshotRecord[];
+  /** Whether anything was written since the newest snapshot, as far as this node can tell. */
+  readonly hasChanged: () => boolean;
+  /** Size of the log relative to its limit, or 0 if a newer snapshot would not release much. Above 1, one is due. */
+  readonly logOutgrown: () => number;
+  /** Whether a node can't erase a namespace that has moved away until a newer snapshot has completed. */
+  readonly isAwaited: () => Promise<boolean>;
+  /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
+  readonly isResponsible: () => boolean;
+  readonly take: (kind: SnapshotKind) => Promise<unknown>;
+  readonly onError: (error: Error) => void;
+}
+
+/** A cluster without a snapshot takes its first one after this time, so that short runs take none. */
+const FIRST_AFTER_MS = 600_000;
+
+/** Delay after a failure, so that a full disk is not filled over and over. */
+const AGAIN_MS = 60_000;
+
+/** Minimum time between two snapshots that release something: the log and old snapshots are removed after a delay. */
+const RELEASE_MS = 60_000;
+/** Size above which other nodes take a snapshot themselves: the responsible node has a similar log, but has not. */
+const OTHERS_OUTGROWN = 1.5;
+
+/**
+ * Takes a snapshot when the newest one, scheduled or requested, is older than the interval and something was written since.
+ * Two things don't wait for the interval, because both need a newer snapshot: a log that exceeds its limit, and the
+ * erasure of a namespace that has moved away.
+ */
+export class SnapshotSchedule {
+  private busy = false;
+  private notBeforeMs = 0;
+  private nextErasureMs = 0;
+  /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
+  private erasurePauseMs = RELEASE_MS;
+  /** The time since which the newest snapshot can't be rolled forward. */
+  private rewrittenMs = Infinity;
+  private readonly startedMs: number;
+
+  constructor(private readonly options: SnapshotScheduleOptions) {
+    this.startedMs = options.clock.wallMs();
+  }
+
+  /** Takes a snapshot if one is due; called periodically. */
+  step(): void {
+    const { clock, onError } = this.options;
+    if (this.busy || clock.monotonicMs() < this.notBeforeMs) return;
+    this.busy = true;
+    this.takeIfDue()
+      .catch((error: unknown) => {
+        this.notBeforeMs = clock.monotonicMs() + AGAIN_MS;
+        if (!(error instanceof StateError)) onError(error as Error);
+      })
+      .finally(() => (this.busy = false));
+  }
+
+  private async takeIfDue(): Promise<void> {
+    const { clock, take } = this.options;
+    const isForLog = this.isDueToLog();
+    const isForErasure = !isForLog && (await this.isDueToErasure());
+    if (!isForLog && !isForErasure && !this.isDueByTime()) return;
+    await take(isForErasure ? 'base' : 'auto');
+    if (isForLog) this.notBeforeMs = clock.monotonicMs() + RELEASE_MS;
+    if (!isForErasure) return;
+    this.nextErasureMs = clock.monotonicMs() + this.erasurePauseMs;
+    this.erasurePauseMs *= 2;
+  }
+
+  private async isDueToErasure(): Promise<boolean> {
+    const { clock, isResponsible, isAwaited } = this.options;
+    if (!isResponsible() || clock.monotonicMs() < this.nextErasureMs) return false;
+    const isDue = this.lacksBase() || (await isAwaited());
+    if (!isDue) this.erasurePauseMs = RELEASE_MS;
+    return isDue;
+  }
+
+  /** The round of an erasure takes a base, but a node that is down can delay the round for long. */
+  private lacksBase(): boolean {
+    const nowMs = this.options.clock.monotonicMs();
+    const isRewritten = this.options
+      .records()
+      .at(-1)
+      ?.parts.some(({ revision }) => revision !== undefined);
+    this.rewrittenMs = isRewritten === true ? Math.min(this.rewrittenMs, nowMs) : Infinity;
+    return nowMs >= this.rewrittenMs + RELEASE_MS;
+  }
+
+  private isDueByTime(): boolean {
+    const { clock, intervalMs, records, isResponsible, hasChanged } = this.options;
+    if (intervalMs === 0 || !isResponsible()) return false;
+    const newest = records().findLast((record) => kindOf(record) !== 'base');
+    const dueMs =
+      newest === undefined
+        ? this.startedMs + Math.min(intervalMs, FIRST_AFTER_MS)
+        : newest.createdMs + intervalMs;
+    return clock.wallMs() >= dueMs && hasChanged();
+  }
+
+  private isDueToLog(): boolean {
+    const { logOutgrown, isResponsible } = this.options;
+    return logOutgrown() > (isResponsible() ? 1 : OTHERS_OUTGROWN);
+  }
+}

@@ -1,0 +1,199 @@
+import { encodeCommand } from '#codec';
+import {
+  META_GROUP,
+  StateError,
+  type GroupId,
+  type LogEntry,
+  type LogIndex,
+  type SnapshotCommand,
+} from '#contracts';
+import { openDump } from '#state-machine';
+import type { Driver } from '../../group/driver';
+import type { Forwarding } from '../../peers/forwarding';
+import type { Clock, LogSegment, LogStore } from '../../ports';
+import { moved } from '../../errors';
+import type { Replica } from '../../group/replica';
+import type { Routing } from '../../cluster/routing';
+import type { SnapshotArchive, SnapshotRecord } from './archive';
+import type { NamedSnapshots } from './named-snapshots';
+import type { PartExchange } from './part-exchange';
+import type {
+  DumpStream,
+  HeldGroup,
+  NodeManifest,
+  SnapshotKind,
+  SnapshotOperations,
+  SnapshotPrefix,
+} from './snapshot-operations';
+import { snapshotIdOf } from './snapshot-retention';
+import { whileLeaderless } from '../../group/leader-patience';
+
+export interface SnapshotServiceOptions {
+  readonly clusterId: string;
+  readonly driver: Driver;
+  readonly log: LogStore;
+  readonly clock: Clock;
+  readonly routing: Routing;
+  readonly forwarding: Pick<Forwarding, 'write'>;
+  readonly archive: SnapshotArchive;
+  readonly snapshots: NamedSnapshots;
+  readonly exchange: PartExchange;
+  /** Returns the groups of the cluster, as far as this node knows. */
+  readonly groups: () => Iterable<GroupId>;
+  /** Returns a unique snapshot id; ids sort by time. */
+  readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
+}
+
+/** The balancer may be transferring a group. */
+const LEADER_PATIENCE_MS = 2_000;
+const PROPOSAL_TIMEOUT_MS = 10_000;
+const TAKING_TIMEOUT_MS = 300_000;
+const READ_TIMEOUT_MS = 10_000;
+
+/** Implements operators' requests about snapshots. */
+export class SnapshotService implements SnapshotOperations {
+  constructor(private readonly options: SnapshotServiceOptions) {}
+
+  async take(kind: SnapshotKind = 'snap'): Promise<SnapshotRecord> {
+    const { log, clock, driver, snapshots, exchange, newSnapshotId } = this.options;
+    if (log.space() === 'low') {
+      throw new StateError('storage_full', 'The disk is nearly full: there is no room for a snapshot.');
+    }
+    const groups = this.allGroups();
+    const snapshotId = snapshotIdOf(kind, newSnapshotId);
+    const command: SnapshotCommand = { kind: 'snapshot', snapshotId, createdMs: clock.wallMs(), groups };
+    const published = snapshots.published(snapshotId, TAKING_TIMEOUT_MS);
+    // Awaited below. If naming the snapshot fails before that, this rejection must not stay unhandled.
+    published.catch(() => undefined);
+    await Promise.all(
+      groups.map((group) => whileLeaderless(clock, LEADER_PATIENCE_MS, () => this.name(group, command))),
+    );
+    const away = groups.filter((group) => driver.get(group) === undefined);
+    const others = await Promise.all(
+      away.map((group) => exchange.fetch(snapshotId, group, TAKING_TIMEOUT_MS)),
+    );
+    if (away.length === groups.length) throw new StateError('not_ready', 'This node holds no group yet.');
+    const own = await published;
+    return { ...own, parts: [...own.parts, ...others].sort((left, right) => left.group - right.group) };
+  }
+
+  async trim(snapshotId: string): Promise<readonly LogSegment[]> {
+    const { snapshots, driver, log, clusterId } = this.options;
+    const record = snapshots.record(snapshotId);
+    if (record === undefined) {
+      throw new StateError('not_found', 'This node has no snapshot with this id.');
+    }
+    if (record.clusterId !== clusterId) {
+      throw new StateError(
+        'conflict',
+        'The snapshot was taken before this node was restored, so it belongs to another log.',
+      );
+    }
+    for (const { group, index } of record.parts) {
+      const replica = driver.get(group);
+      if (replica !== undefined) await this.trimGroup(replica, index);
+    }
+    return log.reclaim();
+  }
+
+  manifest(): Promise<NodeManifest> {
+    const { clusterId, log, archive, driver, snapshots } = this.options;
+    const replicas = [...driver.all()];
+    let stateBytes = 0;
+    for (const { store } of replicas) stateBytes += store.bytes();
+    return Promise.resolve({
+      clusterId,
+      segments: log.segments(),
+      groups: replicas.map((replica) => this.held(replica)),
+      snapshots: snapshots.records(),
+      bytes: { wal: log.stats().bytes, state: stateBytes, snapshots: archive.bytes() },
+    });
+  }
+
+  async dump(ns?: string): Promise<DumpStream | undefined> {
+    const { driver, routing, clock } = this.options;
+    if (ns !== undefined) routing.refuseOutside(ns);
+    const replicas =
+      ns === undefined
+        ? [...driver.all()].filter(({ group }) => group !== META_GROUP)
+        : [driver.get(routing.groupOf(ns))];
+    const held = replicas.filter((replica) => replica !== undefined);
+    if (held.length === 0) return undefined;
+    const deadlineMs = clock.monotonicMs() + READ_TIMEOUT_MS;
+    await Promise.all(held.map((replica) => replica.readLinearizable(() => undefined, deadlineMs)));
+    if (ns !== undefined && held[0]?.ownership.mayRead(ns) !== true) throw moved();
+    // For a moment during its move, neither group serves a namespace, and the dump would lack it.
+    const isHandedOver = (name: string): boolean =>
+      driver.get(routing.groupOf(name)) !== undefined &&
+      !held.some(({ ownership }) => ownership.mayRead(name));
+    if (ns === undefined && routing.movingAmong([{ text: '', isPrefix: true }]).some(isHandedOver))
+      throw moved();
+    // All scans are opened in one turn, so that they show the same moment of this node.
+    const dumps = held.map(({ store, ownership }) => {
+      // A namespace may move while the client reads. Only the group that served it at this moment has its rows.
+      const opened = ownership.copy();
+      return openDump(store, { ns, isServed: (name) => opened.mayRead(name) && routing.mayServe(name) });
+    });
+    const next = (maxBytes: number): readonly Uint8Array[] => {
+      for (let dump = dumps[0]; dump !== undefined; dump = dumps[0]) {
+        const objects = dump.next(maxBytes);
+        if (objects.length > 0) return objects;
+        dumps.shift()?.close();
+      }
+      return [];
+    };
+    return { next, close: () => dumps.splice(0).forEach((dump) => dump.close()) };
+  }
+
+  async committed(group: GroupId): Promise<LogIndex> {
+    const { driver, clock } = this.options;
+    const replica = driver.get(group);
+    if (replica === undefined) throw new StateError('not_ready', `This node does not hold group ${group}.`);
+    return replica.readLinearizable(() => replica.applied, clock.monotonicMs() + READ_TIMEOUT_MS);
+  }
+
+  entries(
+    group: GroupId,
+    after: LogIndex,
+    through: LogIndex,
+    maxBytes: number,
+  ): Promise<readonly LogEntry[]> {
+    const [low, high] = [after + 1, through + 1] as [LogIndex, LogIndex];
+    return new Promise((resolve) => resolve(this.options.log.entries(group, low, high, maxBytes)));
+  }
+
+  private allGroups(): readonly GroupId[] {
+    const { driver, groups } = this.options;
+    const held = [...driver.all()].map(({ group }) => group);
+    return [...new Set([META_GROUP, ...groups(), ...held])].sort((left, right) => left - right);
+  }
+
+  private async name(group: GroupId, command: SnapshotCommand): Promise<void> {
+    const { driver, clock, forwarding } = this.options;
+    const replica = driver.get(group);
+    const bytes = encodeCommand(command, clock.wallMs());
+    const outcome =
+      replica?.isLeader === true
+        ? await replica.propose(bytes, clock.monotonicMs() + PROPOSAL_TIMEOUT_MS)
+        : await forwarding.write(group, replica?.leader, bytes, PROPOSAL_TIMEOUT_MS);
+    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+  }
+
+  private async trimGroup(replica: Replica, through: LogIndex): Promise<void> {
+    const { log } = this.options;
+    // Normally the state has applied everything in the snapshot. After a repair it may be behind, and then only applied
+    // entries may be removed.
+    const index = Math.min(through, replica.releasable) as LogIndex;
+    await replica.store.flush();
+    const floor = log.state(replica.group)?.floorIndex ?? 0;
+    if (index > floor && log.term(replica.group, index) !== undefined) log.compact(replica.group, index);
+  }
+
+  private held(replica: Replica): HeldGroup {
+    const { group, applied, commitSeq } = replica;
+    const state = this.options.log.state(group);
+    const firstIndex = ((state?.floorIndex ?? 0) + 1) as LogIndex;
+    const lastIndex = state?.lastIndex ?? (0 as LogIndex);
+    return { group, firstIndex, lastIndex, commit: replica.status().commit, applied, commitSeq };
+  }
+}

@@ -1,0 +1,96 @@
+import { encodeCommand } from '#codec';
+import { LIMITS, type CommandOutcome, type StreamOperation, type StreamsCommand } from '#contracts';
+import { moved, overloaded, tooLarge } from '../../errors';
+import type { Clock } from '../../ports';
+import type { Replica } from '../../group/replica';
+
+/** Data that one command combines. A larger operation has a command of its own. */
+const COMMAND_BYTES = 4_194_304;
+/** Data that waits in a namespace; beyond it, appends are refused. */
+const WAITING_BYTES = 33_554_432;
+
+interface Waiting {
+  readonly operations: readonly StreamOperation[];
+  readonly bytes: number;
+  readonly deadlineMs: number;
+  readonly resolve: (outcome: CommandOutcome) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+interface Queue {
+  readonly waiting: Waiting[];
+  bytes: number;
+}
+
+/**
+ * Proposes operations on streams at the leader. While a command of a namespace is being committed, further operations of
+ * this namespace wait, and then share the next command. A thousand small appends thus need a few entries of the log.
+ */
+export class CombinedStreams {
+  /** Exists for a namespace while a command of it is being committed. */
+  private readonly queues = new WeakMap<Replica, Map<string, Queue>>();
+
+  constructor(private readonly clock: Clock) {}
+
+  /** Rejects like `Replica.propose`, and with `moved` if the group doesn't accept writes of the namespace. */
+  propose(replica: Replica, { ns, operations }: StreamsCommand, deadlineMs: number): Promise<CommandOutcome> {
+    const queues = this.queues.get(replica) ?? new Map<string, Queue>();
+    this.queues.set(replica, queues);
+    const busy = queues.get(ns);
+    const queue = busy ?? { waiting: [], bytes: 0 };
+    const bytes = operations.reduce((sum, operation) => sum + sizeOf(operation), 0);
+    if (queue.bytes + bytes > WAITING_BYTES && queue.waiting.length > 0) return Promise.reject(overloaded());
+    return new Promise((resolve, reject) => {
+      queue.waiting.push({ operations, bytes, deadlineMs, resolve, reject });
+      queue.bytes += bytes;
+      if (busy !== undefined) return;
+      queues.set(ns, queue);
+      void this.run(replica, ns, queue).finally(() => queues.delete(ns));
+    });
+  }
+
+  private async run(replica: Replica, ns: string, queue: Queue): Promise<void> {
+    while (queue.waiting.length > 0) {
+      const taken = takeNext(queue);
+      const operations = taken.flatMap((waiting) => waiting.operations);
+      try {
+        // Checked for each command: none may follow the freeze of a namespace in the log.
+        if (!replica.mayWrite(ns)) throw moved();
+        const command = encodeCommand({ kind: 'streams', ns, operations }, this.clock.wallMs());
+        if (command.length > LIMITS.writeBytes) throw tooLarge(command.length, LIMITS.writeBytes);
+        const deadlineMs = Math.max(...taken.map((waiting) => waiting.deadlineMs));
+        respond(taken, await replica.propose(command, deadlineMs));
+      } catch (error) {
+        for (const { reject } of taken) reject(error);
+      }
+    }
+  }
+}
+
+/** Takes the operations of the next command. */
+function takeNext(queue: Queue): readonly Waiting[] {
+  let [count, operations, bytes] = [0, 0, 0];
+  for (const waiting of queue.waiting) {
+    operations += waiting.operations.length;
+    bytes += waiting.bytes;
+    if (count > 0 && (operations > LIMITS.streamOperations || bytes > COMMAND_BYTES)) break;
+    count += 1;
+  }
+  const taken = queue.waiting.splice(0, count);
+  for (const waiting of taken) queue.bytes -= waiting.bytes;
+  return taken;
+}
+
+/** Gives each client the results of its own operations. */
+function respond(taken: readonly Waiting[], outcome: CommandOutcome): void {
+  let at = 0;
+  for (const { operations, resolve } of taken) {
+    const results = outcome.kind === 'done' ? outcome.results.slice(at, (at += operations.length)) : [];
+    resolve(outcome.kind === 'done' ? { ...outcome, results } : outcome);
+  }
+}
+
+/** Bytes that an operation takes in memory and in the log. */
+function sizeOf(operation: StreamOperation): number {
+  return 512 + ('data' in operation ? operation.data.length : 0);
+}

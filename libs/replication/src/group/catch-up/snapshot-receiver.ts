@@ -1,0 +1,142 @@
+import { StateError, type GroupId } from '#contracts';
+import type { Message } from '#raft';
+import { readApplied, type Digest } from '#state-machine';
+import { PeerKind } from '../../protocol/peer-kinds';
+import type { Clock, Network, NextGeneration, StateStores } from '../../ports';
+import { INSTALLED_KEY, encodeInstalled } from '../replica-rows';
+import type { Replica } from '../replica';
+import { UncertainInstall } from '../uncertain-install';
+import { RowJoiner, decodeChunk, encodeChunkRequest, unseal, type Chunk } from './chunk';
+
+export interface SnapshotReceiverOptions {
+  readonly network: Network;
+  readonly stores: StateStores;
+  /** Groups whose next state is being built on this node; one at a time for each group. */
+  readonly building: Set<GroupId>;
+  readonly clock: Clock;
+  readonly digest: Digest;
+  readonly chunkTimeoutMs: number;
+  /** Maximum number of requests for one chunk, with a short delay between them, before the transfer is aborted. */
+  readonly attempts: number;
+  /** {@link Driver.step}. */
+  readonly step: (replica: Replica, message: Message) => void;
+  readonly onWarning: (what: string, error: Error) => void;
+  /** Called when the process must end. */
+  readonly onFatal: (error: Error) => void;
+  readonly onInstalled: (replica: Replica) => void;
+}
+
+const RETRY_MS = 200;
+
+/**
+ * The receiving side of a snapshot. It fetches the offered state into a store beside the current one, verifies and
+ * installs it, and only then notifies the core. Until then the replica continues as it was. If anything fails, it stays
+ * like that, and the leader offers a snapshot again.
+ */
+export class SnapshotReceiver {
+  private readonly receiving: Set<GroupId>;
+  private running = true;
+
+  constructor(private readonly options: SnapshotReceiverOptions) {
+    this.receiving = options.building;
+  }
+
+  stop(): void {
+    this.running = false;
+  }
+
+  /** Starts to fetch an offered snapshot, unless a transfer is under way. */
+  offer(replica: Replica, message: Message): void {
+    if (this.receiving.has(replica.group)) return;
+    const { term, commit } = replica.status();
+    if (message.term < term || (message.snapshot?.index ?? 0) <= commit) {
+      // The offer is outdated: the core can respond without the data.
+      this.options.step(replica, message);
+      return;
+    }
+    if (replica.applied >= (message.snapshot?.index ?? 0)) {
+      // An earlier transfer has installed this state, but the core ignored it, because its offer was outdated by then.
+      this.options.step(replica, { ...message, snapshot: replica.snapshotOfState() });
+      return;
+    }
+    this.receiving.add(replica.group);
+    void this.fetch(replica, message)
+      .catch((error: unknown) => {
+        if (this.running)
+          this.options.onWarning(
+            'a snapshot could not be installed; waiting for another one',
+            asError(error),
+          );
+      })
+      .finally(() => this.receiving.delete(replica.group));
+  }
+
+  private async fetch(replica: Replica, message: Message): Promise<void> {
+    const next = await this.options.stores.begin(replica.group);
+    try {
+      await this.receive(replica.group, message, next);
+      const { appliedIndex } = readApplied(next.store);
+      next.store.write({ puts: [[INSTALLED_KEY, encodeInstalled(appliedIndex)]], deletes: [] });
+      if (!this.running || replica.status().commit >= appliedIndex) {
+        await next.abandon();
+        return;
+      }
+      replica.holdApplying();
+      await next.install();
+    } catch (error) {
+      if (error instanceof UncertainInstall) {
+        this.options.onFatal(error);
+        throw error;
+      }
+      replica.resumeApplying();
+      await next.abandon();
+      throw error;
+    }
+    const before = replica.replaceState(next.store);
+    this.options.step(replica, { ...message, snapshot: replica.snapshotOfState() });
+    replica.resumeApplying();
+    this.options.onInstalled(replica);
+    await before.close();
+    await next.cleanUp();
+  }
+
+  private async receive(group: GroupId, message: Message, next: NextGeneration): Promise<void> {
+    const joiner = new RowJoiner();
+    let chunk = await this.chunk(group, message, 0, 0);
+    for (;;) {
+      next.store.write({ puts: joiner.join(chunk.rows), deletes: [] });
+      if (chunk.totalRows !== undefined) break;
+      chunk = await this.chunk(group, message, chunk.transfer, chunk.sequence + 1);
+    }
+    if (chunk.totalRows !== joiner.count) {
+      throw new Error(`incomplete snapshot: received ${joiner.count} of ${chunk.totalRows} rows`);
+    }
+  }
+
+  private async chunk(group: GroupId, message: Message, transfer: number, sequence: number): Promise<Chunk> {
+    const { network, chunkTimeoutMs, attempts, digest } = this.options;
+    const request = encodeChunkRequest({ group, transfer, sequence });
+    for (let attempt = 1; ; attempt++) {
+      if (!this.running) throw new StateError('draining', 'The node is stopping.');
+      try {
+        const body = await network.request(message.from, PeerKind.snapshotChunk, request, {
+          timeoutMs: chunkTimeoutMs,
+          channel: 'bulk',
+        });
+        const chunk = decodeChunk(unseal(body, digest));
+        if ((transfer !== 0 && chunk.transfer !== transfer) || chunk.sequence !== sequence) {
+          throw new Error(`requested snapshot chunk ${sequence}, but received ${chunk.sequence}`);
+        }
+        return chunk;
+      } catch (error) {
+        const startOver = error instanceof StateError && error.code === 'conflict';
+        if (startOver || attempt >= attempts) throw error;
+        await new Promise<void>((resolve) => this.options.clock.after(RETRY_MS, resolve));
+      }
+    }
+  }
+}
+
+function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(String(error));
+}

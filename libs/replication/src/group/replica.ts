@@ -1,0 +1,561 @@
+import {
+  NO_MEMBER,
+  type StateError,
+  type ChangeBatch,
+  type CommandOutcome,
+  type CommitSeq,
+  type ErrorCode,
+  type GroupId,
+  type HardState,
+  type LogEntry,
+  type LogIndex,
+  type MemberId,
+  type SnapshotCommand,
+  type Term,
+} from '#contracts';
+import {
+  RawNode,
+  type ConfChange,
+  type ConfState,
+  type Message,
+  type ProposeOutcome,
+  type RaftConfig,
+  type Ready,
+  type SnapshotMetadata,
+  type Status,
+} from '#raft';
+import { readApplied, readOwnerships, type StateReader } from '#state-machine';
+import { AppliedState, type AppliedRun, type Pause, type StateFollower } from './applied-state';
+import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
+import {
+  PendingPositions,
+  PendingReads,
+  noLeader,
+  PendingProposals,
+  outcomeUnknown,
+} from './pending-requests';
+import { diskFull, dropped, overloaded, tooLarge } from '../errors';
+import type { ReplicaStatus } from '../protocol/node-status';
+import type { LogStore, Random, StateStore } from '../ports';
+import type { WriteTracer } from './write-tracer';
+import { NamespaceOwnership } from './namespace-ownership';
+
+/** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
+export interface ReplicaLimits {
+  readonly maxPendingProposals: number;
+  readonly maxPendingReads: number;
+  /** Rows kept in memory for point reads, in bytes. */
+  readonly rowCacheBytes: number;
+}
+
+export interface ReplicaOptions {
+  readonly group: GroupId;
+  readonly member: MemberId;
+  readonly homeGroups: number;
+  readonly log: LogStore;
+  readonly store: StateStore;
+  readonly random: Random;
+  readonly raft: Omit<RaftConfig, 'id' | 'random' | 'mayLead'>;
+  /** Whether a member's clock is close enough to those of the voters for it to lead them. */
+  readonly mayLead: (member: MemberId, voters: readonly MemberId[]) => boolean;
+  readonly limits: ReplicaLimits;
+  readonly tracer?: WriteTracer | undefined;
+  readonly digest: (bytes: Uint8Array) => string;
+  /** Whether the operator has configured this entry to be skipped; if so, this also reports it. */
+  readonly isSkipped: (group: GroupId, entry: LogEntry) => boolean;
+  /** Called in order, once the changes can be read from the state. */
+  readonly onChanges: (group: GroupId, changes: readonly ChangeBatch[]) => void;
+  /** The replica has work for the next turn. */
+  readonly onWork: (replica: Replica) => void;
+  readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
+  /** Namespaces have moved to or from the group, or are about to. */
+  readonly onOwnership: (replica: Replica) => void;
+  /** Called while the state is exactly as of the entry that names it. */
+  readonly onSnapshot: (replica: Replica, command: SnapshotCommand) => void;
+  /** A proposal was refused or abandoned. */
+  readonly onProposalFailed: (group: GroupId, reason: ErrorCode) => void;
+}
+
+/** The first entry that a follower lacks, and the time since which it is the same. */
+interface FollowerNeed {
+  readonly from: number;
+  readonly sinceMs: number;
+}
+
+/** A follower that acknowledges nothing for this long no longer prevents the log from being trimmed. */
+const STUCK_MS = 10_000;
+
+/** After this many election timeouts without a leader, a group has probably lost its majority. */
+const LEADERLESS_ELECTIONS = 10;
+
+/**
+ * An entry is sent in one frame between nodes, of at most 16 MiB, along with up to 2 MiB of other messages. A larger
+ * one would never reach a follower, nor would any entry after it.
+ */
+const MOST_ENTRY_BYTES = 13_631_488;
+
+/**
+ * One member of one group on this node: the Raft core, its part of the log, its state, and the clients waiting for it.
+ * It is passive: the driver gives it turns.
+ *
+ * Invariant: the state is never ahead of the durable log, because the core only hands out entries that are committed
+ * and synced here.
+ */
+export class Replica {
+  readonly group: GroupId;
+  readonly raft: RawNode;
+  /** The namespaces that the group serves, according to the applied entries. */
+  readonly ownership: NamespaceOwnership;
+  /** Whether the current configuration survives a crash. */
+  readonly configured: ConfigurationMark;
+  /** No file of this node contains anything that the group had removed by this entry. */
+  scrubbedTo = 0 as LogIndex;
+  /** The same, except that backups may still contain it. */
+  clearedTo = 0 as LogIndex;
+  /** The entry that opened the last round of erasures that this node has completed. */
+  erasedTo = 0 as LogIndex;
+  private readonly state: AppliedState;
+  private readonly proposals: PendingProposals;
+  private readonly reads: PendingReads;
+  private readonly positions = new PendingPositions();
+  private readonly queue: LogEntry[] = [];
+  /** A run of entries that has paused. */
+  private applying: Generator<Pause, AppliedRun, void> | undefined;
+  private isDiskFull = false;
+  private needs = new Map<MemberId, FollowerNeed>();
+  /** Two past values of the log's last index; the older one is at least an election timeout old. */
+  private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
+  private leaderNow: MemberId;
+  private leaderlessTicks = 0;
+  private isHeld = false;
+  private caughtUp = false;
+
+  constructor(private readonly options: ReplicaOptions) {
+    this.group = options.group;
+    this.proposals = new PendingProposals((error) => options.onProposalFailed(options.group, error.code));
+    this.ownership = new NamespaceOwnership(options.group, readOwnerships(options.store), options.homeGroups);
+    this.state = new AppliedState(options.store, {
+      group: options.group,
+      isSkipped: (entry) => options.isSkipped(options.group, entry),
+      onOwnerships: (ownerships) => {
+        this.ownership.replace(ownerships);
+        options.onOwnership(this);
+      },
+      digest: options.digest,
+      rowCacheBytes: options.limits.rowCacheBytes,
+      applyConfChange: (data, index) => {
+        this.configured.changedBy(index);
+        return this.raft.applyConfChange(data);
+      },
+      onSnapshot: (command) => options.onSnapshot(this, command),
+      onWake: () => options.onWork(this),
+    });
+    const { hardState } = options.log.state(options.group) ?? {};
+    this.configured = new ConfigurationMark(this.state.index, hardState?.commit ?? (0 as LogIndex));
+    this.reads = new PendingReads(options.random.below(0x10_0000) * 0x1_0000_0000);
+    this.raft = new RawNode(
+      {
+        ...options.raft,
+        id: options.member,
+        random: (bound) => options.random.below(bound),
+        mayLead: () => this.mayLead() || this.isLeaderless,
+      },
+      new GroupLogView(options.log, options.group, () => this.state.snapshot()),
+      {
+        hardState: restoredHardState(options.log, this.group, readApplied(options.store)),
+        confState: this.state.configuration,
+        applied: this.state.index,
+      },
+    );
+    this.leaderNow = this.raft.status().leader;
+  }
+
+  /** The current store. Callers must not keep it: installing a snapshot replaces it. */
+  get store(): StateStore {
+    return this.state.store;
+  }
+
+  /** The same state, read through a cache of the most-read rows. */
+  get reader(): StateReader {
+    return this.state.reader;
+  }
+
+  get applied(): LogIndex {
+    return this.state.index;
+  }
+
+  /**
+   * Index up to which the log may be trimmed: those entries are applied, and the core has handed them out. A state that
+   * a snapshot has just replaced may be ahead of the core.
+   */
+  get releasable(): LogIndex {
+    return Math.min(this.state.index, this.raft.status().applied) as LogIndex;
+  }
+
+  /** Commit position of the newest change in this replica's state. */
+  get commitSeq(): CommitSeq {
+    return this.state.commitSeq;
+  }
+
+  get appliedTerm(): Term {
+    return this.state.term;
+  }
+
+  get leader(): MemberId {
+    return this.leaderNow;
+  }
+
+  get isLeader(): boolean {
+    return this.leaderNow === this.options.member;
+  }
+
+  /**
+   * Whether the group has had no leader for many elections. It then accepts one with a wrong clock: the others may lack
+   * entries that only this member's log has.
+   */
+  get isLeaderless(): boolean {
+    return this.leaderlessTicks > LEADERLESS_ELECTIONS * this.options.raft.electionTimeoutTicks;
+  }
+
+  /** Whether, at some time since it was opened, this replica had applied everything that its leader had committed. */
+  get hasCaughtUp(): boolean {
+    return this.caughtUp;
+  }
+
+  get configuration(): ConfState {
+    return this.state.configuration;
+  }
+
+  /** Whether it has received its group's configuration. Before that it has no data and has acknowledged nothing. */
+  get hasBegun(): boolean {
+    return this.state.configuration.voters.length > 0;
+  }
+
+  get waitingClients(): number {
+    return this.proposals.size + this.reads.size + this.positions.size;
+  }
+
+  status(): Status {
+    return this.raft.status();
+  }
+
+  /** Returns this replica's part of the node's status report. */
+  report(): ReplicaStatus {
+    const { role, leader, term, commit, applied, progress } = this.status();
+    return {
+      group: this.group,
+      role,
+      leader,
+      term,
+      commit,
+      applied,
+      commitSeq: this.commitSeq,
+      configuration: this.configuration,
+      timeMs: readApplied(this.reader).lastTsMs,
+      configurationKept: this.configured.isKept,
+      scrubbedTo: this.scrubbedTo,
+      clearedTo: this.clearedTo,
+      erasedTo: this.erasedTo,
+      matches: progress.map(({ member, match }) => ({ member, match })),
+    };
+  }
+
+  /**
+   * Whether this member may propose a write of a namespace: it leads, the group serves the namespace, and the replica
+   * has applied an entry of its own term, and so all earlier decisions.
+   */
+  mayWrite(ns: string): boolean {
+    return this.isReadyLeader && this.ownership.mayWrite(ns);
+  }
+
+  /** Whether the clock of a voter, or of this member, agrees with the majority. */
+  mayLead(member = this.options.member): boolean {
+    return this.options.mayLead(member, this.state.configuration.voters);
+  }
+
+  /** Whether this member leads and has applied an entry of its own term, and so all earlier entries. */
+  get isReadyLeader(): boolean {
+    return this.isLeader && this.state.term === this.raft.term;
+  }
+
+  /** Appends a command to the log; resolves once it is committed and applied here. Leader only. */
+  propose(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
+    return new Promise((resolve, reject) => {
+      if (this.isDiskFull) {
+        reject(this.refused(diskFull()));
+        return;
+      }
+      if (this.proposals.size >= this.options.limits.maxPendingProposals) {
+        reject(this.refused(overloaded()));
+        return;
+      }
+      if (command.length > MOST_ENTRY_BYTES) {
+        reject(this.refused(tooLarge(command.length, MOST_ENTRY_BYTES)));
+        return;
+      }
+      const outcome = this.raft.propose(command);
+      if (outcome.kind === 'dropped') {
+        reject(this.refused(dropped(outcome.reason)));
+        return;
+      }
+      this.proposals.add(outcome.index, outcome.term, deadlineMs, resolve, reject);
+      this.options.onWork(this);
+    });
+  }
+
+  /** Runs `evaluate` on a state that contains every write acknowledged before this call. */
+  readLinearizable<T>(evaluate: () => T, deadlineMs: number): Promise<T> {
+    if (this.leaderNow === NO_MEMBER) return Promise.reject(noLeader());
+    if (this.reads.size >= this.options.limits.maxPendingReads) return Promise.reject(overloaded());
+    return new Promise((resolve, reject) => {
+      const run = (): void => {
+        this.caughtUp = true;
+        try {
+          resolve(evaluate());
+        } catch (error) {
+          reject(error instanceof Error ? error : new Error(String(error)));
+        }
+      };
+      this.reads.add(deadlineMs, run, reject);
+      this.options.onWork(this);
+    });
+  }
+
+  /** Resolves once this replica has applied the change at `seq`. */
+  whenReached(seq: CommitSeq, deadlineMs: number): Promise<void> {
+    return this.positions.wait(seq, this.state.commitSeq, deadlineMs);
+  }
+
+  /**
+   * Returns the first entry of this leader's log that a follower still needs; beyond its end if none needs any. A
+   * follower that installs a snapshot needs the entries after it. One that has stopped making progress, or has a
+   * backlog of more than `maxBacklogBytes`, needs nothing: it gets a new snapshot.
+   */
+  neededFrom(nowMs: number, maxBacklogBytes: number): LogIndex {
+    const { id, progress, lastIndex } = this.status();
+    const { floorIndex = 0, entryBytes = 0 } = this.options.log.state(this.group) ?? {};
+    const needs = new Map<MemberId, FollowerNeed>();
+    let first = lastIndex + 1;
+    for (const { member, match, next, state } of progress) {
+      const from = state === 'snapshot' ? next : match + 1;
+      if (member === id || from > lastIndex) continue;
+      const before = this.needs.get(member);
+      const sinceMs = before?.from === from ? before.sinceMs : nowMs;
+      needs.set(member, { from, sinceMs });
+      // The sender of a snapshot detects a stalled transfer and aborts it.
+      const isStuck = state !== 'snapshot' && nowMs - sinceMs > STUCK_MS;
+      const backlogBytes = ((lastIndex + 1 - from) / (lastIndex - floorIndex)) * entryBytes;
+      if (from > floorIndex && !isStuck && backlogBytes <= maxBacklogBytes) first = Math.min(first, from);
+    }
+    this.needs = needs;
+    return first as LogIndex;
+  }
+
+  /** Whether this member leads other voters: when it stops, they have no leader until they elect one. */
+  get leadsOthers(): boolean {
+    return this.isLeader && this.configuration.voters.length > 1;
+  }
+
+  /**
+   * Transfers leadership to the allowed voter whose log is longest. Does nothing if none was active recently, or during
+   * another transfer, which ends after an election timeout if its target doesn't take over.
+   */
+  handLeadershipOver(allowed: (voter: MemberId) => boolean = () => true): void {
+    const isGiven = this.status().transferee !== NO_MEMBER;
+    const to = this.isLeader && !isGiven ? this.successor(allowed) : undefined;
+    if (to !== undefined) this.transferLeadership(to);
+  }
+
+  /** Stands for election without waiting for the election timeout. */
+  campaign(): void {
+    this.raft.campaign();
+    this.options.onWork(this);
+  }
+
+  /** Leader only; dropped while another change is under way. */
+  proposeConfChange(change: ConfChange): ProposeOutcome {
+    const outcome = this.raft.proposeConfChange(change);
+    this.options.onWork(this);
+    return outcome;
+  }
+
+  transferLeadership(to: MemberId): void {
+    // A target with a wrong clock would refuse, and writes would stall until the transfer times out.
+    if (!this.mayLead(to)) return;
+    this.raft.transferLeadership(to);
+    this.options.onWork(this);
+  }
+
+  step(message: Message): void {
+    this.raft.step(message);
+    this.options.onWork(this);
+  }
+
+  /** A follower whose log reaches this index keeps up with the leader, however fast the log grows. */
+  get keptUpIndex(): number {
+    return this.pastEnds.older;
+  }
+
+  tick(nowMs: number, readRetryMs: number, isDiskHung: boolean): void {
+    this.leaderlessTicks = this.leaderNow === NO_MEMBER ? this.leaderlessTicks + 1 : 0;
+    // A group's only voter continues to lead: it still serves reads, and no other member could take over.
+    this.raft.tick(!isDiskHung || this.configuration.voters.length < 2);
+    if (nowMs - this.pastEnds.sinceMs >= readRetryMs)
+      this.pastEnds = { older: this.pastEnds.newer, newer: this.status().lastIndex, sinceMs: nowMs };
+    this.proposals.expire(nowMs);
+    this.reads.expire(nowMs);
+    this.reads.retry(nowMs, readRetryMs);
+    this.positions.expire(nowMs, this.state.commitSeq);
+    if (this.raft.hasReady() || this.reads.waiting || this.applying !== undefined) this.options.onWork(this);
+  }
+
+  /** Returns the core's next work for the driver; queues the entries to apply and completes reads itself. */
+  takeReady(nowMs: number): Ready | undefined {
+    if (this.reads.waiting) this.confirmReads(this.reads.beginRound(nowMs));
+    if (!this.raft.hasReady()) return undefined;
+    const ready = this.raft.ready();
+    if (ready.softState !== undefined) this.noteLeader(ready.softState.leader);
+    for (const entry of ready.committedEntries) this.queue.push(entry);
+    for (const read of ready.readStates) {
+      if (read.failed) this.reads.failed(read.context);
+      else this.reads.confirmed(read.context, read.index, this.state.index);
+    }
+    return ready;
+  }
+
+  /** The append that `mark` stands for is durable, including `hardState`. */
+  appendDone(mark: number, hardState: HardState | undefined): void {
+    if (hardState !== undefined) this.configured.keptTo(hardState.commit);
+    this.raft.appendDone(mark);
+    this.options.onWork(this);
+  }
+
+  /**
+   * Applies committed entries in one write to the state. Expensive commands take several turns: the result says whether
+   * this one was used up. If the disk is full, the next tick tries again.
+   */
+  applyQueued(): boolean {
+    if (this.isHeld || (this.applying === undefined && this.queue.length === 0)) return false;
+    this.applying ??= this.state.apply([...this.queue]);
+    const traceApplied = this.options.tracer?.applying(this.group);
+    const step = this.applying.next();
+    // A large write that is tried again takes several steps, and the disk counts as full until it succeeds.
+    this.isDiskFull = step.done !== true && (this.isDiskFull || step.value === 'diskFull');
+    if (step.done !== true) return step.value === 'working';
+    this.applying = undefined;
+    const { outcomes, changes, isFull } = step.value;
+    traceApplied?.(changes);
+    const entries = this.queue.splice(0, outcomes.length);
+    // Not the state's index: it is ahead if a snapshot that the core ignored has replaced the state.
+    this.raft.applied((entries[entries.length - 1] as LogEntry).index);
+    this.options.onWork(this);
+    if (changes.length > 0) this.options.onChanges(this.group, changes);
+    for (const [at, entry] of entries.entries()) this.proposals.settle(entry.index, entry.term, outcomes[at]);
+    this.reads.appliedTo(this.state.index);
+    this.positions.reached(this.state.commitSeq);
+    return isFull;
+  }
+
+  /** Resolves once everything applied by now survives a crash. */
+  async flush(): Promise<void> {
+    const through = this.state.index;
+    await this.state.store.flush();
+    this.configured.keptTo(through);
+  }
+
+  /** Calls `follower` for each write to the state until the returned function is called. */
+  follow(follower: StateFollower): () => void {
+    return this.state.follow(follower);
+  }
+
+  /** Applies nothing until {@link resumeApplying}: the state must not overtake a snapshot that is being installed. */
+  holdApplying(): void {
+    this.isHeld = true;
+  }
+
+  resumeApplying(): void {
+    this.isHeld = false;
+    this.options.onWork(this);
+  }
+
+  /**
+   * Replaces the state by a newer, installed snapshot. Returns the previous store for the caller to close. Right after
+   * this, the caller steps the message that offered the snapshot, with {@link snapshotOfState}.
+   */
+  replaceState(next: StateStore): StateStore {
+    const before = this.state.replace(next);
+    // The snapshot is durable, and contains the entry that set its configuration.
+    this.configured.changedBy(this.state.index);
+    this.configured.keptTo(this.state.index);
+    this.proposals.abandonThrough(this.state.index);
+    this.reads.appliedTo(this.state.index);
+    this.positions.reached(this.state.commitSeq);
+    return before;
+  }
+
+  /** Replaces the store by another one that holds the same state. The caller closes the previous one. */
+  exchangeState(equal: StateStore): void {
+    this.state.exchange(equal);
+  }
+
+  /** Describes a snapshot of the current state. Its rows are read later, from a scan opened when it is sent. */
+  snapshotOfState(): SnapshotMetadata | undefined {
+    return this.state.snapshot();
+  }
+
+  reportSnapshotFailed(to: MemberId): void {
+    this.raft.reportSnapshot(to, false);
+    this.options.onWork(this);
+  }
+
+  /** Rejects all waiting clients because the replica is being removed. Other members may still commit its proposals. */
+  rejectWaiting(error: () => StateError): void {
+    this.proposals.rejectAll(outcomeUnknown);
+    this.reads.rejectAll(error);
+    this.positions.rejectAll(error);
+  }
+
+  /** Even the reads of an only voter wait for its turn: responses take far less CPU time when they are sent together. */
+  private confirmReads(round: number): void {
+    if (this.decidesAlone()) this.reads.confirmed(round, this.state.index, this.state.index);
+    else this.raft.readIndex(round);
+  }
+
+  /**
+   * Whether this replica has applied every acknowledged write: it is the only voter, leads, and has applied an entry of
+   * its term. Then a read needs no ReadIndex round.
+   */
+  private decidesAlone(): boolean {
+    return (
+      this.leaderNow === this.options.member &&
+      this.state.configuration.voters.length === 1 &&
+      this.state.configuration.votersOutgoing.length === 0 &&
+      this.state.term === this.raft.term
+    );
+  }
+
+  private refused(error: StateError): StateError {
+    this.options.onProposalFailed(this.group, error.code);
+    return error;
+  }
+
+  private successor(allowed: (voter: MemberId) => boolean): MemberId | undefined {
+    const { progress, confState } = this.status();
+    const candidates = progress.filter(
+      ({ member, recentActive }) =>
+        member !== this.options.member &&
+        recentActive &&
+        confState.voters.includes(member) &&
+        this.mayLead(member) &&
+        allowed(member),
+    );
+    return candidates.sort((left, right) => right.match - left.match)[0]?.member;
+  }
+
+  private noteLeader(leader: MemberId): void {
+    if (leader === this.leaderNow) return;
+    this.leaderNow = leader;
+    this.ownership.forgetAnnounced();
+    this.options.onLeader(this.group, leader, this.raft.status().term);
+  }
+}

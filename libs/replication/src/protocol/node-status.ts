@@ -1,0 +1,50 @@
+import type { CommitSeq, GivenUp, GroupId, LogIndex, MemberId, Term } from '#contracts';
+import type { ConfState, Role } from '#raft';
+import type { BalanceStatus } from './balance-reports';
+
+export interface ReplicaStatus {
+  readonly group: GroupId;
+  readonly role: Role;
+  readonly leader: MemberId;
+  readonly term: Term;
+  readonly commit: LogIndex;
+  readonly applied: LogIndex;
+  readonly commitSeq: CommitSeq;
+  /** The time of the group's log. Nodes of older versions send none. */
+  readonly timeMs?: number;
+  readonly configuration: ConfState;
+  /** Whether the configuration survives a crash. */
+  readonly configurationKept: boolean;
+  /** No file of the node contains anything that the group had removed by this entry. */
+  readonly scrubbedTo: LogIndex;
+  /** The same, except that backups may still contain it. Absent from older nodes. */
+  readonly clearedTo?: LogIndex;
+  /** The entry that opened the last round of erasures that the node has completed. Absent from older nodes. */
+  readonly erasedTo?: LogIndex;
+  /** The highest log index known to match on each member; on the leader only. */
+  readonly matches: readonly { readonly member: MemberId; readonly match: LogIndex }[];
+}
+
+export interface RoundLoss {
+  readonly group: GroupId;
+  readonly round: number;
+  readonly givenUp: readonly GivenUp[];
+}
+
+/** A node's own status report (`PeerKind.status`). */
+export interface NodeStatus extends Partial<BalanceStatus> {
+  readonly member: MemberId;
+  /** The region that the node was started with. */
+  readonly region: string;
+  readonly replicas: readonly ReplicaStatus[];
+  /** Whether its files may still contain bytes of removed replicas, or records that a crash has torn. */
+  readonly forgetting: boolean;
+  /** Whether it can't erase data until a newer named snapshot has completed. */
+  readonly awaitsSnapshot?: boolean;
+  /** The scrubbings that it has completed, by their keys, with the restore points that each cost. Absent from older nodes. */
+  readonly scrubbed?: Readonly<Record<string, readonly GivenUp[]>>;
+  /** The last rounds of erasures that cost it restore points. */
+  readonly rounds?: readonly RoundLoss[];
+  /** Whether its disk has room for writes that grow the data. */
+  readonly space: 'ok' | 'low';
+}
