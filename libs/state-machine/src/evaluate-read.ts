@@ -7,21 +7,21 @@ import {
   type ReadOutcome,
   type ReadRequest,
 } from '#contracts';
-import { readApplied } from './counters';
-import { buildingPaths } from './fields/field-conditions';
-import { readFieldIndexes } from './fields/field-indexes';
+import { readApplied } from './rows/counters';
+import { buildingPaths } from './planner/field-conditions';
+import { readFieldIndexes } from './rows/field-indexes';
 import { readCopy } from './forks/copy';
-import { readLinks } from './forks/fork-rows';
-import { HeadRow, readLabelBytes } from './head-row';
-import { ExpiryKind } from './format';
-import { expiryRange, headKey, readExpiryKey } from './keys';
-import { readLease } from './lease-row';
+import { readLinks } from './rows/fork-rows';
+import { HeadRow, readLabelBytes } from './rows/head-row';
+import { ExpiryKind } from './store/format';
+import { expiryRange, headKey, readExpiryKey } from './store/keys';
+import { readLease } from './rows/lease-row';
 import { readNamedRows } from './listings/named-rows';
 import { readCommits } from './listings/commits';
-import { readNamespace } from './namespaces';
-import { readTimeline } from './past/moments';
-import { readDifferences } from './past/read-differences';
-import { bodyProjection } from './project-body';
+import { readNamespace } from './rows/namespaces';
+import { readTimeline } from './history/moments';
+import { readDifferences } from './forks/read-differences';
+import { bodyProjection } from './query/project-body';
 import {
   mayScan,
   PAGE_SCAN_ROWS,
@@ -30,15 +30,15 @@ import {
   type SearchRequest,
   visitMatches,
 } from './query/matches';
-import { chooseAccessPath, countObjects, residualFilters } from './query/query-planner';
-import { readHistory, readPast } from './read-history';
-import { readNamespaces } from './read-namespaces';
-import { readSegments } from './read-segments';
-import type { StateReader } from './state-reader';
-import { withoutPauses } from './steps';
+import { chooseAccessPath, countObjects, residualFilters } from './planner/query-planner';
+import { readHistory, readPast } from './history/read-history';
+import { readNamespaces } from './listings/read-namespaces';
+import { readSegments } from './listings/read-segments';
+import type { StateReader } from './store/state-reader';
+import { withoutPauses } from './store/steps';
 import { readFeed } from './streams/read-feed';
 import { listStreams, readStream } from './streams/read-stream';
-import { readErasure } from './erasure/erasure-rows';
+import { readErasure } from './rows/erasure-rows';
 
 /**
  * Evaluates a read on a replica's state. Expiry is evaluated at the time of the last command, as for writes, so a

@@ -4,13 +4,13 @@
  */
 import type { Applied, Command, CommitSeq, Operation } from '#contracts';
 import { applyNext, MemoryStateStore, sha256 } from '#testkit';
-import { BatchState } from './batch-state';
+import { BatchState } from './batch/batch-state';
 import { evaluateRead } from './evaluate-read';
-import { Table } from './format';
-import { storeRecord } from './idempotency';
-import { tableRange } from './keys';
-import { nextExpiryMs } from './next-expiry';
-import { firstAvailable } from './read-changes';
+import { Table } from './store/format';
+import { storeRecord } from './batch/idempotency';
+import { tableRange } from './store/keys';
+import { nextExpiryMs } from './retention/next-expiry';
+import { firstAvailable } from './history/read-changes';
 
 const NS = 'agent://demo';
 const START_MS = Date.UTC(2026, 10, 23, 9);

@@ -2,10 +2,10 @@
 import * as fc from 'fast-check';
 import { LIMITS, type Operation, QUERY_ORDERS, type QueryRequest } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
-import { encodeCursor } from './cursor';
+import { encodeCursor } from './planner/cursor';
 import { evaluateRead } from './evaluate-read';
-import { openScan } from './object-scan';
-import { openDump } from './open-dump';
+import { openScan } from './query/object-scan';
+import { openDump } from './snapshots/open-dump';
 
 const NS = 'agent://demo';
 const NOW_MS = 1_700_000_000_000;

@@ -1,13 +1,13 @@
 import { ByteReader, compareBytes } from '#codec';
 import type { Applied, LogIndex } from '#contracts';
 import { ApplyBatch } from './apply-batch';
-import { readApplied } from './counters';
-import { Table } from './format';
-import { namespaceKey, namespacePrefix, prefixRange } from './keys';
-import { decodeNamespace, readNamespace } from './namespaces';
-import type { Digest } from './object-row';
-import type { StateReader, WriteSet } from './state-reader';
-import type { Steps } from './steps';
+import { readApplied } from './rows/counters';
+import { Table } from './store/format';
+import { namespaceKey, namespacePrefix, prefixRange } from './store/keys';
+import { decodeNamespace, readNamespace } from './rows/namespaces';
+import type { Digest } from './rows/object-row';
+import type { StateReader, WriteSet } from './store/state-reader';
+import type { Steps } from './store/steps';
 import { decodeStream } from './streams/stream-row';
 
 /** The live data of a namespace, or a change of it. `bytes` covers the JSON of objects and the data of streams. */

@@ -8,11 +8,11 @@ import {
   type ErasureStepCommand,
   LIMITS,
 } from '#contracts';
-import type { BatchState, OpenNamespace } from '../batch-state';
-import { Table } from '../format';
-import { applyOnce, recordedOutcome } from '../idempotency';
-import { namespacePrefix } from '../keys';
-import { rejected, unchanged } from '../rejection';
+import type { BatchState, OpenNamespace } from '../batch/batch-state';
+import { Table } from '../store/format';
+import { applyOnce, recordedOutcome } from '../batch/idempotency';
+import { namespacePrefix } from '../store/keys';
+import { rejected, unchanged } from '../rows/rejection';
 import {
   awaitsSnapshots,
   encodeRow,
@@ -28,7 +28,7 @@ import {
   requestedRound,
   ROUND_KEY,
   statusOf,
-} from './erasure-rows';
+} from '../rows/erasure-rows';
 import { RemovalStep } from './removal-step';
 
 /** Stores a new erasure. The leader carries it out in steps, so it survives crashes and changes of the leader. */

@@ -16,7 +16,7 @@ import {
 } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { evaluateRead, exportRows, firstWatchable, readApplied, readChanges, readNamespace } from '..';
-import { dueErasure, readErasureRound } from './erasure-rows';
+import { dueErasure, readErasureRound } from '../rows/erasure-rows';
 
 const ns = 'agent://demo';
 const IDS = ['a', 'ab', 'b'];

@@ -8,21 +8,29 @@ import type {
   OperationResult,
   WhereCondition,
 } from '#contracts';
-import { dropLease } from '../apply-lease';
-import type { BatchState, OpenNamespace } from '../batch-state';
-import { ChangeRow, decodeCommit, encodeCommit, withoutEnded } from '../change-row';
-import { Table } from '../format';
-import { HeadRow } from '../head-row';
-import { eraseRecord, isDigest, outcomeOfRecord } from '../idempotency';
-import { findValue } from '../json-spans';
-import { changeKey, commitKey, headKey, joinKey, namespacePrefix, prefixRange, versionKey } from '../keys';
-import { ObjectFilter } from '../object-filter';
-import { keyString } from '../overlay';
-import { PREFIX_BYTES } from '../portable-rows';
+import { dropLease } from '../leases/apply-lease';
+import type { BatchState, OpenNamespace } from '../batch/batch-state';
+import { ChangeRow, decodeCommit, encodeCommit, withoutEnded } from '../rows/change-row';
+import { Table } from '../store/format';
+import { HeadRow } from '../rows/head-row';
+import { eraseRecord, isDigest, outcomeOfRecord } from '../batch/idempotency';
+import { findValue } from '../json/json-spans';
+import {
+  changeKey,
+  commitKey,
+  headKey,
+  joinKey,
+  namespacePrefix,
+  prefixRange,
+  versionKey,
+} from '../store/keys';
+import { ObjectFilter } from '../planner/object-filter';
+import { keyString } from '../store/overlay';
+import { PREFIX_BYTES } from '../moves/portable-rows';
 import { readVersion } from '../query/matches';
-import { costOf, meets } from '../query/where';
-import { decodeVersionEntry } from '../version-index';
-import { type Erasure, PHASES } from './erasure-rows';
+import { costOf, meets } from '../where/where';
+import { decodeVersionEntry } from '../rows/version-index';
+import { type Erasure, PHASES } from '../rows/erasure-rows';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 

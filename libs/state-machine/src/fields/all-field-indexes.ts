@@ -1,9 +1,9 @@
 import { ByteReader } from '#codec';
-import { Table } from '../format';
-import { tableRange } from '../keys';
-import { readNamespaceName } from '../namespaces';
-import type { StateReader } from '../state-reader';
-import { decodeFieldIndexes, type FieldIndex } from './field-indexes';
+import { Table } from '../store/format';
+import { tableRange } from '../store/keys';
+import { readNamespaceName } from '../rows/namespaces';
+import type { StateReader } from '../store/state-reader';
+import { decodeFieldIndexes, type FieldIndex } from '../rows/field-indexes';
 
 /** Returns the field indexes of all namespaces in a group, including those that are being built or removed. */
 export function allFieldIndexes(reader: StateReader): ReadonlyMap<string, readonly FieldIndex[]> {

@@ -1,15 +1,15 @@
 import { type CommandView, decodeUtf8 } from '#codec';
 import { type Applied, LIMITS } from '#contracts';
-import type { BatchState, OpenNamespace } from '../batch-state';
-import { ChangeRow } from '../change-row';
-import { Table } from '../format';
-import { HeadRow } from '../head-row';
-import { changeKey, fieldPrefix, keyAfter, namespacePrefix, prefixRange } from '../keys';
-import { parseSingularPath, type SingularPath } from '../query/singular-path';
-import { rejected, unchanged } from '../rejection';
-import { readOwnership } from '../ownerships';
-import { type FieldIndex, isSamePath, newFieldIndex } from './field-indexes';
-import { changeFieldRows } from './field-rows';
+import type { BatchState, OpenNamespace } from '../batch/batch-state';
+import { ChangeRow } from '../rows/change-row';
+import { Table } from '../store/format';
+import { HeadRow } from '../rows/head-row';
+import { changeKey, fieldPrefix, keyAfter, namespacePrefix, prefixRange } from '../store/keys';
+import { parseSingularPath, type SingularPath } from '../json/singular-path';
+import { rejected, unchanged } from '../rows/rejection';
+import { readOwnership } from '../rows/ownerships';
+import { type FieldIndex, isSamePath, newFieldIndex } from '../rows/field-indexes';
+import { changeFieldRows } from '../rows/field-rows';
 
 type IndexesView = Extract<CommandView, { kind: 'indexes' }>;
 type BuildView = Extract<CommandView, { kind: 'build' }>;

@@ -17,11 +17,11 @@ import {
 } from '#contracts';
 import { MemoryStateStore, sha256 } from '#testkit';
 import { ApplyBatch } from '../apply-batch';
-import { readApplied } from '../counters';
+import { readApplied } from '../rows/counters';
 import { evaluateRead } from '../evaluate-read';
-import { Table } from '../format';
-import { tableRange } from '../keys';
-import { parseWhere } from '../query/where';
+import { Table } from '../store/format';
+import { tableRange } from '../store/keys';
+import { parseWhere } from '../where/where';
 
 const NS = 'agent://indexed';
 const NOW_MS = Date.UTC(2026, 10, 23, 9);

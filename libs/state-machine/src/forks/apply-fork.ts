@@ -1,15 +1,15 @@
 import { type CommandView, encodeUtf8 } from '#codec';
 import type { Applied, CommitSeq, DraftName, ForkCommand, ForkResult, ForkStep, MergeMark } from '#contracts';
-import { checkFence } from '../apply-write';
-import { type BatchState, emptyNamespace, type OpenNamespace } from '../batch-state';
-import { encodeStreamsChange } from '../change-row';
-import { type FieldIndex, newFieldIndex } from '../fields/field-indexes';
-import { Table } from '../format';
-import { applyOnce, copyNewestRecords } from '../idempotency';
-import { changeKey, namespacePrefix } from '../keys';
-import { parseSingularPath } from '../query/singular-path';
-import { rejected, unchanged } from '../rejection';
-import type { Steps } from '../steps';
+import { checkFence } from '../objects/apply-write';
+import { type BatchState, emptyNamespace, type OpenNamespace } from '../batch/batch-state';
+import { encodeStreamsChange } from '../rows/change-row';
+import { type FieldIndex, newFieldIndex } from '../rows/field-indexes';
+import { Table } from '../store/format';
+import { applyOnce, copyNewestRecords } from '../batch/idempotency';
+import { changeKey, namespacePrefix } from '../store/keys';
+import { parseSingularPath } from '../json/singular-path';
+import { rejected, unchanged } from '../rows/rejection';
+import type { Steps } from '../store/steps';
 import { addEntry } from './copy';
 import { storeDraft } from './drafts';
 import {
@@ -20,7 +20,7 @@ import {
   readMergedSeq,
   readOrigin,
   type UnfinishedFork,
-} from './fork-rows';
+} from '../rows/fork-rows';
 
 /** A draft without a step for this long is discarded: the node that built it has failed. */
 const DRAFT_MS = 60_000;

@@ -1,11 +1,11 @@
 import { decodeBase64url, encodeBase64url } from '#codec';
 import { LIMITS } from '#contracts';
-import { dropRow, tablesFrom } from '../apply-drop-namespace';
-import type { BatchState } from '../batch-state';
-import { ExpiryKind, NO_VALUE, Table } from '../format';
-import { expiryKey, namespacePrefix } from '../keys';
-import { PREFIX_BYTES } from '../portable-rows';
-import { type DraftRow, encodeForkRow, readDraft } from './fork-rows';
+import { dropRow, tablesFrom } from '../moves/apply-drop-namespace';
+import type { BatchState } from '../batch/batch-state';
+import { ExpiryKind, NO_VALUE, Table } from '../store/format';
+import { expiryKey, namespacePrefix } from '../store/keys';
+import { PREFIX_BYTES } from '../moves/portable-rows';
+import { type DraftRow, encodeForkRow, readDraft } from '../rows/fork-rows';
 
 /** Maximum rows of a discarded draft that one command removes. */
 const SWEPT_ROWS = 1_024;

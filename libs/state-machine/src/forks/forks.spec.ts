@@ -2,12 +2,12 @@
 import { decodeUtf8 } from '#codec';
 import { type Command, type CommitSeq, type ForkStep, type PutOperation, STREAM_START } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
-import { readApplied } from '../counters';
-import { dueErasure, readErasures } from '../erasure/erasure-rows';
+import { readApplied } from '../rows/counters';
+import { dueErasure, readErasures } from '../rows/erasure-rows';
 import { evaluateRead } from '../evaluate-read';
-import { nextExpiryMs } from '../next-expiry';
-import { openDump } from '../open-dump';
-import { draftNumbers } from './fork-rows';
+import { nextExpiryMs } from '../retention/next-expiry';
+import { openDump } from '../snapshots/open-dump';
+import { draftNumbers } from '../rows/fork-rows';
 
 /** Two groups. */
 let origin: MemoryStateStore;

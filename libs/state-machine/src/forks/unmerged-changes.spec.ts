@@ -5,9 +5,9 @@
 import { decodeUtf8 } from '#codec';
 import type { Command, Lifetime, NamespaceOrigin, Operation } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
-import { readApplied } from '../counters';
+import { readApplied } from '../rows/counters';
 import { evaluateRead } from '../evaluate-read';
-import { idOfObject } from '../past/object-content';
+import { idOfObject } from '../history/object-content';
 import { isCompactedVersion, withDeleted } from './unmerged-changes';
 
 let store: MemoryStateStore;

@@ -2,14 +2,14 @@
 // expiries, changes of streams, and objects that the fork created and deleted again.
 import { decodeUtf8, encodeUtf8 } from '#codec';
 import type { DifferencesRequest, Lifetime, NamespaceOrigin, ReadOutcome } from '#contracts';
-import { ChangeKind } from '../format';
-import { readNamespace } from '../namespaces';
-import { type Comparison, pageOfDifferences } from '../past/difference-pages';
-import { refuseCompacted } from '../past/moments';
-import { fieldsOf, NO_OBJECT } from '../past/object-content';
-import { oldestVersion, versionAt } from '../read-history';
-import type { StateReader } from '../state-reader';
-import { readOrigin } from './fork-rows';
+import { ChangeKind } from '../store/format';
+import { readNamespace } from '../rows/namespaces';
+import { type Comparison, pageOfDifferences } from './difference-pages';
+import { refuseCompacted } from '../history/moments';
+import { fieldsOf, NO_OBJECT } from '../history/object-content';
+import { oldestVersion, versionAt } from '../history/read-history';
+import type { StateReader } from '../store/state-reader';
+import { readOrigin } from '../rows/fork-rows';
 
 /** Maximum lifetimes in the row of an origin. */
 const STORED_LIFETIMES = 32;

@@ -1,13 +1,13 @@
 import { encodeUtf8 } from '#codec';
 import { LIMITS, type ReadOutcome, type ReadRequest } from '#contracts';
-import { ChangeRow, decodeCommit } from '../change-row';
-import { ChangeKind } from '../format';
-import { changeKey, commitKey, readPosition } from '../keys';
-import { readNamespace } from '../namespaces';
-import { formatTime } from '../object-row';
+import { ChangeRow, decodeCommit } from '../rows/change-row';
+import { ChangeKind } from '../store/format';
+import { changeKey, commitKey, readPosition } from '../store/keys';
+import { readNamespace } from '../rows/namespaces';
+import { formatTime } from '../rows/object-row';
 import { PAGE_SCAN_ROWS } from '../query/matches';
-import { firstAvailable } from '../read-changes';
-import type { StateReader } from '../state-reader';
+import { firstAvailable } from '../history/read-changes';
+import type { StateReader } from '../store/state-reader';
 
 /** A search for a change of objects ends after this many appends to streams, and returns the last of them. */
 const SKIPPED_APPENDS = 200;

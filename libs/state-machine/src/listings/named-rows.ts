@@ -1,15 +1,15 @@
 import { compareBytes, decodeUtf8, encodeUtf8 } from '#codec';
 import { LIMITS, type ReadOutcome, type ReadRequest } from '#contracts';
-import { readApplied } from '../counters';
-import { decodeCursor, encodeCursor } from '../cursor';
-import { Table } from '../format';
-import { joinKey, namespacePrefix, prefixRange } from '../keys';
-import { decodeLease } from '../lease-row';
-import { readNamespace } from '../namespaces';
-import { formatTime } from '../object-row';
+import { readApplied } from '../rows/counters';
+import { decodeCursor, encodeCursor } from '../planner/cursor';
+import { Table } from '../store/format';
+import { joinKey, namespacePrefix, prefixRange } from '../store/keys';
+import { decodeLease } from '../rows/lease-row';
+import { readNamespace } from '../rows/namespaces';
+import { formatTime } from '../rows/object-row';
 import { PAGE_SCAN_ROWS } from '../query/matches';
-import { invalidField } from '../rejection';
-import type { StateReader } from '../state-reader';
+import { invalidField } from '../rows/rejection';
+import type { StateReader } from '../store/state-reader';
 import { decodeStream, isUnexpired } from '../streams/stream-row';
 
 const LISTS = {

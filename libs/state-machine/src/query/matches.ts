@@ -1,18 +1,18 @@
 import { LIMITS, type ReadRequest } from '#contracts';
-import { ChangeRow } from '../change-row';
-import { ComparedObject } from '../compared-object';
-import { readApplied } from '../counters';
-import { decodeCursor, encodeCursor } from '../cursor';
-import { buildingPaths } from '../fields/field-conditions';
-import { readFieldIndexes } from '../fields/field-indexes';
-import type { HeadRow } from '../head-row';
-import { headSource, type RowCount } from '../id-sources';
-import { changeKey } from '../keys';
-import { type NamespaceRow, readNamespace } from '../namespaces';
-import { resolveMoment } from '../past/moments';
-import { changedBetween, type PastPage, scanVersions, undoChanges, undoLimit } from '../past/past-objects';
-import { invalidField, type RejectedRead } from '../rejection';
-import type { StateReader } from '../state-reader';
+import { ChangeRow } from '../rows/change-row';
+import { ComparedObject } from '../where/compared-object';
+import { readApplied } from '../rows/counters';
+import { decodeCursor, encodeCursor } from '../planner/cursor';
+import { buildingPaths } from '../planner/field-conditions';
+import { readFieldIndexes } from '../rows/field-indexes';
+import type { HeadRow } from '../rows/head-row';
+import { headSource, type RowCount } from '../planner/id-sources';
+import { changeKey } from '../store/keys';
+import { type NamespaceRow, readNamespace } from '../rows/namespaces';
+import { resolveMoment } from '../history/moments';
+import { changedBetween, type PastPage, scanVersions, undoChanges, undoLimit } from '../history/past-objects';
+import { invalidField, type RejectedRead } from '../rows/rejection';
+import type { StateReader } from '../store/state-reader';
 import {
   type AccessPath,
   type Candidate,
@@ -22,8 +22,8 @@ import {
   residualFilters,
   type Search,
   searchFor,
-} from './query-planner';
-import { costOf } from './where';
+} from '../planner/query-planner';
+import { costOf } from '../where/where';
 
 /**
  * A page also ends, with a cursor, after this many rows or this much work, so that a selective query can't block

@@ -6,9 +6,9 @@ import {
   type ProducerPosition,
   type StreamResult,
 } from '#contracts';
-import type { BatchState } from '../batch-state';
-import { Table } from '../format';
-import { joinKey, namespacePrefix } from '../keys';
+import type { BatchState } from '../batch/batch-state';
+import { Table } from '../store/format';
+import { joinKey, namespacePrefix } from '../store/keys';
 import { offsetAt } from './epochs';
 import { refused, resultOf } from './results';
 import type { StreamRow } from './stream-row';

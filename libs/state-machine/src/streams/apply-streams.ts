@@ -6,12 +6,12 @@ import type {
   StreamResult,
   StreamsCommand,
 } from '#contracts';
-import { checkFence } from '../apply-write';
-import type { BatchState } from '../batch-state';
-import { encodeStreamsChange } from '../change-row';
-import { applyOnce } from '../idempotency';
-import { changeKey, positionBytes } from '../keys';
-import { unchanged } from '../rejection';
+import { checkFence } from '../objects/apply-write';
+import type { BatchState } from '../batch/batch-state';
+import { encodeStreamsChange } from '../rows/change-row';
+import { applyOnce } from '../batch/idempotency';
+import { changeKey, positionBytes } from '../store/keys';
+import { unchanged } from '../rows/rejection';
 import { appendToStream } from './append-to-stream';
 import { confirmStream, createStream } from './create-stream';
 import { blocked, refused, resultOf } from './results';

@@ -6,7 +6,7 @@ import {
   type ForkOrigin,
   type StreamResult,
 } from '#contracts';
-import type { BatchState } from '../batch-state';
+import type { BatchState } from '../batch/batch-state';
 import { epochsFrom, isOfOtherData } from './epochs';
 import { lengthOfMessages } from './json-messages';
 import { blocked, refused, resultOf } from './results';

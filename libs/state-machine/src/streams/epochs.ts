@@ -1,9 +1,9 @@
 // Epochs distinguish the bytes of a stream from others that had the same positions; see `StreamPlace`.
 import { streamOffset, type StreamPlace } from '#contracts';
-import { NO_VALUE, Table } from '../format';
-import { keyAfter, tableRange } from '../keys';
-import { lastRestore } from '../restores';
-import type { StateReader, WriteSet } from '../state-reader';
+import { NO_VALUE, Table } from '../store/format';
+import { keyAfter, tableRange } from '../store/keys';
+import { lastRestore } from '../rows/restores';
+import type { StateReader, WriteSet } from '../store/state-reader';
 import { decodeStream, encodeStream, type StreamRow } from './stream-row';
 
 type Epochs = Pick<StreamRow, 'epochs'>;

@@ -1,5 +1,5 @@
 import { ByteWriter } from '#codec';
-import { valueEnd } from '../json-spans';
+import { valueEnd } from '../json/json-spans';
 
 const COMMA = 0x2c;
 const OPEN_ARRAY = 0x5b;

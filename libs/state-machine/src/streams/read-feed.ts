@@ -9,18 +9,18 @@ import {
   type ReadRequest,
   type StreamPage,
 } from '#contracts';
-import { ChangeRow } from '../change-row';
-import { readApplied } from '../counters';
-import { Table } from '../format';
-import { HeadRow, readLabels } from '../head-row';
-import { changeKey, keyAfter, namespacePrefix, prefixRange } from '../keys';
-import { readNamespace } from '../namespaces';
-import { formatTime } from '../object-row';
+import { ChangeRow } from '../rows/change-row';
+import { readApplied } from '../rows/counters';
+import { Table } from '../store/format';
+import { HeadRow, readLabels } from '../rows/head-row';
+import { changeKey, keyAfter, namespacePrefix, prefixRange } from '../store/keys';
+import { readNamespace } from '../rows/namespaces';
+import { formatTime } from '../rows/object-row';
 import { PAGE_SCAN_ROWS } from '../query/matches';
-import { invalidField } from '../rejection';
-import { firstAvailable, newestChange, readChangesInSteps } from '../read-changes';
-import type { StateReader } from '../state-reader';
-import type { Steps } from '../steps';
+import { invalidField } from '../rows/rejection';
+import { firstAvailable, newestChange, readChangesInSteps } from '../history/read-changes';
+import type { StateReader } from '../store/state-reader';
+import type { Steps } from '../store/steps';
 
 type FeedRequest = Extract<ReadRequest, { kind: 'feed' }>;
 

@@ -9,12 +9,12 @@ import {
   type ReadRequest,
   type StreamRequest,
 } from '#contracts';
-import { readApplied } from '../counters';
-import { NO_VALUE, Table } from '../format';
-import { namespacePrefix, prefixRange } from '../keys';
-import { readNamespace } from '../namespaces';
-import { invalidField, type RejectedRead } from '../rejection';
-import type { StateReader } from '../state-reader';
+import { readApplied } from '../rows/counters';
+import { NO_VALUE, Table } from '../store/format';
+import { namespacePrefix, prefixRange } from '../store/keys';
+import { readNamespace } from '../rows/namespaces';
+import { invalidField, type RejectedRead } from '../rows/rejection';
+import type { StateReader } from '../store/state-reader';
 import { bytesBefore, dropEnd, unfinishedLength } from './characters';
 import { isOfOtherData, offsetAt } from './epochs';
 import { isBoundary, type Piece, piecesFrom } from './stream-data';

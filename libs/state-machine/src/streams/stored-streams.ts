@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter, encodeUtf8 } from '#codec';
 import type { CommitSeq } from '#contracts';
-import type { BatchState } from '../batch-state';
-import { ExpiryKind, NO_VALUE, Table } from '../format';
-import { expiryKey, joinKey, namespacePrefix } from '../keys';
+import type { BatchState } from '../batch/batch-state';
+import { ExpiryKind, NO_VALUE, Table } from '../store/format';
+import { expiryKey, joinKey, namespacePrefix } from '../store/keys';
 import { dataKey, rowsOfStream } from './stream-data';
 import { encodeStream, readStreamRow, streamKey, type StreamRow } from './stream-row';
 

@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter } from '#codec';
 import { isJsonStream } from '#contracts';
-import { Table } from '../format';
-import { joinKey, namespacePrefix, prefixRange } from '../keys';
-import type { KeyRange, StateReader } from '../state-reader';
+import { Table } from '../store/format';
+import { joinKey, namespacePrefix, prefixRange } from '../store/keys';
+import type { KeyRange, StateReader } from '../store/state-reader';
 import { isBetweenMessages } from './json-messages';
 import type { StreamRow } from './stream-row';
 

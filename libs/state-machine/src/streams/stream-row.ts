@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter, encodeUtf8 } from '#codec';
 import type { ForkOrigin } from '#contracts';
-import { Table } from '../format';
-import { joinKey, namespacePrefix } from '../keys';
-import type { StateReader } from '../state-reader';
+import { Table } from '../store/format';
+import { joinKey, namespacePrefix } from '../store/keys';
+import type { StateReader } from '../store/state-reader';
 
 /** A stream: its configuration, its end, and the other streams that its data begins with. */
 export interface StreamRow {

@@ -16,9 +16,9 @@ import {
 } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { evaluateRead } from '../evaluate-read';
-import { Table } from '../format';
-import { tableRange } from '../keys';
-import { readChanges } from '../read-changes';
+import { Table } from '../store/format';
+import { tableRange } from '../store/keys';
+import { readChanges } from '../history/read-changes';
 import { toMessages } from './json-messages';
 
 const NS = 'agent://demo';

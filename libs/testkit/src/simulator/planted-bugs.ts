@@ -60,17 +60,19 @@ const PRODUCT_BUGS = {
     ],
   ],
   /** Fencing tokens are counted per lease, so they start over after it was released or has expired. */
-  fenceGoesBack: [['state-machine/src/apply-lease.js', 'token: position,', 'token: (held?.token ?? 0) + 1,']],
+  fenceGoesBack: [
+    ['state-machine/src/leases/apply-lease.js', 'token: position,', 'token: (held?.token ?? 0) + 1,'],
+  ],
   /** A write with the fencing token of an expired lease passes, until the lease is removed or acquired again. */
-  passExpiredFence: [['state-machine/src/apply-write.js', '(fence.key), tsMs)', '(fence.key), 0)']],
+  passExpiredFence: [['state-machine/src/objects/apply-write.js', '(fence.key), tsMs)', '(fence.key), 0)']],
   /** Claims return objects that another client has leased. */
   claimLeased: [
     [
-      'state-machine/src/claims/apply-claim.js',
+      'state-machine/src/leases/apply-claim.js',
       '!(0, lease_row_1.heldLease)(rows, number, id, tsMs)',
       'true',
     ],
-    ['state-machine/src/claims/free-objects.js', '(reader, ns, id, nowMs) !== undefined', ' === undefined'],
+    ['state-machine/src/leases/free-objects.js', '(reader, ns, id, nowMs) !== undefined', ' === undefined'],
   ],
   /** Leases expire by the clock of the proposing leader, not by the time of the log, which never decreases. */
   leaseByProposersClock: [
@@ -82,7 +84,7 @@ const PRODUCT_BUGS = {
   ],
   /** Replacing an object leaves the rows of its old version in field indexes. */
   leaveReplacedFieldRow: [
-    ['state-machine/src/fields/field-rows.js', 'if (was !== undefined)', 'if (was !== undefined && !after)'],
+    ['state-machine/src/rows/field-rows.js', 'if (was !== undefined)', 'if (was !== undefined && !after)'],
   ],
   /** A new index is ready after the first step of its build. */
   readyAfterOneStep: [['state-machine/src/fields/apply-indexes.js', 'const reached = through;', 'break;']],

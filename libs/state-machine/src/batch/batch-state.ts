@@ -1,0 +1,303 @@
+import { encodeUtf8 } from '#codec';
+import type { ChangeEvent, CommitSeq, Provenance } from '#contracts';
+import {
+  ChangeRow,
+  decodeCommit,
+  encodeDeletion,
+  encodeCommit,
+  CommittedChange,
+  equalBytes,
+} from '../rows/change-row';
+import { type Counters, readApplied } from '../rows/counters';
+import { ChangeKind, ExpiryKind, NO_VALUE } from '../store/format';
+import { encodeFieldIndexes, type FieldIndex, readFieldIndexes } from '../rows/field-indexes';
+import { changeFieldRows } from '../rows/field-rows';
+import { encodeHead, type HeadRow } from '../rows/head-row';
+import {
+  changeKey,
+  commitKey,
+  expiryKey,
+  fieldIndexesKey,
+  namespaceKey,
+  namespaceNameKey,
+  versionKey,
+} from '../store/keys';
+import { countLabelRows, type LabelChange, labelKeys } from '../rows/label-rows';
+import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from '../rows/namespaces';
+import { Overlay } from '../store/overlay';
+import type { StateReader } from '../store/state-reader';
+import { ROW_BYTES, STEP_BYTES, type Steps } from '../store/steps';
+import { encodeVersionEntry } from '../rows/version-index';
+import type { Digest } from '../rows/object-row';
+
+/** Approximate size of the keys and small rows that each change adds to the history. */
+const CHANGE_BYTES = 128;
+
+type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
+
+/** A namespace that a batch has read or changed. Written once, at the end of the batch. */
+export interface OpenNamespace extends Mutable<NamespaceRow> {
+  readonly name: string;
+  /** Set once they have been read. */
+  fieldIndexes?: readonly FieldIndex[];
+  /** Bytes of the versions that the current command has ended. */
+  endedBytes?: number;
+}
+
+/** The location of a change: namespace, commit position, index of the operation in its command, and time. */
+export interface ChangePlace {
+  readonly ns: OpenNamespace;
+  readonly seq: CommitSeq;
+  readonly operation: number;
+  readonly tsMs: number;
+  /** The commit position of the namespace's last change before this command. */
+  readonly prevCommitSeq: CommitSeq;
+  readonly provenance?: Provenance | undefined;
+}
+
+/** A version to store, and the fields that its head has in addition to the row. */
+export interface NewVersion extends Pick<HeadRow, 'createdMs' | 'notBeforeMs' | 'attempts'> {
+  readonly version: ChangeRow;
+}
+
+/** A change of an object whose index rows are not updated yet. */
+interface UnindexedChange {
+  readonly ns: number;
+  readonly id: Uint8Array;
+  readonly indexes: readonly FieldIndex[];
+  readonly previous: HeadRow | undefined;
+  readonly version: ChangeRow | undefined;
+}
+
+/** The state that the commands of a batch read and change. Its methods keep the tables consistent. */
+export class BatchState {
+  readonly rows: Overlay;
+  readonly counters: Mutable<Counters>;
+  /** Whether a command changed the state of a namespace in this group. */
+  ownershipsChanged = false;
+  /** Bytes of objects that were parsed or stored. {@link rows} counts the work on rows. */
+  workBytes = 0;
+  private pausedAtBytes = 0;
+  private unindexed: UnindexedChange[] = [];
+  private readonly namespaces = new Map<string, OpenNamespace>();
+
+  constructor(
+    reader: StateReader,
+    readonly digest: Digest,
+  ) {
+    this.rows = new Overlay(reader);
+    this.counters = { ...readApplied(reader) };
+  }
+
+  /** Whether a step's work was done since the last pause. If so, the caller must pause. */
+  takePause(): boolean {
+    const workBytes = this.workBytes + this.rows.workBytes;
+    if (workBytes - this.pausedAtBytes < STEP_BYTES) return false;
+    this.pausedAtBytes = workBytes;
+    return true;
+  }
+
+  namespace(name: string): OpenNamespace | undefined {
+    const open = this.namespaces.get(name);
+    if (open) return open;
+    const row = readNamespace(this.rows, name);
+    if (!row) return undefined;
+    const namespace = { name, ...row };
+    this.namespaces.set(name, namespace);
+    return namespace;
+  }
+
+  namespaceByNumber(number: number): OpenNamespace {
+    const namespace = this.namespace(readNamespaceName(this.rows, number));
+    if (!namespace) throw new Error(`namespace ${number} has a name but no row`);
+    return namespace;
+  }
+
+  createNamespace(name: string): OpenNamespace {
+    return this.nameNamespace(emptyNamespace(name, this.counters.nextNamespace++));
+  }
+
+  /** Makes the rows with a namespace's number reachable under its name. */
+  nameNamespace(namespace: OpenNamespace): OpenNamespace {
+    this.namespaces.set(namespace.name, namespace);
+    this.rows.put(namespaceNameKey(namespace.number), encodeUtf8(namespace.name));
+    return namespace;
+  }
+
+  /** Returns a namespace's indexes on JSON paths. */
+  fieldIndexes(ns: OpenNamespace): readonly FieldIndex[] {
+    return (ns.fieldIndexes ??= readFieldIndexes(this.rows, ns.number));
+  }
+
+  setFieldIndexes(ns: OpenNamespace, indexes: readonly FieldIndex[]): void {
+    ns.fieldIndexes = indexes;
+    const key = fieldIndexesKey(ns.number);
+    if (indexes.length === 0) this.rows.delete(key);
+    else this.rows.put(key, encodeFieldIndexes(indexes));
+  }
+
+  /** Removes a namespace without rows. A later namespace of the same name gets a new number. */
+  dropNamespace({ name, number }: OpenNamespace): void {
+    this.namespaces.delete(name);
+    this.rows.delete(namespaceKey(name));
+    this.rows.delete(namespaceNameKey(number));
+  }
+
+  /** Returns the time of a commit; 0 if the history no longer contains it. */
+  commitTime({ number }: OpenNamespace, seq: CommitSeq): number {
+    const commit = this.rows.get(commitKey(seq, number));
+    return commit ? decodeCommit(commit).tsMs : 0;
+  }
+
+  /** Stores a new version and ends the `previous` one. */
+  putObject(
+    place: ChangePlace,
+    key: Uint8Array,
+    id: Uint8Array,
+    { version, createdMs, notBeforeMs, attempts }: NewVersion,
+    previous?: HeadRow,
+  ): ChangeEvent {
+    const { ns, seq, operation, tsMs } = place;
+    if (previous) this.endVersion(ns, id, previous);
+    const { labels, json, createdSeq, expiresAtMs } = version;
+    const jsonBytes = json.length;
+    const head = {
+      commitSeq: seq,
+      operation,
+      createdSeq,
+      createdMs,
+      notBeforeMs,
+      attempts,
+      expiresAtMs,
+      jsonBytes,
+    };
+    this.rows.put(key, encodeHead(head, labels));
+    this.rows.put(changeKey(ns.number, seq, operation), version.row);
+    if (expiresAtMs !== 0) this.rows.put(expiryKey(expiresAtMs, ExpiryKind.object, ns.number, id), NO_VALUE);
+    if (notBeforeMs > tsMs)
+      this.rows.put(expiryKey(notBeforeMs, ExpiryKind.notBefore, ns.number, id), NO_VALUE);
+    this.unindexed.push({ ns: ns.number, id, indexes: this.fieldIndexes(ns), previous, version });
+    ns.objects += 1;
+    ns.bytes += jsonBytes;
+    this.workBytes += jsonBytes;
+    return new CommittedChange(id, labels, json, previous?.labels ?? null);
+  }
+
+  deleteObject(
+    place: ChangePlace,
+    key: Uint8Array,
+    id: Uint8Array,
+    previous: HeadRow,
+    reason: 'delete' | 'expired',
+  ): ChangeEvent {
+    const { ns, seq, operation, tsMs, prevCommitSeq } = place;
+    const { labels } = previous;
+    this.endVersion(ns, id, previous);
+    this.rows.delete(key);
+    const kind = reason === 'expired' ? ChangeKind.expired : ChangeKind.deleted;
+    this.rows.put(versionKey(ns.number, id, seq), encodeVersionEntry({ kind, operation }));
+    const change = {
+      kind,
+      tsMs,
+      prevCommitSeq,
+      endedSeq: previous.commitSeq,
+      endedOperation: previous.operation,
+      idBytes: id.length,
+      labelBytes: labels.length,
+    };
+    this.rows.put(changeKey(ns.number, seq, operation), encodeDeletion(change, id, labels, place.provenance));
+    this.unindexed.push({ ns: ns.number, id, indexes: this.fieldIndexes(ns), previous, version: undefined });
+    return new CommittedChange(id, labels, reason, labels);
+  }
+
+  /** Assigns the commit position. Must be called once for each namespace that a command changed. */
+  commit(ns: OpenNamespace, seq: CommitSeq, tsMs: number, changes: number): void {
+    ns.commitSeq = seq;
+    ns.changes += changes;
+    this.counters.commitSeq = seq;
+    const bytes = ns.historyBytes === undefined ? 0 : (ns.endedBytes ?? 0) + changes * CHANGE_BYTES;
+    if (ns.historyBytes !== undefined) ns.historyBytes += bytes;
+    ns.endedBytes = 0;
+    this.rows.put(commitKey(seq, ns.number), encodeCommit({ tsMs, changes, bytes }));
+  }
+
+  /**
+   * Updates the indexes for the objects that a command has stored and deleted. Must follow each command. This is most of
+   * the work for objects with many tags or indexed bodies, and no command reads the index rows of its own changes.
+   *
+   * With `mayDefer`, it returns the changes of labels instead of writing their rows, if these take more than a step.
+   */
+  *updateIndexes(mayDefer = false): Steps<readonly LabelChange[] | undefined> {
+    const changes = this.unindexed;
+    this.unindexed = [];
+    const labels: LabelChange[] = [];
+    for (const change of changes) {
+      if (this.takePause()) yield;
+      addLabelChanges(labels, change);
+      if (change.indexes.length > 0) this.updateFieldIndexes(change);
+    }
+    const workBytes = ROW_BYTES * labels.reduce((rows, change) => rows + countLabelRows(change), 0);
+    if (mayDefer && workBytes >= STEP_BYTES) {
+      this.workBytes += workBytes;
+      return labels;
+    }
+    for (const change of labels) {
+      if (this.takePause()) yield;
+      this.workBytes += change.labels.length;
+      for (const key of labelKeys(change)) {
+        if (change.isPut) this.rows.put(key, NO_VALUE);
+        else this.rows.delete(key);
+      }
+    }
+    return undefined;
+  }
+
+  /** Writes the rows of the namespaces that the batch has opened. */
+  closeNamespaces(): void {
+    for (const namespace of this.namespaces.values()) {
+      this.rows.put(namespaceKey(namespace.name), encodeNamespace(namespace));
+    }
+  }
+
+  /** Removes a version from the live data. Its row stays as part of the history. */
+  private endVersion(ns: OpenNamespace, id: Uint8Array, previous: HeadRow): void {
+    const { commitSeq, operation } = previous;
+    const entry = encodeVersionEntry({ kind: ChangeKind.put, operation });
+    this.rows.put(versionKey(ns.number, id, commitSeq), entry);
+    if (previous.expiresAtMs !== 0)
+      this.rows.delete(expiryKey(previous.expiresAtMs, ExpiryKind.object, ns.number, id));
+    if (previous.notBeforeMs !== 0)
+      this.rows.delete(expiryKey(previous.notBeforeMs, ExpiryKind.notBefore, ns.number, id));
+    ns.objects -= 1;
+    ns.bytes -= previous.jsonBytes;
+    ns.endedBytes = (ns.endedBytes ?? 0) + previous.jsonBytes;
+  }
+
+  /** Reads the previous version, because its head doesn't contain the indexed values. */
+  private updateFieldIndexes({ ns, id, indexes, previous, version }: UnindexedChange): void {
+    const row = previous && this.rows.get(changeKey(ns, previous.commitSeq, previous.operation));
+    if (previous && !row) throw new Error(`missing version at commit position ${previous.commitSeq}`);
+    this.workBytes += (previous?.jsonBytes ?? 0) + (version?.jsonBytes ?? 0);
+    changeFieldRows({ rows: this.rows, ns, id }, indexes, row && new ChangeRow(row), version);
+  }
+}
+
+function addLabelChanges(changes: LabelChange[], { ns, id, previous, version }: UnindexedChange): void {
+  const [before, after] = [previous?.labels, version?.labels];
+  if (before && after && equalBytes(before, after)) return;
+  if (before) changes.push({ ns, id, labels: before, isPut: false });
+  if (after) changes.push({ ns, id, labels: after, isPut: true });
+}
+
+export function emptyNamespace(name: string, number: number): OpenNamespace {
+  const none = 0 as CommitSeq;
+  return {
+    name,
+    number,
+    commitSeq: none,
+    compactedThrough: none,
+    objects: 0,
+    bytes: 0,
+    changes: 0,
+  };
+}

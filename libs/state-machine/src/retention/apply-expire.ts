@@ -1,0 +1,135 @@
+import { decodeUtf8 } from '#codec';
+import type { Applied, ChangeBatch, ChangeEvent, CommitSeq, ExpireCommand } from '#contracts';
+import { dropLease } from '../leases/apply-lease';
+import type { BatchState, OpenNamespace } from '../batch/batch-state';
+import { sweepDraft } from '../forks/drafts';
+import { ExpiryKind } from '../store/format';
+import { HeadRow } from '../rows/head-row';
+import { expireRecords } from '../batch/idempotency';
+import { type ExpiryKey, expiryKey, expiryRange, headKey, readExpiryKey } from '../store/keys';
+import type { Steps } from '../store/steps';
+import { eraseStream, expireStream } from '../streams/stored-streams';
+import { UnservedRows } from '../moves/unserved-rows';
+
+interface NamespaceEvents {
+  readonly ns: OpenNamespace;
+  readonly prevCommitSeq: CommitSeq;
+  readonly events: ChangeEvent[];
+}
+
+/**
+ * Maximum rows per command, regardless of its `limit`: operations are numbered with two bytes, and a command must not
+ * stall the event loop.
+ */
+const MAX_ROWS = 10_000;
+/** Idempotency records that are removed between two chances to pause. Each can have megabytes. */
+const STEP_RECORDS = 2;
+
+/**
+ * Removes rows that expired by `tsMs`, soonest first, at most `limit`: objects (all at one commit position), leases,
+ * idempotency records and streams. Takes no commit position if no object has expired.
+ */
+export function* applyExpire(state: BatchState, command: ExpireCommand, tsMs: number): Steps<Applied> {
+  const limit = Math.min(command.limit, MAX_ROWS);
+  const { counters } = state;
+  const found = findDue(state, { ...command, limit }, tsMs);
+  const { due } = found;
+  let { nextMs } = found;
+  const objects: ExpiryKey[] = [];
+  let recordsLeft = limit;
+  const draft = due.find(({ kind }) => kind === ExpiryKind.draft);
+  for (const row of due) {
+    if (state.takePause()) yield;
+    if (row.kind === ExpiryKind.object) {
+      objects.push(row);
+    } else if (row.kind === ExpiryKind.lease) {
+      dropLease(state, row.ns, row.id);
+    } else if (row.kind === ExpiryKind.stream) {
+      expireStream(state, row.ns, decodeUtf8(row.id), tsMs);
+    } else if (row.kind === ExpiryKind.removedStream) {
+      if (!eraseStream(state, row.ns, row.id)) nextMs = Math.min(nextMs, row.expiresAtMs);
+    } else if (row.kind === ExpiryKind.draft) {
+      if (row === draft) sweepDraft(state, row.ns, tsMs);
+      else nextMs = Math.min(nextMs, row.expiresAtMs);
+    } else if (row.kind === ExpiryKind.notBefore) {
+      // The object is due. Nothing else depends on this row.
+      state.rows.delete(expiryKey(row.expiresAtMs, row.kind, row.ns, row.id));
+    } else {
+      const records = yield* expireRecordsInSteps(state, row.ns, tsMs, recordsLeft);
+      recordsLeft -= records.dropped;
+      nextMs = Math.min(nextMs, records.nextMs ?? nextMs);
+    }
+  }
+  counters.expiryFromMs = nextMs;
+  return expireObjects(state, objects, tsMs);
+}
+
+function* expireRecordsInSteps(
+  state: BatchState,
+  ns: number,
+  tsMs: number,
+  limit: number,
+): Steps<ReturnType<typeof expireRecords>> {
+  for (let dropped = 0; ;) {
+    const step = expireRecords(state, ns, tsMs, Math.min(STEP_RECORDS, limit - dropped));
+    dropped += step.dropped;
+    if (step.dropped < STEP_RECORDS || dropped === limit) return { dropped, nextMs: step.nextMs };
+    if (state.takePause()) yield;
+  }
+}
+
+/** Returns the expired rows, and the time at which the next command continues. */
+function findDue(
+  { counters, rows }: BatchState,
+  { limit, servedOnly }: ExpireCommand,
+  tsMs: number,
+): { readonly due: readonly ExpiryKey[]; readonly nextMs: number } {
+  const due: ExpiryKey[] = [];
+  let lastMs = counters.expiryFromMs;
+  if (limit === 0) return { due, nextMs: lastMs };
+  const unserved = new UnservedRows(rows, servedOnly === true);
+  for (const [key] of rows.scan(expiryRange(lastMs, tsMs))) {
+    const row = readExpiryKey(key);
+    if (unserved.hasReachedLimit && row.expiresAtMs > lastMs) return { due, nextMs: row.expiresAtMs };
+    lastMs = row.expiresAtMs;
+    if (row.kind !== ExpiryKind.draft && unserved.skip(row.ns, row)) continue;
+    due.push(row);
+    if (due.length === limit) return { due, nextMs: lastMs };
+  }
+  // Objects that are put later also expire later. Without `servedOnly`, the result stays the same as in version 0.1.
+  return { due, nextMs: servedOnly === true ? tsMs + 1 : tsMs };
+}
+
+function expireObjects(state: BatchState, due: readonly ExpiryKey[], tsMs: number): Applied {
+  const { counters, rows } = state;
+  if (due.length === 0)
+    return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
+  const seq = (counters.commitSeq + 1) as CommitSeq;
+  const eventsByNamespace = new Map<number, NamespaceEvents>();
+  due.forEach(({ ns: number, id }, operation) => {
+    const namespaceEvents = eventsByNamespace.get(number) ?? openNamespace(state, number);
+    eventsByNamespace.set(number, namespaceEvents);
+    const key = headKey(number, id, 0, id.length);
+    const row = rows.get(key);
+    if (!row) throw new Error('expiry row without its object');
+    const place = {
+      ns: namespaceEvents.ns,
+      seq,
+      operation,
+      tsMs,
+      prevCommitSeq: namespaceEvents.prevCommitSeq,
+    };
+    namespaceEvents.events.push(state.deleteObject(place, key, id, new HeadRow(row), 'expired'));
+  });
+  const changes: ChangeBatch[] = [];
+  for (const { ns, prevCommitSeq, events } of eventsByNamespace.values()) {
+    state.commit(ns, seq, tsMs, events.length);
+    changes.push({ ns: ns.name, commitSeq: seq, prevCommitSeq, tsMs, events });
+  }
+  return { outcome: { kind: 'done', commitSeq: seq, results: [] }, changes };
+}
+
+function openNamespace(state: BatchState, number: number): NamespaceEvents {
+  const ns = state.namespaceByNumber(number);
+  return { ns, prevCommitSeq: ns.commitSeq, events: [] };
+}

@@ -1,0 +1,82 @@
+// The rows of FORMAT.md, "Forks".
+import { ByteReader, decodeUtf8, encodeUtf8 } from '#codec';
+import type { CopiedTotals, ForkLink, ForkSource, NamespaceOrigin } from '#contracts';
+import { Table } from '../store/format';
+import { joinKey, namespacePrefix, prefixRange, tableRange } from '../store/keys';
+import { type NamespaceRow, readNamespace } from './namespaces';
+import type { StateReader } from '../store/state-reader';
+
+/** A namespace number without a name. From `dueMs` on, expire commands remove its rows. */
+export interface DraftRow {
+  readonly dueMs: number;
+  /** The name of the target. */
+  readonly ns: string;
+  /** Absent once the draft is discarded. */
+  readonly fork?: UnfinishedFork;
+  /** The next row to remove; `rest` is base64url. */
+  readonly next?: { readonly table: number; readonly rest: string };
+}
+
+export interface UnfinishedFork {
+  readonly id: string;
+  readonly source: ForkSource;
+  readonly indexes: readonly string[];
+  readonly beganMs: number;
+  readonly pieces: number;
+  readonly copied: CopiedTotals;
+  readonly objectBytes: number;
+}
+
+export function encodeForkRow(row: DraftRow | NamespaceOrigin | number): Uint8Array {
+  return encodeUtf8(JSON.stringify(row));
+}
+
+function decodeForkRow(row: Uint8Array | undefined): unknown {
+  return row && JSON.parse(decodeUtf8(row));
+}
+
+export function readDraft(reader: StateReader, ns: number): DraftRow | undefined {
+  return decodeForkRow(reader.get(namespacePrefix(Table.drafts, ns))) as DraftRow | undefined;
+}
+
+export function draftNumbers(reader: StateReader): readonly number[] {
+  return Array.from(reader.scan(tableRange(Table.drafts)), ([key]) => new ByteReader(key, 1).u32());
+}
+
+/** Whether an incomplete fork to a namespace, or the history that a fork replaced, still has rows. */
+export function hasDraft(reader: StateReader, ns: string): boolean {
+  return draftNumbers(reader).some((number) => readDraft(reader, number)?.ns === ns);
+}
+
+export function readOrigin(reader: StateReader, ns: number): NamespaceOrigin | undefined {
+  return decodeForkRow(reader.get(namespacePrefix(Table.origins, ns))) as NamespaceOrigin | undefined;
+}
+
+export function linkKey(ns: number, fork: string): Uint8Array {
+  return joinKey(namespacePrefix(Table.forkLinks, ns), encodeUtf8(fork));
+}
+
+export function readMergedSeq(reader: StateReader, ns: number, fork: string): number | undefined {
+  return decodeForkRow(reader.get(linkKey(ns, fork))) as number | undefined;
+}
+
+export function readLinks(
+  reader: StateReader,
+  { ns, from = '', limit }: { readonly ns: string; readonly from?: string; readonly limit: number },
+): readonly ForkLink[] {
+  const number = readNamespace(reader, ns)?.number;
+  if (number === undefined) return [];
+  const prefix = linkKey(number, '');
+  const rows = reader.scan({ gte: linkKey(number, from), lt: prefixRange(prefix).lt, limit });
+  return Array.from(rows, ([key, row]) => ({
+    ns: decodeUtf8(key, prefix.length),
+    mergedSeq: decodeForkRow(row) as number,
+  }));
+}
+
+/** Whether a namespace has no objects, streams, leases or erasures, so that a fork can replace it. */
+export function isEmpty(reader: StateReader, { number, objects }: NamespaceRow): boolean {
+  const hasRows = (table: number): boolean =>
+    [...reader.scan({ ...prefixRange(namespacePrefix(table, number)), limit: 1 })].length > 0;
+  return objects === 0 && ![Table.streams, Table.leases, Table.erasures, Table.erasureReceipts].some(hasRows);
+}

@@ -1,0 +1,69 @@
+import { ByteReader, ByteWriter, decodeUtf8 } from '#codec';
+import { OWNERSHIP_STATES, type CommitSeq, type OwnershipState } from '#contracts';
+import { Table } from '../store/format';
+import { prefixRange } from '../store/keys';
+import type { StateReader } from '../store/state-reader';
+
+/** The state of a placed namespace in a group. Other namespaces have no such row. */
+export interface Ownership {
+  readonly generation: number;
+  readonly state: OwnershipState;
+  /**
+   * The oldest rows that expiry and compaction have skipped. They continue there when the group serves the namespace
+   * again.
+   */
+  readonly skipped?: SkippedRows | undefined;
+}
+
+export interface SkippedRows {
+  readonly commitSeq: CommitSeq;
+  readonly expiresAtMs: number;
+}
+
+export const NOTHING_SKIPPED: SkippedRows = {
+  commitSeq: Number.MAX_SAFE_INTEGER as CommitSeq,
+  expiresAtMs: 2 ** 48 - 1,
+};
+
+export function ownershipKey(ns: string): Uint8Array {
+  const writer = new ByteWriter(1 + ns.length);
+  writer.u8(Table.ownerships);
+  writer.text(ns);
+  return writer.finish();
+}
+
+export function encodeOwnership({ generation, state, skipped }: Ownership): Uint8Array {
+  const writer = new ByteWriter(23);
+  writer.u64(generation);
+  writer.u8(OWNERSHIP_STATES.indexOf(state));
+  if (skipped !== undefined) {
+    writer.u64(skipped.commitSeq);
+    writer.u48(skipped.expiresAtMs);
+  }
+  return writer.finish();
+}
+
+export function readOwnership(reader: StateReader, ns: string): Ownership | undefined {
+  const row = reader.get(ownershipKey(ns));
+  return row && decodeOwnership(row);
+}
+
+/** Reads all ownerships: one for each namespace that was ever placed in this group or moved away from it. */
+export function readOwnerships(reader: StateReader): ReadonlyMap<string, Ownership> {
+  const found = new Map<string, Ownership>();
+  for (const [key, value] of reader.scan(prefixRange(Uint8Array.of(Table.ownerships)))) {
+    found.set(decodeUtf8(key, 1), decodeOwnership(value));
+  }
+  return found;
+}
+
+export function decodeOwnership(row: Uint8Array): Ownership {
+  const reader = new ByteReader(row);
+  const generation = reader.u64();
+  const state = OWNERSHIP_STATES[reader.u8()];
+  const skipped =
+    reader.remaining === 0 ? undefined : { commitSeq: reader.u64() as CommitSeq, expiresAtMs: reader.u48() };
+  reader.expectEnd('an ownership row');
+  if (state === undefined) throw new Error('unknown state in an ownership row');
+  return { generation, state, skipped };
+}
