@@ -49,8 +49,19 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
       ns.historyBytes ??= 0;
       addPending(state, ns, 1);
       const erasure: Erasure = {
-        ...{ id, filter, provenance, startedMs: tsMs, phase: 'objects', from: '', since: id },
-        ...{ objects: 0, versions: 0, deletedMs: 0, round: 0, generation: 0, digestsKeys },
+        id,
+        filter,
+        provenance,
+        startedMs: tsMs,
+        phase: 'objects',
+        from: '',
+        since: id,
+        objects: 0,
+        versions: 0,
+        deletedMs: 0,
+        round: 0,
+        generation: 0,
+        digestsKeys,
       };
       rows.put(erasureKey(Table.erasures, ns.number, id), encodeRow(erasure));
       return unchanged({ kind: 'done', commitSeq: id, results: [{ kind: 'checked', commitSeq: id }] });

@@ -29,8 +29,12 @@ const ALL = { gte: Uint8Array.of(0), lt: Uint8Array.of(0xfe) };
 const run = (store: MemoryStateStore, command: Command) =>
   applyNext(store, command, 1_700_000_000_000).outcome;
 const put = (id: string, user: string): Operation => ({
-  ...{ op: 'put', id, type: 'object', parents: [] },
-  ...{ bodyJson: JSON.stringify({ user }), tags: { user } },
+  op: 'put',
+  id,
+  type: 'object',
+  parents: [],
+  bodyJson: JSON.stringify({ user }),
+  tags: { user },
 });
 const allRows = (store: MemoryStateStore): string =>
   Buffer.concat([...store.scan(ALL)].flat()).toString('latin1');

@@ -112,8 +112,18 @@ export class SnapshotErasure {
   /** Returns the number of erased versions. */
   private *remove({ id, filter }: ErasureSelection, ids?: ObjectFilter): Generator<void, number> {
     const erasure: Erasure = {
-      ...{ id, filter, startedMs: 0, phase: 'objects', from: '', since: id, digestsKeys: true },
-      ...{ objects: 0, versions: 0, deletedMs: 0, round: 0, generation: 0 },
+      id,
+      filter,
+      startedMs: 0,
+      phase: 'objects',
+      from: '',
+      since: id,
+      digestsKeys: true,
+      objects: 0,
+      versions: 0,
+      deletedMs: 0,
+      round: 0,
+      generation: 0,
     };
     while (erasure.phase !== 'files') {
       this.change((state, ns) => {

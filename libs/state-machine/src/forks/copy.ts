@@ -121,8 +121,13 @@ function* appendSteps(
   const isWhole = end === stream.tail;
   const copy: StreamRow = {
     ...stream,
-    ...{ isClosed: isWhole && stream.isClosed, lastSeq: isWhole ? stream.lastSeq : '' },
-    ...{ forks: 0, producers: 0, origin: undefined, depth: 0, inherited: [] },
+    isClosed: isWhole && stream.isClosed,
+    lastSeq: isWhole ? stream.lastSeq : '',
+    forks: 0,
+    producers: 0,
+    origin: undefined,
+    depth: 0,
+    inherited: [],
   };
   const pieces =
     end === 0 ? [{ at: 0, bytes: NO_VALUE }] : piecesFrom(reader, ns, { ...stream, tail: end }, from);

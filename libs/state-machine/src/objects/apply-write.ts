@@ -205,7 +205,11 @@ function* preparePatch(
   const { effort } = budget;
   state.workBytes += row.length;
   const patched = yield* patchObject({
-    ...{ id: decodeUtf8(id), version, command: view.bytes, view: operation, effort },
+    id: decodeUtf8(id),
+    version,
+    command: view.bytes,
+    view: operation,
+    effort,
     hasSchedule: view.withCreatedAt === true,
   });
   if (patched.kind === 'refused') return rejected(patched.code, patched.detail, patched.extras);

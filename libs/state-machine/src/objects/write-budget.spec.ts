@@ -17,7 +17,12 @@ const apply = (command: Uint8Array): CommandOutcome => applyNext(store, command)
 const write = (operations: readonly Operation[], budgetBytes?: number): CommandOutcome =>
   apply(encodeCommand({ kind: 'write', ns: 'a', operations, ...(budgetBytes && { budgetBytes }) }, 1));
 const put = (id: string, body: unknown, tags = {}): Operation => ({
-  ...{ op: 'put', id, type: 't', bodyJson: JSON.stringify(body), tags, parents: [] },
+  op: 'put',
+  id,
+  type: 't',
+  bodyJson: JSON.stringify(body),
+  tags,
+  parents: [],
 });
 const patch = (id: string, change: unknown): Operation => {
   const format = Array.isArray(change) ? 'json' : 'merge';

@@ -44,7 +44,12 @@ export function createStream(place: StreamsPlace, operation: CreateStream, key: 
   const namespace = state.namespace(place.ns) ?? state.createNamespace(place.ns);
   const tail = begun.inherited.at(-1)?.end ?? 0;
   const created: StreamRow = {
-    ...{ key, isClosed, isGone: false, lastSeq: '', forks: 0, producers: 0 },
+    key,
+    isClosed,
+    isGone: false,
+    lastSeq: '',
+    forks: 0,
+    producers: 0,
     ...begun,
     contentType: operation.contentType ?? begun.contentType,
     ...ownExpiry(operation, tsMs),

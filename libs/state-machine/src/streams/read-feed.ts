@@ -60,9 +60,14 @@ export function* readFeed(reader: StateReader, { ns, from, maxBytes }: FeedReque
   }
   next ??= addObjects(messages.control('reset'), reader, ns, { seq: newest, after: NO_ID }, maxBytes);
   const page: StreamPage = {
-    ...{ kind: 'stream', incarnation: 'feed', contentType: 'application/json' },
-    ...{ start: encodeOffset(place), next: encodeOffset(next), data: messages.parts },
-    ...{ isAtEnd: next.after === undefined && next.seq >= newest, isLast: false },
+    kind: 'stream',
+    incarnation: 'feed',
+    contentType: 'application/json',
+    start: encodeOffset(place),
+    next: encodeOffset(next),
+    data: messages.parts,
+    isAtEnd: next.after === undefined && next.seq >= newest,
+    isLast: false,
     erasedThrough: readNamespace(reader, ns)?.erasedThrough,
   };
   return page;

@@ -54,9 +54,14 @@ export function readStream(
   const held = isText && !isLast ? unfinishedLength(data) : 0;
   dropEnd(data, held);
   return {
-    ...{ kind: 'stream', incarnation: incarnationOf(stream.key), contentType },
-    ...{ start: offsetAt(stream, start), next: offsetAt(stream, Math.max(start, end - held)), data },
-    ...{ isAtEnd: end === tail, isLast },
+    kind: 'stream',
+    incarnation: incarnationOf(stream.key),
+    contentType,
+    start: offsetAt(stream, start),
+    next: offsetAt(stream, Math.max(start, end - held)),
+    data,
+    isAtEnd: end === tail,
+    isLast,
     ...(before.at(-1) === CARRIAGE_RETURN ? { followsCarriageReturn: true } : {}),
     ...(ttlSeconds === undefined ? {} : { ttlSeconds }),
     ...(expiresAtMs === 0 ? {} : { expiresAtMs }),

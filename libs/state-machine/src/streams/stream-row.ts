@@ -108,8 +108,20 @@ export function decodeStream(bytes: Uint8Array): StreamRow {
   const isClosed = (flags & Flag.closed) !== 0;
   const isGone = (flags & Flag.gone) !== 0;
   return {
-    ...{ key, contentType, tail, isClosed, isGone, ttlSeconds, expiresAtMs, lastSeq },
-    ...{ forks, producers, origin, depth, inherited, epochs },
+    key,
+    contentType,
+    tail,
+    isClosed,
+    isGone,
+    ttlSeconds,
+    expiresAtMs,
+    lastSeq,
+    forks,
+    producers,
+    origin,
+    depth,
+    inherited,
+    epochs,
   };
 }
 

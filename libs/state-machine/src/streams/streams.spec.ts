@@ -42,13 +42,21 @@ function run(operation: StreamOperation): StreamResult {
 }
 
 const create = (id: string, data = '', more: Partial<CreateStream> = {}): StreamOperation => ({
-  ...{ op: 'create', id, contentType: 'text/plain', isClosed: false, data: text(data) },
+  op: 'create',
+  id,
+  contentType: 'text/plain',
+  isClosed: false,
+  data: text(data),
   ...more,
 });
 const fork = (id: string, source: string, offset?: number, subOffset = 0, data = ''): StreamOperation =>
   create(id, data, { contentType: undefined, fork: { source, offset, subOffset } });
 const append = (id: string, data: string, more: object = {}): StreamOperation => ({
-  ...{ op: 'append', id, contentType: 'text/plain', data: text(data), isLast: false },
+  op: 'append',
+  id,
+  contentType: 'text/plain',
+  data: text(data),
+  isLast: false,
   ...more,
 });
 const remove = (id: string): StreamOperation => ({ op: 'delete', id });
