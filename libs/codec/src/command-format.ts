@@ -139,7 +139,7 @@ export function readGuards(flags: number, reader: ByteReader): Guards {
   };
 }
 
-function stringLength(text: string): number {
+export function stringLength(text: string): number {
   return sizedLength(utf8Length(text));
 }
 

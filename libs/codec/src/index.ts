@@ -9,16 +9,18 @@ export {
   commandNamespace,
   commandTime,
   decodeCommand,
-  readTags,
   viewCommand,
-  type CheckView,
   type CommandView,
+} from './command-decoder';
+export {
+  readTags,
+  type CheckView,
   type DeleteView,
   type OperationView,
   type PatchView,
   type PutView,
   type Span,
-} from './command-decoder';
+} from './operation-decoder';
 export type { Guards } from './command-format';
 export {
   decodeClaimRequest,
