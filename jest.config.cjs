@@ -6,6 +6,7 @@ module.exports = {
   rootDir: __dirname,
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/sdks/typescript/client', '<rootDir>/tools'],
   testEnvironment: '<rootDir>/tools/jest/environment.cjs',
+  setupFilesAfterEnv: ['<rootDir>/tools/jest/clean-up.ts'],
   // By default Jest leaves one core idle, which halves the speed on a machine with two.
   maxWorkers: '100%',
   // Only ends hanging tests. Machines in CI can be several times slower than usual.

@@ -1,10 +1,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import { ServerProcess } from '../tools/launcher/server-process';
+import { cpuMsOf } from '../tools/launcher/usage';
 import { loadWhile } from './connection-load';
 import { median } from './percentiles';
 import { storeObjects } from './store-objects';
-import { TargetProcess } from './target-process';
 import { CONNECTIONS, KEYS, type LoadRequest, requestBody } from './workload';
 
 interface ClaimsOptions {
@@ -18,13 +19,13 @@ interface ClaimsOptions {
  */
 export async function claimsBench({ rounds, print }: ClaimsOptions): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const server = await TargetProcess.server(folder);
+  const server = await ServerProcess.start({ dataDir: folder });
   const { port } = server;
   const cpuMicros = async (requests: readonly LoadRequest[]): Promise<number> => {
-    const startMs = server.cpuMs();
+    const startMs = cpuMsOf(server);
     let left = KEYS - CONNECTIONS;
     await loadWhile({ port, requests, connections: CONNECTIONS }, () => left-- > 0);
-    return ((server.cpuMs() - startMs) * 1_000) / KEYS;
+    return ((cpuMsOf(server) - startMs) * 1_000) / KEYS;
   };
   try {
     const ratios: number[] = [];
@@ -45,7 +46,7 @@ export async function claimsBench({ rounds, print }: ClaimsOptions): Promise<voi
     }
     print(`claim/PUT ${median(ratios).toFixed(2)} (goal: at most 2)`);
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
     await rm(folder, { recursive: true, force: true });
   }
 }

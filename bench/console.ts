@@ -4,8 +4,9 @@ import path from 'node:path';
 import type { Page } from 'playwright-core';
 import { Client } from '#client';
 import { launchChromium } from '../tools/browser/chromium';
+import { ServerProcess } from '../tools/launcher/server-process';
+import { cpuMsOf } from '../tools/launcher/usage';
 import { median } from './percentiles';
-import { TargetProcess } from './target-process';
 import { steadyPuts } from './watch/steady-puts';
 import { NAMESPACE, requestBody } from './workload';
 
@@ -35,7 +36,7 @@ interface Settings {
 export async function consoleBench({ rounds, seconds, objects, print }: Settings): Promise<void> {
   const browser = await launchChromium();
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const server = await TargetProcess.server(folder);
+  const server = await ServerProcess.start({ dataDir: folder });
   const { port } = server;
   const url = `http://127.0.0.1:${port}`;
   const write = () => steadyPuts({ port, seconds, putsPerSecond: PUTS_PER_SECOND, keys: objects, kinds: 1 });
@@ -49,9 +50,9 @@ export async function consoleBench({ rounds, seconds, objects, print }: Settings
         await page.goto('about:blank');
         if (route) await open(page, url, route);
         await page.evaluate(OBSERVE_TASKS);
-        const startCpuMs = server.cpuMs();
+        const startCpuMs = cpuMsOf(server);
         const { count, p50, p99 } = (await write()).summary();
-        const cpuMs = (server.cpuMs() - startCpuMs) / count;
+        const cpuMs = (cpuMsOf(server) - startCpuMs) / count;
         const [problem] = await page.getByRole('alert').allTextContents();
         if (problem) throw new Error(`the view ${view} failed: ${problem}`);
         runs.push({ view, p50, p99, cpuMs, longestMs: await page.evaluate<number>('longestMs') });
@@ -67,7 +68,7 @@ export async function consoleBench({ rounds, seconds, objects, print }: Settings
       );
     }
   } finally {
-    await Promise.all([browser.close(), server.end('SIGKILL')]);
+    await Promise.all([browser.close(), server.kill()]);
     await rm(folder, { recursive: true, force: true });
   }
 }

@@ -4,8 +4,10 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from '#client';
+import type { Program } from '../tools/launcher/program';
+import { ServerProcess } from '../tools/launcher/server-process';
+import { cpuMsOf } from '../tools/launcher/usage';
 import { RawConnection, requestBytes } from './raw-connection';
-import { TargetProcess } from './target-process';
 import { CONNECTIONS } from './workload';
 
 const NS = 'origin';
@@ -22,7 +24,7 @@ interface ForksBenchOptions {
 /** Forks a namespace while clients overwrite its objects, and compares each fork with their acknowledged writes. */
 export async function forksBench({ objects, rounds, print }: ForksBenchOptions): Promise<void> {
   const dataDir = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const server = await TargetProcess.server(dataDir);
+  const server = await ServerProcess.start({ dataDir });
   try {
     const client = new Client(`http://127.0.0.1:${server.port}`, { token: null });
     const writers = new Writers(server, objects);
@@ -38,7 +40,7 @@ export async function forksBench({ objects, rounds, print }: ForksBenchOptions):
       print(`                all ${found.size} objects equal the journal at position ${fork.at_seq}`);
     }
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
     await rm(dataDir, { recursive: true, force: true });
   }
 }
@@ -51,7 +53,7 @@ class Writers {
   private slowestMs = 0;
 
   constructor(
-    private readonly server: TargetProcess,
+    private readonly server: Program,
     private readonly objects: number,
   ) {}
 
@@ -69,13 +71,13 @@ class Writers {
     const writing = this.write(() => !isOver);
     await delay(WARM_UP_MS);
     this.pauseMs = this.slowestMs = 0;
-    const [startMs, cpuMs, before] = [performance.now(), this.server.cpuMs(), this.journal.length];
+    const [startMs, cpuMs, before] = [performance.now(), cpuMsOf(this.server), this.journal.length];
     const [result] = await Promise.all([work().finally(() => (isOver = true)), writing]);
     const [seconds, puts] = [(performance.now() - startMs) / 1_000, this.journal.length - before];
     const figures = [
       `${seconds.toFixed(1)} s`,
       `${(puts / seconds).toFixed(0)} puts/s`,
-      `CPU ${((1_000 * (this.server.cpuMs() - cpuMs)) / puts).toFixed(0)} us/put`,
+      `CPU ${((1_000 * (cpuMsOf(this.server) - cpuMs)) / puts).toFixed(0)} us/put`,
       `longest pause ${this.pauseMs.toFixed(0)} ms (goal < 100)`,
       `slowest put ${this.slowestMs.toFixed(0)} ms`,
     ];

@@ -2,10 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Program } from '../tools/launcher/program';
+import { ServerProcess } from '../tools/launcher/server-process';
+import { cpuMsOf } from '../tools/launcher/usage';
 import { connectionLoad } from './connection-load';
 import { median } from './percentiles';
 import { storeObjects } from './store-objects';
-import { TargetProcess } from './target-process';
 import {
   CONNECTIONS,
   forEachKey,
@@ -52,12 +54,12 @@ export async function historyBench({
   print,
 }: HistoryOptions): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const servers: TargetProcess[] = [];
+  const servers: Program[] = [];
   try {
     for (const versions of [KEYS, Math.max(KEYS, objects)]) {
       const dataDir = path.join(folder, `${servers.length}`);
       await fill(dataDir, versions);
-      const server = await TargetProcess.server(dataDir, ENVIRONMENT);
+      const server = await ServerProcess.start({ dataDir, environment: ENVIRONMENT });
       servers.push(server);
       print(
         `${versions} versions: ${await (await fetch(`http://127.0.0.1:${server.port}/v1/namespaces`)).text()}`,
@@ -76,7 +78,7 @@ export async function historyBench({
       );
     }
   } finally {
-    await Promise.all(servers.map((server) => server.end('SIGKILL')));
+    await Promise.all(servers.map((server) => server.kill()));
     await rm(folder, { recursive: true, force: true });
   }
 }
@@ -93,7 +95,7 @@ async function fill(dataDir: string, versions: number): Promise<void> {
       })),
     });
   });
-  const server = await TargetProcess.server(dataDir, ENVIRONMENT);
+  const server = await ServerProcess.start({ dataDir, environment: ENVIRONMENT });
   try {
     await storeObjects(server.port, versions / BATCH, (at) => ({
       method: 'POST',
@@ -101,27 +103,27 @@ async function fill(dataDir: string, versions: number): Promise<void> {
       body: batches[Math.floor((at * KEYS) / versions)],
     }));
   } finally {
-    await server.end('SIGTERM');
+    await server.stop();
   }
 }
 
 /** The writes of a day have arrived within minutes, so the store is still merging its files. */
-async function untilIdle(server: TargetProcess): Promise<void> {
-  for (let beforeMs = -Infinity; server.cpuMs() - beforeMs > 50; await delay(1_000))
-    beforeMs = server.cpuMs();
+async function untilIdle(server: Program): Promise<void> {
+  for (let beforeMs = -Infinity; cpuMsOf(server) - beforeMs > 50; await delay(1_000))
+    beforeMs = cpuMsOf(server);
 }
 
 async function cpuMicros(
-  server: TargetProcess,
+  server: Program,
   requests: readonly LoadRequest[],
   seconds: number,
 ): Promise<number> {
-  const beforeMs = server.cpuMs();
+  const beforeMs = cpuMsOf(server);
   const { latency } = await connectionLoad({
     port: server.port,
     requests,
     connections: CONNECTIONS,
     seconds,
   });
-  return ((server.cpuMs() - beforeMs) * 1_000) / latency.count;
+  return ((cpuMsOf(server) - beforeMs) * 1_000) / latency.count;
 }

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { TargetProcess } from './target-process';
+import { ServerProcess } from '../tools/launcher/server-process';
 
 const ADAPTER = path.join(__dirname, '../../sdks/python/langgraph');
 const PACKAGES = [
@@ -28,9 +28,9 @@ export async function langgraphBench(settings: {
     await run('python3', '-m', 'venv', folder);
     await run(python, '-m', 'pip', 'install', '--quiet', ...PACKAGES);
     for (let round = 0; round < settings.rounds; round++) {
-      const node = await TargetProcess.server(path.join(data, 'node'));
+      const node = await ServerProcess.start({ dataDir: path.join(data, 'node') });
       const measured = run(python, 'bench/savers.py', `http://127.0.0.1:${node.port}`, data);
-      settings.print((await measured.finally(() => node.end('SIGKILL'))).stdout);
+      settings.print((await measured.finally(() => node.kill())).stdout);
       await rm(data, { recursive: true });
     }
   } finally {

@@ -1,20 +1,21 @@
+import { ServerProcess } from '../tools/launcher/server-process';
+import { residentMib } from '../tools/launcher/usage';
 import { storeObjects } from './store-objects';
-import { TargetProcess } from './target-process';
 
 /** Measures memory with many objects, and the time from a kill until the restarted node is ready. */
 export async function measureManyObjects(dataDir: string, count: number): Promise<readonly string[]> {
-  let server = await TargetProcess.server(dataDir);
-  const idleMib = server.residentMib();
+  let server = await ServerProcess.start({ dataDir });
+  const idleMib = residentMib(server);
   const startMs = performance.now();
   await storeObjects(server.port, count);
   const perSecond = (count * 1000) / (performance.now() - startMs);
-  const fullMib = server.residentMib();
-  await server.end('SIGKILL');
+  const fullMib = residentMib(server);
+  await server.kill();
   const killedMs = performance.now();
-  server = await TargetProcess.server(dataDir);
+  server = await ServerProcess.start({ dataDir });
   const readyMs = performance.now() - killedMs;
-  const restartedMib = server.residentMib();
-  await server.end('SIGTERM');
+  const restartedMib = residentMib(server);
+  await server.stop();
   return [
     `memory idle                   ${idleMib.toFixed(0)} MiB`,
     `${count} objects stored at ${perSecond.toFixed(0)}/s, memory then ${fullMib.toFixed(0)} MiB`,

@@ -6,8 +6,10 @@ import type { AddressInfo } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { createSigner } from 'fast-jwt';
+import type { Program } from '../tools/launcher/program';
+import { ServerProcess } from '../tools/launcher/server-process';
+import { cpuMsOf } from '../tools/launcher/usage';
 import { loadWhile } from './connection-load';
-import { TargetProcess } from './target-process';
 import { CONNECTIONS, forEachKey, type LoadRequest, putObject } from './workload';
 
 /** Nodes take short turns, so that changes in the speed of the machine affect all of them alike. */
@@ -84,23 +86,27 @@ function variantsOf(url: string, key: string | Buffer): readonly Variant[] {
 /** Starts a new node for each variant, and returns their CPU time per put in microseconds. */
 async function measure(variants: readonly Variant[]): Promise<readonly number[]> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const nodes: { readonly server: TargetProcess; readonly requests: readonly LoadRequest[] }[] = [];
+  const nodes: { readonly server: Program; readonly requests: readonly LoadRequest[] }[] = [];
   const load = ({ server: { port }, requests }: (typeof nodes)[number], puts: number): Promise<unknown> =>
     loadWhile({ port, requests, connections: CONNECTIONS }, () => puts-- > CONNECTIONS);
   try {
     for (const [at, { environment, program, token }] of variants.entries()) {
-      const server = await TargetProcess.server(path.join(folder, `${at}`), environment, program);
+      const server = await ServerProcess.start({
+        dataDir: path.join(folder, `${at}`),
+        environment,
+        command: program === undefined ? undefined : [program],
+      });
       nodes.push({ server, requests: forEachKey((key) => ({ token, ...putObject(key) })) });
     }
     for (const node of nodes) await load(node, WARM_UP_PUTS);
-    const before = nodes.map(({ server }) => server.cpuMs());
+    const before = nodes.map(({ server }) => cpuMsOf(server));
     for (let turn = 0; turn < TURNS; turn++)
       for (const node of turn % 2 === 0 ? nodes : [...nodes].reverse()) await load(node, TURN_PUTS);
     return nodes.map(
-      ({ server }, at) => ((server.cpuMs() - (before[at] ?? NaN)) * 1_000) / (TURNS * TURN_PUTS),
+      ({ server }, at) => ((cpuMsOf(server) - (before[at] ?? NaN)) * 1_000) / (TURNS * TURN_PUTS),
     );
   } finally {
-    await Promise.all(nodes.map(({ server }) => server.end('SIGKILL')));
+    await Promise.all(nodes.map(({ server }) => server.kill()));
     await rm(folder, { recursive: true, force: true });
   }
 }

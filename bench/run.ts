@@ -1,15 +1,19 @@
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
+import { Program } from '../tools/launcher/program';
+import { AGENTSTATE, ServerProcess } from '../tools/launcher/server-process';
+import { residentMib } from '../tools/launcher/usage';
 import { claimsBench } from './claims';
 import { clusterBench } from './cluster/cluster-bench';
 import { moveBench } from './cluster/move-bench';
 import { connectionLoad } from './connection-load';
-import { historyBench } from './history';
-import { forksBench } from './forks';
 import { consoleBench } from './console';
+import { forksBench } from './forks';
+import { historyBench } from './history';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
@@ -20,7 +24,6 @@ import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
 import { streamsBench } from './streams/streams-bench';
-import { TargetProcess } from './target-process';
 import { measureThroughput } from './throughput';
 import { natsBench } from './watch/nats-bench';
 import { watchBench } from './watch/watch-bench';
@@ -149,6 +152,12 @@ Options of stalls:
   --baseline PATH   measures bin/agentstate of another build instead
 `;
 
+/** The bare handler runs with the Node flags in the second line of bin/agentstate. */
+function startBareHandler(): Promise<Program> {
+  const flags = readFileSync(AGENTSTATE, 'utf8').split('\n')[1]?.match(/--\S+/g) ?? [];
+  return new Program(process.execPath, [...flags, path.join(__dirname, 'bare-handler.js')], {}).started();
+}
+
 async function singleNodeBench({
   generator,
   rounds,
@@ -158,21 +167,21 @@ async function singleNodeBench({
   print,
 }: Settings): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const bare = await TargetProcess.bareHandler();
-  const server = await TargetProcess.server(path.join(folder, 'first'));
+  const bare = await startBareHandler();
+  const server = await ServerProcess.start({ dataDir: path.join(folder, 'first') });
   try {
     print(
-      `memory idle: bare handler ${bare.residentMib().toFixed(0)} MiB, server ${server.residentMib().toFixed(0)} MiB`,
+      `memory idle: bare handler ${residentMib(bare).toFixed(0)} MiB, server ${residentMib(server).toFixed(0)} MiB`,
     );
     for (const line of await measureThroughput({ generator, bare, server, rounds, secondsPerRun: seconds }))
       print(line);
     for (const line of await measureWatchLag(server, 2 * seconds)) print(line);
-    await server.end('SIGTERM');
+    await server.stop();
     if (!full) return;
     const many = await measureManyObjects(path.join(folder, 'many'), objects ?? MANY_OBJECTS);
     for (const line of many) print(line);
   } finally {
-    await Promise.all([bare.end('SIGTERM'), server.end('SIGKILL')]);
+    await Promise.all([bare.stop(), server.kill()]);
     await rm(folder, { recursive: true, force: true });
   }
 }

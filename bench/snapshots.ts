@@ -2,10 +2,12 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import type { Program } from '../tools/launcher/program';
+import { ServerProcess } from '../tools/launcher/server-process';
+import { residentMib } from '../tools/launcher/usage';
 import { loadWhile } from './connection-load';
 import type { LoadResult } from './load-generator';
 import { storeObjects } from './store-objects';
-import { memoryMib, TargetProcess } from './target-process';
 import { row } from './throughput';
 import { CONNECTIONS, forEachKey, putObject } from './workload';
 
@@ -25,7 +27,7 @@ export interface SnapshotBenchOptions {
  */
 export async function snapshotBench({ objects, print }: SnapshotBenchOptions): Promise<void> {
   const dataDir = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const server = await TargetProcess.server(dataDir);
+  const server = await ServerProcess.start({ dataDir });
   try {
     const startMs = performance.now();
     await storeObjects(server.port, objects);
@@ -33,19 +35,19 @@ export async function snapshotBench({ objects, print }: SnapshotBenchOptions): P
     await takeIdle(server, print);
     const snapshotId = await takeUnderLoad(server, print);
     await storeObjects(server.port, Math.ceil(objects / 2));
-    await server.end('SIGTERM');
+    await server.stop();
     await restoreBoth({ dataDir, snapshotId }, print);
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
     await rm(dataDir, { recursive: true, force: true });
   }
 }
 
 /** Takes a snapshot of an idle node; prints its duration and the growth of memory. */
-async function takeIdle(server: TargetProcess, print: (line: string) => void): Promise<void> {
-  const beforeMib = server.residentMib();
+async function takeIdle(server: Program, print: (line: string) => void): Promise<void> {
+  const beforeMib = residentMib(server);
   let peakMib = beforeMib;
-  const sampling = setInterval(() => (peakMib = Math.max(peakMib, server.residentMib())), SAMPLE_MS);
+  const sampling = setInterval(() => (peakMib = Math.max(peakMib, residentMib(server))), SAMPLE_MS);
   const { seconds, bytes } = await take(server);
   clearInterval(sampling);
   print(
@@ -57,7 +59,7 @@ async function takeIdle(server: TargetProcess, print: (line: string) => void): P
 /**
  * Takes a snapshot while {@link CONNECTIONS} connections write as fast as they can; compares with their rate before.
  */
-async function takeUnderLoad(server: TargetProcess, print: (line: string) => void): Promise<string> {
+async function takeUnderLoad(server: Program, print: (line: string) => void): Promise<string> {
   const run = { port: server.port, requests: forEachKey(putObject), connections: CONNECTIONS };
   const endMs = performance.now() + BASELINE_SECONDS * 1000;
   const before = await loadWhile(run, (nowMs) => nowMs < endMs);
@@ -76,7 +78,7 @@ async function takeUnderLoad(server: TargetProcess, print: (line: string) => voi
 }
 
 async function take(
-  server: TargetProcess,
+  server: Program,
 ): Promise<{ readonly snapshotId: string; readonly seconds: number; readonly bytes: number }> {
   const startMs = performance.now();
   const response = await fetch(`http://127.0.0.1:${server.port}/admin/snapshot`, { method: 'POST' });
@@ -140,9 +142,9 @@ async function runCommand(args: readonly string[]): Promise<CommandResult> {
   return { seconds: (performance.now() - startMs) / 1000, peakMib, out };
 }
 
-function peakMemoryMib(processId: number | undefined): number {
+function peakMemoryMib(processId = 0): number {
   try {
-    return memoryMib(processId, 'VmHWM') || 0;
+    return residentMib({ processId }, 'VmHWM') || 0;
   } catch {
     // The process has just ended.
     return 0;

@@ -1,13 +1,13 @@
+import type { Program } from '../tools/launcher/program';
 import type { LoadGenerator, LoadResult } from './load-generator';
 import { median } from './percentiles';
 import { storeObjects } from './store-objects';
-import type { TargetProcess } from './target-process';
 import { CONNECTIONS, KEYS, forEachKey, getObject, putObject } from './workload';
 
 export interface ThroughputOptions {
   readonly generator: LoadGenerator;
-  readonly bare: TargetProcess;
-  readonly server: TargetProcess;
+  readonly bare: Program;
+  readonly server: Program;
   readonly rounds: number;
   readonly secondsPerRun: number;
 }
@@ -26,7 +26,7 @@ export async function measureThroughput(options: ThroughputOptions): Promise<rea
     ['GET', getObject],
   ] as const) {
     const requests = forEachKey(request);
-    const load = (target: TargetProcess, seconds = secondsPerRun): Promise<LoadResult> =>
+    const load = (target: Program, seconds = secondsPerRun): Promise<LoadResult> =>
       generator.run({ port: target.port, requests, connections: CONNECTIONS, seconds });
     // Warm-up: in the first seconds V8 is still compiling.
     await load(bare, 2);
@@ -52,9 +52,9 @@ export async function measureThroughput(options: ThroughputOptions): Promise<rea
 }
 
 async function reversed(
-  load: (target: TargetProcess) => Promise<LoadResult>,
-  bare: TargetProcess,
-  server: TargetProcess,
+  load: (target: Program) => Promise<LoadResult>,
+  bare: Program,
+  server: Program,
 ): Promise<{ bare: LoadResult; server: LoadResult }> {
   const serverResult = await load(server);
   return { bare: await load(bare), server: serverResult };

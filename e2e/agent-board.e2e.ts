@@ -2,8 +2,9 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { Scratch } from '../tools/launcher/scratch';
 import { Client } from './launcher/client';
-import { Scratch } from './launcher/scratch';
+import { Watcher } from './launcher/watcher';
 
 const EXAMPLE = path.join(__dirname, '../examples/agent-board/main.mjs');
 const FILES = 30;
@@ -26,7 +27,7 @@ describe('the agent board', () => {
     const { stdout } = await promisify(execFile)(process.execPath, [EXAMPLE, ...args], { timeout: 60_000 });
     expect(stdout).toContain(`${FILES} tasks done`);
 
-    const history = scratch.watch(new Client(server.url, namespace), '?from_commit=1');
+    const history = scratch.keep(new Watcher(new Client(server.url, namespace), '?from_commit=1'));
     await history.until('the whole history', () => history.changes.length >= FILES * 5);
     const steps = new Map<string, string[]>();
     for (const { id = '', object } of history.changes) {
@@ -71,7 +72,7 @@ describe('the agent board', () => {
     let started = 0;
     let killed = 0;
     while (started < 3) startWorker(++started);
-    const history = scratch.watch(new Client(server.url, namespace), '?from_commit=1');
+    const history = scratch.keep(new Watcher(new Client(server.url, namespace), '?from_commit=1'));
     let steps = 0;
     // Kills a worker in the middle of its work each time the board has made some progress.
     const killer = setInterval(() => {

@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import { cp, readdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate } from './launcher/agentstate';
 import { Client } from './launcher/client';
-import { Scratch } from './launcher/scratch';
 
 const run = promisify(execFile);
 const ROOT = path.join(__dirname, '..');

@@ -5,13 +5,13 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { gunzipSync } from 'node:zlib';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { atMoment, backedUp, erase, moment, restorableRanges, restored } from './launcher/backups';
 import { Client } from './launcher/client';
 import { filesWith, newCanary } from './launcher/folder-search';
-import { Scratch } from './launcher/scratch';
 import { admin, takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 const FIXTURE = path.join(__dirname, 'fixtures/backup-v1');
 

@@ -2,6 +2,8 @@ import { readFileSync, readdirSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { gunzipSync } from 'node:zlib';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate, dumped } from './launcher/agentstate';
 import { atMoment, backedUp, moment, restored, verifiedTimes } from './launcher/backups';
 import { Client } from './launcher/client';
@@ -9,8 +11,6 @@ import { Cluster } from './launcher/cluster';
 import { Journals } from './launcher/journals';
 import { place } from './launcher/namespace-admin';
 import { INSTALL_TIMEOUT_MS, S3Server, s3Program } from './launcher/s3-server';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 
 const NS = 'agent://demo';
 const BUCKET = 'agentstate-backups';

@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
+import { freePorts } from '../tools/launcher/free-ports';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate, type CommandResult } from './launcher/agentstate';
 import { Client } from './launcher/client';
-import { freePorts } from './launcher/free-ports';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 
 const ROOT = path.join(__dirname, '..');
 

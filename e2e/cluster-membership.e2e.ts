@@ -1,8 +1,8 @@
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import { membership } from './launcher/membership';
 import { RecordedClients } from './launcher/recorded-clients';
 import { checkWatchers, RecordedWatcher } from './launcher/recorded-watcher';
-import { until } from './launcher/until';
 
 const NS = 'agent://membership';
 

@@ -3,10 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { createSigner } from 'fast-jwt';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { SteadyClients } from './launcher/steady-clients';
-import { until } from './launcher/until';
 
 const NS = 'agent://rolling';
 

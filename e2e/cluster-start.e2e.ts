@@ -1,6 +1,6 @@
+import { until } from '../tools/launcher/until';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
-import { until } from './launcher/until';
 
 const NS = 'agent://start';
 

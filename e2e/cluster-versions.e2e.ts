@@ -1,9 +1,9 @@
 import { readdir } from 'node:fs/promises';
+import { until } from '../tools/launcher/until';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { setLogVersion } from './launcher/disk-faults';
-import { until } from './launcher/until';
 
 const NS = 'agent://versions';
 

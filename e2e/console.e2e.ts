@@ -4,9 +4,9 @@ import { createSigner } from 'fast-jwt';
 import type { Browser, Request } from 'playwright-core';
 import { Client } from '#client';
 import { installedChromium, launchChromium } from '../tools/browser/chromium';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 import { ConsolePage } from './runtimes/console-page';
 
 const KEY = randomBytes(32);

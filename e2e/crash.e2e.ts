@@ -1,13 +1,13 @@
 import { seededRandom } from '#testkit';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerProcess } from '../tools/launcher/server-process';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { Connections } from './launcher/connections';
 import { CrashWriters } from './launcher/crash-writers';
 import { SMALL_SEGMENTS } from './launcher/restorable-folder';
-import { Scratch } from './launcher/scratch';
-import type { ServerProcess } from './launcher/server-process';
 import { admin, listSnapshots, takeSnapshot } from './launcher/snapshots';
-import type { Watcher } from './launcher/watcher';
+import { Watcher } from './launcher/watcher';
 
 const SEED = Number(process.env['CRASH_SEED'] ?? 20261127);
 const ROUNDS = 8;
@@ -57,13 +57,13 @@ describe('SIGKILL under load, snapshots and trims', () => {
       let trimmed = 0;
       let server = await scratch.start({ dataDir, environment: KEEP_ALL });
       // The port stays the same, so that the watcher can reconnect.
-      const environment = { ...KEEP_ALL, HTTP_PORT: `${server.httpPort}` };
+      const environment = { ...KEEP_ALL, HTTP_PORT: `${server.port}` };
       const client = new Client(server.url, NS);
-      const watcher = scratch.watch(client, '?from_commit=1');
+      const watcher = scratch.keep(new Watcher(client, '?from_commit=1'));
       for (let round = 0; round < ROUNDS; round++) {
         const context = `CRASH_SEED=${SEED}, round ${round}`;
         await watcher.until(`connection ${round + 1}`, () => watcher.connections > round);
-        const connections = new Connections(server.httpPort, CONNECTIONS);
+        const connections = new Connections(server.port, CONNECTIONS);
         const target = writers.acknowledged.length + 100 + random(900);
         let killed: Promise<void> | undefined;
         const operated = operate(server, snapshots, (segments) => (trimmed += segments));
@@ -82,7 +82,7 @@ describe('SIGKILL under load, snapshots and trims', () => {
         const before = await agentstate(['snapshot', 'verify', '--data-dir', dataDir]);
         expect({ context, code: before.code, out: before.out }).toMatchObject({ code: 0 });
         server = await scratch.start({ dataDir, environment });
-        const readers = new Connections(server.httpPort, CONNECTIONS);
+        const readers = new Connections(server.port, CONNECTIONS);
         expect({ context, wrong: await writers.check(readers) }).toEqual({ context, wrong: [] });
         readers.close();
         const listed = (await listSnapshots(server.url)).map((snapshot) => snapshot.snapshot_id);

@@ -3,11 +3,11 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { GroupId } from '#contracts';
 import { RocksStateStores } from '#storage';
+import { until } from '../tools/launcher/until';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 const NS = 'agent://demo';
 const GROUP = 1 as GroupId;

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { ServerProcess } from './launcher/server-process';
+import { ServerProcess } from '../tools/launcher/server-process';
 
 /** Metrics that Prometheus itself adds to a scrape. */
 const OF_PROMETHEUS = new Set(['up']);

@@ -1,8 +1,8 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { createSigner } from 'fast-jwt';
 import { Client, deriveToken, type TokenLimits } from '#client';
-import { Scratch } from './launcher/scratch';
-import type { ServerProcess } from './launcher/server-process';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerProcess } from '../tools/launcher/server-process';
 import { outcomeOf, sendAs } from './launcher/token-requests';
 
 // Goal: the holder of a derived token gains nothing of its parent. Method: attack tokens of the SDK at a real node.

@@ -1,10 +1,10 @@
 import { readFileSync, readdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { FolderInUse, lockUntouched } from '#storage';
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { SMALL_SEGMENTS } from './launcher/restorable-folder';
-import { Scratch } from './launcher/scratch';
 import { takeSnapshot } from './launcher/snapshots';
 
 const NS = 'agent://demo';

@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
 import { Client } from '../sdks/typescript/client/src';
+import { until } from '../tools/launcher/until';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { filesWith } from './launcher/folder-search';
 import { type NamespaceResponse, place } from './launcher/namespace-admin';
 import { admin, listSnapshots, takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 const NS = 'agent://people';
 const TEST_TIMEOUT_MS = 300_000;

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Client } from '#client';
-import { Scratch } from './launcher/scratch';
+import { Scratch } from '../tools/launcher/scratch';
 
 // Goal: data moves out and in unchanged, and a failed import says where it stopped. Method: pipe the commands in a shell.
 

@@ -5,8 +5,8 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { Client } from '../sdks/typescript/client/src';
+import { Scratch } from '../tools/launcher/scratch';
 import { Cluster } from './launcher/cluster';
-import { Scratch } from './launcher/scratch';
 
 const run = promisify(execFile);
 const PACKAGES = ['@durable-streams/state@0.3.1', '@tanstack/db@0.15.2'];

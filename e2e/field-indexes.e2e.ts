@@ -1,7 +1,7 @@
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { place } from './launcher/namespace-admin';
-import { until } from './launcher/until';
 
 /**
  * Goal: indexes on JSON paths are built while writes continue, survive the loss of the leader that builds them, move

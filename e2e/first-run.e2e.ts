@@ -5,10 +5,10 @@ import { type AddressInfo, createServer } from 'node:net';
 import path from 'node:path';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import type { startServer } from '../apps/testing/src/main';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { entity, type Graph, McpClient } from './launcher/mcp-clients';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 
 /** Goal: the commands of a user's first minutes work, and leave nothing behind. Method: run the compiled program. */
 const PROGRAM = path.join(__dirname, '../bin/agentstate');

@@ -3,9 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { createSigner } from 'fast-jwt';
 import { LIMITS } from '#contracts';
 import { Client, type Namespace } from '../sdks/typescript/client/src';
-import { Scratch } from './launcher/scratch';
-import type { ServerProcess } from './launcher/server-process';
-import { until } from './launcher/until';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerProcess } from '../tools/launcher/server-process';
+import { until } from '../tools/launcher/until';
 
 const key = randomBytes(32);
 const sign = createSigner({ key, kid: 'active', expiresIn: 3_600_000 });

@@ -6,11 +6,11 @@ import {
   type Pages,
   type StoredObject,
 } from '../sdks/typescript/client/src';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { filesWith, newCanary } from './launcher/folder-search';
 import { place } from './launcher/namespace-admin';
-import { until } from './launcher/until';
 
 const NS = 'agent://team';
 const SEED = Number(process.env['SEED'] ?? 1);

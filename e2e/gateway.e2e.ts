@@ -1,12 +1,12 @@
 import { Client, NotFoundError, UnknownRouteError } from '#client';
 import { installedChromium, launchChromium } from '../tools/browser/chromium';
+import { freePorts } from '../tools/launcher/free-ports';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerOptions, ServerProcess } from '../tools/launcher/server-process';
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
-import { freePorts } from './launcher/free-ports';
 import { McpClient } from './launcher/mcp-clients';
 import { NGINX, Nginx } from './launcher/nginx';
-import { Scratch } from './launcher/scratch';
-import type { ServerOptions, ServerProcess } from './launcher/server-process';
-import { until } from './launcher/until';
 import { ConsolePage } from './runtimes/console-page';
 
 // Goal: all clients work without configuration through a gateway that changes paths, compresses, and returns 502.

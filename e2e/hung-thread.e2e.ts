@@ -1,7 +1,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
-import { Scratch } from './launcher/scratch';
+import { Scratch } from '../tools/launcher/scratch';
 
 const PROGRAM = `
   const [, endAtOnce, pipe] = process.argv;

@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { cp, readdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { Scratch } from '../tools/launcher/scratch';
 import { Client } from './launcher/client';
-import { Scratch } from './launcher/scratch';
 
 // Goal: the server works without its checkout. Method: install the tarball and the wheel into empty projects.
 

@@ -1,8 +1,8 @@
 import { Client } from '#client';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { place } from './launcher/namespace-admin';
-import { until } from './launcher/until';
 
 const SHARED = 'agent://shared';
 const SINGLE = 'agent://single';

@@ -1,12 +1,13 @@
 import { cp } from 'node:fs/promises';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { membersOf, place } from './launcher/namespace-admin';
-import { Scratch } from './launcher/scratch';
 import { takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
+import { Watcher } from './launcher/watcher';
 
 const NS = 'agent://many';
 const OBJECTS = 10_100;
@@ -134,7 +135,7 @@ test('many objects are deleted at one position, and restored from before it', as
     const { created_at: createdAt, created_seq: createdSeq } = (await client.get('b/1')).body;
     // This was one of the first writes of the node.
     expect(createdAt).toEqual(expect.any(String));
-    const watcher = scratch.watch(client);
+    const watcher = scratch.keep(new Watcher(client));
     await watcher.until('its first bookmark', () => watcher.bookmarks.length > 0);
     const { result } = await send<Deletion>(server, 'POST', inNamespace('/delete'), { tags: { k: 'v' } });
     expect(result).toMatchObject({ deleted: AT_ONCE, more: true });

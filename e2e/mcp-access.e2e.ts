@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { createSigner } from 'fast-jwt';
 import { Client } from '#client';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerProcess } from '../tools/launcher/server-process';
+import { until } from '../tools/launcher/until';
 import { entity, MCP_VARIANTS, McpClient } from './launcher/mcp-clients';
-import { Scratch } from './launcher/scratch';
-import type { ServerProcess } from './launcher/server-process';
-import { until } from './launcher/until';
 
 // Goal: a token allows nothing through MCP that it doesn't allow through /v1.
 // Method: a node with a signing key, the official client, and raw requests.
@@ -133,7 +133,7 @@ test('MCP and /v1 share the rate limit of a token', async () => {
 
 test('streams are limited, and a closed connection frees them, also pipelined ones', async () => {
   const token = mint();
-  const socket = connect(server.httpPort, '127.0.0.1');
+  const socket = connect(server.port, '127.0.0.1');
   const request = (session: string): string =>
     `GET /mcp HTTP/1.1\r\nhost: a\r\nauthorization: Bearer ${token}\r\nmcp-session-id: ${session}\r\n\r\n`;
   socket.write(request('a') + request('b'));

@@ -4,9 +4,9 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import * as fc from 'fast-check';
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate } from './launcher/agentstate';
 import { entity, McpClient } from './launcher/mcp-clients';
-import { Scratch } from './launcher/scratch';
 
 // Goal: /mcp follows the protocol, and the graph tools can replace server-memory.
 // Method: the official conformance suite, and the same random calls to both servers.

@@ -3,12 +3,12 @@ import path from 'node:path';
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { Client } from '#client';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { Cluster } from './launcher/cluster';
 import { entity, type Graph, MCP_VARIANTS, McpClient } from './launcher/mcp-clients';
 import { place } from './launcher/namespace-admin';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 
 // Goal: tools and resources work on every transport, with bounded results and without lost writes.
 // Method: the official client, real nodes, and real `agentstate mcp` processes.

@@ -4,8 +4,8 @@ import path from 'node:path';
 import { nkeys } from '@nats-io/transport-node';
 import { NatsBus, type NatsBusOptions } from '#nats';
 import { TestAuthority } from '#testkit';
-import { NatsServer } from './launcher/nats-server';
-import { until } from './launcher/until';
+import { NatsServer } from '../tools/launcher/nats-server';
+import { until } from '../tools/launcher/until';
 
 type Proof = Pick<NatsBusOptions, 'credentials' | 'tls'>;
 

@@ -2,9 +2,9 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { NatsBus } from '#nats';
+import { NatsServer } from '../tools/launcher/nats-server';
+import { until } from '../tools/launcher/until';
 import { NATS_SECRETS, startNatsRegions } from './launcher/nats-regions';
-import { NatsServer } from './launcher/nats-server';
-import { until } from './launcher/until';
 
 const SILENT = { info: () => undefined, warn: () => undefined };
 const CLUSTER = { clusterId: 'c', secret: 'of the nodes', onForged: () => undefined };

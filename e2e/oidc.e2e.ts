@@ -4,12 +4,12 @@ import {
   extractWWWAuthenticateParams,
 } from '@modelcontextprotocol/client';
 import { Client, deriveToken } from '#client';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerProcess } from '../tools/launcher/server-process';
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { AUDIENCE, IdentityProvider, providerKey } from './launcher/identity-provider';
-import { Scratch } from './launcher/scratch';
-import type { ServerProcess } from './launcher/server-process';
 import { outcomeOf, REVOKED_EVENT, sendAs } from './launcher/token-requests';
-import { until } from './launcher/until';
 
 // Goal: a node without a signing key accepts exactly the valid tokens of its provider. Method: a real provider that
 // rotates its keys and fails; the test has its private keys, and forges tokens with one defect each.

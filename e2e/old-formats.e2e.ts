@@ -1,9 +1,9 @@
 import { cpSync, readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { COMMAND_LEVEL } from '#replication';
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Client, type StoredObject } from './launcher/client';
-import { Scratch } from './launcher/scratch';
 import { listSnapshots } from './launcher/snapshots';
 
 const FIXTURES = path.join(__dirname, 'fixtures/data-formats');

@@ -1,6 +1,6 @@
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import { place } from './launcher/namespace-admin';
-import { until } from './launcher/until';
 
 /** A client of one namespace that sends each request to the next node. */
 class Tenant {

@@ -2,15 +2,15 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { connect } from '@nats-io/transport-node';
+import type { NatsServer } from '../tools/launcher/nats-server';
+import { until } from '../tools/launcher/until';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { filesWith, newCanary } from './launcher/folder-search';
 import { place, type NamespaceResponse } from './launcher/namespace-admin';
 import { NATS_SECRETS, natsEnvironment, startNatsRegions } from './launcher/nats-regions';
-import type { NatsServer } from './launcher/nats-server';
 import { admin, listSnapshots } from './launcher/snapshots';
-import { until } from './launcher/until';
 import { Watcher } from './launcher/watcher';
 
 const EU = 'eu-west-1';

@@ -1,9 +1,9 @@
+import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { place } from './launcher/namespace-admin';
-import { until } from './launcher/until';
 
 const EU = 'eu-west-1';
 const US = 'us-west-2';

@@ -1,9 +1,9 @@
+import { until } from '../tools/launcher/until';
 import { type ClientResponse, Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { filesWith, newCanary } from './launcher/folder-search';
 import { membersOf, place } from './launcher/namespace-admin';
-import { until } from './launcher/until';
 import { Watcher } from './launcher/watcher';
 
 const EU = 'eu-west-1';

@@ -10,11 +10,11 @@ import {
 import { cp } from 'node:fs/promises';
 import path from 'node:path';
 import { seededRandom } from '#testkit';
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate, dumped, type CommandResult } from './launcher/agentstate';
 import { contents, files, flipBit } from './launcher/data-folder';
 import { SmallDisk } from './launcher/disk-faults';
 import { RestorableFolder, SMALL_SEGMENTS } from './launcher/restorable-folder';
-import { Scratch } from './launcher/scratch';
 
 const SEED = Number(process.env['BAD_INPUT_SEED'] ?? 20261127);
 const FLIPS = 3;

@@ -1,6 +1,6 @@
 import { seededRandom } from '#testkit';
+import { Scratch } from '../tools/launcher/scratch';
 import { CutOffRestores } from './launcher/cut-off-restore';
-import { Scratch } from './launcher/scratch';
 
 const SEED = Number(process.env['RESTORE_CRASH_SEED'] ?? 20261127);
 /** e2e/slow tests every operation. */

@@ -1,10 +1,10 @@
 import { cp } from 'node:fs/promises';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { request, restored, type DumpedObject } from './launcher/backups';
 import { Client } from './launcher/client';
 import { place, type NamespaceResponse } from './launcher/namespace-admin';
-import { Scratch } from './launcher/scratch';
 import { takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 const scratch = new Scratch();
 afterEach(() => scratch.clear());

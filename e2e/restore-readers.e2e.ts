@@ -1,5 +1,5 @@
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate } from './launcher/agentstate';
-import { Scratch } from './launcher/scratch';
 import { takeSnapshot } from './launcher/snapshots';
 
 /** Goal: every kind of resumed read notices a restore. Method: the real program, with new writes after the restore. */

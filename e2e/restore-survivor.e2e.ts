@@ -1,12 +1,12 @@
 import { rmSync } from 'node:fs';
 import path from 'node:path';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate, dumped, type CommandResult } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { place } from './launcher/namespace-admin';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 
 const EU = 'eu-west-1';
 const US = 'us-west-2';

@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate, dumped, type CommandResult } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { Scratch } from './launcher/scratch';
 import { admin, listSnapshots, takeSnapshot, type TakenSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 const NS = 'agent://demo';
 

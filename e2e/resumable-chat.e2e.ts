@@ -5,9 +5,9 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { installedChromium } from '../tools/browser/chromium';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 import { Browser } from './runtimes/browser';
 
 const ROOT = path.join(__dirname, '..');

@@ -2,11 +2,11 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { createSigner } from 'fast-jwt';
 import { Client, deriveToken } from '#client';
+import { Scratch } from '../tools/launcher/scratch';
+import type { ServerProcess } from '../tools/launcher/server-process';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
-import { Scratch } from './launcher/scratch';
-import type { ServerProcess } from './launcher/server-process';
 import { outcomeOf, REVOKED_EVENT, sendAs } from './launcher/token-requests';
-import { until } from './launcher/until';
 
 // Goal: a token that loses its permission receives no further data, on any node. Method: open every kind of long
 // request, withdraw the permission, and read the responses to their end.

@@ -9,7 +9,7 @@ import {
   PreconditionFailedError,
   type Query,
 } from '../sdks/typescript/client/src';
-import { Scratch } from './launcher/scratch';
+import { Scratch } from '../tools/launcher/scratch';
 
 interface Task {
   readonly n?: number;

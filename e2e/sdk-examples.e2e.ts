@@ -3,8 +3,8 @@ import { cp, mkdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { Client } from '../sdks/typescript/client/src';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 
 const run = promisify(execFile);
 const hasPython = spawnSync('python3', ['-c', 'import ensurepip, venv']).status === 0;

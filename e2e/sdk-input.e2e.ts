@@ -1,6 +1,6 @@
 import { type ChangeEvent, Client, ConfigurationError, type Namespace } from '../sdks/typescript/client/src';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 
 const HIGH = '🎉'.slice(0, 1);
 const LOW = '🎉'.slice(1);

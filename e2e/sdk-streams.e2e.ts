@@ -10,8 +10,8 @@ import {
   putFile as putBlob,
 } from '../sdks/typescript/client/src';
 import { getFile, putFile } from '../sdks/typescript/client/src/node';
+import { Scratch } from '../tools/launcher/scratch';
 import { Cluster } from './launcher/cluster';
-import { Scratch } from './launcher/scratch';
 
 const NS = 'agent://streams';
 

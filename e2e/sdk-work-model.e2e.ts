@@ -5,8 +5,8 @@ import {
   type StoredObject,
   type WorkResult,
 } from '../sdks/typescript/client/src';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 
 const SEED = Number(process.env['SEED'] ?? 1);
 const TASKS = 36;

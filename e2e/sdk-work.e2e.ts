@@ -5,8 +5,8 @@ import {
   type Namespace,
   type WorkOptions,
 } from '../sdks/typescript/client/src';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 
 type Handler = Parameters<Namespace['work']>[0];
 const OPEN = { tags: { status: 'open' } };

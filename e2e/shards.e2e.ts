@@ -5,15 +5,15 @@ import https from 'node:https';
 import path from 'node:path';
 import { homeOf } from '#replication';
 import { TestAuthority } from '#testkit';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Cluster } from './launcher/cluster';
 import { membership } from './launcher/membership';
 import { RecordedClients } from './launcher/recorded-clients';
 import { RecordedWatcher, checkWatchers } from './launcher/recorded-watcher';
 import { readResponse } from './launcher/response';
-import { Scratch } from './launcher/scratch';
 import { admin, listSnapshots, takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 // Goal: a node with several shards behaves as one node, for clients and for operators.
 

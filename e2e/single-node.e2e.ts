@@ -1,5 +1,6 @@
+import { Scratch } from '../tools/launcher/scratch';
 import { Client } from './launcher/client';
-import { Scratch } from './launcher/scratch';
+import { Watcher } from './launcher/watcher';
 
 /** Goal: the basic features work for a new user. Method: one real server with real clients. */
 describe('a single node', () => {
@@ -33,7 +34,7 @@ describe('a single node', () => {
     const dataDir = await scratch.folder();
     const first = await scratch.start({ dataDir });
     const client = new Client(first.url, 'agent://demo');
-    const watcher = scratch.watch(client);
+    const watcher = scratch.keep(new Watcher(client));
     await watcher.until('its first bookmark', () => watcher.bookmarks.length > 0);
     await client.put('a', { body: 1 });
     await client.put('b', { body: 2 });
@@ -47,17 +48,17 @@ describe('a single node', () => {
 
     // The port stays the same, so that the watcher can reconnect.
     await first.stop();
-    await scratch.start({ dataDir, environment: { HTTP_PORT: `${first.httpPort}` } });
+    await scratch.start({ dataDir, environment: { HTTP_PORT: `${first.port}` } });
     expect((await client.put('c', { body: 4 })).status).toBe(200);
     await watcher.until('the change after the restart', () => watcher.changes.length >= 4);
-    const stillThere = scratch.watch(client, '?from_commit=1');
+    const stillThere = scratch.keep(new Watcher(client, '?from_commit=1'));
     await stillThere.until('all changes', () => stillThere.changes.length >= 4);
     expect(stillThere.changes).toEqual(watcher.changes);
   });
 
   test('stops cleanly on Ctrl-C while a watch is open', async () => {
     const server = await scratch.start({ dataDir: await scratch.folder() });
-    const watcher = scratch.watch(new Client(server.url, 'agent://demo'));
+    const watcher = scratch.keep(new Watcher(new Client(server.url, 'agent://demo')));
     await watcher.until('its first bookmark', () => watcher.bookmarks.length > 0);
     expect(await server.stop('SIGINT')).toEqual({ code: 0, signal: null });
   });

@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Client } from './launcher/client';
 import { SMALL_SEGMENTS } from './launcher/restorable-folder';
-import { Scratch } from './launcher/scratch';
 import { listSnapshots, takeSnapshot } from './launcher/snapshots';
-import { until } from './launcher/until';
 
 const NS = 'agent://demo';
 const KEEP = 2;

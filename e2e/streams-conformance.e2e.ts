@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { cp } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { Scratch } from '../tools/launcher/scratch';
 import { Cluster } from './launcher/cluster';
-import { Scratch } from './launcher/scratch';
 
 const run = promisify(execFile);
 /** Exact versions, so that the tests are the same everywhere. */

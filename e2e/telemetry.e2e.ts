@@ -1,9 +1,9 @@
 import { Client as Sdk } from '../sdks/typescript/client/src';
+import { until } from '../tools/launcher/until';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
 import { OtlpReceiver } from './launcher/otlp-receiver';
-import { until } from './launcher/until';
 
 const NS = 'agent://demo';
 const PUT = 'PUT /v1/:ns/objects/:id';

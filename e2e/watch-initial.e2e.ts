@@ -1,7 +1,8 @@
 import net from 'node:net';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
+import { residentMib } from '../tools/launcher/usage';
 import { eventsOf } from './launcher/event-stream';
-import { Scratch } from './launcher/scratch';
-import { until } from './launcher/until';
 
 const NS = 'agent://large';
 const PATH = `/v1/${encodeURIComponent(NS)}`;
@@ -61,7 +62,7 @@ test('a watch that begins with a large state waits for its reader in constant me
     }
     // Excludes the one-time cost of the first stream, such as compiled code and filled caches.
     expect((await readState(server.url)).size).toBe(OBJECTS);
-    const beforeMib = server.residentMib();
+    const beforeMib = residentMib(server);
     const sockets = Array.from({ length: WATCHERS }, () => open(Number(new URL(server.url).port)));
     await until('all streams to be open', async () => {
       const metrics = await fetch(`${server.url}/metrics`).then((response) => response.text());
@@ -72,7 +73,7 @@ test('a watch that begins with a large state waits for its reader in constant me
       const response = await fetch(`${server.url}${PATH}/objects/o-${count}`);
       expect(response.status).toBe(200);
       await response.arrayBuffer();
-      mostMib = Math.max(mostMib, server.residentMib());
+      mostMib = Math.max(mostMib, residentMib(server));
     }
     console.log(`${WATCHERS} unread streams: ${beforeMib.toFixed(0)} to ${mostMib.toFixed(0)} MiB resident`);
     expect(mostMib - beforeMib).toBeLessThan(MAX_GROWTH_MIB);

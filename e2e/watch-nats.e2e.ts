@@ -1,12 +1,12 @@
 import { connect } from '@nats-io/transport-node';
 import { decodeChangeBatches, encodeChangeBatches } from '#codec';
 import type { CommitSeq } from '#contracts';
+import { NatsServer } from '../tools/launcher/nats-server';
+import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { NatsServer } from './launcher/nats-server';
 import { RecordedClients } from './launcher/recorded-clients';
 import { checkWatchers, RecordedWatcher } from './launcher/recorded-watcher';
-import { until } from './launcher/until';
 
 const NS = 'agent://carried';
 

@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Client, ConfigurationError, MergeConflictError } from '#client';
+import { Scratch } from '../tools/launcher/scratch';
 import { agentstate } from './launcher/agentstate';
 import { McpClient } from './launcher/mcp-clients';
-import { Scratch } from './launcher/scratch';
 
 // Goal: a value is stored and returned as the user wrote it, by every program that carries it.
 // Method: a real node, the SDK, and real commands behind real pipes.

@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
-import { TargetProcess } from '../target-process';
+import { freePorts } from '../../tools/launcher/free-ports';
+import type { Program } from '../../tools/launcher/program';
+import { ServerProcess } from '../../tools/launcher/server-process';
 import { getObject, putObject } from '../workload';
-import { freePorts } from './free-ports';
 import { agreedLeader, type ThreeNodes } from './three-nodes';
 
 /** The group that holds the namespace of the workload. */
@@ -22,10 +23,10 @@ export async function agentstateNodes(
   const peerPorts = await freePorts(count);
   const members = names.map((name, at) => `${name}=127.0.0.1:${peerPorts[at]}@local`).join(',');
   const secret = randomBytes(32).toString('base64');
-  const start = (at: number): Promise<TargetProcess> =>
-    TargetProcess.server(
-      path.join(folder, names[at] ?? ''),
-      {
+  const start = (at: number): Promise<Program> =>
+    ServerProcess.start({
+      dataDir: path.join(folder, names[at] ?? ''),
+      environment: {
         NODE_ID: names[at],
         PEER_HOST: '127.0.0.1',
         PEER_PORT: `${peerPorts[at]}`,
@@ -34,8 +35,8 @@ export async function agentstateNodes(
         RAFT_GROUPS: '1',
         ...environment,
       },
-      program,
-    );
+      command: program === undefined ? undefined : [program],
+    });
   const nodes = await Promise.all(names.map((_, at) => start(at)));
   const leaderSeenBy = async (at: number): Promise<number | undefined> => {
     const response = await fetch(`http://127.0.0.1:${nodes[at]?.port}/admin/cluster`);
@@ -54,7 +55,7 @@ export async function agentstateNodes(
       nodes[at] = await start(at);
     },
     kill: async () => {
-      await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+      await Promise.all(nodes.map((node) => node.kill()));
     },
   };
 }

@@ -1,3 +1,4 @@
+import { cpuMsOf } from '../../tools/launcher/usage';
 import type { LoadResult } from '../load-generator';
 import type { ThreeNodes } from './three-nodes';
 
@@ -11,10 +12,10 @@ export async function withCpuWork(
   report: (line: string) => void,
 ): Promise<LoadResult> {
   const leader = await system.leader();
-  const before = system.nodes.map((node) => node.cpuMs());
+  const before = system.nodes.map((node) => cpuMsOf(node));
   const result = await run();
   const micros = system.nodes.map(
-    (node, at) => ((node.cpuMs() - (before[at] ?? NaN)) * 1000) / result.latency.count,
+    (node, at) => ((cpuMsOf(node) - (before[at] ?? NaN)) * 1000) / result.latency.count,
   );
   const parts = micros.map((value, at) => `${at === leader ? 'leader' : 'follower'} ${value.toFixed(0)} µs`);
   report(`${parts.join(', ')} of CPU per request`);

@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
-import { TargetProcess } from '../target-process';
+import { freePorts } from '../../tools/launcher/free-ports';
+import { Program } from '../../tools/launcher/program';
 import { requestBody, type LoadRequest } from '../workload';
-import { freePorts } from './free-ports';
 import { agreedLeader, type ThreeNodes } from './three-nodes';
 
 /** Returns the installed version of etcd, or `undefined`. */
@@ -35,7 +35,7 @@ export async function etcdNodes(folder: string): Promise<ThreeNodes> {
   const clientPort = (at: number): number => ports[at] ?? NaN;
   const peerUrl = (at: number): string => `http://127.0.0.1:${ports[at + 3]}`;
   const members = names.map((name, at) => `${name}=${peerUrl(at)}`).join(',');
-  const start = (at: number): Promise<TargetProcess> => {
+  const start = (at: number): Promise<Program> => {
     const port = clientPort(at);
     const url = `http://127.0.0.1:${port}`;
     const name = names[at] ?? '';
@@ -50,7 +50,7 @@ export async function etcdNodes(folder: string): Promise<ThreeNodes> {
       'initial-cluster-state': 'new',
     };
     const args = Object.entries(options).flatMap(([option, value]) => [`--${option}`, value]);
-    return TargetProcess.program('etcd', args, { port, healthPath: '/health' });
+    return new Program('etcd', args, { port, readyPath: '/health' }).started();
   };
   const nodes = await Promise.all([0, 1, 2].map(start));
   const status = async (at: number): Promise<{ member: string; leader: string }> => {
@@ -74,7 +74,7 @@ export async function etcdNodes(folder: string): Promise<ThreeNodes> {
       nodes[at] = await start(at);
     },
     kill: async () => {
-      await Promise.all(nodes.map((node) => node.end('SIGKILL')));
+      await Promise.all(nodes.map((node) => node.kill()));
     },
   };
 }

@@ -40,7 +40,7 @@ export async function timeFailover(system: ThreeNodes): Promise<number> {
   }, ATTEMPT_EVERY_MS);
   try {
     await new Promise((resolve) => setTimeout(resolve, LIGHT_LOAD_MS));
-    const killed = system.nodes[at]?.end('SIGKILL');
+    const killed = system.nodes[at]?.kill();
     killedMs = performance.now();
     await killed;
     const timeout = new Promise<never>((_, reject) => {

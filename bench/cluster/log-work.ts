@@ -1,5 +1,5 @@
+import type { Program } from '../../tools/launcher/program';
 import type { LoadResult } from '../load-generator';
-import type { TargetProcess } from '../target-process';
 import type { ThreeNodes } from './three-nodes';
 
 /** Counters of one node's log since its start. */
@@ -31,7 +31,7 @@ export async function withLogWork(
   return result;
 }
 
-async function logWork(node: TargetProcess): Promise<LogWork> {
+async function logWork(node: Program): Promise<LogWork> {
   const text = await (await fetch(`http://127.0.0.1:${node.port}/metrics`)).text();
   const value = (name: string): number => Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
   return {

@@ -1,10 +1,10 @@
-import type { TargetProcess } from '../target-process';
+import type { Program } from '../../tools/launcher/program';
 import type { LoadRequest } from '../workload';
 
 /** A cluster of three processes: the common interface of the compared systems. */
 export interface ThreeNodes {
   readonly name: string;
-  readonly nodes: readonly TargetProcess[];
+  readonly nodes: readonly Program[];
   readonly put: (key: number) => LoadRequest;
   /** A linearizable read. */
   readonly get: (key: number) => LoadRequest;

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
+import { ServerProcess } from '../../tools/launcher/server-process';
 import { storeObjects } from '../store-objects';
-import { TargetProcess } from '../target-process';
 import { type LoadRequest, NAMESPACE } from '../workload';
 import type { QueriesOptions } from './indexed';
 
@@ -30,8 +30,11 @@ const batch = (number: number): LoadRequest => ({
 
 /** Replaces objects repeatedly, and measures the size of the state on disk after old history has been removed. */
 export async function measureHistoryDisk(dataDir: string, { print }: QueriesOptions): Promise<void> {
-  const server = await TargetProcess.server(dataDir, {
-    HISTORY_RETENTION_COMMITS: String(RETAINED_COMMITS),
+  const server = await ServerProcess.start({
+    dataDir,
+    environment: {
+      HISTORY_RETENTION_COMMITS: String(RETAINED_COMMITS),
+    },
   });
   try {
     const { port } = server;
@@ -46,7 +49,7 @@ export async function measureHistoryDisk(dataDir: string, { print }: QueriesOpti
         `${mib(content)} MiB of live data and retained changes, ${mib(bytes)} MiB on disk, ratio ${(bytes / content).toFixed(2)} (goal 2)`,
     );
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
   }
 }
 

@@ -1,7 +1,8 @@
+import { ServerProcess } from '../../tools/launcher/server-process';
+import { residentMib } from '../../tools/launcher/usage';
 import { connectionLoad } from '../connection-load';
 import type { LoadResult } from '../load-generator';
 import { storeObjects } from '../store-objects';
-import { TargetProcess } from '../target-process';
 import { row } from '../throughput';
 import { CONNECTIONS, type LoadRequest, NAMESPACE, forEachKey, getObject, putObject } from '../workload';
 
@@ -45,7 +46,7 @@ export async function measureIndexed(
   dataDir: string,
   { objects, rounds, seconds, print }: QueriesOptions,
 ): Promise<void> {
-  const server = await TargetProcess.server(dataDir);
+  const server = await ServerProcess.start({ dataDir });
   try {
     const { port } = server;
     const startMs = performance.now();
@@ -95,9 +96,9 @@ export async function measureIndexed(
         print(row(`${name}, ${connections} conn.`.padEnd(36), results));
       }
     }
-    print(`memory ${server.residentMib().toFixed(0)} MiB`);
+    print(`memory ${residentMib(server).toFixed(0)} MiB`);
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
   }
 }
 

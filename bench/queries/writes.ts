@@ -1,8 +1,9 @@
+import { ServerProcess } from '../../tools/launcher/server-process';
+import { cpuMsOf } from '../../tools/launcher/usage';
 import { connectionLoad } from '../connection-load';
 import type { LoadResult } from '../load-generator';
 import { median } from '../percentiles';
 import { storeObjects } from '../store-objects';
-import { TargetProcess } from '../target-process';
 import { row } from '../throughput';
 import {
   CONNECTIONS,
@@ -46,7 +47,7 @@ export async function measureWrites(
   dataDir: string,
   { rounds, seconds, print }: QueriesOptions,
 ): Promise<void> {
-  const server = await TargetProcess.server(dataDir);
+  const server = await ServerProcess.start({ dataDir });
   try {
     const { port } = server;
     await storeObjects(port, KEYS);
@@ -54,9 +55,9 @@ export async function measureWrites(
     const batches = Array.from({ length: KEYS / BATCH }, (_, key) => batchOfPuts(key));
     for (const connections of [1, CONNECTIONS]) {
       const load = async (requests: readonly LoadRequest[], forSeconds = seconds): Promise<CpuLoadResult> => {
-        const cpuMs = server.cpuMs();
+        const cpuMs = cpuMsOf(server);
         const result = await connectionLoad({ port, requests, connections, seconds: forSeconds });
-        return { ...result, cpuMicros: ((server.cpuMs() - cpuMs) * 1_000) / result.latency.count };
+        return { ...result, cpuMicros: ((cpuMsOf(server) - cpuMs) * 1_000) / result.latency.count };
       };
       for (const requests of [puts, patches, batches]) await load(requests, 2);
       const all: { put: CpuLoadResult; patch: CpuLoadResult; batch: CpuLoadResult }[] = [];
@@ -95,6 +96,6 @@ export async function measureWrites(
       );
     }
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
   }
 }

@@ -1,3 +1,4 @@
+import { cpuTimes } from '../../tools/launcher/usage';
 import { loadAll } from '../connection-load';
 import { median } from '../percentiles';
 import { CONNECTIONS } from '../workload';
@@ -35,7 +36,7 @@ export async function measureRounds(
 ): Promise<Rounds> {
   const order = [...systems];
   for (const [, system] of order) {
-    let requests = WARM_UP_REQUESTS_PER_PROCESS * (1 + cpuTimes(system).length);
+    let requests = WARM_UP_REQUESTS_PER_PROCESS * (1 + systemTimes(system).length);
     const destinations = await system.destinations(method);
     await loadAll(
       destinations,
@@ -51,7 +52,7 @@ export async function measureRounds(
   return results;
 }
 
-const cpuTimes = ({ nodes }: System) => nodes.flatMap((node) => node.cpuTimes());
+const systemTimes = ({ nodes }: System) => nodes.flatMap((node) => cpuTimes(node));
 
 async function measure(
   system: System,
@@ -59,14 +60,14 @@ async function measure(
   { seconds, connections }: RoundOptions,
 ): Promise<Figures> {
   const destinations = await system.destinations(method);
-  const before = new Map(cpuTimes(system).map((times) => [times.processId, times]));
+  const before = new Map(systemTimes(system).map((times) => [times.processId, times]));
   const endMs = performance.now() + seconds * 1_000;
   const { perSecond: rate, latency } = await loadAll(
     destinations,
     connections * (system.loadFactor ?? 1),
     (nowMs) => nowMs < endMs,
   );
-  const after = cpuTimes(system);
+  const after = systemTimes(system);
   const spent = (field: 'allMs' | 'mainMs'): number[] =>
     after.map(
       (times) => ((times[field] - (before.get(times.processId)?.[field] ?? 0)) * 1_000) / latency.count,

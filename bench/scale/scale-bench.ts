@@ -125,7 +125,7 @@ async function withSystems(
       systems.set(name, await start(await mkdtemp(path.join(folder, name))));
     await use(systems);
   } finally {
-    await Promise.all([...systems.values()].flatMap(({ nodes }) => nodes.map((node) => node.end('SIGKILL'))));
+    await Promise.all([...systems.values()].flatMap(({ nodes }) => nodes.map((node) => node.kill())));
   }
 }
 

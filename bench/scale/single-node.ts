@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import { mkdtemp } from 'node:fs/promises';
 import path from 'node:path';
+import { ServerProcess } from '../../tools/launcher/server-process';
 import { median } from '../percentiles';
 import { requestBytes } from '../raw-connection';
 import { storeObjects } from '../store-objects';
-import { TargetProcess } from '../target-process';
 import { getObject, putObject } from '../workload';
 import type { System } from './systems';
 
@@ -27,10 +27,10 @@ async function measureStart(folder: string, env: NodeJS.ProcessEnv): Promise<str
     const bareStartMs = performance.now();
     spawnSync(process.execPath, ['-e', '0'], { env });
     const startMs = performance.now();
-    const node = await TargetProcess.server(dataDir, env);
+    const node = await ServerProcess.start({ dataDir, environment: env });
     ready.push(performance.now() - startMs);
     bare.push(startMs - bareStartMs);
-    await node.end('SIGKILL');
+    await node.kill();
   }
   const [readyMs, bareMs] = [median(ready), median(bare)];
   return `start to ready ${readyMs.toFixed(0)} ms, node -e 0 ${bareMs.toFixed(0)} ms: ${(readyMs / bareMs).toFixed(1)} (goal < 12)`;
@@ -40,9 +40,9 @@ const SAMPLED_KEYS = 100_000;
 
 /** One node with `count` objects. Each run uses a new random sample of them, so that caches can't hold it. */
 export async function filledNode(folder: string, count: number): Promise<System> {
-  const node = await TargetProcess.server(folder);
+  const node = await ServerProcess.start({ dataDir: folder });
   await storeObjects(node.port, count).catch(async (error: unknown) => {
-    await node.end('SIGKILL');
+    await node.kill();
     throw error;
   });
   return {

@@ -1,8 +1,9 @@
+import type { Program } from '../../tools/launcher/program';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
 import { etcdNodes } from '../cluster/etcd-nodes';
 import type { Destination } from '../connection-load';
 import { requestBytes } from '../raw-connection';
-import { TargetProcess } from '../target-process';
+import { startRedis } from '../redis';
 import { KEYS, forEachKey, requestBody } from '../workload';
 import { Grpc, grpcMessage, redis, redisCommand } from './protocols';
 
@@ -10,7 +11,7 @@ export type Method = 'PUT' | 'GET';
 
 /** The running servers of one row of the table. */
 export interface System {
-  readonly nodes: readonly TargetProcess[];
+  readonly nodes: readonly Program[];
   /** Multiplies the number of connections. */
   readonly loadFactor?: number;
   /** Returns one request for each key, grouped by the port that serves it best at the moment. */
@@ -93,7 +94,7 @@ export async function etcdSystem(folder: string, api: 'json' | 'grpc'): Promise<
 }
 
 export async function redisSystem(folder: string): Promise<System> {
-  const node = await TargetProcess.redis(folder);
+  const node = await startRedis(folder);
   return {
     nodes: [node],
     destinations: (method) => {

@@ -2,9 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { Client, type SearchQuery } from '#client';
+import { ServerProcess } from '../../tools/launcher/server-process';
+import { cpuMsOf, residentMib } from '../../tools/launcher/usage';
 import { Latencies, median } from '../percentiles';
 import { storeObjects } from '../store-objects';
-import { TargetProcess } from '../target-process';
 import { steadyPuts } from '../watch/steady-puts';
 import type { LoadRequest } from '../workload';
 import { DIMENSIONS, memoryOf } from './memories';
@@ -46,7 +47,7 @@ function putOf(ns: string, key: number): LoadRequest {
 /** Measures the build of an index, searches during writes, and the CPU time that an index adds to a write. */
 export async function searchBench({ objects, rounds, seconds, print }: SearchOptions): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const server = await TargetProcess.server(folder);
+  const server = await ServerProcess.start({ dataDir: folder });
   const { port } = server;
   const client = new Client(`http://127.0.0.1:${port}`, { token: null, retry: { maxRetries: 100 } });
   const queries = Array.from({ length: QUERIES }, (_, at) => memoryOf(objects + at, 5));
@@ -61,15 +62,15 @@ export async function searchBench({ objects, rounds, seconds, print }: SearchOpt
     return steadyPuts({ requests, ...load });
   };
   const cpuMicros = async (ns: string): Promise<number> => {
-    const startMs = server.cpuMs();
+    const startMs = cpuMsOf(server);
     const { count } = (await write(ns)).summary();
     await client.search(NS, 'the search waits for the index');
-    return ((server.cpuMs() - startMs) * 1_000) / count;
+    return ((cpuMsOf(server) - startMs) * 1_000) / count;
   };
   try {
     print(`storing ${objects} memories with ${DIMENSIONS} dimensions`);
     await storeObjects(port, objects, (key) => putOf(NS, key));
-    const [beforeMib, startMs] = [server.residentMib(), performance.now()];
+    const [beforeMib, startMs] = [residentMib(server), performance.now()];
     await client.configureSearch(NS, {
       text: ['$.text'],
       vector: { path: '$.embedding', dimensions: DIMENSIONS },
@@ -78,7 +79,7 @@ export async function searchBench({ objects, rounds, seconds, print }: SearchOpt
     print(`index built in ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
     const indexMib = (await metric('search_index_bytes')) / 2 ** 20;
     print(
-      `MiB: index ${indexMib.toFixed(0)}, node ${beforeMib.toFixed(0)} before, ${server.residentMib().toFixed(0)} after`,
+      `MiB: index ${indexMib.toFixed(0)}, node ${beforeMib.toFixed(0)} before, ${residentMib(server).toFixed(0)} after`,
     );
     for (const { embedding: vector } of queries)
       nearest.push((await client.search(NS, { vector })).map(({ object }) => object.id));
@@ -103,7 +104,7 @@ export async function searchBench({ objects, rounds, seconds, print }: SearchOpt
     }
     print(`median ratio ${median(ratios).toFixed(2)} (goal: at most 1.3)`);
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
     await rm(folder, { recursive: true, force: true });
   }
   await comparePeers({ objects, queries: queries.map(({ embedding }) => embedding), nearest, print });

@@ -3,7 +3,7 @@ import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
-import { TargetProcess } from '../target-process';
+import { ServerProcess } from '../../tools/launcher/server-process';
 import { Api } from './api';
 import { WORST_CASES } from './worst-cases';
 
@@ -29,7 +29,11 @@ export async function stallsBench({ rows, baseline, print }: StallsBenchOptions)
       NODE_OPTIONS: `--require ${JSON.stringify(path.join(__dirname, 'hold-probe.js'))}`,
       HOLD_SOCKET: socket,
     };
-    const server = await TargetProcess.server(path.join(folder, 'data'), environment, baseline);
+    const server = await ServerProcess.start({
+      dataDir: path.join(folder, 'data'),
+      environment,
+      command: baseline === undefined ? undefined : [baseline],
+    });
     const longestHoldMs = (): Promise<string> => text(net.connect(socket));
     try {
       await run(new Api(server.port), async (request, send) => {
@@ -40,7 +44,7 @@ export async function stallsBench({ rows, baseline, print }: StallsBenchOptions)
         print(`${(await longestHoldMs()).padStart(15)} ms ${seconds.padStart(8)} s   ${name}: ${request}`);
       });
     } finally {
-      await server.end('SIGKILL');
+      await server.kill();
       await rm(folder, { recursive: true, force: true });
     }
   }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import http, { type ClientRequest, type IncomingMessage } from 'node:http';
+import type { Program } from '../../tools/launcher/program';
 import { CONNECTIONS } from '../workload';
-import type { TargetProcess } from '../target-process';
 import type { StreamServer } from './stream-server';
 
 const TEXT = { 'content-type': 'text/plain' };
@@ -14,7 +14,7 @@ export class HttpStreams implements StreamServer {
 
   constructor(
     readonly name: string,
-    readonly process: TargetProcess,
+    readonly process: Program,
     private readonly prefix: string,
   ) {}
 

@@ -1,5 +1,5 @@
 import net from 'node:net';
-import type { TargetProcess } from '../target-process';
+import type { Program } from '../../tools/launcher/program';
 import { CONNECTIONS } from '../workload';
 import type { StreamServer } from './stream-server';
 
@@ -10,7 +10,7 @@ export class RedisStreams implements StreamServer {
   private readonly following: RedisConnection[] = [];
   private next = 0;
 
-  constructor(readonly process: TargetProcess) {
+  constructor(readonly process: Program) {
     this.appending = Array.from({ length: CONNECTIONS }, () => new RedisConnection(process.port));
   }
 

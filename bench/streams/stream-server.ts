@@ -1,9 +1,9 @@
-import type { TargetProcess } from '../target-process';
+import type { Program } from '../../tools/launcher/program';
 
 /** A server that stores streams of text, and its process. */
 export interface StreamServer {
   readonly name: string;
-  readonly process: TargetProcess;
+  readonly process: Program;
   create(stream: string): Promise<void>;
   /** Resolves when the text is stored durably. */
   append(stream: string, text: string): Promise<void>;

@@ -3,8 +3,11 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { Program } from '../../tools/launcher/program';
+import { ServerProcess } from '../../tools/launcher/server-process';
+import { cpuMsOf } from '../../tools/launcher/usage';
 import { Latencies } from '../percentiles';
-import { TargetProcess } from '../target-process';
+import { startRedis } from '../redis';
 import { CONNECTIONS } from '../workload';
 import { HttpStreams } from './http-streams';
 import { RedisStreams } from './redis-streams';
@@ -38,7 +41,7 @@ interface StreamsOptions {
 export async function streamsBench({ rounds, seconds, print }: StreamsOptions): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
   try {
-    const starts = [startNode, startReference, startRedis];
+    const starts = [startNode, startReference, startRedisStreams];
     for (let round = 0; round < rounds; round++) {
       for (const start of starts) {
         const server = await start(path.join(folder, `${round}-${start.name}`));
@@ -51,7 +54,7 @@ export async function streamsBench({ rounds, seconds, print }: StreamsOptions): 
           }
         } finally {
           server.close();
-          await server.process.end('SIGKILL');
+          await server.process.kill();
         }
       }
     }
@@ -65,7 +68,7 @@ async function measureAppends(server: StreamServer, seconds: number): Promise<st
   const text = 'x'.repeat(100);
   const latencies = new Latencies();
   await Promise.all(Array.from({ length: CONNECTIONS }, (_, at) => server.create(`full-${at}`)));
-  const startCpuMs = server.process.cpuMs();
+  const startCpuMs = cpuMsOf(server.process);
   const endMs = performance.now() + seconds * 1_000;
   const append = async (at: number): Promise<void> => {
     for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
@@ -75,7 +78,7 @@ async function measureAppends(server: StreamServer, seconds: number): Promise<st
   };
   await Promise.all(Array.from({ length: CONNECTIONS }, (_, at) => append(at)));
   const { count, p50, p99 } = latencies.summary();
-  const cpuMicros = ((server.process.cpuMs() - startCpuMs) * 1_000) / count;
+  const cpuMicros = ((cpuMsOf(server.process) - startCpuMs) * 1_000) / count;
   return `${(count / seconds).toFixed(0)} appends/s, ${cpuMicros.toFixed(0)} µs of CPU each, p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms`;
 }
 
@@ -103,7 +106,7 @@ async function measureTokens(server: StreamServer, seconds: number): Promise<str
     }
     pending.delete(name);
   };
-  const startCpuMs = server.process.cpuMs();
+  const startCpuMs = cpuMsOf(server.process);
   const writing: Promise<unknown>[] = [];
   let failure: Error | undefined;
   const ticks = (seconds * 1_000) / TICK_MS;
@@ -124,13 +127,16 @@ async function measureTokens(server: StreamServer, seconds: number): Promise<str
   const sent = STREAMS * TOKENS_PER_SECOND * seconds;
   while (latencies.summary().count < sent) await new Promise((resolve) => setTimeout(resolve, 50));
   const { p50, p99 } = latencies.summary();
-  const cpuMicros = ((server.process.cpuMs() - startCpuMs) * 1_000) / sent;
+  const cpuMicros = ((cpuMsOf(server.process) - startCpuMs) * 1_000) / sent;
   const totalSeconds = (performance.now() - startMs) / 1_000;
   return `${sent} tokens in ${totalSeconds.toFixed(1)} s and ${appends} appends, ${cpuMicros.toFixed(0)} µs of CPU each, delivered after p50 ${p50.toFixed(0)} ms, p99 ${p99.toFixed(0)} ms`;
 }
 
 async function startNode(folder: string): Promise<StreamServer> {
-  const process = await TargetProcess.server(folder, { MAX_WATCHERS: String(2 * STREAMS) });
+  const process = await ServerProcess.start({
+    dataDir: folder,
+    environment: { MAX_WATCHERS: String(2 * STREAMS) },
+  });
   return new HttpStreams('AgentState', process, '/v1/bench/streams');
 }
 
@@ -140,11 +146,13 @@ async function startReference(folder: string): Promise<StreamServer> {
   await promisify(execFile)('npm', install);
   const script = path.join(folder, 'server.mjs');
   await writeFile(script, REFERENCE_SERVER);
-  const process = await TargetProcess.script(script, { DATA_DIR: path.join(folder, 'data') });
-  return new HttpStreams('@durable-streams/server', process, '');
+  const server = new Program(process.execPath, [script], {
+    environment: { DATA_DIR: path.join(folder, 'data') },
+  });
+  return new HttpStreams('@durable-streams/server', await server.started(), '');
 }
 
-async function startRedis(folder: string): Promise<StreamServer> {
+async function startRedisStreams(folder: string): Promise<StreamServer> {
   await mkdir(folder);
-  return new RedisStreams(await TargetProcess.redis(folder));
+  return new RedisStreams(await startRedis(folder));
 }

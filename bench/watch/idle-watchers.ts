@@ -1,5 +1,6 @@
 import net from 'node:net';
-import type { TargetProcess } from '../target-process';
+import type { Program } from '../../tools/launcher/program';
+import { cpuMsOf, residentMib } from '../../tools/launcher/usage';
 import { NAMESPACE } from '../workload';
 import { steadyPuts } from './steady-puts';
 
@@ -36,30 +37,30 @@ async function openStreams(port: number, count: number, stalled: boolean): Promi
 const settled = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, SETTLE_MS));
 
 /** Measures the memory and CPU that idle watchers take on the node. */
-export async function idleWatchers(server: TargetProcess): Promise<string> {
+export async function idleWatchers(server: Program): Promise<string> {
   for (const socket of await openStreams(server.port, 500, false)) socket.destroy();
   await settled();
-  const beforeMib = server.residentMib();
+  const beforeMib = residentMib(server);
   const sockets = await openStreams(server.port, IDLE, false);
   await settled();
-  const afterMib = server.residentMib();
-  const beforeCpuMs = server.cpuMs();
+  const afterMib = residentMib(server);
+  const beforeCpuMs = cpuMsOf(server);
   const startMs = performance.now();
   await settled();
   await settled();
-  const share = ((server.cpuMs() - beforeCpuMs) / (performance.now() - startMs)) * 100;
+  const share = ((cpuMsOf(server) - beforeCpuMs) / (performance.now() - startMs)) * 100;
   for (const socket of sockets) socket.destroy();
   const each = ((afterMib - beforeMib) * 1024 * 1024) / IDLE / 1000;
   return `${IDLE} idle watchers: ${beforeMib.toFixed(0)} to ${afterMib.toFixed(0)} MiB resident, ${each.toFixed(1)} kB each, ${share.toFixed(1)} % of a core`;
 }
 
 /** Measures the memory that the node buffers for watchers that do not read, while many events are sent. */
-export async function stalledWatchers(server: TargetProcess): Promise<string> {
+export async function stalledWatchers(server: Program): Promise<string> {
   await settled();
-  const beforeMib = server.residentMib();
+  const beforeMib = residentMib(server);
   const sockets = await openStreams(server.port, STALLED, true);
   let peakMib = 0;
-  const timer = setInterval(() => (peakMib = Math.max(peakMib, server.residentMib())), 100);
+  const timer = setInterval(() => (peakMib = Math.max(peakMib, residentMib(server))), 100);
   const puts = { port: server.port, seconds: 20, putsPerSecond: 1_000, keys: 1_000, kinds: 1 };
   const latency = (await steadyPuts(puts)).summary();
   clearInterval(timer);

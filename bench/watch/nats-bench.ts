@@ -1,13 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import { NATS, NATS_IS_MISSING, NatsServer } from '../../tools/launcher/nats-server';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
 import { withCpuWork } from '../cluster/cpu-work';
 import type { ThreeNodes } from '../cluster/three-nodes';
 import type { LoadGenerator, LoadResult } from '../load-generator';
-import type { TargetProcess } from '../target-process';
 import { CONNECTIONS, forEachKey } from '../workload';
-import { NATS, NATS_IS_MISSING, startNats } from './start-nats';
 
 export interface NatsBenchOptions {
   readonly generator: LoadGenerator;
@@ -24,13 +23,11 @@ export async function natsBench({ generator, rounds, seconds, print }: NatsBench
   if (NATS === undefined) return print(NATS_IS_MISSING);
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
   const systems: ThreeNodes[] = [];
-  let nats: { readonly process: TargetProcess } | undefined;
+  const nats = await NatsServer.start();
   try {
-    const started = await startNats(NATS);
-    nats = started;
     const withoutNats = await agentstateNodes(path.join(folder, 'without'));
     systems.push(withoutNats);
-    const withNats = await agentstateNodes(path.join(folder, 'with'), started.environment);
+    const withNats = await agentstateNodes(path.join(folder, 'with'), { NATS_URL: nats.url });
     systems.push(withNats);
     const load = async (system: ThreeNodes, forSeconds: number): Promise<LoadResult> => {
       const leader = system.nodes[await system.leader()];
@@ -63,7 +60,8 @@ export async function natsBench({ generator, rounds, seconds, print }: NatsBench
     const each = ratios.map((ratio) => ratio.toFixed(2)).join(', ');
     print(`PUT with NATS over without: median ${median.toFixed(2)} (${each})`);
   } finally {
-    await Promise.all([...systems.map((system) => system.kill()), nats?.process.end('SIGKILL')]);
+    nats.kill();
+    await Promise.all(systems.map((system) => system.kill()));
     await rm(folder, { recursive: true, force: true });
   }
 }

@@ -1,11 +1,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import { NATS, NATS_IS_MISSING, NatsServer } from '../../tools/launcher/nats-server';
+import { ServerProcess } from '../../tools/launcher/server-process';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
 import type { ThreeNodes } from '../cluster/three-nodes';
-import { TargetProcess } from '../target-process';
 import { idleWatchers, stalledWatchers } from './idle-watchers';
-import { NATS, NATS_IS_MISSING, startNats } from './start-nats';
 import { type LagOptions, lagLines, measureLag } from './watch-lag';
 
 export interface WatchBenchOptions {
@@ -16,27 +16,28 @@ export interface WatchBenchOptions {
 /** Measures event latency on three nodes, without and with NATS, and then the cost of idle watchers on one node. */
 export async function watchBench({ seconds, print }: WatchBenchOptions): Promise<void> {
   if (NATS === undefined) print(NATS_IS_MISSING);
-  for (const natsProgram of [undefined, ...(NATS === undefined ? [] : [NATS])]) {
+  for (const usesNats of NATS === undefined ? [false] : [false, true]) {
     const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-    const nats = natsProgram === undefined ? undefined : await startNats(natsProgram);
+    const nats = usesNats ? await NatsServer.start() : undefined;
     let nodes: ThreeNodes | undefined;
     try {
       print(nats === undefined ? '--- three nodes, without NATS' : '--- three nodes, with NATS');
-      nodes = await agentstateNodes(folder, { MAX_WATCHERS: '20000', ...nats?.environment });
+      nodes = await agentstateNodes(folder, { MAX_WATCHERS: '20000', NATS_URL: nats?.url });
       await measure(nodes, seconds, print);
     } finally {
-      await Promise.all([nodes?.kill(), nats?.process.end('SIGKILL')]);
+      nats?.kill();
+      await nodes?.kill();
       await rm(folder, { recursive: true, force: true });
     }
   }
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const server = await TargetProcess.server(folder, { MAX_WATCHERS: '20000' });
+  const server = await ServerProcess.start({ dataDir: folder, environment: { MAX_WATCHERS: '20000' } });
   try {
     print('--- one node');
     print(await idleWatchers(server));
     print(await stalledWatchers(server));
   } finally {
-    await server.end('SIGKILL');
+    await server.kill();
     await rm(folder, { recursive: true, force: true });
   }
 }

@@ -1,5 +1,5 @@
+import type { Program } from '../../tools/launcher/program';
 import { Latencies, type LatencySummary } from '../percentiles';
-import type { TargetProcess } from '../target-process';
 import { steadyPuts } from './steady-puts';
 import { openWatchers } from './watchers';
 
@@ -9,9 +9,9 @@ const SETTLE_MS = 1_000;
 
 export interface LagOptions {
   /** The node that receives the puts. */
-  readonly writer: TargetProcess;
+  readonly writer: Program;
   /** The nodes to which the watchers connect, in turn. */
-  readonly nodes: readonly TargetProcess[];
+  readonly nodes: readonly Program[];
   readonly watchers: number;
   readonly putsPerSecond: number;
   readonly seconds: number;
@@ -77,7 +77,7 @@ export function lagLines(options: LagOptions, lag: Lag): readonly string[] {
 }
 
 /** Measures one node with 100 watchers that receive all events. */
-export async function measureWatchLag(server: TargetProcess, seconds: number): Promise<readonly string[]> {
+export async function measureWatchLag(server: Program, seconds: number): Promise<readonly string[]> {
   const options = { writer: server, nodes: [server], watchers: 100, putsPerSecond: 500, seconds, kinds: 1 };
   return lagLines(options, await measureLag(options));
 }

@@ -1,5 +1,5 @@
+import { until } from '../../tools/launcher/until';
 import { agentstate, type RunOptions } from './agentstate';
-import { until } from './until';
 
 /** An object as `admin dump` prints it. */
 export interface DumpedObject {

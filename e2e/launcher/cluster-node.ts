@@ -1,6 +1,7 @@
 import { readdir, rm } from 'node:fs/promises';
-import { type Exit, ServerProcess } from './server-process';
-import { until } from './until';
+import type { Exit } from '../../tools/launcher/program';
+import { ServerProcess } from '../../tools/launcher/server-process';
+import { until } from '../../tools/launcher/until';
 
 export interface NodePorts {
   readonly http: number;

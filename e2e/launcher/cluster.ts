@@ -2,11 +2,11 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import { freePorts } from '../../tools/launcher/free-ports';
+import { until } from '../../tools/launcher/until';
 import { ClusterNode } from './cluster-node';
-import { freePorts } from './free-ports';
 import type { AnnouncedVersions } from './hello-rewriter';
 import { LinkRelay } from './link-relay';
-import { until } from './until';
 
 export interface ClusterOptions {
   readonly nodes: number;

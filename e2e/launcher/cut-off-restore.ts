@@ -1,9 +1,9 @@
 import { readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
+import type { Scratch } from '../../tools/launcher/scratch';
 import { agentstate, type RunOptions } from './agentstate';
 import { Client } from './client';
 import { NS, RestorableFolder, SMALL_SEGMENTS } from './restorable-folder';
-import type { Scratch } from './scratch';
 import { listSnapshots } from './snapshots';
 
 const DYING = path.join(__dirname, 'die-at-operation.mjs');

@@ -1,6 +1,6 @@
+import { until } from '../../tools/launcher/until';
 import { Client } from './client';
 import type { Cluster } from './cluster';
-import { until } from './until';
 
 interface Write {
   readonly value: number;

@@ -1,5 +1,5 @@
+import { until } from '../../tools/launcher/until';
 import type { ClusterNode } from './cluster-node';
-import { until } from './until';
 
 export interface NamespaceResponse {
   readonly ns: string;

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { freePorts } from './free-ports';
-import { NatsServer } from './nats-server';
+import { freePorts } from '../../tools/launcher/free-ports';
+import { NatsServer } from '../../tools/launcher/nats-server';
 
 export const NATS_SECRETS = { NATS_PASSWORD: 'of-the-nodes', NATS_GATEWAY_PASSWORD: 'of-the-servers' };
 

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { freePorts } from './free-ports';
-import { until } from './until';
+import { freePorts } from '../../tools/launcher/free-ports';
+import { until } from '../../tools/launcher/until';
 
 const TEMPLATE = path.join(__dirname, '../../sdks/conformance/nginx.conf');
 

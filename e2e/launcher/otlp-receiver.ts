@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from './free-ports';
-import { until } from './until';
+import { freePorts } from '../../tools/launcher/free-ports';
+import { until } from '../../tools/launcher/until';
 
 type Attributes = readonly { readonly key: string; readonly value: Readonly<Record<string, unknown>> }[];
 

@@ -1,11 +1,11 @@
 import { DecidedHistory, type ObjectInput, type ObjectOutput } from '#testkit';
+import { until } from '../../tools/launcher/until';
 import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
 import { NodeChoice, pick } from './node-choice';
 import { NodeRequests, type NodeRequest, type Reply } from './node-requests';
 import { RecordedAgent } from './recorded-agent';
 import { RecordedHistory } from './recorded-history';
-import { until } from './until';
 import { readHistory, writeLast } from './watch-history';
 
 export interface RecordedClientsOptions {

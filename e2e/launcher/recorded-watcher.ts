@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ChangeBatch } from '#contracts';
 import { checkWatchStream, type SseEvent, SseParser } from '#testkit';
+import { until } from '../../tools/launcher/until';
 import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
-import { until } from './until';
 import { readEvents, readHistory, writeLast } from './watch-history';
 
 interface Connection {

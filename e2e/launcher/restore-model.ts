@@ -1,4 +1,6 @@
 import type { SimRandom } from '#testkit';
+import type { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
 import {
   atMoment,
   backedUp,
@@ -16,9 +18,7 @@ import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
 import { place, type NamespaceResponse } from './namespace-admin';
 import { RestoreOracle, type Recorded } from './restore-oracle';
-import type { Scratch } from './scratch';
 import { listSnapshots } from './snapshots';
-import { until } from './until';
 
 export type Action =
   | 'write'

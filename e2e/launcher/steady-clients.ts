@@ -1,7 +1,7 @@
 import { Client, type Namespace } from '../../sdks/typescript/client/src';
-import type { Cluster } from './cluster';
+import { until } from '../../tools/launcher/until';
 import { Client as PlainClient } from './client';
-import { until } from './until';
+import type { Cluster } from './cluster';
 
 export interface SteadyClientsOptions {
   readonly ns: string;

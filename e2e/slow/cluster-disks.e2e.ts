@@ -1,13 +1,13 @@
 import { cp, readdir } from 'node:fs/promises';
+import { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
+import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { flipByteInLog, loseLogTail, tearLogTail } from '../launcher/disk-faults';
 import { memberOn, membership } from '../launcher/membership';
 import { RecordedClients } from '../launcher/recorded-clients';
 import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
-import { Scratch } from '../launcher/scratch';
-import { Client } from '../launcher/client';
-import { until } from '../launcher/until';
 
 const NS = 'agent://disks';
 

@@ -1,8 +1,8 @@
+import { until } from '../../tools/launcher/until';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import { RecordedClients } from '../launcher/recorded-clients';
 import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
-import { until } from '../launcher/until';
 
 const NS = 'agent://quorum';
 

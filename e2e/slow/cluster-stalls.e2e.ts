@@ -1,8 +1,8 @@
+import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import { Connections } from '../launcher/connections';
 import { RecordedClients } from '../launcher/recorded-clients';
 import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
-import { until } from '../launcher/until';
 
 const NS = 'agent://stalls';
 const STALL_MS = 30_000;

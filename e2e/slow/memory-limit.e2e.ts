@@ -1,5 +1,6 @@
+import { Scratch } from '../../tools/launcher/scratch';
+import { residentMib } from '../../tools/launcher/usage';
 import { Client } from '../launcher/client';
-import { Scratch } from '../launcher/scratch';
 
 const LIMIT_MIB = 512;
 const CLIENTS = 8;
@@ -26,7 +27,7 @@ test('large objects fit into a limit of 512 MiB', async () => {
     const write = async (): Promise<void> => {
       while (written < WRITES) {
         expect((await client.put(`o-${written++}`, { body })).status).toBe(200);
-        mostMib = Math.max(mostMib, server.residentMib());
+        mostMib = Math.max(mostMib, residentMib(server));
       }
     };
     await Promise.all(Array.from({ length: CLIENTS }, write));

@@ -1,18 +1,19 @@
 import { cp, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { Client as Sdk, ResyncRequired, type WatchEvent } from '../../sdks/typescript/client/src';
+import { freePorts } from '../../tools/launcher/free-ports';
+import { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
 import { agentstate, type CommandResult } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { flipBit } from '../launcher/data-folder';
 import { eventsOf, type WatchEvent as SentEvent } from '../launcher/event-stream';
-import { freePorts } from '../launcher/free-ports';
-import { Scratch } from '../launcher/scratch';
 import { membership } from '../launcher/membership';
 import { place } from '../launcher/namespace-admin';
 import { takeSnapshot } from '../launcher/snapshots';
-import { until } from '../launcher/until';
+import { Watcher } from '../launcher/watcher';
 
 const NS = 'agent://demo';
 
@@ -106,7 +107,7 @@ describe('a watch through a restore of one node', () => {
     };
     const collecting = collect();
     const thrown = throwing().catch((error: unknown) => error);
-    const plain = scratch.watch(client, '?from_commit=1');
+    const plain = scratch.keep(new Watcher(client, '?from_commit=1'));
     await client.put('o1', { body: 'later' });
     await client.remove('o2');
     const last = (await client.put('o4', { body: 4 })).body.commit_seq;

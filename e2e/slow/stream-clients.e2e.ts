@@ -3,8 +3,8 @@ import { cp } from 'node:fs/promises';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { Scratch } from '../../tools/launcher/scratch';
 import { Cluster } from '../launcher/cluster';
-import { Scratch } from '../launcher/scratch';
 
 const run = promisify(execFile);
 const ROUNDS = Number(process.env['STREAM_ROUNDS'] ?? 8);

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { NatsServer } from '../../tools/launcher/nats-server';
 import { Cluster } from '../launcher/cluster';
 import { LinkRelay } from '../launcher/link-relay';
-import { NatsServer } from '../launcher/nats-server';
 import { RecordedClients } from '../launcher/recorded-clients';
 import { checkResumes, checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
 

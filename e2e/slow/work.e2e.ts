@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import path from 'node:path';
 import { Client } from '../../sdks/typescript/client/src';
+import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
-import { until } from '../launcher/until';
 
 const NS = 'agent://factory';
 const TASKS = 5_000;

@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { appendFile, mkdir } from 'node:fs/promises';
 import path from 'node:path';
-import type { Scratch } from '../../e2e/launcher/scratch';
-import type { DocumentedProgram } from '../docs/programs';
 import { expectOutput, programsIn } from '../docs/program-output';
+import type { DocumentedProgram } from '../docs/programs';
+import type { Scratch } from '../launcher/scratch';
 import { withScriptedModel } from './scripted-model';
 
 export const ROOT = path.join(__dirname, '../..');

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
-import { Scratch } from '../../e2e/launcher/scratch';
+import { Scratch } from '../launcher/scratch';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/python');

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { cp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { Scratch } from '../../e2e/launcher/scratch';
+import { Scratch } from '../launcher/scratch';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/typescript');

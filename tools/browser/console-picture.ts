@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { TargetProcess } from '../../bench/target-process';
+import { ServerProcess } from '../launcher/server-process';
 import { launchChromium } from './chromium';
 
 const ROOT = path.join(__dirname, '../../..');
@@ -14,7 +14,7 @@ async function takePicture(): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'docs-'));
   // The tasks show the paths of their files, which must not name the user's folders.
   await cp(path.join(ROOT, 'docs/operations'), folder, { recursive: true });
-  const server = await TargetProcess.server(path.join(folder, 'data'));
+  const server = await ServerProcess.start({ dataDir: path.join(folder, 'data') });
   const url = `http://127.0.0.1:${server.port}`;
   const options = ['--url', url, '--namespace', NS, '--folder', folder, '--pause', '1500'];
   const team = spawn(process.execPath, ['examples/agent-board/main.mjs', ...options], {
@@ -38,7 +38,7 @@ async function takePicture(): Promise<void> {
     await page.screenshot({ path: path.join(ROOT, 'docs/images/console.png'), animations: 'disabled' });
   } finally {
     team.kill();
-    await Promise.all([browser.close(), server.end('SIGKILL')]);
+    await Promise.all([browser.close(), server.kill()]);
     await rm(folder, { recursive: true, force: true });
   }
 }

@@ -1,20 +1,22 @@
+import { NATS, NATS_IS_MISSING, spawnNats } from '../launcher/nats-server';
 import { Cluster } from './cluster';
-import { findNats, NatsProcess } from './nats';
 import { isInteractive, introduction, readCommands, printerFor } from './console';
 import { type ClusterSettings, USAGE, readSettings } from './settings';
 
 /** Resolves to the exit code: 0 after a signal from the user, 1 if all nodes exited on their own. */
 async function run({ nodes, natsPort, only }: ClusterSettings): Promise<number> {
   const print = printerFor(process.stdout, nodes);
-  const program = process.env['NATS_URL'] ? undefined : await findNats();
+  const program = process.env['NATS_URL'] ? undefined : NATS;
   const cluster = new Cluster(nodes, print, program && `nats://127.0.0.1:${natsPort}`);
   const nats =
-    program !== undefined && only === undefined
-      ? new NatsProcess(program, natsPort, (cause) =>
-          print(`NATS exited (${cause}); watches continue without it`),
-        )
-      : undefined;
+    program !== undefined && only === undefined ? spawnNats(natsPort, [], { isDetached: true }) : undefined;
   let stopping = false;
+  let isOver = false;
+  void nats?.exit.then(({ code, signal }) => {
+    if (isOver) return;
+    const lastError = nats.output.match(/^.*\[(FTL|ERR)\].*$/gm)?.at(-1);
+    print(`NATS exited (${lastError ?? signal ?? `exit code ${code}`}); watches continue without it`);
+  });
   const stop = (): void => {
     if (!stopping) print('stopping');
     stopping = true;
@@ -26,12 +28,13 @@ async function run({ nodes, natsPort, only }: ClusterSettings): Promise<number> 
   const natsStatus = process.env['NATS_URL']
     ? `Using NATS at ${process.env['NATS_URL'].replace(/\/\/[^@/]*@/g, '//')}.`
     : nats === undefined
-      ? 'NATS is not installed (Debian: apt-get install nats-server); watch events come from the log.'
-      : `NATS runs at 127.0.0.1:${natsPort}, pid ${nats.pid}; watches continue if you kill it.`;
+      ? `${NATS_IS_MISSING}; watch events come from the log.`
+      : `NATS runs at 127.0.0.1:${natsPort}, pid ${nats.processId}; watches continue if you kill it.`;
   if (only === undefined) print(introduction(nodes, cluster, { interactive, nats: natsStatus }));
   if (interactive) readCommands(process.stdin, nodes, cluster, print);
   await cluster.allExited;
-  await nats?.stop();
+  isOver = true;
+  await nats?.kill();
   process.stdin.destroy();
   return stopping ? 0 : 1;
 }

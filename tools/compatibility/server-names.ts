@@ -1,9 +1,7 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
+import { ServerProcess } from '../launcher/server-process';
 import type { Name } from './names';
 import { fieldsOf, type Schema } from './schema-names';
 
@@ -27,22 +25,16 @@ interface OpenApi {
 export async function serverNames(root: string): Promise<Name[]> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-names-'));
   const backups = { BACKUP_TARGETS: `local=${folder}/backups` };
-  const node = spawn(process.execPath, [path.join(root, 'bin/agentstate'), 'serve'], {
-    env: { DEV_MODE: 'true', HTTP_PORT: '0', ADMIN_PORT: '0', DATA_DIR: `${folder}/data`, ...backups },
-    stdio: ['ignore', 'pipe', 'inherit'],
+  const node = ServerProcess.spawn({
+    dataDir: `${folder}/data`,
+    environment: backups,
+    command: [process.execPath, path.join(root, 'bin/agentstate')],
   });
-  const ended = once(node, 'exit');
   try {
-    for await (const line of createInterface({ input: node.stdout })) {
-      const { http_port: port } = JSON.parse(line) as { http_port?: number };
-      if (port === undefined) continue;
-      const url = `http://127.0.0.1:${port}`;
-      return [...(await apiNames(url)), ...(await toolNames(url)), ...(await metricNames(url))];
-    }
-    throw new Error(`the node of ${root} did not start`);
+    const { url } = await node.started();
+    return [...(await apiNames(url)), ...(await toolNames(url)), ...(await metricNames(url))];
   } finally {
-    node.kill('SIGKILL');
-    await ended;
+    await node.kill();
     await rm(folder, { recursive: true });
   }
 }

@@ -2,7 +2,7 @@ import { execFile, spawnSync } from 'node:child_process';
 import { cp, mkdir, readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { Scratch } from '../../e2e/launcher/scratch';
+import { Scratch } from '../launcher/scratch';
 import { expectOutput, type ProgramInDocument, programsIn } from './program-output';
 import type { DocumentedProgram } from './programs';
 

@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import ts from 'typescript';
-import type { Scratch } from '../../e2e/launcher/scratch';
-import { until } from '../../e2e/launcher/until';
+import type { Scratch } from '../launcher/scratch';
+import { until } from '../launcher/until';
 import { missingLine } from './marked-blocks';
 import { type DocumentedProgram, programsOf } from './programs';
 

@@ -1,6 +1,6 @@
 import { symlink } from 'node:fs/promises';
 import path from 'node:path';
-import { freePorts } from '../../e2e/launcher/free-ports';
+import { freePorts } from '../launcher/free-ports';
 
 const ROOT = path.join(__dirname, '../..');
 /** Files and folders of the project that the documents use. Data folders are created next to these links. */

@@ -1,14 +1,16 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
-import type { Client } from './client';
 import { ServerProcess, type ServerOptions } from './server-process';
-import { Watcher } from './watcher';
+
+interface Stoppable {
+  stop(): Promise<unknown>;
+}
 
 /** Manages the processes and folders of one test; `clear` removes all of them, also after a failure. */
 export class Scratch {
   private readonly servers: ServerProcess[] = [];
-  private readonly watchers: Watcher[] = [];
+  private readonly clients: Stoppable[] = [];
   private readonly folders: string[] = [];
 
   async folder(): Promise<string> {
@@ -23,14 +25,14 @@ export class Scratch {
     return server;
   }
 
-  watch(client: Client, search?: string): Watcher {
-    const watcher = new Watcher(client, search);
-    this.watchers.push(watcher);
-    return watcher;
+  /** Returns the client, such as a watcher, and stops it before the servers. */
+  keep<Client extends Stoppable>(client: Client): Client {
+    this.clients.push(client);
+    return client;
   }
 
   async clear(): Promise<void> {
-    await Promise.all(this.watchers.splice(0).map((watcher) => watcher.stop()));
+    await Promise.all(this.clients.splice(0).map((client) => client.stop()));
     await Promise.all(this.servers.splice(0).map((server) => server.kill()));
     for (const folder of this.folders.splice(0)) await rm(folder, { recursive: true, force: true });
   }
