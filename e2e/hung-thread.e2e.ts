@@ -18,7 +18,7 @@ test('a process ends although a file operation hangs', async () => {
   try {
     const pipe = path.join(await scratch.folder(), 'pipe');
     execFileSync('mkfifo', [pipe]);
-    const endAtOnce = path.join(__dirname, '../dist/apps/server/src/end-at-once.js');
+    const endAtOnce = path.join(__dirname, '../dist/apps/server/src/process/end-at-once.js');
     const child = spawn(process.execPath, ['-e', PROGRAM, endAtOnce, pipe], { stdio: 'ignore' });
     expect(await once(child, 'exit')).toEqual([null, 'SIGKILL']);
   } finally {

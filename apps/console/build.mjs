@@ -1,4 +1,4 @@
-// Builds the console into dist/program/console. apps/server/src/http/console-files.ts serves the files.
+// Builds the console into dist/program/console. apps/server/src/edge/console-files.ts serves the files.
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';

@@ -1,6 +1,6 @@
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { percentEncodedUrl } from '../../server/src/http/tilde-paths';
+import { percentEncodedUrl } from '../../server/src/edge/tilde-paths';
 import { runProgram } from '../src/program';
 import type { Terminal } from '../src/terminal';
 

@@ -5,11 +5,11 @@ import { HealthModule } from './api/health/health.module';
 import { AuthModule } from './auth';
 import { Backups } from './backup';
 import { ConfigModule } from './config';
-import { Edge } from './edge';
-import { LifecycleModule } from './lifecycle';
+import { Edge } from './edge/edge';
+import { LifecycleModule } from './process/lifecycle';
 import { LoggingModule } from './logging';
 import { MetricsModule } from './metrics';
-import { ShardsModule } from './shards/shards.module';
+import { ShardsModule } from './whole-node/whole-node.module';
 
 /** A module that provides the engine: the `ReplicationModule`, or a replacement in tests of the HTTP layer. */
 export type EngineModule = NonNullable<ModuleMetadata['imports']>[number];

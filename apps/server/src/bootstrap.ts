@@ -2,20 +2,20 @@ import { NestFactory } from '@nestjs/core';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Engine } from '#replication';
 import { registerOpenApi } from './api/openapi';
-import { RequestValidationPipe } from './api/validation';
+import { RequestValidationPipe } from './api/requests/validation';
 import { AppModule, type EngineModule } from './app.module';
 import { Authorizer } from './auth';
 import { type ServerConfig, configWarnings, readConfig } from './config';
-import { Edge } from './edge';
-import { consoleFiles, consoleUrl } from './http/console-files';
+import { Edge } from './edge/edge';
+import { consoleFiles, consoleUrl } from './edge/console-files';
 import { ProblemFilter } from './http/errors';
-import { serveResourceMetadata } from './http/resource-metadata';
+import { serveResourceMetadata } from './edge/resource-metadata';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { ENGINE, ReplicationModule } from './replication';
 import { startErrorOf } from './storage';
 import { configOfShard, shardStartIn } from './shards/shard-settings';
 import { Shards } from './shards/shards';
-import { WholeNode } from './shards/whole-node';
+import { WholeNode } from './whole-node/whole-node';
 
 /** A running node. `stop` is idempotent and resolves once all data is flushed and closed. */
 export interface RunningServer {

@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { unquoted } from '#contracts';
 import { type RunningServer, serve } from './bootstrap';
 import { StartError, readConfig } from './config';
-import { endAtOnce } from './end-at-once';
+import { endAtOnce } from './process/end-at-once';
 import { defaultShards, shardStartIn } from './shards/shard-settings';
 
 /** Time limit for a clean shutdown, below the 10 s after which supervisors usually kill a process. */

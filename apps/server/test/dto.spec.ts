@@ -3,8 +3,8 @@ import fc from 'fast-check';
 import type { FieldError, StateError } from '#contracts';
 import { PutObjectDto } from '../src/api/objects/objects.controller';
 import { PUT_FIELDS } from '../src/api/objects/read-object';
-import { GET_FIELDS, GetParameters } from '../src/api/parameters';
-import { RequestValidationPipe } from '../src/api/validation';
+import { GET_FIELDS, GetParameters } from '../src/api/requests/parameters';
+import { RequestValidationPipe } from '../src/api/requests/validation';
 
 const pipe = new RequestValidationPipe();
 

@@ -1,6 +1,6 @@
 import { StateError } from '#contracts';
 import { Search } from '#search';
-import { readOptions } from '../src/api/parameters';
+import { readOptions } from '../src/api/requests/parameters';
 import { MemoryEngine } from './memory-engine';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 

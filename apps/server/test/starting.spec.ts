@@ -4,7 +4,7 @@ import { type RequestOptions, request as tlsRequest } from 'node:https';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
 import { type RunningServer, serve } from '../src/bootstrap';
-import type { Lifecycle } from '../src/lifecycle';
+import type { Lifecycle } from '../src/process/lifecycle';
 import { MemoryEngine } from './memory-engine';
 import { engineModule } from './test-server';
 

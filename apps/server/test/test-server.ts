@@ -5,7 +5,7 @@ import type { Engine } from '#replication';
 import { createSigner } from 'fast-jwt';
 import type { EngineModule } from '../src/app.module';
 import { type RunningServer, serve } from '../src/bootstrap';
-import { Lifecycle } from '../src/lifecycle';
+import { Lifecycle } from '../src/process/lifecycle';
 import { ENGINE } from '../src/replication';
 import { MemoryEngine } from './memory-engine';
 

@@ -4,7 +4,7 @@ import { DeletionsController } from './deletions/deletions.controller';
 import { DeletionsService } from './deletions/deletions.service';
 import { ClaimsController } from './claims/claims.controller';
 import { ClaimsService } from './claims/claims.service';
-import { EngineWrites } from './engine-writes';
+import { EngineWrites } from './writes/engine-writes';
 import { ErasuresController } from './erasures/erasures.controller';
 import { ExplainController } from './query/explain.controller';
 import { LeasesController } from './leases/leases.controller';

@@ -15,7 +15,7 @@ import { SERVER_CONFIG, type ServerConfig } from '../config';
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { BackupLink, ENGINE } from '../replication';
-import { Resharding } from '../shards/resharding';
+import { Resharding } from '../whole-node/resharding';
 import { Shards } from '../shards/shards';
 import { BackupMetrics } from './backup-metrics';
 import { NodeRequests } from './node-requests';

@@ -1,5 +1,5 @@
 import { LIMITS } from '#contracts';
-import { isLoopback } from '../http/local-requests';
+import { isLoopback } from '../edge/local-requests';
 import { SERVER_LIMITS } from '../http/server-limits';
 import type { CapabilityKey, ServerConfig, TlsFiles } from './server-config';
 import { StartError } from './start-error';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { SHARDS_FOLDER, nodeFolders, shardFolder, shardsIn, spreadSnapshots } from '#snapshots';
 import { nodeDisk } from '#wal';
 import type { ServerConfig } from '../config';
-import { endAtOnce } from '../end-at-once';
+import { endAtOnce } from '../process/end-at-once';
 import type { Logger } from '../logging';
 import { ProcessLink, unavailable, type Port } from './process-link';
 import type { ShardCalls } from './shard-calls';

@@ -1,6 +1,6 @@
 import { Module, type OnApplicationShutdown } from '@nestjs/common';
 import { SERVER_CONFIG, type ServerConfig } from '../config';
-import { Lifecycle } from '../lifecycle';
+import { Lifecycle } from '../process/lifecycle';
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { Shards } from '../shards/shards';

@@ -22,8 +22,8 @@ import {
 } from '#storage';
 import { LogCorruption, LogFormatUnsupported, nodeDisk, openLog, type Log } from '#wal';
 import { memoryBudget, type ServerConfig, StartError } from '../config';
-import { endAtOnce } from '../end-at-once';
-import type { Lifecycle } from '../lifecycle';
+import { endAtOnce } from '../process/end-at-once';
+import type { Lifecycle } from '../process/lifecycle';
 import type { Logger } from '../logging';
 import type { EngineObserver } from '../metrics';
 import { prepareDataFolder } from './data-folder';

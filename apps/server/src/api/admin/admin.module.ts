@@ -1,13 +1,13 @@
 import { Module } from '@nestjs/common';
-import { RevocationsController } from '../tokens/revocations.controller';
-import { RolesController } from '../tokens/roles.controller';
+import { RevocationsController } from '../revocations/revocations.controller';
+import { RolesController } from '../roles/roles.controller';
 import { AdminController } from './admin.controller';
-import { ClusterController } from './cluster.controller';
-import { ClusterService } from './cluster.service';
-import { NamespacesController } from './namespaces.controller';
-import { NamespacesService } from './namespaces.service';
-import { SnapshotsController } from './snapshots.controller';
-import { SnapshotsService } from './snapshots.service';
+import { ClusterController } from '../cluster/cluster.controller';
+import { ClusterService } from '../cluster/cluster.service';
+import { NamespacesController } from '../namespace-settings/namespaces.controller';
+import { NamespacesService } from '../namespace-settings/namespaces.service';
+import { SnapshotsController } from '../snapshots/snapshots.controller';
+import { SnapshotsService } from '../snapshots/snapshots.service';
 
 @Module({
   // AdminController must be last: its wildcard routes match every path that the others do not.

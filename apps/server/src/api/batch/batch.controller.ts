@@ -6,7 +6,7 @@ import { LIMITS } from '#contracts';
 import { WrittenView } from '../objects/object.view';
 import { ObjectsService } from '../objects/objects.service';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS, WRITE_ERRORS } from '../parameters';
+import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS, WRITE_ERRORS } from '../requests/parameters';
 
 /** Body of a batch request; used only for the documentation, because `read-batch.ts` validates it faster. */
 class BatchDto {

@@ -3,7 +3,7 @@ import { invalidField, invalidFields } from '../../http/errors';
 import { idError } from '../../http/identifiers';
 import { readPatch, PUT_FIELD_RULES, putOf } from '../objects/read-object';
 import { NULL_CONDITION } from '../query/live-filter';
-import { FastValidator, type FieldRule } from '../validation';
+import { FastValidator, type FieldRule } from '../requests/validation';
 
 /** A parsed batch request. */
 export interface ReadBatch {

@@ -3,7 +3,7 @@ import { IsOptional } from 'class-validator';
 import { LIMITS } from '#contracts';
 import { LeaseFields } from '../leases/leases.controller';
 import { LiveFilterDto, strictFilterError } from '../query/live-filter';
-import { Valid, wholeNumber } from '../validation';
+import { Valid, wholeNumber } from '../requests/validation';
 
 export class ClaimDto extends PickType(LeaseFields, ['owner', 'ttl']) {
   @ApiProperty({

@@ -5,7 +5,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LeaseView } from '../leases/leases.controller';
 import { ObjectView } from '../objects/object.view';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS } from '../parameters';
+import { BODY_ERRORS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { ClaimDto } from './claim.dto';
 import { ClaimsService } from './claims.service';
 

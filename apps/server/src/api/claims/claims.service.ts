@@ -6,10 +6,10 @@ import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import { EngineWrites, refuseConditions } from '../engine-writes';
+import { EngineWrites, refuseConditions } from '../writes/engine-writes';
 import { liveFilter, NULL_CONDITION } from '../query/live-filter';
-import { sendClaimed } from '../responses';
-import { WaitingRequests } from '../waiting-requests';
+import { sendClaimed } from '../responses/responses';
+import { WaitingRequests } from '../requests/waiting-requests';
 import type { ClaimDto } from './claim.dto';
 
 const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;

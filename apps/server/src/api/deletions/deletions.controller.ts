@@ -4,7 +4,7 @@ import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LIMITS } from '#contracts';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS } from '../parameters';
+import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { FilterDto } from '../query/query.dto';
 import { DeletionsService } from './deletions.service';
 

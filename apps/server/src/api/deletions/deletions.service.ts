@@ -6,10 +6,10 @@ import { isUnfiltered } from '#state-machine';
 import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import { denied, EngineWrites, refuseConditions, type Removed, WRITE_TIMEOUT } from '../engine-writes';
-import { readOptions } from '../parameters';
+import { denied, EngineWrites, refuseConditions, type Removed, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { readOptions } from '../requests/parameters';
 import { type FilterDto, queryRequest } from '../query/query.dto';
-import { rejection } from '../responses';
+import { rejection } from '../responses/responses';
 
 interface Exchange {
   readonly request: FastifyRequest;

@@ -2,7 +2,7 @@ import { ApiProperty, ApiPropertyOptional } from '@nestjs/swagger';
 import type { ErasureStatus, NodeConfirmation } from '#contracts';
 import { formatTime } from '#state-machine';
 import { nodeOf } from '#replication';
-import { GivenUpView, givenUpViews } from '../admin/snapshots-given-up.view';
+import { GivenUpView, givenUpViews } from '../snapshots/snapshots-given-up.view';
 
 /** Places that an erasure doesn't reach; docs/how-to/erase-data.md has the remedy for each. */
 const NOT_COVERED = [

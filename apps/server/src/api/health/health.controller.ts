@@ -2,10 +2,10 @@ import { Controller, Get, Inject, Res } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import type { Engine } from '#replication';
-import { Lifecycle } from '../../lifecycle';
+import { Lifecycle } from '../../process/lifecycle';
 import { ENGINE } from '../../replication';
-import { ALIVE, type ProbeResponse, readinessResponse } from './probe-responses';
-import { WholeNode } from '../../shards/whole-node';
+import { ALIVE, type ProbeResponse, readinessResponse } from '../../http/probe-responses';
+import { WholeNode } from '../../whole-node/whole-node';
 
 @ApiExcludeController()
 @Controller()

@@ -2,7 +2,7 @@ import { Controller, Get, Res } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import { prometheusContentType } from 'prom-client';
-import { WholeNode } from '../../shards/whole-node';
+import { WholeNode } from '../../whole-node/whole-node';
 
 @ApiExcludeController()
 @Controller('metrics')

@@ -5,8 +5,8 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LIMITS } from '#contracts';
 import { idError } from '../../http/identifiers';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS, LEASE_PATH, ReadParameters } from '../parameters';
-import { Valid, wholeNumber } from '../validation';
+import { BODY_ERRORS, IDEMPOTENCY_HEADERS, LEASE_PATH, ReadParameters } from '../requests/parameters';
+import { Valid, wholeNumber } from '../requests/validation';
 import { LeasesService } from './leases.service';
 
 /** Fields of all lease requests. */

@@ -5,9 +5,9 @@ import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { EngineWrites, refuseConditions } from '../engine-writes';
-import { type ReadParameters, readOptions } from '../parameters';
-import { rejection, sendDeleted, sendLease } from '../responses';
+import { EngineWrites, refuseConditions } from '../writes/engine-writes';
+import { type ReadParameters, readOptions } from '../requests/parameters';
+import { rejection, sendDeleted, sendLease } from '../responses/responses';
 
 const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
 

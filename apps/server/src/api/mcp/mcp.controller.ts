@@ -8,8 +8,8 @@ import { accessOf, Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, MethodNotAllowed } from '../../http/errors';
 import { writableOf } from '../../http/http2';
-import { WaitingRequests } from '../waiting-requests';
-import { EventStream } from '../watch/event-stream';
+import { WaitingRequests } from '../requests/waiting-requests';
+import { EventStream } from '../responses/event-stream';
 import { ownerOf } from '../watch/watch.service';
 import { InnerApi } from './inner-api';
 

@@ -8,7 +8,7 @@ import { accessOf, Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
-import { IdPageParameters, readOptions } from '../parameters';
+import { IdPageParameters, readOptions } from '../requests/parameters';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 
 /** A namespace in a list. */

@@ -15,8 +15,8 @@ import {
   ReadParameters,
   WRITE_ERRORS,
   WRITE_HEADERS,
-} from '../parameters';
-import { Valid } from '../validation';
+} from '../requests/parameters';
+import { Valid } from '../requests/validation';
 import { ObjectView, VersionView, WrittenView } from './object.view';
 import { ObjectsService } from './objects.service';
 import { PATCH_MEDIA_TYPES, PUT_FIELD_RULES } from './read-object';

@@ -7,7 +7,7 @@ import { accessOf } from '../../auth';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
 import { readBatch } from '../batch/read-batch';
-import { EngineWrites, preconditionsOf, refuseConditions } from '../engine-writes';
+import { EngineWrites, preconditionsOf, refuseConditions } from '../writes/engine-writes';
 import {
   GET_FIELDS,
   GetParameters,
@@ -17,10 +17,10 @@ import {
   type PrefixParameters,
   type ReadParameters,
   readOptions,
-} from '../parameters';
+} from '../requests/parameters';
 import { type QueryDto, type QueryParameters, queryRequest } from '../query/query.dto';
-import { rejection, sendBatch, sendDeleted, sendObject, sendPage } from '../responses';
-import { typedParameters } from '../validation';
+import { rejection, sendBatch, sendDeleted, sendObject, sendPage } from '../responses/responses';
+import { typedParameters } from '../requests/validation';
 import { PATCH_MEDIA_TYPES, readPatch, readPutObject } from './read-object';
 
 const NOT_FOR_BATCHES = 'does not apply to a batch; set if_match or if_none_match in each operation instead';

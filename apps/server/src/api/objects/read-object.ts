@@ -11,7 +11,7 @@ import {
 import { attemptsError, parseJsonPatch, parseTime, tagsError, ttlError, typeError } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import { idError } from '../../http/identifiers';
-import { FastValidator } from '../validation';
+import { FastValidator } from '../requests/validation';
 
 const NO_TAGS: Tags = Object.freeze(Object.create(null) as Record<string, string>);
 const NO_PARENTS: readonly string[] = Object.freeze([]);

@@ -8,9 +8,9 @@ import { Authorizer } from '../../auth';
 import { dataNamespaceError } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, readOptions } from '../parameters';
-import { rejection } from '../responses';
-import { Valid } from '../validation';
+import { BODY_ERRORS, readOptions } from '../requests/parameters';
+import { rejection } from '../responses/responses';
+import { Valid } from '../requests/validation';
 import { QueryDto, queryRequest } from './query.dto';
 
 /** A query to explain, with its namespace. */

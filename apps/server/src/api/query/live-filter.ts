@@ -2,7 +2,7 @@ import { PickType } from '@nestjs/swagger';
 import { LIMITS, type QueryRequest } from '#contracts';
 import { tagsError } from '#state-machine';
 import { invalidField } from '../../http/errors';
-import { FastValidator, type FieldRule } from '../validation';
+import { FastValidator, type FieldRule } from '../requests/validation';
 import { QueryDto, queryRequest, whereError } from './query.dto';
 
 /** The conditions of a query that watches, claims and searches support. */

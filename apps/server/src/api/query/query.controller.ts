@@ -5,7 +5,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Describe } from '../openapi';
 import { ObjectView } from '../objects/object.view';
 import { ObjectsService } from '../objects/objects.service';
-import { BODY_ERRORS } from '../parameters';
+import { BODY_ERRORS } from '../requests/parameters';
 import { QueryDto, QueryParameters } from './query.dto';
 
 @ApiTags('objects')

@@ -9,8 +9,8 @@ import {
   type Tags,
 } from '#contracts';
 import { isSamePath, parseSingularPath, parseWhere, type SingularPath, tagsError } from '#state-machine';
-import { GetParameters, momentOf, PositionField, TimeField } from '../parameters';
-import { Valid, wholeNumber } from '../validation';
+import { GetParameters, momentOf, PositionField, TimeField } from '../requests/parameters';
+import { Valid, wholeNumber } from '../requests/validation';
 
 const TEXT = { message: 'must be a string' };
 export const TRUE_OR_FALSE = { message: 'must be true or false' };

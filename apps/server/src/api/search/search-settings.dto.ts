@@ -3,7 +3,7 @@ import { IsOptional } from 'class-validator';
 import { LIMITS, type SearchSettings, VECTOR_METRICS, type VectorMetric } from '#contracts';
 import { parseSingularPath } from '#state-machine';
 import { pathsError } from '../query/query.dto';
-import { FastValidator, Valid, wholeNumber } from '../validation';
+import { FastValidator, Valid, wholeNumber } from '../requests/validation';
 
 const VECTOR = new FastValidator(
   { path: vectorPathError, dimensions: wholeNumber(1, LIMITS.vectorDimensions), metric: metricError },

@@ -4,8 +4,8 @@ import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { accessOf } from '../../auth';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, ReadParameters } from '../parameters';
-import { sendPage } from '../responses';
+import { BODY_ERRORS, ReadParameters } from '../requests/parameters';
+import { sendPage } from '../responses/responses';
 import { HitView, SearchDto } from './search.dto';
 import { SearchService } from './search.service';
 

@@ -4,7 +4,7 @@ import { isVector, LIMITS, VECTOR_METRICS, type VectorMetric } from '#contracts'
 import { ObjectView } from '../objects/object.view';
 import { LiveFilterDto, strictFilterError } from '../query/live-filter';
 import { QueryDto, TRUE_OR_FALSE } from '../query/query.dto';
-import { Valid, wholeNumber } from '../validation';
+import { Valid, wholeNumber } from '../requests/validation';
 import { vectorFieldError } from './search-settings.dto';
 
 /** The vector field that a search names; used only for the documentation. */

@@ -8,7 +8,7 @@ import { invalidField } from '../../http/errors';
 import { LOGGER, type Logger } from '../../logging';
 import { ServerMetrics } from '../../metrics';
 import { ENGINE } from '../../replication';
-import { readOptions, type ReadParameters } from '../parameters';
+import { readOptions, type ReadParameters } from '../requests/parameters';
 import { liveFilter } from '../query/live-filter';
 import type { SearchDto } from './search.dto';
 

@@ -3,7 +3,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Describe, NAMESPACE, type Parameter } from '../openapi';
-import { IDEMPOTENCY_HEADERS } from '../parameters';
+import { IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { StreamsService } from './streams.service';
 
 /** Query parameters of a read; used only for the documentation. */

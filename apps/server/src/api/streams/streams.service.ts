@@ -22,9 +22,9 @@ import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { idempotencyKeyOf, refuseConditions } from '../engine-writes';
-import { rejection } from '../responses';
-import { EventStream } from '../watch/event-stream';
+import { idempotencyKeyOf, refuseConditions } from '../writes/engine-writes';
+import { rejection } from '../responses/responses';
+import { EventStream } from '../responses/event-stream';
 import { StreamChanges } from './stream-changes';
 import { readAppend, readCreate, type StreamName } from './stream-requests';
 import {

@@ -4,7 +4,7 @@ import { commitSeq, type DifferencesRequest, LIMITS, type PastMoment, StateError
 import type { ReadResponse } from '#replication';
 import { hasSameContent, NO_OBJECT } from '#state-machine';
 import { invalidField } from '../../http/errors';
-import { momentOf } from '../parameters';
+import { momentOf } from '../requests/parameters';
 import type { Difference, PastReads } from './past-reads';
 import type { DiffParameters } from './time.dto';
 

@@ -7,8 +7,8 @@ import {
 } from '#contracts';
 import type { Engine } from '#replication';
 import { idOfObject, NO_OBJECT } from '#state-machine';
-import { readOptions } from '../parameters';
-import { rejection } from '../responses';
+import { readOptions } from '../requests/parameters';
+import { rejection } from '../responses/responses';
 
 /** The JSON of an object on both sides of a comparison; empty where it doesn't exist. */
 export interface Difference {

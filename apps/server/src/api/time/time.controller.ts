@@ -14,8 +14,8 @@ import {
   IDEMPOTENCY_HEADERS,
   momentOf,
   readOptions,
-} from '../parameters';
-import { sendPage } from '../responses';
+} from '../requests/parameters';
+import { sendPage } from '../responses/responses';
 import { readDiff } from './diff';
 import { ForksService } from './forks.service';
 import { PastReads } from './past-reads';

@@ -2,8 +2,8 @@ import { ApiProperty } from '@nestjs/swagger';
 import { IsIn, IsOptional } from 'class-validator';
 import { NAMESPACE_PATTERN } from '#contracts';
 import { ObjectView } from '../objects/object.view';
-import { IdPageParameters, POSITION, PositionField, TimeField } from '../parameters';
-import { Valid } from '../validation';
+import { IdPageParameters, POSITION, PositionField, TimeField } from '../requests/parameters';
+import { Valid } from '../requests/validation';
 
 function namespaceError(value: unknown): string | undefined {
   return typeof value === 'string' && NAMESPACE_PATTERN.test(value)

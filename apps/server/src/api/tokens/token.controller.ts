@@ -6,7 +6,7 @@ import { ADMIN_NAMESPACE } from '#contracts';
 import { grantJson, OPERATIONS, sealed, splitToken } from '#tokens';
 import { accessOf, AccessStore, bearerToken } from '../../auth';
 import { Describe } from '../openapi';
-import { GrantView } from './roles.controller';
+import { GrantView } from '../roles/roles.controller';
 
 /** The current permissions of a token. An open server returns only `roles` and `grants`. */
 class TokenView {

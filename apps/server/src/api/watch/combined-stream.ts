@@ -1,5 +1,5 @@
 import type { WatchDropReason, WatchEndReason, WatchHandle, WatchSink } from '#watch';
-import type { EventStream } from './event-stream';
+import type { EventStream } from '../responses/event-stream';
 
 const LINE_FEED = 0x0a;
 const ID_LINE = 0x69;

@@ -5,7 +5,7 @@ import { tagsError } from '#state-machine';
 import { dataNamespaceError, idError } from '../../http/identifiers';
 import { invalidField, invalidFields } from '../../http/errors';
 import { LiveFilterDto, liveFilterError } from '../query/live-filter';
-import { FastValidator, Valid, wholeNumber } from '../validation';
+import { FastValidator, Valid, wholeNumber } from '../requests/validation';
 
 const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER - 1);
 const TRUE_OR_FALSE = { message: 'must be true or false' };

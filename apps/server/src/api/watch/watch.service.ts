@@ -11,7 +11,7 @@ import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
 import { CombinedStream, decodePositions } from './combined-stream';
-import { EventStream } from './event-stream';
+import { EventStream } from '../responses/event-stream';
 import {
   checkWatches,
   type CombinedWatchDto,

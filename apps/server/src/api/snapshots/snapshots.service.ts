@@ -8,7 +8,7 @@ import { FORMAT_VERSION } from '#wal';
 import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { writableOf } from '../../http/http2';
-import { type NodeDump, WholeNode } from '../../shards/whole-node';
+import { type NodeDump, WholeNode } from '../../whole-node/whole-node';
 import type {
   ManifestView,
   SnapshotListView,

@@ -25,13 +25,13 @@ import {
 } from '#contracts';
 import type { Engine } from '#replication';
 import { parseJsonPatch } from '#state-machine';
-import { type Access, accessOf, type CapabilityOperation } from '../auth';
-import { invalidField } from '../http/errors';
-import { checkId } from '../http/identifiers';
-import { ENGINE } from '../replication';
-import { rejection } from './responses';
-import { UNKNOWN_FIELD } from './validation';
-import { provenanceOf } from './provenance';
+import { type Access, accessOf, type CapabilityOperation } from '../../auth';
+import { invalidField } from '../../http/errors';
+import { checkId } from '../../http/identifiers';
+import { ENGINE } from '../../replication';
+import { rejection } from '../responses/responses';
+import { UNKNOWN_FIELD } from '../requests/validation';
+import { provenanceOf } from '../requests/provenance';
 
 /** After this time, a client receives `timeout`, because the outcome is unknown. */
 export const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;

@@ -5,7 +5,7 @@ import { IsOptional } from 'class-validator';
 import type { FastifyReply } from 'fastify';
 import { dataNamespaceError } from '../../http/identifiers';
 import { Describe } from '../openapi';
-import { Valid } from '../validation';
+import { Valid } from '../requests/validation';
 import { SnapshotsService } from './snapshots.service';
 import { ManifestView, SnapshotListView, SnapshotView, TrimmedView } from './snapshots.view';
 

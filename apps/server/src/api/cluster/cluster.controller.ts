@@ -3,7 +3,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyRequest } from 'fastify';
 import { pathParameter } from '../../http/identifiers';
-import { BODY_ERRORS } from '../parameters';
+import { BODY_ERRORS } from '../requests/parameters';
 import { Describe } from '../openapi';
 import { MoveNamespaceDto, NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
 import { ClusterService } from './cluster.service';

@@ -5,8 +5,8 @@ import { type AuditLevel, QUOTA_RESOURCES } from '#replication';
 import { AUDIT_LEVELS, auditLevel } from '../../config/value-forms';
 import { pathsError } from '../query/query.dto';
 import { SearchSettingsDto, searchSettingsError } from '../search/search-settings.dto';
-import { Valid, wholeNumber } from '../validation';
-import { nameError } from './node-name';
+import { Valid, wholeNumber } from '../requests/validation';
+import { nameError } from '../cluster/node-name';
 
 /** Upper limit of all numeric settings, well within the integers that a double represents exactly. */
 const SETTING_MAX = 1_000_000_000_000;

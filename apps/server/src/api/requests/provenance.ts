@@ -1,9 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import type { FastifyRequest } from 'fastify';
 import { LIMITS, type Provenance } from '#contracts';
-import { accessOf } from '../auth';
-import { invalidField } from '../http/errors';
-import { traceOf } from '../http/identifiers';
+import { accessOf } from '../../auth';
+import { invalidField } from '../../http/errors';
+import { traceOf } from '../../http/identifiers';
 
 /** Returns the author and the trace of a request. With a token, `X-Actor` has no effect: any client can send it. */
 export function provenanceOf(request: FastifyRequest): Provenance | undefined {

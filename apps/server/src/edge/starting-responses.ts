@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { StateError } from '#contracts';
-import { problemOf, discardRestOfBody } from './errors';
-import { ALIVE, type ProbeResponse, readinessResponse } from '../api/health/probe-responses';
-import type { Lifecycle } from '../lifecycle';
+import { problemOf, discardRestOfBody } from '../http/errors';
+import { ALIVE, type ProbeResponse, readinessResponse } from '../http/probe-responses';
+import type { Lifecycle } from '../process/lifecycle';
 import { type StandingHeaders, requestIdOf } from './client-errors';
 
 type Handler = (message: IncomingMessage, response: ServerResponse) => void;

@@ -4,19 +4,19 @@ import type { SecureContextOptions, Server as TlsServer, TlsOptions } from 'node
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type ServerConfig, memoryBudget } from '../config';
-import type { Lifecycle } from '../lifecycle';
+import type { Lifecycle } from '../process/lifecycle';
 import { registerBodyParser } from './body-parser';
 import { respondToClientError, requestIdOf } from './client-errors';
 import { ConnectionLimiter } from './connection-limiter';
-import { problemOf, stateErrorOf } from './errors';
-import { createHttp2Server } from './http2';
+import { problemOf, stateErrorOf } from '../http/errors';
+import { createHttp2Server } from '../http/http2';
 import { closeWithConnection } from './pipelining';
 import { type RequestHookOptions, registerRequestHooks } from './request-hooks';
-import { HTTP_SERVER_OPTIONS, SERVER_LIMITS, limitServer } from './server-limits';
+import { HTTP_SERVER_OPTIONS, SERVER_LIMITS, limitServer } from '../http/server-limits';
 import { respondWhileStarting } from './starting-responses';
-import { nativeStreamUrl } from './stream-urls';
+import { nativeStreamUrl } from '../http/stream-urls';
 import { percentEncodedUrl } from './tilde-paths';
-import type { TlsMaterial } from './tls';
+import type { TlsMaterial } from '../http/tls';
 
 type Handler = (message: IncomingMessage, response: ServerResponse) => void;
 

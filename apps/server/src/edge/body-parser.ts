@@ -1,8 +1,8 @@
 import { isAscii, isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { decodeText, mediaTypeOf, StateError } from '#contracts';
-import { http2StreamOf } from './http2';
-import { invalidJson, parseJson } from './json-text';
+import { http2StreamOf } from '../http/http2';
+import { invalidJson, parseJson } from '../http/json-text';
 
 declare module 'fastify' {
   interface FastifyRequest {

@@ -14,8 +14,8 @@ import { SHARDS_FOLDER, joinRecords } from '#snapshots';
 import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
 import { Resharding } from './resharding';
-import { Shards } from './shards';
-import type { ShardMetric } from './shard-calls';
+import { Shards } from '../shards/shards';
+import type { ShardMetric } from '../shards/shard-calls';
 
 /** Like a {@link DumpStream}, for all shards. */
 export interface NodeDump {

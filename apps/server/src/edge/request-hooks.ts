@@ -8,8 +8,8 @@ import type { Authorizer, CapabilityOperation } from '../auth';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
 import type { ApiOperation } from '../metrics';
-import { MethodNotAllowed, invalidField, unknownRoute } from './errors';
-import { writableOf } from './http2';
+import { MethodNotAllowed, invalidField, unknownRoute } from '../http/errors';
+import { writableOf } from '../http/http2';
 import { LocalRequests } from './local-requests';
 
 declare module 'fastify' {

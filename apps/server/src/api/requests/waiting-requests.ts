@@ -1,5 +1,5 @@
 import { StateError } from '#contracts';
-import type { ServerConfig } from '../config';
+import type { ServerConfig } from '../../config';
 
 /** Applies the limits of watchers to another kind of request that stays open. */
 export class WaitingRequests {

@@ -5,8 +5,8 @@ import { grantError, OPERATIONS, ROLE_NAME } from '#tokens';
 import { AccessStore } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../parameters';
-import { Valid } from '../validation';
+import { BODY_ERRORS } from '../requests/parameters';
+import { Valid } from '../requests/validation';
 
 const GRANTS_MAX = 16;
 const path = [{ name: 'name', description: 'Name of the role, percent-encoded', example: 'reader' }];

@@ -1,7 +1,7 @@
 import { type ArgumentMetadata, type Type, ValidationPipe } from '@nestjs/common';
 import { ValidateBy, type ValidationError } from 'class-validator';
 import { type FieldError, StateError } from '#contracts';
-import { invalidField, invalidFields } from '../http/errors';
+import { invalidField, invalidFields } from '../../http/errors';
 
 /** Describes why a value is invalid; returns `undefined` if it is valid. */
 export type FieldRule = (value: unknown) => string | undefined;

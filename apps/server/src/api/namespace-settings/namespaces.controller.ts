@@ -2,7 +2,7 @@ import { Body, Controller, Delete, Get, HttpCode, Put, Req } from '@nestjs/commo
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyRequest } from 'fastify';
-import { BODY_ERRORS } from '../parameters';
+import { BODY_ERRORS } from '../requests/parameters';
 import { pathParameter } from '../../http/identifiers';
 import { Describe } from '../openapi';
 import { SearchSettingsDto } from '../search/search-settings.dto';

@@ -7,8 +7,8 @@ import { StateError } from '#contracts';
 import { accessOf, AccessStore, REVOCATION_KINDS, type RevocationTarget } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../parameters';
-import { Valid, wholeNumber } from '../validation';
+import { BODY_ERRORS } from '../requests/parameters';
+import { Valid, wholeNumber } from '../requests/validation';
 
 const TEN_YEARS_SECONDS = 315_576_000;
 const path = [

@@ -2,17 +2,17 @@ import type { Server } from 'node:http';
 import type { AddressInfo, Server as TcpServer } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
-import type { Authorizer } from './auth';
-import { type ServerConfig, StartError } from './config';
-import { type HttpServers, createHttpServers } from './http/http-servers';
-import { ReloadingTls } from './http/tls';
-import { Lifecycle } from './lifecycle';
-import type { Logger } from './logging';
-import { ServerMetrics } from './metrics';
-import { AuditLog } from './telemetry/audit-log';
-import { startExport } from './telemetry/start-export';
-import type { Shards } from './shards/shards';
-import { SharedPort } from './shards/shared-port';
+import type { Authorizer } from '../auth';
+import { type ServerConfig, StartError } from '../config';
+import { type HttpServers, createHttpServers } from './http-servers';
+import { ReloadingTls } from '../http/tls';
+import { Lifecycle } from '../process/lifecycle';
+import type { Logger } from '../logging';
+import { ServerMetrics } from '../metrics';
+import { AuditLog } from '../auth/audit-log';
+import { startExport } from '../telemetry/start-export';
+import type { Shards } from '../shards/shards';
+import { SharedPort } from '../shards/shared-port';
 
 /** The listening servers and their dependencies. They exist from the start, before the engine. */
 export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {

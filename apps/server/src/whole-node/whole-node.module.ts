@@ -1,6 +1,6 @@
 import { type DynamicModule, Global, Module } from '@nestjs/common';
 import { Resharding } from './resharding';
-import { Shards } from './shards';
+import { Shards } from '../shards/shards';
 import { WholeNode } from './whole-node';
 
 @Global()

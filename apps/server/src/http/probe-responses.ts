@@ -1,5 +1,5 @@
 import type { ReadinessCheck } from '#replication';
-import type { Lifecycle } from '../../lifecycle';
+import type { Lifecycle } from '../process/lifecycle';
 
 /** A response to a health probe. */
 export interface ProbeResponse {

@@ -3,8 +3,8 @@ import { ApiProperty } from '@nestjs/swagger';
 import { IsOptional, IsString, Length } from 'class-validator';
 import { type ErrorCode, LIMITS, commitSeq, type PastMoment, readTime } from '#contracts';
 import type { Consistency, Engine } from '#replication';
-import { invalidField } from '../http/errors';
-import { NAMESPACE, type Parameter } from './openapi';
+import { invalidField } from '../../http/errors';
+import { NAMESPACE, type Parameter } from '../openapi';
 import { FastValidator, Valid, wholeNumber } from './validation';
 
 export const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER);

@@ -9,7 +9,7 @@ import { ENGINE } from '../../replication';
 import { type SearchSettingsDto, searchSettingsOf } from '../search/search-settings.dto';
 import type { NamespaceSettingsDto } from './namespace-settings.dto';
 import type { NamespaceView } from './namespace.view';
-import { givenUpViews } from './snapshots-given-up.view';
+import { givenUpViews } from '../snapshots/snapshots-given-up.view';
 
 const INDEXES_TIMEOUT_MS = 2_000;
 

@@ -1,7 +1,7 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { IsOptional } from 'class-validator';
 import { NAMESPACE_PATTERN } from '#contracts';
-import { Valid, wholeNumber } from '../validation';
+import { Valid, wholeNumber } from '../requests/validation';
 import { nameError } from './node-name';
 
 /** Group ids are 32-bit integers on the wire. */
