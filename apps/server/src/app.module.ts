@@ -1,20 +1,18 @@
 import { type DynamicModule, Module, type ModuleMetadata } from '@nestjs/common';
-import { AdminModule } from './api/admin/admin.module';
 import { ApiModule } from './api/api.module';
-import { HealthModule } from './api/health/health.module';
 import { AuthModule } from './auth';
 import { Backups } from './backup';
-import { ConfigModule } from './config';
 import { Edge } from './edge/edge';
-import { LifecycleModule } from './process/lifecycle';
-import { LoggingModule } from './logging';
-import { MetricsModule } from './metrics';
-import { ShardsModule } from './whole-node/whole-node.module';
+import { ProcessModule } from './process.module';
+import { WholeNodeModule } from './whole-node/whole-node.module';
 
-/** A module that provides the engine: the `ReplicationModule`, or a replacement in tests of the HTTP layer. */
+/**
+ * A module that provides the engine: the `ReplicationModule`, or a replacement in tests of the HTTP layer. It is global,
+ * so that no other module has to name it.
+ */
 export type EngineModule = NonNullable<ModuleMetadata['imports']>[number];
 
-/** Registers one module per concern. Each starts and stops its part through Nest's lifecycle. */
+/** Nest stops this module first and the global ones last, so the ports close and backups end before the engine stops. */
 @Module({})
 export class AppModule {
   static register(edge: Edge, environment: NodeJS.ProcessEnv, engineModule: EngineModule): DynamicModule {
@@ -22,16 +20,11 @@ export class AppModule {
       module: AppModule,
       providers: [{ provide: Edge, useValue: edge }, Backups],
       imports: [
-        ConfigModule.register(edge.config, environment),
-        LoggingModule.register(edge.logger),
-        LifecycleModule.register(edge.lifecycle),
-        MetricsModule.register(edge.metrics),
-        ShardsModule.register(edge.shards),
+        ProcessModule.register(edge, environment),
         engineModule,
+        WholeNodeModule,
         AuthModule,
         ApiModule,
-        HealthModule,
-        AdminModule,
       ],
     };
   }

@@ -6,15 +6,15 @@ import { RequestValidationPipe } from './api/requests/validation';
 import { AppModule, type EngineModule } from './app.module';
 import { Authorizer } from './auth';
 import { type ServerConfig, configWarnings, readConfig } from './config';
-import { Edge } from './edge/edge';
 import { consoleFiles, consoleUrl } from './edge/console-files';
-import { ProblemFilter } from './http/errors';
+import { Edge } from './edge/edge';
 import { serveResourceMetadata } from './edge/resource-metadata';
+import { ProblemFilter } from './http/errors';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { ENGINE, ReplicationModule } from './replication';
-import { startErrorOf } from './storage';
 import { configOfShard, shardStartIn } from './shards/shard-settings';
 import { Shards } from './shards/shards';
+import { startErrorOf } from './storage';
 import { WholeNode } from './whole-node/whole-node';
 
 /** A running node. `stop` is idempotent and resolves once all data is flushed and closed. */

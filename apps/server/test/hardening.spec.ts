@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readConfig } from '../src/config';
-import { SERVER_LIMITS } from '../src/http/server-limits';
+import { SERVER_LIMITS } from '../src/config/server-limits';
 import { KEY, NEXT_KEY, type TestServer, claims, mint, startTestServer } from './test-server';
 
 // Goal: untrusted clients cost little and cannot affect others, and admin requests are logged.

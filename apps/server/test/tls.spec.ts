@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import * as tls from 'node:tls';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
 import { serve, type RunningServer } from '../src/bootstrap';
-import { SERVER_LIMITS } from '../src/http/server-limits';
+import { SERVER_LIMITS } from '../src/config/server-limits';
 import { MemoryEngine } from './memory-engine';
 import { engineModule } from './test-server';
 

@@ -1,60 +1,52 @@
 import { Module } from '@nestjs/common';
-import { BatchController } from './batch/batch.controller';
-import { DeletionsController } from './deletions/deletions.controller';
-import { DeletionsService } from './deletions/deletions.service';
-import { ClaimsController } from './claims/claims.controller';
-import { ClaimsService } from './claims/claims.service';
-import { EngineWrites } from './writes/engine-writes';
-import { ErasuresController } from './erasures/erasures.controller';
-import { ExplainController } from './query/explain.controller';
-import { LeasesController } from './leases/leases.controller';
-import { LeasesService } from './leases/leases.service';
-import { ListingsController } from './listings/listings.controller';
-import { McpController } from './mcp/mcp.controller';
-import { NamespaceListController } from './namespaces/namespace-list.controller';
-import { ObjectsController } from './objects/objects.controller';
-import { ObjectsService } from './objects/objects.service';
-import { QueryController } from './query/query.controller';
-import { SearchController } from './search/search.controller';
-import { SearchService } from './search/search.service';
-import { FeedController, StreamsController } from './streams/streams.controller';
-import { StreamsService } from './streams/streams.service';
-import { ForksService } from './time/forks.service';
-import { TimeController } from './time/time.controller';
-import { TokenController } from './tokens/token.controller';
-import { WatchController } from './watch/watch.controller';
-import { WatchService } from './watch/watch.service';
+import { AdminModule } from './admin/admin.module';
+import { BatchModule } from './batch/batch.module';
+import { ClaimsModule } from './claims/claims.module';
+import { ClusterModule } from './cluster/cluster.module';
+import { DeletionsModule } from './deletions/deletions.module';
+import { ErasuresModule } from './erasures/erasures.module';
+import { HealthModule } from './health/health.module';
+import { LeasesModule } from './leases/leases.module';
+import { ListingsModule } from './listings/listings.module';
+import { McpModule } from './mcp/mcp.module';
+import { NamespaceSettingsModule } from './namespace-settings/namespace-settings.module';
+import { NamespacesModule } from './namespaces/namespaces.module';
+import { ObjectsModule } from './objects/objects.module';
+import { QueryModule } from './query/query.module';
+import { RevocationsModule } from './revocations/revocations.module';
+import { RolesModule } from './roles/roles.module';
+import { SearchModule } from './search/search.module';
+import { SnapshotsModule } from './snapshots/snapshots.module';
+import { StreamsModule } from './streams/streams.module';
+import { TimeModule } from './time/time.module';
+import { TokensModule } from './tokens/tokens.module';
+import { WatchModule } from './watch/watch.module';
 
+/** Lists the resources, in the order of the OpenAPI document. */
 @Module({
-  controllers: [
-    NamespaceListController,
-    ObjectsController,
-    BatchController,
-    DeletionsController,
-    ErasuresController,
-    QueryController,
-    ExplainController,
-    TimeController,
-    SearchController,
-    LeasesController,
-    ListingsController,
-    ClaimsController,
-    WatchController,
-    StreamsController,
-    FeedController,
-    McpController,
-    TokenController,
-  ],
-  providers: [
-    ObjectsService,
-    DeletionsService,
-    SearchService,
-    ForksService,
-    LeasesService,
-    ClaimsService,
-    WatchService,
-    StreamsService,
-    EngineWrites,
+  imports: [
+    NamespacesModule,
+    ObjectsModule,
+    BatchModule,
+    DeletionsModule,
+    ErasuresModule,
+    QueryModule,
+    TimeModule,
+    SearchModule,
+    LeasesModule,
+    ListingsModule,
+    ClaimsModule,
+    WatchModule,
+    StreamsModule,
+    McpModule,
+    TokensModule,
+    HealthModule,
+    ClusterModule,
+    NamespaceSettingsModule,
+    SnapshotsModule,
+    RolesModule,
+    RevocationsModule,
+    AdminModule,
   ],
 })
 export class ApiModule {}

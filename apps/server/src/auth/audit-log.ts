@@ -2,10 +2,10 @@ import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
 import { ADMIN_NAMESPACE, NAMESPACE_PATTERN } from '#contracts';
 import type { AuditLevel } from '#replication';
-import type { Access } from './access';
-import type { Credentials } from '.';
 import type { Logger } from '../logging';
 import { SharedBudget } from '../telemetry/shared-budget';
+import type { Credentials } from '.';
+import type { Access } from './access';
 
 const MESSAGES = { admin: 'admin request', denied: 'request denied', data: 'data access' } as const;
 type Kind = keyof typeof MESSAGES;

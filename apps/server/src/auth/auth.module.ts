@@ -1,10 +1,4 @@
-import {
-  Global,
-  Inject,
-  Module,
-  type OnApplicationBootstrap,
-  type OnApplicationShutdown,
-} from '@nestjs/common';
+import { Inject, Module, type OnApplicationBootstrap, type OnApplicationShutdown } from '@nestjs/common';
 import type { Engine } from '#replication';
 import {
   type CapabilityKey,
@@ -23,7 +17,6 @@ import { Authenticator } from './authenticator';
 import { Authorizer } from './authorizer';
 
 /** Owns the authorizer, and reloads the signing keys when their files change, so that keys rotate without a restart. */
-@Global()
 @Module({
   providers: [
     {

@@ -136,7 +136,14 @@ export class Authenticator implements OnApplicationBootstrap, OnModuleDestroy {
       token.restrictions,
     );
     const capability = {
-      ...{ token, id, subject, owner, expiresAtSeconds, maxBodyBytes, maxQps, grants },
+      token,
+      id,
+      subject,
+      owner,
+      expiresAtSeconds,
+      maxBodyBytes,
+      maxQps,
+      grants,
       keyId: token.key.id,
       actor: subject ?? token.jti,
       operations: grants.length === 1 ? grants[0]!.operations : new Set<string>(),

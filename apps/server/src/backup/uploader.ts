@@ -75,7 +75,10 @@ export class Uploader {
     const backup =
       this.groups.get(group) ??
       new GroupBackup({
-        ...{ target, clusterId, group, signal },
+        target,
+        clusterId,
+        group,
+        signal,
         snapshots: engine.snapshots,
         folder: path.join(config.dataDir, 'snapshots'),
         retentionMs: config.backupRetentionSeconds * 1_000,

@@ -1,4 +1,4 @@
-export { ConfigModule, ENVIRONMENT, SERVER_CONFIG } from './config.module';
+export { ENVIRONMENT, SERVER_CONFIG } from './injection-tokens';
 export { configWarnings } from './config-warnings';
 export { FileWatch } from './file-watch';
 export { memoryBudget } from './memory-budget';

@@ -1,12 +1,12 @@
 import { LIMITS } from '#contracts';
-import { isLoopback } from '../edge/local-requests';
-import { SERVER_LIMITS } from '../http/server-limits';
-import type { CapabilityKey, ServerConfig, TlsFiles } from './server-config';
-import { StartError } from './start-error';
+import { dataDirOf } from './data-dir';
+import { isLoopback } from './loopback';
 import { availableBytes } from './memory-budget';
 import { natsConfig } from './nats-config';
-import { dataDirOf } from './data-dir';
 import { filePathOf, reader } from './read-variable';
+import type { CapabilityKey, ServerConfig, TlsFiles } from './server-config';
+import { SERVER_LIMITS } from './server-limits';
+import { StartError } from './start-error';
 import { MAX_HOME_GROUPS, VARIABLES, type Read } from './variables';
 
 const KEY_VARIABLES = ['CAP_KEY_ACTIVE_ID', 'CAP_KEY_ACTIVE', 'CAP_KEY_NEXT_ID', 'CAP_KEY_NEXT'] as const;

@@ -3,16 +3,16 @@ import type { AddressInfo, Server as TcpServer } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
 import type { Authorizer } from '../auth';
+import { AuditLog } from '../auth/audit-log';
 import { type ServerConfig, StartError } from '../config';
-import { type HttpServers, createHttpServers } from './http-servers';
 import { ReloadingTls } from '../http/tls';
-import { Lifecycle } from '../process/lifecycle';
 import type { Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
-import { AuditLog } from '../auth/audit-log';
-import { startExport } from '../telemetry/start-export';
+import { Lifecycle } from '../process/lifecycle';
 import type { Shards } from '../shards/shards';
 import { SharedPort } from '../shards/shared-port';
+import { type RunningExport, startExport } from '../telemetry/start-export';
+import { type HttpServers, createHttpServers } from './http-servers';
 
 /** The listening servers and their dependencies. They exist from the start, before the engine. */
 export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
@@ -22,8 +22,9 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   /** Set before the lifecycle leaves the starting phase. */
   authorizer: Authorizer | undefined;
   engine: Engine | undefined;
+  /** Set before the engine starts, if telemetry is exported. */
+  telemetry: RunningExport | undefined;
   private readonly audit: AuditLog;
-  private stopExport: (() => Promise<void>) | undefined;
   private sharedPort: SharedPort | undefined;
   private closed: Promise<void> | undefined;
   /** Certificates presented to clients. */
@@ -47,7 +48,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
       tls: this.tls?.material,
       onResponse: (request, status) => {
         this.audit.record(request, status);
-        this.metrics.tracing?.responseBegan(request, status);
+        this.telemetry?.tracing?.responseBegan(request, status);
       },
       lifecycle: this.lifecycle,
       onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
@@ -70,7 +71,8 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
       this.shards.own > 0
         ? 0
         : await listen(servers.adminServer, {
-            ...{ host, port: config.adminPort },
+            host,
+            port: config.adminPort,
             variable: 'ADMIN_PORT',
           });
     tls?.follow(
@@ -84,7 +86,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   }
 
   async exportTelemetry(): Promise<void> {
-    if (this.config.otlpSignals.length > 0) this.stopExport = await startExport(this, this.servers.fastify);
+    if (this.config.otlpSignals.length > 0) this.telemetry = await startExport(this, this.servers.fastify);
   }
 
   /** Several shards share the API port. Each also has a port of its own, at which clients reach the leaders in it. */
@@ -110,7 +112,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   async beforeApplicationShutdown(): Promise<void> {
     await this.closed;
     this.audit.flush();
-    await this.stopExport?.();
+    await this.telemetry?.stop();
   }
 
   /** Closes all connections immediately after a failed start. */

@@ -4,19 +4,20 @@ import type { SecureContextOptions, Server as TlsServer, TlsOptions } from 'node
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { type ServerConfig, memoryBudget } from '../config';
+import { SERVER_LIMITS } from '../config/server-limits';
+import { problemOf, stateErrorOf } from '../http/errors';
+import { createHttp2Server } from '../http/http2';
+import { HTTP_SERVER_OPTIONS, limitServer } from '../http/server-options';
+import { nativeStreamUrl } from '../http/stream-urls';
+import type { TlsMaterial } from '../http/tls';
 import type { Lifecycle } from '../process/lifecycle';
 import { registerBodyParser } from './body-parser';
 import { respondToClientError, requestIdOf } from './client-errors';
 import { ConnectionLimiter } from './connection-limiter';
-import { problemOf, stateErrorOf } from '../http/errors';
-import { createHttp2Server } from '../http/http2';
 import { closeWithConnection } from './pipelining';
 import { type RequestHookOptions, registerRequestHooks } from './request-hooks';
-import { HTTP_SERVER_OPTIONS, SERVER_LIMITS, limitServer } from '../http/server-limits';
 import { respondWhileStarting } from './starting-responses';
-import { nativeStreamUrl } from '../http/stream-urls';
 import { percentEncodedUrl } from './tilde-paths';
-import type { TlsMaterial } from '../http/tls';
 
 type Handler = (message: IncomingMessage, response: ServerResponse) => void;
 
@@ -91,7 +92,8 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
   const fastify = adapter.getInstance<FastifyInstance>();
   registerBodyParser(fastify, config.maxBodyBytes, memoryBudget(config.memoryLimitBytes).requestBytes);
   registerRequestHooks(fastify, {
-    ...{ config, ...host },
+    config,
+    ...host,
     isDraining: () => lifecycle.isDraining,
     isOnAdminPort: (message) => onAdminPort.has(message),
   });

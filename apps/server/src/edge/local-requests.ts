@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { StateError } from '#contracts';
+import { LOOPBACK } from '../config/loopback';
 
-const LOOPBACK = /^(?:localhost|.+\.localhost|127(?:\.\d{1,3}){3}|\[::1\])$/;
 const PORT = /:\d{1,5}$/;
 
 /**
@@ -47,10 +47,6 @@ export class LocalRequests {
     const address = localAddress.replace(/^::ffff:/, '');
     return LOOPBACK.test(host) || this.hosts.has(host) || host === address || host === `[${address}]`;
   }
-}
-
-export function isLoopback(host: string): boolean {
-  return LOOPBACK.test(host) || host === '::1';
 }
 
 function isFromOtherSite(site: string | string[] | undefined): boolean {

@@ -7,9 +7,9 @@ import { Pending } from '#tokens';
 import type { Authorizer, CapabilityOperation } from '../auth';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
-import type { ApiOperation } from '../metrics';
 import { MethodNotAllowed, invalidField, unknownRoute } from '../http/errors';
 import { writableOf } from '../http/http2';
+import type { ApiOperation } from '../metrics';
 import { LocalRequests } from './local-requests';
 
 declare module 'fastify' {

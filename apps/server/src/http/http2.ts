@@ -8,7 +8,8 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Writable } from 'node:stream';
-import { HTTP_SERVER_OPTIONS, SERVER_LIMITS } from './server-limits';
+import { SERVER_LIMITS } from '../config/server-limits';
+import { HTTP_SERVER_OPTIONS } from './server-options';
 
 type Handler = (message: IncomingMessage, response: ServerResponse) => void;
 

@@ -10,7 +10,10 @@ export function registerQuotaMetrics(
   let running: Promise<readonly QuotaReport[]> | undefined;
   const gauge = (name: string, help: string, part: 'quota' | 'usage'): Gauge =>
     new Gauge({
-      ...{ name, help, labelNames: ['ns', 'resource'], registers: [registry] },
+      name,
+      help,
+      labelNames: ['ns', 'resource'],
+      registers: [registry],
       async collect(): Promise<void> {
         const reports = await (running ??= report().finally(() => (running = undefined)));
         this.reset();

@@ -1,6 +1,5 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counter, Registry, collectDefaultMetrics, Gauge } from 'prom-client';
-import type { Tracing } from '../telemetry/tracing';
 import { EngineMetrics } from './engine-metrics';
 import { OpMetrics } from './op-metrics';
 
@@ -12,8 +11,6 @@ export class ServerMetrics {
   readonly registry = new Registry();
   readonly ops = new OpMetrics(this.registry);
   readonly engine = new EngineMetrics(this.registry);
-  /** Set before the engine starts, if traces are exported. */
-  tracing: Tracing | undefined;
   private readonly namespaces = new BoundedLabels(NAMESPACE_LABELS_MAX);
   private readonly stopLag: () => void;
   private readonly rateLimits = new Counter({

@@ -1,5 +1,3 @@
-import { type DynamicModule, Global, Module } from '@nestjs/common';
-
 /** Phase of the server: starting, serving, leaving or draining. */
 export class Lifecycle {
   /** The current step of the start, shown by `/ready`. */
@@ -37,17 +35,5 @@ export class Lifecycle {
       const timer = setTimeout(resume, ms).unref();
       this.waiting.add(resume);
     });
-  }
-}
-
-@Global()
-@Module({})
-export class LifecycleModule {
-  static register(lifecycle: Lifecycle): DynamicModule {
-    return {
-      module: LifecycleModule,
-      providers: [{ provide: Lifecycle, useValue: lifecycle }],
-      exports: [Lifecycle],
-    };
   }
 }

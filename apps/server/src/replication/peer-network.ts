@@ -26,10 +26,10 @@ import {
   type TransportCredentials,
 } from '#transport';
 import { type ServerConfig, StartError } from '../config';
-import { type Storage, type StorageContext, isClustered, isSingleNode } from '../storage';
-import type { Tracing } from '../telemetry/tracing';
 import { ReloadingTls } from '../http/tls';
 import type { SharedPeerPort } from '../shards/shard-settings';
+import { type Storage, type StorageContext, isClustered, isSingleNode } from '../storage';
+import type { Tracing } from '../telemetry/tracing';
 
 /** The links of a node to its peers, and its identity on them. */
 export interface PeerNetwork extends SharedPeerPort {
@@ -102,9 +102,14 @@ function singleNodeIdentity({ nodeId, region, peerPort: port, homeGroups }: Serv
   const incarnation = randomBytes(16).toString('hex');
   const member = memberId(1);
   return {
-    ...{ clusterId: randomBytes(16).toString('hex'), member, name, incarnation },
+    clusterId: randomBytes(16).toString('hex'),
+    member,
+    name,
+    incarnation,
     founders: [{ member, name, region, host: '127.0.0.1', port, incarnation, commandLevel: COMMAND_LEVEL }],
-    ...{ founder: true, begun: false, homeGroups },
+    founder: true,
+    begun: false,
+    homeGroups,
   };
 }
 

@@ -1,7 +1,7 @@
 import { Global, Inject, Module, type OnModuleDestroy } from '@nestjs/common';
 import type { Engine } from '#replication';
-import { ServerMetrics } from '../metrics';
 import { Storage, StorageModule, whenDiskHasSpace } from '../storage';
+import { Tracing } from '../telemetry/tracing';
 import { BackupLink } from './backup-link';
 import { startNode } from './start-node';
 
@@ -16,8 +16,8 @@ export const ENGINE = Symbol('Engine');
     BackupLink,
     {
       provide: ENGINE,
-      inject: [Storage, ServerMetrics, BackupLink],
-      useFactory: async (storage: Storage, { tracing }: ServerMetrics, link: BackupLink) => {
+      inject: [Storage, BackupLink, { token: Tracing, optional: true }],
+      useFactory: async (storage: Storage, link: BackupLink, tracing?: Tracing) => {
         const { backupTargets, region } = storage.context.config;
         const backups = backupTargets.has(region) ? link : undefined;
         const context = { ...storage.context, storage, tracing, backups };

@@ -40,10 +40,13 @@ async function openNode(context: NodeContext): Promise<Engine> {
     const ulid = monotonicFactory();
     bus = await openBus(peers, context);
     const node = await Node.open({
-      ...{ identity, identities: storage.identities },
+      identity,
+      identities: storage.identities,
       ...data,
       newSnapshotId: (prefix) => `${prefix}-${ulid()}`,
-      ...{ network, introductions, bus },
+      network,
+      introductions,
+      bus,
       address: {
         ...address,
         region: config.region,

@@ -1,8 +1,8 @@
 import { Module, type OnApplicationShutdown } from '@nestjs/common';
 import { SERVER_CONFIG, type ServerConfig } from '../config';
-import { Lifecycle } from '../process/lifecycle';
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
+import { Lifecycle } from '../process/lifecycle';
 import { Shards } from '../shards/shards';
 import { Storage, whenDiskHasSpace } from './storage';
 

@@ -22,13 +22,13 @@ import {
 } from '#storage';
 import { LogCorruption, LogFormatUnsupported, nodeDisk, openLog, type Log } from '#wal';
 import { memoryBudget, type ServerConfig, StartError } from '../config';
-import { endAtOnce } from '../process/end-at-once';
-import type { Lifecycle } from '../process/lifecycle';
 import type { Logger } from '../logging';
 import type { EngineObserver } from '../metrics';
+import { endAtOnce } from '../process/end-at-once';
+import type { Lifecycle } from '../process/lifecycle';
+import type { Shards } from '../shards/shards';
 import { prepareDataFolder } from './data-folder';
 import { Quarantine } from './quarantine';
-import type { Shards } from '../shards/shards';
 
 /** The open files of a node. A running node closes its log and states itself, after it has flushed them. */
 export interface NodeData {

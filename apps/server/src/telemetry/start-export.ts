@@ -18,14 +18,20 @@ interface ExportHost {
   readonly metrics: ServerMetrics;
 }
 
+export interface RunningExport {
+  /** Absent unless traces are exported. */
+  readonly tracing: Tracing | undefined;
+  stop(): Promise<void>;
+}
+
 /**
- * Starts the configured exports over OTLP, and returns a function that ends them. Platforms inject `OTEL_*` variables
- * into every container, so an unusable value only causes a warning. Must be called before routes are registered.
+ * Starts the configured exports over OTLP. Platforms inject `OTEL_*` variables into every container, so an unusable
+ * value only causes a warning. Must be called before routes are registered.
  */
 export async function startExport(
   { config, logger, metrics, shards }: ExportHost,
   fastify: FastifyInstance,
-): Promise<() => Promise<void>> {
+): Promise<RunningExport> {
   const { OtlpExport } = await import('#telemetry');
   const warn = limitedWarnings(logger);
   const otlp = new OtlpExport(
@@ -36,12 +42,13 @@ export async function startExport(
     },
     warn,
   );
+  let tracing: Tracing | undefined;
   const start = {
     metrics: () => otlp.exportMetrics(() => metrics.registry.getMetricsAsJSON()),
     traces: async () => {
       await otlp.exportTraces();
-      metrics.tracing = new Tracing(otlp, metrics.registry, config.traceSpansPerSecond);
-      traceRequests(fastify, metrics.tracing);
+      tracing = new Tracing(otlp, metrics.registry, config.traceSpansPerSecond);
+      traceRequests(fastify, tracing);
     },
   };
   for (const signal of config.otlpSignals) {
@@ -50,7 +57,7 @@ export async function startExport(
       (error: unknown) => warn(`${signal} are not exported: ${String(error)}`),
     );
   }
-  return () => Promise.race([otlp.stop(), delay(LAST_EXPORT_MS)]);
+  return { tracing, stop: () => Promise.race([otlp.stop(), delay(LAST_EXPORT_MS)]) };
 }
 
 function traceRequests(fastify: FastifyInstance, tracing: Tracing): void {

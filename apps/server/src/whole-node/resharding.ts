@@ -3,8 +3,8 @@ import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common'
 import { META_GROUP } from '#contracts';
 import { SCALING_LEVEL, shardFor, type Engine, type ReadinessCheck } from '#replication';
 import { SERVER_CONFIG, type ServerConfig } from '../config';
-import { Lifecycle } from '../process/lifecycle';
 import { LOGGER, type Logger } from '../logging';
+import { Lifecycle } from '../process/lifecycle';
 import { ENGINE } from '../replication';
 import { Shards } from '../shards/shards';
 

@@ -13,9 +13,9 @@ import type {
 import { SHARDS_FOLDER, joinRecords } from '#snapshots';
 import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
-import { Resharding } from './resharding';
-import { Shards } from '../shards/shards';
 import type { ShardMetric } from '../shards/shard-calls';
+import { Shards } from '../shards/shards';
+import { Resharding } from './resharding';
 
 /** Like a {@link DumpStream}, for all shards. */
 export interface NodeDump {

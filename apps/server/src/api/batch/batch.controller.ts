@@ -4,9 +4,9 @@ import { ApiTags, ApiProperty, getSchemaPath } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LIMITS } from '#contracts';
 import { WrittenView } from '../objects/object.view';
-import { ObjectsService } from '../objects/objects.service';
 import { Describe } from '../openapi';
 import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS, WRITE_ERRORS } from '../requests/parameters';
+import { BatchService } from './batch.service';
 
 /** Body of a batch request; used only for the documentation, because `read-batch.ts` validates it faster. */
 class BatchDto {
@@ -65,7 +65,7 @@ class BatchView {
 @ApiTags('objects')
 @Controller('v1/:ns')
 export class BatchController {
-  constructor(private readonly objects: ObjectsService) {}
+  constructor(private readonly batches: BatchService) {}
 
   @Post('batch')
   @RouteConfig({ capability: 'PUT', operation: 'batch' })
@@ -78,6 +78,6 @@ export class BatchController {
     errors: [...BODY_ERRORS, ...WRITE_ERRORS, 'not_found', 'conflict'],
   })
   batch(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.objects.batch(request, reply);
+    return this.batches.batch(request, reply);
   }
 }

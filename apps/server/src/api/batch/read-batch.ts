@@ -2,8 +2,7 @@ import { LIMITS, type Operation, type Preconditions, commitSeq } from '#contract
 import { invalidField, invalidFields } from '../../http/errors';
 import { idError } from '../../http/identifiers';
 import { readPatch, PUT_FIELD_RULES, putOf } from '../objects/read-object';
-import { NULL_CONDITION } from '../query/live-filter';
-import { FastValidator, type FieldRule } from '../requests/validation';
+import { FastValidator, type FieldRule, NULL_CONDITION } from '../requests/validation';
 
 /** A parsed batch request. */
 export interface ReadBatch {

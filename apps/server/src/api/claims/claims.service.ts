@@ -1,19 +1,23 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { type OperationResult, StateError } from '#contracts';
+import { encodeClaimRequest } from '#codec';
+import { type ClaimRequest, type OperationResult, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import { EngineWrites, refuseConditions } from '../writes/engine-writes';
-import { liveFilter, NULL_CONDITION } from '../query/live-filter';
-import { sendClaimed } from '../responses/responses';
+import { liveFilter } from '../query/live-filter';
+import { refuseConditions } from '../requests/conditions';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
+import { provenanceOf } from '../requests/provenance';
+import { NULL_CONDITION, refuseParameters } from '../requests/validation';
 import { WaitingRequests } from '../requests/waiting-requests';
+import { sendClaimed } from '../responses/responses';
+import { type Done, doneOf, type Exchange, WRITE_TIMEOUT } from '../writes/engine-writes';
 import type { ClaimDto } from './claim.dto';
 
 const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
-const RELEASE_TIMEOUT = { timeoutMs: 10_000 } as const;
 
 /** Converts claims for the engine, and limits how many of them wait. */
 @Injectable()
@@ -23,7 +27,6 @@ export class ClaimsService {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(SERVER_CONFIG) config: ServerConfig,
-    private readonly writes: EngineWrites,
     private readonly authorizer: Authorizer,
   ) {
     this.waiting = new WaitingRequests(config, 'claims', 'claim with wait_seconds=0');
@@ -59,13 +62,28 @@ export class ClaimsService {
     reply.raw.on('close', () => ended.abort());
     revoked?.addEventListener('abort', () => ended.abort());
     try {
-      const { commitSeq, results } = await this.writes.claim({ request, reply }, claim, ended.signal);
+      const { commitSeq, results } = await this.request({ request, reply }, claim, ended.signal);
       if (!ended.signal.aborted) return sendClaimed(reply, results, commitSeq);
       await this.release(ns, results);
       revoked?.throwIfAborted();
     } finally {
       leave?.();
     }
+  }
+
+  /** Claims objects; the results are empty if there was none. `signal` ends a wait for objects. */
+  private async request(
+    { request, reply }: Exchange,
+    claim: ClaimRequest,
+    signal: AbortSignal,
+  ): Promise<Done> {
+    refuseParameters(request);
+    const idempotency = idempotencyKeyOf(request.headers, () => encodeClaimRequest({ ...claim, waitMs: 0 }));
+    const outcome = await this.engine.claim(
+      { ...claim, idempotency, provenance: provenanceOf(request) },
+      { ...WRITE_TIMEOUT, signal },
+    );
+    return doneOf(reply, outcome);
   }
 
   /** Releases objects that were claimed for a client that disconnected or lost its permission in the meantime. */
@@ -75,7 +93,7 @@ export class ClaimsService {
       const { key, owner, token } = result.lease;
       const command = { kind: 'lease', action: 'release', ns, key, owner, token } as const;
       // If this fails, the lease expires on its own.
-      await this.engine.write(command, RELEASE_TIMEOUT).catch(() => undefined);
+      await this.engine.write(command, WRITE_TIMEOUT).catch(() => undefined);
     }
   }
 }

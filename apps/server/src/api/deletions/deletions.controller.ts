@@ -4,8 +4,8 @@ import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LIMITS } from '#contracts';
 import { Describe } from '../openapi';
-import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { FilterDto } from '../query/query.dto';
+import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { DeletionsService } from './deletions.service';
 
 /** The result of deleting several objects; used only for the documentation. */

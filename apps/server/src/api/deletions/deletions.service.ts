@@ -1,23 +1,33 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
+import { type CommitSeq, LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
 import type { Engine } from '#replication';
 import { isUnfiltered } from '#state-machine';
 import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import { denied, EngineWrites, refuseConditions, type Removed, WRITE_TIMEOUT } from '../writes/engine-writes';
-import { readOptions } from '../requests/parameters';
 import { type FilterDto, queryRequest } from '../query/query.dto';
+import { fenceOf, refuseConditions } from '../requests/conditions';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
+import { readOptions } from '../requests/parameters';
+import { provenanceOf } from '../requests/provenance';
+import { refuseParameters } from '../requests/validation';
 import { rejection } from '../responses/responses';
-
-interface Exchange {
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
-}
+import { EngineWrites, type Exchange, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { denied } from '../writes/permissions';
 
 /** A request continues to delete for this long. Then it responds with `more`, and the client repeats it. */
 const DELETE_MS = 8_000;
+
+/** The result of deleting the objects that a query has found. */
+interface Removed {
+  readonly deleted: number;
+  readonly commitSeq: CommitSeq;
+  /** Whether further objects match. */
+  readonly more: boolean;
+  /** Whether this is the result of an earlier request with the same idempotency key. */
+  readonly isReplayed: boolean;
+}
 
 type Found = Omit<RemoveCommand, 'kind'>;
 
@@ -33,10 +43,7 @@ export class DeletionsService {
     const query = deletionQuery(filter, exchange.request);
     refusePreconditions(exchange.request);
     const found = await this.findObjects(query);
-    send(
-      exchange.reply,
-      await this.writes.remove(exchange, found, { requested: JSON.stringify(query), part: 0 }),
-    );
+    send(exchange.reply, await this.remove(exchange, found, { requested: JSON.stringify(query), part: 0 }));
   }
 
   /**
@@ -62,14 +69,44 @@ export class DeletionsService {
   private async deletePart(exchange: Exchange, found: Found, part: number): Promise<Removed> {
     const request = { requested: 'delete namespace', part };
     const { streams, ...rest } = found;
-    if (!streams || this.engine.commandLevel >= RETRIES_LEVEL)
-      return this.writes.remove(exchange, found, request);
+    if (!streams || this.engine.commandLevel >= RETRIES_LEVEL) return this.remove(exchange, found, request);
     // An older node can't delete streams in a removal. This one only checks the fence and the key.
-    const removed = await this.writes.remove(exchange, rest, request);
+    const removed = await this.remove(exchange, rest, request);
     if (removed.isReplayed) return removed;
     const operations = streams.map((id) => ({ op: 'delete', id }) as const);
     await this.engine.write({ kind: 'streams', ns: found.ns, operations }, WRITE_TIMEOUT);
     return { ...removed, deleted: streams.length };
+  }
+
+  /**
+   * Deletes objects or streams that a read has found. `requested` describes the client's request for its idempotency
+   * record. A request that consists of several `part`s numbers them from 0.
+   */
+  private async remove(
+    { request, reply }: Exchange,
+    found: Found,
+    { requested, part }: { readonly requested: string; readonly part: number },
+  ): Promise<Removed> {
+    refuseParameters(request);
+    const { headers } = request;
+    const whole = idempotencyKeyOf(headers, () => Buffer.from(requested));
+    // No client can send a key with a line break, so these keys belong to the parts alone.
+    const idempotency = whole && part > 0 ? { ...whole, key: `${whole.key}\n${part}` } : whole;
+    const outcome = await this.writes.commit(reply, {
+      kind: 'remove',
+      ...found,
+      idempotency,
+      fence: fenceOf(headers),
+      provenance: provenanceOf(request),
+    });
+    const [result] = outcome.results;
+    if (result?.kind !== 'removed') throw new Error('the engine returned no result for a deletion');
+    return {
+      deleted: result.count,
+      commitSeq: outcome.commitSeq,
+      more: result.hasMore,
+      isReplayed: outcome.replayed === true,
+    };
   }
 
   /** Finds the next objects of a namespace, or its next streams if it has none. */

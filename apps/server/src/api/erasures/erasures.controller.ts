@@ -1,20 +1,25 @@
+import { hash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Body, Controller, Get, Inject, Param, Post, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { LIMITS, StateError } from '#contracts';
+import { type CommitSeq, type ErasureFilter, LIMITS, RETRIES_LEVEL, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { deletionQuery } from '../deletions/deletions.service';
-import { EngineWrites, refuseConditions } from '../writes/engine-writes';
 import { Describe, NAMESPACE } from '../openapi';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS, readOptions } from '../requests/parameters';
 import { FilterDto } from '../query/query.dto';
+import { refuseConditions } from '../requests/conditions';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
+import { BODY_ERRORS, IDEMPOTENCY_HEADERS, readOptions } from '../requests/parameters';
+import { provenanceOf } from '../requests/provenance';
+import { refuseParameters } from '../requests/validation';
 import { PastReads } from '../time/past-reads';
+import { EngineWrites, type Exchange } from '../writes/engine-writes';
 import { ErasureView, viewOf } from './erasure.view';
 
 /** A request waits this long for the removal of the rows, so that the client's next read usually finds none. */
@@ -66,7 +71,7 @@ export class ErasuresController {
         'body',
         `the filter exceeds ${LIMITS.erasureFilterBytes} bytes; split it into several erasures`,
       );
-    const id = await this.writes.erase({ request, reply }, filter);
+    const id = await this.start({ request, reply }, filter);
     const endMs = performance.now() + REMOVAL_MS;
     let erasure = await this.read(ns, id, reply);
     while (erasure.state === 'removing' && performance.now() < endMs && !request.socket.destroyed) {
@@ -96,6 +101,25 @@ export class ErasuresController {
     const position = /^\d+$/.test(id) ? Number(id) : NaN;
     if (!Number.isSafeInteger(position)) throw unknownErasure();
     reply.send(await this.read(accessOf(request).ns, position, reply));
+  }
+
+  /** Starts an erasure, and returns its id. */
+  private async start({ request, reply }: Exchange, filter: ErasureFilter): Promise<CommitSeq> {
+    refuseParameters(request);
+    const given = idempotencyKeyOf(request.headers, () => Buffer.from(JSON.stringify(filter)));
+    const digestsKeys = this.engine.commandLevel >= RETRIES_LEVEL || undefined;
+    // The record outlives the erasure, and its key may name the erased person.
+    const idempotency = given && !digestsKeys ? { ...given, key: `\n${hash('sha256', given.key)}` } : given;
+    const { ns } = accessOf(request);
+    const outcome = await this.writes.commit(reply, {
+      kind: 'erasure',
+      ns,
+      filter,
+      digestsKeys,
+      idempotency,
+      provenance: provenanceOf(request),
+    });
+    return outcome.commitSeq;
   }
 
   private async read(ns: string, id: number, reply: FastifyReply): Promise<ErasureView> {

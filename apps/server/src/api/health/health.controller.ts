@@ -2,9 +2,9 @@ import { Controller, Get, Inject, Res } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import type { Engine } from '#replication';
+import { ALIVE, type ProbeResponse, readinessResponse } from '../../http/probe-responses';
 import { Lifecycle } from '../../process/lifecycle';
 import { ENGINE } from '../../replication';
-import { ALIVE, type ProbeResponse, readinessResponse } from '../../http/probe-responses';
 import { WholeNode } from '../../whole-node/whole-node';
 
 @ApiExcludeController()

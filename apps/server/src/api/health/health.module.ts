@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
+import { WholeNodeModule } from '../../whole-node/whole-node.module';
 import { HealthController } from './health.controller';
 import { MetricsController } from './metrics.controller';
 
-@Module({ controllers: [HealthController, MetricsController] })
+@Module({ imports: [WholeNodeModule], controllers: [HealthController, MetricsController] })
 export class HealthModule {}

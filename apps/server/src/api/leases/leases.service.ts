@@ -5,9 +5,12 @@ import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { EngineWrites, refuseConditions } from '../writes/engine-writes';
+import { refuseConditions } from '../requests/conditions';
+import { idempotencyOf } from '../requests/idempotency-key';
 import { type ReadParameters, readOptions } from '../requests/parameters';
+import { refuseParameters } from '../requests/validation';
 import { rejection, sendDeleted, sendLease } from '../responses/responses';
+import { EngineWrites } from '../writes/engine-writes';
 
 const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
 
@@ -30,7 +33,10 @@ export class LeasesService {
       'does not apply to leases; send the fencing token as token in the body',
     );
     const ttlMs = ttl === undefined ? undefined : ttl * 1_000;
-    const { commitSeq, results } = await this.writes.lease({ request, reply }, { ...lease, ttlMs });
+    refuseParameters(request);
+    const command: LeaseCommand = { kind: 'lease', ns: accessOf(request).ns, ...lease, ttlMs };
+    const idempotency = idempotencyOf(request.headers, command);
+    const { commitSeq, results } = await this.writes.commit(reply, { ...command, idempotency });
     const result = results[0];
     if (result?.kind === 'lease') sendLease(reply, result.lease, commitSeq);
     else sendDeleted(reply, commitSeq);

@@ -10,8 +10,8 @@ import { ENGINE } from '../../replication';
 import { LeaseView } from '../leases/leases.controller';
 import { Describe } from '../openapi';
 import { ListParameters, ReadParameters, readOptions } from '../requests/parameters';
-import { sendPage } from '../responses/responses';
 import { Valid, wholeNumber } from '../requests/validation';
+import { sendPage } from '../responses/responses';
 
 /** Each commit costs a seek, so the limit is lower than that of pages. */
 const MAX_COMMITS = 250;

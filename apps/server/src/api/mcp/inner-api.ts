@@ -3,7 +3,7 @@ import { type Duplex, duplexPair } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
-import { SERVER_LIMITS } from '../../http/server-limits';
+import { SERVER_LIMITS } from '../../config/server-limits';
 
 const LARGE_BYTES = 65_536;
 

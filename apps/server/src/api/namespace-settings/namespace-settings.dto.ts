@@ -3,10 +3,10 @@ import { IsOptional } from 'class-validator';
 import { LIMITS } from '#contracts';
 import { type AuditLevel, QUOTA_RESOURCES } from '#replication';
 import { AUDIT_LEVELS, auditLevel } from '../../config/value-forms';
-import { pathsError } from '../query/query.dto';
-import { SearchSettingsDto, searchSettingsError } from '../search/search-settings.dto';
-import { Valid, wholeNumber } from '../requests/validation';
 import { nameError } from '../cluster/node-name';
+import { pathsError } from '../query/query.dto';
+import { Valid, wholeNumber } from '../requests/validation';
+import { SearchSettingsDto, searchSettingsError } from '../search/search-settings.dto';
 
 /** Upper limit of all numeric settings, well within the integers that a double represents exactly. */
 const SETTING_MAX = 1_000_000_000_000;

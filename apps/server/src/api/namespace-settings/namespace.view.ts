@@ -1,7 +1,7 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { SearchSettingsDto } from '../search/search-settings.dto';
-import { QuotaDto } from './namespace-settings.dto';
 import { GivenUpView } from '../snapshots/snapshots-given-up.view';
+import { QuotaDto } from './namespace-settings.dto';
 
 /** A configured namespace. `null` means that the default applies. */
 export class NamespaceView {

@@ -2,9 +2,9 @@ import { Body, Controller, Delete, Get, HttpCode, Put, Req } from '@nestjs/commo
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyRequest } from 'fastify';
-import { BODY_ERRORS } from '../requests/parameters';
 import { pathParameter } from '../../http/identifiers';
 import { Describe } from '../openapi';
+import { BODY_ERRORS } from '../requests/parameters';
 import { SearchSettingsDto } from '../search/search-settings.dto';
 import { NamespaceSettingsDto } from './namespace-settings.dto';
 import { NamespaceView } from './namespace.view';

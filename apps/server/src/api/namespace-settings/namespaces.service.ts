@@ -7,9 +7,9 @@ import { invalidField, invalidFields } from '../../http/errors';
 import { checkNamespace } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
 import { type SearchSettingsDto, searchSettingsOf } from '../search/search-settings.dto';
+import { givenUpViews } from '../snapshots/snapshots-given-up.view';
 import type { NamespaceSettingsDto } from './namespace-settings.dto';
 import type { NamespaceView } from './namespace.view';
-import { givenUpViews } from '../snapshots/snapshots-given-up.view';
 
 const INDEXES_TIMEOUT_MS = 2_000;
 

@@ -5,11 +5,11 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, type NamespaceTotals } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf, Authorizer } from '../../auth';
+import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
 import { IdPageParameters, readOptions } from '../requests/parameters';
-import { SERVER_CONFIG, type ServerConfig } from '../../config';
 
 /** A namespace in a list. */
 class NamespaceTotalsView {

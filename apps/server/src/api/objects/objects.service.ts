@@ -6,8 +6,7 @@ import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { readBatch } from '../batch/read-batch';
-import { EngineWrites, preconditionsOf, refuseConditions } from '../writes/engine-writes';
+import { preconditionsOf } from '../requests/conditions';
 import {
   GET_FIELDS,
   GetParameters,
@@ -18,17 +17,16 @@ import {
   type ReadParameters,
   readOptions,
 } from '../requests/parameters';
-import { type QueryDto, type QueryParameters, queryRequest } from '../query/query.dto';
-import { rejection, sendBatch, sendDeleted, sendObject, sendPage } from '../responses/responses';
 import { typedParameters } from '../requests/validation';
+import { rejection, sendDeleted, sendObject, sendPage } from '../responses/responses';
+import { EngineWrites } from '../writes/engine-writes';
 import { PATCH_MEDIA_TYPES, readPatch, readPutObject } from './read-object';
-
-const NOT_FOR_BATCHES = 'does not apply to a batch; set if_match or if_none_match in each operation instead';
 
 /** Converts object requests into engine commands and reads, and sends the responses. */
 @Injectable()
 export class ObjectsService {
-  private readonly makeId = monotonicFactory();
+  /** Batches use it too, so that all generated ids of this node increase. */
+  readonly makeId = monotonicFactory();
 
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
@@ -107,15 +105,6 @@ export class ObjectsService {
     sendObject(reply, { json: result.json, version: commitSeq, position: commitSeq });
   }
 
-  async batch(request: FastifyRequest, reply: FastifyReply): Promise<void> {
-    refuseConditions(request.headers, ['if-match', 'if-none-match'], NOT_FOR_BATCHES);
-    const { operations, requested } = readBatch(request.body, {
-      makeId: this.makeId,
-      limitBytes: accessOf(request).bodyLimitBytes,
-    });
-    sendBatch(reply, operations, await this.writes.write({ request, reply }, operations, requested));
-  }
-
   async list(parameters: ListParameters, request: FastifyRequest, reply: FastifyReply): Promise<void> {
     const page = await this.engine.read(
       {
@@ -142,27 +131,6 @@ export class ObjectsService {
       },
       readOptions(parameters),
     );
-    sendPage(reply, page);
-  }
-
-  async query(
-    query: QueryDto,
-    parameters: QueryParameters,
-    { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
-  ): Promise<void> {
-    const allowScan = parameters.allow_scan ?? query.allow_scan;
-    const { ns } = accessOf(request);
-    const moment = { at: parameters.at ?? query.at, at_seq: parameters.at_seq ?? query.at_seq };
-    const search = queryRequest(ns, { ...query, ...moment, allow_scan: allowScan });
-    const options = readOptions(parameters);
-    const page = await this.engine.read(search, options);
-    if (parameters.count ?? query.count) {
-      const all = { ...search, cursor: undefined };
-      const { outcome } = await this.engine.read({ kind: 'count', ns, query: all }, options);
-      if (outcome.kind === 'rejected') throw rejection(outcome);
-      if (outcome.kind !== 'count') throw new Error(`expected a count from the engine, got ${outcome.kind}`);
-      reply.header('x-total-count', String(outcome.count));
-    }
     sendPage(reply, page);
   }
 }

@@ -9,8 +9,8 @@ import { dataNamespaceError } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
 import { BODY_ERRORS, readOptions } from '../requests/parameters';
-import { rejection } from '../responses/responses';
 import { Valid } from '../requests/validation';
+import { rejection } from '../responses/responses';
 import { QueryDto, queryRequest } from './query.dto';
 
 /** A query to explain, with its namespace. */

@@ -2,13 +2,11 @@ import { PickType } from '@nestjs/swagger';
 import { LIMITS, type QueryRequest } from '#contracts';
 import { tagsError } from '#state-machine';
 import { invalidField } from '../../http/errors';
-import { FastValidator, type FieldRule } from '../requests/validation';
+import { FastValidator, type FieldRule, NULL_CONDITION } from '../requests/validation';
 import { QueryDto, queryRequest, whereError } from './query.dto';
 
 /** The conditions of a query that watches, claims and searches support. */
 export class LiveFilterDto extends PickType(QueryDto, ['tags', 'type', 'prefix', 'where']) {}
-
-export const NULL_CONDITION = 'must not be null; set or omit it';
 
 const textError: FieldRule = (value) => (typeof value === 'string' ? undefined : 'must be a string');
 const FILTER = new FastValidator({ tags: tagsError, type: textError, prefix: textError, where: whereError });

@@ -2,16 +2,16 @@ import { Body, Controller, Post, Query, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { Describe } from '../openapi';
 import { ObjectView } from '../objects/object.view';
-import { ObjectsService } from '../objects/objects.service';
+import { Describe } from '../openapi';
 import { BODY_ERRORS } from '../requests/parameters';
 import { QueryDto, QueryParameters } from './query.dto';
+import { QueryService } from './query.service';
 
 @ApiTags('objects')
 @Controller('v1/:ns')
 export class QueryController {
-  constructor(private readonly objects: ObjectsService) {}
+  constructor(private readonly queries: QueryService) {}
 
   @Post('query')
   @RouteConfig({ capability: 'GET', operation: 'query' })
@@ -28,6 +28,6 @@ export class QueryController {
     @Req() request: FastifyRequest,
     @Res() reply: FastifyReply,
   ): Promise<void> {
-    return this.objects.query(query, parameters, { request, reply });
+    return this.queries.query(query, parameters, { request, reply });
   }
 }

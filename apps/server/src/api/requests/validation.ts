@@ -1,5 +1,6 @@
 import { type ArgumentMetadata, type Type, ValidationPipe } from '@nestjs/common';
 import { ValidateBy, type ValidationError } from 'class-validator';
+import type { FastifyRequest } from 'fastify';
 import { type FieldError, StateError } from '#contracts';
 import { invalidField, invalidFields } from '../../http/errors';
 
@@ -7,6 +8,7 @@ import { invalidField, invalidFields } from '../../http/errors';
 export type FieldRule = (value: unknown) => string | undefined;
 
 export const UNKNOWN_FIELD = 'is not a known field of this request';
+export const NULL_CONDITION = 'must not be null; set or omit it';
 const MISSING = 'is missing';
 /** More than any DTO has, so that a body with more fields is rejected without a look at all of them. */
 const MAX_FIELDS = 64;
@@ -152,3 +154,8 @@ export class FastValidator {
 }
 
 const NO_ERRORS: readonly FieldError[] = Object.freeze([]);
+
+/** Writes have no query parameters. */
+export function refuseParameters({ query }: FastifyRequest): void {
+  for (const name in query as object) throw invalidField(name, UNKNOWN_FIELD);
+}

@@ -8,8 +8,8 @@ import { invalidField } from '../../http/errors';
 import { LOGGER, type Logger } from '../../logging';
 import { ServerMetrics } from '../../metrics';
 import { ENGINE } from '../../replication';
-import { readOptions, type ReadParameters } from '../requests/parameters';
 import { liveFilter } from '../query/live-filter';
+import { readOptions, type ReadParameters } from '../requests/parameters';
 import type { SearchDto } from './search.dto';
 
 const MAINTENANCE_MS = 1_000;

@@ -48,7 +48,12 @@ export async function readCreate(
   if (contentType === undefined && fork !== undefined && body.length > 0)
     contentType = await typeOf(fork.source);
   return {
-    ...{ op: 'create', id, contentType, fork, sourceEpoch, ...readExpiry(headers) },
+    op: 'create',
+    id,
+    contentType,
+    fork,
+    sourceEpoch,
+    ...readExpiry(headers),
     isClosed: isClosing(headers),
     data: body.length === 0 ? body : dataOf(body, contentType ?? DEFAULT_TYPE),
   };

@@ -22,9 +22,10 @@ import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { idempotencyKeyOf, refuseConditions } from '../writes/engine-writes';
-import { rejection } from '../responses/responses';
+import { refuseConditions } from '../requests/conditions';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { EventStream } from '../responses/event-stream';
+import { rejection } from '../responses/responses';
 import { StreamChanges } from './stream-changes';
 import { readAppend, readCreate, type StreamName } from './stream-requests';
 import {

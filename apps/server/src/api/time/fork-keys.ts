@@ -2,7 +2,7 @@ import { hash, randomUUID } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
 import type { IdempotencyKey, NamespaceOrigin, PastMoment } from '#contracts';
 import { accessOf } from '../../auth';
-import { idempotencyKeyOf } from '../writes/engine-writes';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
 
 /** The ways in which a retry of a fork is recognized. */
 export interface ForkKeys {

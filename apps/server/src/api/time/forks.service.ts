@@ -9,6 +9,7 @@ import {
   type NamespaceOrigin,
   type OperationResult,
   StateError,
+  type WriteCommand,
 } from '#contracts';
 import { type Engine, exceededResource, quotaExceeded } from '#replication';
 import { NO_USAGE } from '#state-machine';
@@ -16,9 +17,13 @@ import { accessOf, Authorizer, type CapabilityOperation } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
-import { EngineWrites, refuseConditions, refuseParameters, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { fenceOf, refuseConditions } from '../requests/conditions';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { momentOf } from '../requests/parameters';
+import { provenanceOf } from '../requests/provenance';
+import { refuseParameters } from '../requests/validation';
 import { rejection } from '../responses/responses';
+import { type Done, EngineWrites, WRITE_TIMEOUT } from '../writes/engine-writes';
 import { CopyQueue } from './copy-queue';
 import { type ForkKeys, forkKeys } from './fork-keys';
 import { inheritedSettings } from './inherited-settings';
@@ -172,7 +177,7 @@ export class ForksService {
             return replayOnly(ns);
           },
         );
-        const { commitSeq, results } = await this.writes.merge(
+        const { commitSeq, results } = await this.commitMerge(
           exchange,
           { ns, ...plan },
           `merge ${from} ${onConflict}`,
@@ -221,6 +226,22 @@ export class ForksService {
   private inTurn<Result>(request: FastifyRequest, copy: () => Promise<Result>): Promise<Result> {
     const { ns, capability } = accessOf(request);
     return this.queue.run(capability?.owner ?? ns, copy);
+  }
+
+  /** Applies the changes of a fork. The results are empty if another write came first. */
+  private async commitMerge(
+    { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
+    planned: Pick<WriteCommand, 'ns' | 'operations' | 'merge'>,
+    requested: string,
+  ): Promise<Done> {
+    const outcome = await this.writes.commit(reply, {
+      kind: 'write',
+      idempotency: idempotencyKeyOf(request.headers, () => Buffer.from(requested)),
+      fence: fenceOf(request.headers),
+      provenance: provenanceOf(request),
+      ...planned,
+    });
+    return outcome;
   }
 }
 

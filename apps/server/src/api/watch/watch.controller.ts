@@ -4,8 +4,8 @@ import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { accessOf } from '../../auth';
 import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../requests/parameters';
 import { liveFilter } from '../query/live-filter';
+import { BODY_ERRORS } from '../requests/parameters';
 import { CombinedWatchesDto, LiveQueryDto, StartParameters, WatchParameters } from './watch.dto';
 import { WatchService } from './watch.service';
 

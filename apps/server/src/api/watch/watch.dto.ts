@@ -2,8 +2,8 @@ import { ApiHideProperty, ApiProperty, IntersectionType } from '@nestjs/swagger'
 import { IsBoolean, IsOptional } from 'class-validator';
 import { LIMITS, type Tags } from '#contracts';
 import { tagsError } from '#state-machine';
-import { dataNamespaceError, idError } from '../../http/identifiers';
 import { invalidField, invalidFields } from '../../http/errors';
+import { dataNamespaceError, idError } from '../../http/identifiers';
 import { LiveFilterDto, liveFilterError } from '../query/live-filter';
 import { FastValidator, Valid, wholeNumber } from '../requests/validation';
 

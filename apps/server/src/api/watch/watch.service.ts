@@ -10,8 +10,8 @@ import { accessOf, Authorizer, type Access } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
-import { CombinedStream, decodePositions } from './combined-stream';
 import { EventStream } from '../responses/event-stream';
+import { CombinedStream, decodePositions } from './combined-stream';
 import {
   checkWatches,
   type CombinedWatchDto,

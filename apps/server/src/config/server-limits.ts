@@ -1,5 +1,3 @@
-import type { Server } from 'node:http';
-
 /** Limits on the number and duration of connections, so that silent clients cannot exhaust the server. */
 export const SERVER_LIMITS = {
   /** Limit for a TLS handshake. */
@@ -26,17 +24,3 @@ export const SERVER_LIMITS = {
   requestConnections: 16_384,
   connectionsForOthers: 4_096,
 } as const;
-
-/** Options that must be set when the server is created. */
-export const HTTP_SERVER_OPTIONS = {
-  maxHeaderSize: SERVER_LIMITS.headerBytes,
-  connectionsCheckingInterval: SERVER_LIMITS.checkIntervalMs,
-  noDelay: true,
-} as const;
-
-export function limitServer(server: Server): void {
-  server.headersTimeout = SERVER_LIMITS.headersTimeoutMs;
-  server.requestTimeout = SERVER_LIMITS.requestTimeoutMs;
-  server.timeout = SERVER_LIMITS.inactivityTimeoutMs;
-  server.keepAliveTimeout = SERVER_LIMITS.keepAliveTimeoutMs;
-}

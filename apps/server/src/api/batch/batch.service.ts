@@ -1,0 +1,28 @@
+import { Injectable } from '@nestjs/common';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { accessOf } from '../../auth';
+import { ObjectsService } from '../objects/objects.service';
+import { refuseConditions } from '../requests/conditions';
+import { sendBatch } from '../responses/responses';
+import { EngineWrites } from '../writes/engine-writes';
+import { readBatch } from './read-batch';
+
+const NOT_FOR_BATCHES = 'does not apply to a batch; set if_match or if_none_match in each operation instead';
+
+/** Converts a batch into one write, and sends its results. */
+@Injectable()
+export class BatchService {
+  constructor(
+    private readonly objects: ObjectsService,
+    private readonly writes: EngineWrites,
+  ) {}
+
+  async batch(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+    refuseConditions(request.headers, ['if-match', 'if-none-match'], NOT_FOR_BATCHES);
+    const { operations, requested } = readBatch(request.body, {
+      makeId: this.objects.makeId,
+      limitBytes: accessOf(request).bodyLimitBytes,
+    });
+    sendBatch(reply, operations, await this.writes.write({ request, reply }, operations, requested));
+  }
+}

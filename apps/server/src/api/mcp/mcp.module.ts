@@ -1,0 +1,6 @@
+import { Module } from '@nestjs/common';
+import { AuthModule } from '../../auth';
+import { McpController } from './mcp.controller';
+
+@Module({ imports: [AuthModule], controllers: [McpController] })
+export class McpModule {}
