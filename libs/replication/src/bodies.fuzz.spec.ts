@@ -2,19 +2,19 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CodecError } from '#codec';
 import { fuzz, fuzzDeadlineMs } from '#testkit';
-import { decodeBody } from './cluster/cluster-messages';
 import { decodeBusMessage } from './features/changes/bus-feed';
 import {
-  decodeChangesResponse,
   decodeChangesRequest,
-  decodeScanResponse,
+  decodeChangesResponse,
   decodeScanRequest,
+  decodeScanResponse,
 } from './features/changes/history-messages';
-import { decodeRowResponse, decodeRowRequest } from './features/moves/row-request';
+import { decodeRowRequest, decodeRowResponse } from './features/moves/row-request';
+import { decodeChunk, decodeChunkRequest, unseal } from './group/catch-up/chunk';
+import { decodeConfState } from './group/replica-rows';
 import { readRaftFrame } from './peers/raft-frame';
 import { decodeForwardedRead, decodeForwardedWrite, decodeReadResponse } from './peers/request-messages';
-import { decodeConfState } from './group/replica-rows';
-import { decodeChunk, decodeChunkRequest, unseal } from './group/catch-up/chunk';
+import { decodeBody } from './protocol/json-bodies';
 
 // Goal: bodies that no node of this version has sent are rejected with a CodecError, which fails the request or closes
 // the link. Any other error would be a bug in the reader and end the process. Method: mutated golden bodies, passed to

@@ -1,6 +1,5 @@
 import { StateError } from '#contracts';
 import type { ProposeOutcome } from '#raft';
-import { noLeader } from './group/pending-requests';
 
 export function overloaded(): StateError {
   return new StateError(
@@ -69,4 +68,10 @@ export function upgradePending(): StateError {
     'This request needs every node of the cluster to run this release. Finish the upgrade, then try again.',
     { retry_after: 5 },
   );
+}
+
+export function noLeader(): StateError {
+  return new StateError('no_leader', 'No leader is known for this namespace right now; try again shortly.', {
+    retry_after: 1,
+  });
 }

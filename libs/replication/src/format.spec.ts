@@ -1,36 +1,50 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  NO_MEMBER,
-  ReplacedDetail,
   commitSeq,
   groupId,
-  memberId,
   type LogIndex,
+  memberId,
+  NO_MEMBER,
   type NodeName,
   type ReadRequest,
+  ReplacedDetail,
   type Term,
 } from '#contracts';
-import { MessageType, type ConfState, type Message } from '#raft';
-import { decodeBody, encodeBody } from './cluster/cluster-messages';
+import { type ConfState, type Message, MessageType } from '#raft';
+import { decodeBusMessage, encodeBatchMessage, encodeNewestMessage } from './features/changes/bus-feed';
 import {
   type ChangesResponse,
-  decodeChangesResponse,
   decodeChangesRequest,
-  decodeScanResponse,
+  decodeChangesResponse,
   decodeScanRequest,
+  decodeScanResponse,
   encodeChangesResponse,
   encodeRequest,
   encodeScanResponse,
 } from './features/changes/history-messages';
 import {
-  decodeRowResponse,
   decodeRowRequest,
-  encodeRowResponse,
+  decodeRowResponse,
   encodeRowRequest,
+  encodeRowResponse,
 } from './features/moves/row-request';
-import { decodeBusMessage, encodeBatchMessage, encodeNewestMessage } from './features/changes/bus-feed';
-import { PeerKind } from './protocol/peer-kinds';
+import {
+  decodeChunk,
+  decodeChunkRequest,
+  encodeChunk,
+  encodeChunkRequest,
+  seal,
+  unseal,
+} from './group/catch-up/chunk';
+import {
+  CONF_STATE_KEY,
+  decodeConfState,
+  encodeConfState,
+  encodeInstalled,
+  INSTALLED_KEY,
+  readInstalled,
+} from './group/replica-rows';
 import { RaftFrame, readRaftFrame } from './peers/raft-frame';
 import {
   decodeForwardedClaim,
@@ -42,22 +56,8 @@ import {
   encodeForwardedWrite,
   encodeReadResponse,
 } from './peers/request-messages';
-import {
-  CONF_STATE_KEY,
-  INSTALLED_KEY,
-  decodeConfState,
-  encodeConfState,
-  encodeInstalled,
-  readInstalled,
-} from './group/replica-rows';
-import {
-  decodeChunk,
-  decodeChunkRequest,
-  encodeChunk,
-  encodeChunkRequest,
-  seal,
-  unseal,
-} from './group/catch-up/chunk';
+import { decodeBody, encodeBody } from './protocol/json-bodies';
+import { PeerKind } from './protocol/peer-kinds';
 
 // Goal: the formats in FORMAT.md do not change, and can be read. Method: a sample of each format, and a golden file.
 

@@ -1,5 +1,10 @@
 export * from './ports';
 export * from './node/engine';
+export type { Consistency, ReadResponse } from './protocol/reads';
+export type { ClusterOperations, ClusterView, GroupView } from './cluster/cluster-operations';
+export type { ReadinessCheck } from './cluster/node-part';
+export type { AccessDocuments } from './features/access/access-operations';
+export type { NamespaceOperations, NamespaceView } from './features/namespaces/namespace-operations';
 export type { FoundingMember, IdentityStore, NodeIdentity } from './cluster/identity';
 export { NO_PEERS } from './node/no-peers';
 export { DEFAULT_GROUP, homeGroupIds, homeOf } from './group/default-group';
@@ -22,8 +27,8 @@ export {
 } from './cluster/formation';
 export { KINDS_BEFORE_MEMBERSHIP, PeerKind } from './protocol/peer-kinds';
 export type { BusTopic, WatchBus } from './features/changes/watch-bus';
-export type { AuditLevel } from './cluster/documents';
-export { exceededResource, type Quota, QUOTA_RESOURCES, quotaExceeded } from './features/quotas/quota';
+export { type AuditLevel, type Quota, QUOTA_RESOURCES } from './cluster/documents';
+export { exceededResource, quotaExceeded } from './features/quotas/quota';
 export type { QuotaReport } from './features/quotas/quotas';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';

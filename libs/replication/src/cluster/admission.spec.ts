@@ -1,6 +1,7 @@
-import { StateError, commitSeq, memberId, type MemberId, type NodeName } from '#contracts';
-import { decodeBody, encodeBody, type JoinResponse, type JoinRequest } from './cluster-messages';
+import { commitSeq, memberId, type MemberId, type NodeName, StateError } from '#contracts';
+import { decodeBody, encodeBody } from '../protocol/json-bodies';
 import { Admission } from './admission';
+import type { JoinRequest, JoinResponse } from './cluster-messages';
 import type { Versioned } from './directory';
 import type { NodeDocument } from './documents';
 

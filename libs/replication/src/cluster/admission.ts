@@ -1,14 +1,15 @@
-import { META_GROUP, StateError, memberId, type MemberId } from '#contracts';
-import { decodeBody, encodeBody, type JoinResponse, type JoinRequest } from './cluster-messages';
+import { memberId, type MemberId, META_GROUP, StateError } from '#contracts';
+import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
-import type { FoundingMember } from './identity';
-import { PeerKind } from '../protocol/peer-kinds';
-import { noLeader } from '../group/pending-requests';
 import type { Network } from '../ports';
+import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import { PeerKind } from '../protocol/peer-kinds';
+import type { JoinRequest, JoinResponse } from './cluster-messages';
 import type { Directory } from './directory';
 import type { NodeDocument } from './documents';
+import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
-import { SCALING_LEVEL, isSurplus, shardOf } from './shards';
+import { isSurplus, SCALING_LEVEL, shardOf } from './shards';
 
 const JOIN_FIELDS = {
   name: 'string',

@@ -1,21 +1,21 @@
-import { StateError, type GroupId, type MemberId } from '#contracts';
-import { decodeBody, encodeBody, type TransferRequest } from './cluster-messages';
+import { type GroupId, type MemberId, StateError } from '#contracts';
+import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
-import type { ClusterOperations, ClusterView } from '../node/engine';
-import type { FoundingMember } from './identity';
+import type { Clock, LogStore, Network } from '../ports';
+import type { BalanceStatus } from '../protocol/balance-reports';
+import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import type { NodeStatus } from '../protocol/node-status';
+import { PeerKind } from '../protocol/peer-kinds';
+import type { TransferRequest } from './cluster-messages';
+import type { ClusterOperations, ClusterView, Handover } from './cluster-operations';
 import { foundingNode } from './cluster-reconciler';
 import type { Directory, Versioned } from './directory';
 import type { NodeDocument } from './documents';
-import { isServing, hasEnded } from './groups-in-use';
-import type { Handover } from '../features/balance/leader-balance';
-import type { BalanceStatus } from '../protocol/balance-reports';
-import { nodeOf, shardOf } from './shards';
+import { hasEnded, isServing } from './groups-in-use';
+import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
 import { allowedNodes } from './placement';
-import type { NodeStatus } from '../protocol/node-status';
-import { PeerKind } from '../protocol/peer-kinds';
-import { noLeader } from '../group/pending-requests';
-import type { Clock, LogStore, Network } from '../ports';
+import { nodeOf, shardOf } from './shards';
 
 export interface ClusterAdminOptions {
   readonly clusterId: string;

@@ -1,10 +1,6 @@
-import { CodecError, decodeUtf8 } from '#codec';
-import type { ErasureFilter, GivenUp, GroupId, LogIndex, MemberId, NodeName } from '#contracts';
-import type { ErasureMark } from '#state-machine';
-import type { FoundingMember, NodeIdentity } from './identity';
+import type { GroupId, MemberId, NodeName } from '#contracts';
 import type { NodeDocument } from './documents';
-import type { SnapshotPart } from '../features/snapshots/archive';
-import type { NodeStatus } from '../protocol/node-status';
+import type { FoundingMember, NodeIdentity } from './identity';
 
 /**
  * Messages between nodes about the cluster itself. They are rare and small, so they are JSON. The receiver checks the
@@ -72,92 +68,4 @@ export interface StandingRequest {
 export interface StandingResponse {
   /** Also `unknown` if the incarnation is another one. */
   readonly state: NodeDocument['state'] | 'unknown';
-}
-
-/** Requests a node's part of a named snapshot (`PeerKind.snapshotPart`). */
-export interface PartRequest {
-  readonly snapshotId: string;
-  readonly group: GroupId;
-}
-
-export interface PartResponse {
-  /** `null` if the node does not have it, or not yet. */
-  readonly part: SnapshotPart | null;
-}
-
-/** Requests that a node erases objects from its named snapshots (`PeerKind.rewriteSnapshots`). */
-export interface RewriteRequest {
-  readonly group: GroupId;
-  /** The group's state has none of the objects from this entry on. */
-  readonly index: LogIndex;
-  /** The ids of the erasures, and the groups whose parts may have their objects. */
-  readonly namespaces: readonly {
-    readonly ns: string;
-    readonly ids: readonly number[];
-    readonly groups: readonly GroupId[];
-  }[];
-}
-
-export interface RewriteResponse {
-  /** Absent until the work is done. */
-  readonly givenUp?: readonly GivenUp[] | undefined;
-}
-
-/** Requests the filter of an erasure, or with `after` the next marks of its namespace (`PeerKind.erasureFilter`). */
-export interface FilterRequest {
-  readonly group: GroupId;
-  readonly ns: string;
-  readonly id: number;
-  readonly after?: string;
-}
-
-export interface FilterResponse {
-  readonly filter: ErasureFilter;
-  readonly marks: readonly ErasureMark[];
-}
-
-type Body =
-  | FormRequest
-  | FormResponse
-  | JoinRequest
-  | JoinResponse
-  | NodeStatus
-  | TransferRequest
-  | KnownNodes
-  | StandingRequest
-  | StandingResponse
-  | PartRequest
-  | PartResponse
-  | RewriteRequest
-  | RewriteResponse
-  | FilterRequest
-  | FilterResponse;
-
-export function encodeBody(body: Body): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(body));
-}
-
-/** Parses a body and checks that these fields have these types; throws {@link CodecError} on anything else. */
-export function decodeBody<Body>(
-  bytes: Uint8Array,
-  fields: Readonly<Record<string, 'string' | 'number' | 'object'>>,
-): Body {
-  const body = parseJson(bytes) as Record<string, unknown>;
-  if (typeof body !== 'object' || body === null)
-    throw new CodecError('a peer sent a body that is not a JSON object');
-  for (const [field, type] of Object.entries(fields)) {
-    if (typeof body[field] !== type || body[field] === null)
-      throw new CodecError(`a peer sent a body without a field ${field} of type ${type}`);
-  }
-  return body as Body;
-}
-
-/** Throws {@link CodecError} if the bytes are not JSON. */
-export function parseJson(bytes: Uint8Array): unknown {
-  const text = decodeUtf8(bytes);
-  try {
-    return JSON.parse(text);
-  } catch {
-    throw new CodecError('a body is not JSON');
-  }
 }

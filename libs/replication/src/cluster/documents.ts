@@ -1,15 +1,14 @@
 import {
-  groupId,
-  memberId,
   type GivenUp,
+  groupId,
   type GroupId,
   type LogIndex,
+  memberId,
   type MemberId,
   type NodeName,
   type SearchSettings,
 } from '#contracts';
 import type { PeerAddress } from '../ports';
-import type { Quota } from '../features/quotas/quota';
 
 /**
  * Namespaces of the meta group's documents. They are ordinary objects in reserved namespaces of its own state machine,
@@ -278,3 +277,10 @@ function retentionOf(stored: unknown): Retention {
   const { seconds, commits } = stored as Partial<Retention>;
   return { seconds, commits };
 }
+
+export const QUOTA_RESOURCES = ['objects', 'bytes', 'streams'] as const;
+
+export type QuotaResource = (typeof QUOTA_RESOURCES)[number];
+
+/** Limits for the live data of a namespace. */
+export type Quota = { readonly [Resource in QuotaResource]?: number | undefined };

@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
-import { StateError, type NodeName } from '#contracts';
-import { Formation, KnownUnderAnotherDisk, join, type ConfiguredNode, type Introductions } from './formation';
-import { encodeBody, type JoinResponse } from './cluster-messages';
-import { COMMAND_LEVEL } from './documents';
-import type { NodeIdentity } from './identity';
-import { PeerKind } from '../protocol/peer-kinds';
+import { type NodeName, StateError } from '#contracts';
 import type { Clock } from '../ports';
+import { encodeBody } from '../protocol/json-bodies';
+import { PeerKind } from '../protocol/peer-kinds';
+import type { JoinResponse } from './cluster-messages';
+import { COMMAND_LEVEL } from './documents';
+import { type ConfiguredNode, Formation, type Introductions, join, KnownUnderAnotherDisk } from './formation';
+import type { NodeIdentity } from './identity';
 
 /** Goal: the first boot forms one cluster, or none. Method: real formations that send each other requests in memory. */
 

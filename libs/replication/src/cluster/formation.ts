@@ -1,17 +1,11 @@
-import { StateError, memberId, type NodeName } from '#contracts';
+import { memberId, type NodeName, StateError } from '#contracts';
 import type { Digest } from '#state-machine';
-import {
-  decodeBody,
-  encodeBody,
-  type FormResponse,
-  type FormRequest,
-  type JoinResponse,
-  type JoinRequest,
-} from './cluster-messages';
-import type { FoundingMember, NodeIdentity } from './identity';
-import { COMMAND_LEVEL } from './documents';
-import { PeerKind } from '../protocol/peer-kinds';
 import type { Clock } from '../ports';
+import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import { PeerKind } from '../protocol/peer-kinds';
+import type { FormRequest, FormResponse, JoinRequest, JoinResponse } from './cluster-messages';
+import { COMMAND_LEVEL } from './documents';
+import type { FoundingMember, NodeIdentity } from './identity';
 
 /** An initial member as configured by the operator. */
 export interface ConfiguredNode {

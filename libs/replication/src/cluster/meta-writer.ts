@@ -1,23 +1,23 @@
 import { encodeCommand } from '#codec';
-import { META_GROUP, StateError, type CommandOutcome, type CommitSeq, type WriteCommand } from '#contracts';
+import { type CommandOutcome, type CommitSeq, META_GROUP, StateError, type WriteCommand } from '#contracts';
+import { noLeader } from '../errors';
+import { DEFAULT_GROUP } from '../group/default-group';
 import type { Driver } from '../group/driver';
-import type { Forwarding } from '../peers/forwarding';
 import { whileLeaderless } from '../group/leader-patience';
-import { noLeader } from '../group/pending-requests';
+import type { Forwarding } from '../peers/forwarding';
 import type { Clock } from '../ports';
+import type { Versioned } from './directory';
 import {
-  META_NAMESPACES,
-  REMOVALS_MARK,
   groupBody,
+  type GroupDocument,
+  META_NAMESPACES,
   namespaceBody,
+  type NamespaceDocument,
   neverPlaced,
   nodeBody,
-  type GroupDocument,
-  type NamespaceDocument,
   type NodeDocument,
+  REMOVALS_MARK,
 } from './documents';
-import type { Versioned } from './directory';
-import { DEFAULT_GROUP } from '../group/default-group';
 
 const TIMEOUT_MS = 5_000;
 

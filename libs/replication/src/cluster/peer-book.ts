@@ -1,18 +1,13 @@
 import type { MemberId } from '#contracts';
-import {
-  decodeBody,
-  encodeBody,
-  type KnownNodes,
-  type StandingRequest,
-  type StandingResponse,
-} from './cluster-messages';
+import type { Clock, Network } from '../ports';
+import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import { PeerKind } from '../protocol/peer-kinds';
+import type { KnownNodes, StandingRequest, StandingResponse } from './cluster-messages';
 import type { Directory } from './directory';
 import { COMMAND_LEVEL, nodeBody, type NodeDocument } from './documents';
 import type { Introductions } from './formation';
 import type { NodeIdentity } from './identity';
 import type { MetaWriter } from './meta-writer';
-import type { Clock, Network } from '../ports';
-import { PeerKind } from '../protocol/peer-kinds';
 import { nodeOf } from './shards';
 
 /** The region and the addresses of this node. */

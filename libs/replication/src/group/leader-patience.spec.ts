@@ -1,8 +1,7 @@
 import { StateError } from '#contracts';
 import { SimClock } from '#testkit';
+import { moved, noLeader } from '../errors';
 import { whileLeaderless } from './leader-patience';
-import { noLeader } from './pending-requests';
-import { moved } from '../errors';
 
 const PATIENCE_MS = 3_000;
 const STEP_MS = 5;

@@ -1,4 +1,5 @@
 import { type CommandOutcome, type CommitSeq, type LogIndex, StateError, type Term } from '#contracts';
+import { noLeader } from '../errors';
 
 interface WaitingProposal {
   readonly term: Term;
@@ -211,12 +212,6 @@ export class PendingReads {
     this.applying.length = 0;
     for (const read of all) read.reject(error());
   }
-}
-
-export function noLeader(): StateError {
-  return new StateError('no_leader', 'No leader is known for this namespace right now; try again shortly.', {
-    retry_after: 1,
-  });
 }
 
 interface WaitingPosition {

@@ -2,9 +2,9 @@ import { type ObjectVersion, type ReadRequest, StateError } from '#contracts';
 import { evaluateRead, readFeed, refuseDiscarded } from '#state-machine';
 import { moved } from '../errors';
 import type { Clock } from '../ports';
+import type { Consistency, ReadResponse } from '../protocol/reads';
 import type { Driver } from './driver';
 import type { Replica } from './replica';
-import type { Consistency, ReadResponse } from '../node/engine';
 
 const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'list',

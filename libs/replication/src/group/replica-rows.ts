@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter, CodecError } from '#codec';
-import { logIndex, memberId, type LogIndex, type MemberId } from '#contracts';
+import { logIndex, type LogIndex, memberId, type MemberId } from '#contracts';
 import type { ConfState } from '#raft';
 import type { StateReader } from '#state-machine';
-import { parseJson } from '../cluster/cluster-messages';
+import { parseJson } from '../protocol/json-bodies';
 
 /**
  * Key of the configuration that a replica has applied. It is a row of the state, written together with the entry that

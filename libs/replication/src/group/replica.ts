@@ -1,6 +1,4 @@
 import {
-  NO_MEMBER,
-  type StateError,
   type ChangeBatch,
   type CommandOutcome,
   type CommitSeq,
@@ -10,35 +8,31 @@ import {
   type LogEntry,
   type LogIndex,
   type MemberId,
+  NO_MEMBER,
   type SnapshotCommand,
+  type StateError,
   type Term,
 } from '#contracts';
 import {
-  RawNode,
   type ConfChange,
   type ConfState,
   type Message,
   type ProposeOutcome,
   type RaftConfig,
+  RawNode,
   type Ready,
   type SnapshotMetadata,
   type Status,
 } from '#raft';
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
-import { AppliedState, type AppliedRun, type Pause, type StateFollower } from './applied-state';
-import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
-import {
-  PendingPositions,
-  PendingReads,
-  noLeader,
-  PendingProposals,
-  outcomeUnknown,
-} from './pending-requests';
-import { diskFull, dropped, overloaded, tooLarge } from '../errors';
-import type { ReplicaStatus } from '../protocol/node-status';
+import { diskFull, dropped, noLeader, overloaded, tooLarge } from '../errors';
 import type { LogStore, Random, StateStore } from '../ports';
-import type { WriteTracer } from './write-tracer';
+import type { ReplicaStatus } from '../protocol/node-status';
+import { type AppliedRun, AppliedState, type Pause, type StateFollower } from './applied-state';
+import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { NamespaceOwnership } from './namespace-ownership';
+import { outcomeUnknown, PendingPositions, PendingProposals, PendingReads } from './pending-requests';
+import type { WriteTracer } from './write-tracer';
 
 /** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
 export interface ReplicaLimits {

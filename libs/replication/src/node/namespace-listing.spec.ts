@@ -1,5 +1,6 @@
 import { commitSeq, type GroupId, type ReadRequest } from '#contracts';
-import type { NamespacePage, ReadResponse } from './engine';
+import type { ReadResponse } from '../protocol/reads';
+import type { NamespacePage } from './engine';
 import { listNamespaces } from './namespace-listing';
 
 /**

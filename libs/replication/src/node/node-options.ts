@@ -2,19 +2,20 @@ import type { ErrorCode, GroupId, MemberId, Term } from '#contracts';
 import type { RaftConfig } from '#raft';
 import type { Digest } from '#state-machine';
 import type { WatchLimits, WatchObserver } from '#watch';
+import type { Quota } from '../cluster/documents';
+import type { Introductions } from '../cluster/formation';
+import type { IdentityStore, NodeIdentity } from '../cluster/identity';
+import type { NodeAddress } from '../cluster/peer-book';
+import type { BalancerTuning } from '../features/balance/balancer';
+import type { WatchBus } from '../features/changes/watch-bus';
 import type { SnapshotArchive } from '../features/snapshots/archive';
 import type { BackupPort } from '../features/snapshots/backup-port';
 import type { SnapshotPolicy } from '../features/snapshots/node-snapshots';
 import type { SnapshotPrefix } from '../features/snapshots/snapshot-operations';
-import type { Introductions } from '../cluster/formation';
-import type { IdentityStore, NodeIdentity } from '../cluster/identity';
-import type { NodeAddress } from '../cluster/peer-book';
-import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
-import type { Quota } from '../features/quotas/quota';
 import type { EntryName } from '../group/entry-name';
 import type { ReplicaLimits } from '../group/replica';
 import type { WriteTracer } from '../group/write-tracer';
-import type { WatchBus } from '../features/changes/watch-bus';
+import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { BalancerMode } from '../protocol/balance-reports';
 
 export interface NodeOptions {
@@ -110,7 +111,7 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 }
 
 /** Intervals and limits of a node's background work. */
-export interface NodeTuning {
+export interface NodeTuning extends BalancerTuning {
   readonly housekeepingMs: number;
   /** Maximum number of objects or rows that one step of building or removing indexes processes. */
   readonly indexRowsPerStep: number;
@@ -129,10 +130,6 @@ export interface NodeTuning {
   readonly stopGraceMs: number;
   /** A node that is unreachable for this long loses its replicas to other nodes, if there are any. */
   readonly nodeLostMs: number;
-  /** Interval between two checks of the balancer. */
-  readonly balanceMs: number;
-  /** The balancer moves no namespace out of a group with fewer writes. */
-  readonly busyWritesPerSecond: number;
   readonly snapshotChunkBytes: number;
   /** A snapshot transfer is closed if its receiver sends no request for this long. */
   readonly snapshotIdleMs: number;

@@ -1,71 +1,71 @@
 import {
-  META_GROUP,
-  NO_MEMBER,
-  StateError,
   type ChangeBatch,
   type GroupId,
   type LogEntry,
   type MemberId,
+  META_GROUP,
+  NO_MEMBER,
+  StateError,
 } from '#contracts';
 import type { Message } from '#raft';
 import { WatchHub, type WatchStats } from '#watch';
-import { Claims } from '../features/claims/claims';
-import { ClaimService } from '../features/claims/claim-service';
-import { ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
-import { ComparedClock } from '../cluster/compared-clock';
-import { encodeBody } from '../cluster/cluster-messages';
-import { WatchedHistory } from '../features/changes/watched-history';
-import { DiskRelief } from './disk-space';
-import { Driver } from '../group/driver';
-import type { Engine } from './engine';
-import { entryName } from '../group/entry-name';
-import type { DataEraser } from '../features/erasure/data-eraser';
-import type { Housekeeping } from '../features/retention/housekeeping';
-import { ReplicatedAccessDocuments } from '../features/access/access-documents';
 import { Admission } from '../cluster/admission';
+import { ClusterAdmin, FOR_ERASURE } from '../cluster/cluster-admin';
 import type { ClusterReconciler } from '../cluster/cluster-reconciler';
-import { ReplicaGc } from '../cluster/replica-gc';
+import { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
-import { refuseOutsideRegions } from '../cluster/region-change';
 import { MetaWriter } from '../cluster/meta-writer';
-import { Placements } from '../features/moves/placements';
-import type { NodeSnapshots } from '../features/snapshots/node-snapshots';
+import { PeerBook, type PeerStanding } from '../cluster/peer-book';
+import { refuseOutsideRegions } from '../cluster/region-change';
+import { ReplicaGc } from '../cluster/replica-gc';
+import { ReplicatedAccessDocuments } from '../features/access/access-documents';
 import type { Balancer } from '../features/balance/balancer';
 import { LoadMeter } from '../features/balance/load-meter';
-import {
-  balancerOf,
-  housekeepingOf,
-  reconcilerOf,
-  receiverOf,
-  dataEraserOf,
-  erasuresOf,
-  snapshotErasuresOf,
-  snapshotsOf,
-} from './node-parts';
+import { WatchedHistory } from '../features/changes/watched-history';
+import { ClaimService } from '../features/claims/claim-service';
+import { Claims } from '../features/claims/claims';
+import type { DataEraser } from '../features/erasure/data-eraser';
+import type { Erasures } from '../features/erasure/erasures';
+import type { SnapshotErasures } from '../features/erasure/snapshot-erasures';
+import { Placements } from '../features/moves/placements';
+import { Quotas } from '../features/quotas/quotas';
+import type { Housekeeping } from '../features/retention/housekeeping';
+import type { NodeSnapshots } from '../features/snapshots/node-snapshots';
+import { CombinedStreams } from '../features/streams/combined-streams';
+import type { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
+import { SnapshotSender } from '../group/catch-up/snapshot-sender';
+import { homeGroupIds } from '../group/default-group';
+import { Driver } from '../group/driver';
+import { entryName } from '../group/entry-name';
+import type { Replica } from '../group/replica';
+import { ReplicaHost } from '../group/replica-host';
+import { StateCorruption } from '../group/state-corruption';
+import { PeerService } from '../peers/peer-service';
+import { Outbox } from '../peers/raft-frame';
+import { StateDiskFull } from '../ports';
+import { encodeBody } from '../protocol/json-bodies';
+import type { ReplicaStatus } from '../protocol/node-status';
+import { PeerKind } from '../protocol/peer-kinds';
+import { DiskRelief } from './disk-space';
+import type { Engine } from './engine';
 import {
   electionTimeoutMs,
   leaderPatienceMs,
-  type NodeOptions,
   NODE_TUNING,
+  type NodeOptions,
   type NodeTuning,
 } from './node-options';
-import type { ReplicaStatus } from '../protocol/node-status';
-import { Outbox } from '../peers/raft-frame';
-import { PeerBook, type PeerStanding } from '../cluster/peer-book';
-import { PeerKind } from '../protocol/peer-kinds';
-import { PeerService } from '../peers/peer-service';
-import { StateDiskFull } from '../ports';
-import { Quotas } from '../features/quotas/quotas';
-import type { Replica } from '../group/replica';
-import { ReplicaHost } from '../group/replica-host';
+import {
+  balancerOf,
+  dataEraserOf,
+  erasuresOf,
+  housekeepingOf,
+  receiverOf,
+  reconcilerOf,
+  snapshotErasuresOf,
+  snapshotsOf,
+} from './node-parts';
 import { ReplicatedEngine } from './replicated-engine';
-import { StateCorruption } from '../group/state-corruption';
-import { homeGroupIds } from '../group/default-group';
-import type { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
-import { CombinedStreams } from '../features/streams/combined-streams';
-import { SnapshotSender } from '../group/catch-up/snapshot-sender';
-import type { Erasures } from '../features/erasure/erasures';
-import type { SnapshotErasures } from '../features/erasure/snapshot-erasures';
 
 /** One node: its replicas over one shared log, the event loop that drives them, its watchers, and its peer links. */
 export class Node {

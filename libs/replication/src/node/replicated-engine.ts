@@ -1,49 +1,42 @@
+import { encodeCommand } from '#codec';
 import {
-  LIMITS,
-  NO_MEMBER,
-  StateError,
   type ClaimRequest,
   type ClientCommand,
   type CommandOutcome,
   type CommitSeq,
   type GroupId,
+  LIMITS,
+  NO_MEMBER,
   type ReadRequest,
+  StateError,
 } from '#contracts';
-import { encodeCommand } from '#codec';
 import type { StreamReader, WatchHandle, WatchHub, WatchRequest, WatchSink } from '#watch';
-import { refuseWhenFull } from './disk-space';
-import type { Driver } from '../group/driver';
-import { EXACT_NUMBERS_LEVEL, withDoubleNumbers } from '../group/double-numbers';
-import type {
-  AccessDocuments,
-  ClusterOperations,
-  Consistency,
-  Engine,
-  FollowedStream,
-  LeaderHint,
-  NamespaceOperations,
-  NamespacePage,
-  NamespaceQuery,
-  ReadResponse,
-  ReadinessCheck,
-} from './engine';
-import type { Forwarding } from '../peers/forwarding';
-import { isLeaderless } from '../group/leader-patience';
-import type { WatchedHistory } from '../features/changes/watched-history';
+import type { ClusterOperations } from '../cluster/cluster-operations';
 import type { Directory } from '../cluster/directory';
 import type { NodeIdentity } from '../cluster/identity';
-import type { Clock, LogStore } from '../ports';
-import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
-import type { ClaimService } from '../features/claims/claim-service';
-import { isMoved, moved, overloaded, tooLarge, upgradePending } from '../errors';
-import type { Quotas } from '../features/quotas/quotas';
-import type { WriteTracer } from '../group/write-tracer';
-import type { Replica } from '../group/replica';
-import { listNamespaces } from './namespace-listing';
-import { readFrom } from '../group/replica-reads';
-import type { CombinedStreams } from '../features/streams/combined-streams';
+import type { ReadinessCheck } from '../cluster/node-part';
 import type { Routing } from '../cluster/routing';
+import { isMoved, moved, overloaded, tooLarge, upgradePending } from '../errors';
+import type { AccessDocuments } from '../features/access/access-operations';
 import type { WatchBus } from '../features/changes/watch-bus';
+import type { WatchedHistory } from '../features/changes/watched-history';
+import type { ClaimService } from '../features/claims/claim-service';
+import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
+import type { Quotas } from '../features/quotas/quotas';
+import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
+import type { CombinedStreams } from '../features/streams/combined-streams';
+import { EXACT_NUMBERS_LEVEL, withDoubleNumbers } from '../group/double-numbers';
+import type { Driver } from '../group/driver';
+import { isLeaderless } from '../group/leader-patience';
+import type { Replica } from '../group/replica';
+import { readFrom } from '../group/replica-reads';
+import type { WriteTracer } from '../group/write-tracer';
+import type { Forwarding } from '../peers/forwarding';
+import type { Clock, LogStore } from '../ports';
+import type { Consistency, ReadResponse } from '../protocol/reads';
+import { refuseWhenFull } from './disk-space';
+import type { Engine, FollowedStream, LeaderHint, NamespacePage, NamespaceQuery } from './engine';
+import { listNamespaces } from './namespace-listing';
 
 export interface ReplicatedEngineOptions {
   readonly identity: NodeIdentity;

@@ -1,5 +1,5 @@
 import type { CommandOutcome, GroupId, MemberId, ReadRequest } from '#contracts';
-import type { Consistency, ReadResponse } from '../node/engine';
+import type { Consistency, ReadResponse } from '../protocol/reads';
 
 /** Forwards requests to a node that can serve them. */
 export interface Forwarding {

@@ -1,28 +1,27 @@
 import { commandNamespace, decodeOutcome, encodeOutcome, stampCommand } from '#codec';
 import {
-  NO_MEMBER,
-  StateError,
   type CommandOutcome,
   type GroupId,
   type MemberId,
+  NO_MEMBER,
   type ReadRequest,
+  StateError,
 } from '#contracts';
 import type { Message } from '#raft';
-import type { Driver } from '../group/driver';
-import type { Consistency, ReadResponse } from '../node/engine';
-import type { Forwarding } from './forwarding';
 import type { RegionPolicy } from '../cluster/region-policy';
-import type { NodeStatus } from '../protocol/node-status';
-import { noLeader } from '../group/pending-requests';
-import { proposeForwarded } from '../group/propose-command';
-import { moved } from '../errors';
-import type { Clock, LogStore, Network } from '../ports';
+import { moved, noLeader } from '../errors';
 import type { Quotas } from '../features/quotas/quotas';
-import type { WriteTracer } from '../group/write-tracer';
+import type { CombinedStreams } from '../features/streams/combined-streams';
+import type { Driver } from '../group/driver';
+import { proposeForwarded } from '../group/propose-command';
 import type { Replica } from '../group/replica';
 import { readFrom } from '../group/replica-reads';
-import type { CombinedStreams } from '../features/streams/combined-streams';
+import type { WriteTracer } from '../group/write-tracer';
+import type { Clock, LogStore, Network } from '../ports';
+import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
+import type { Consistency, ReadResponse } from '../protocol/reads';
+import type { Forwarding } from './forwarding';
 import { readRaftFrame } from './raft-frame';
 import { RemoteLeaders } from './remote-leaders';
 import {

@@ -9,8 +9,8 @@ import {
   encodeReadOutcome,
   encodeReadRequest,
 } from '#codec';
-import { commitSeq, groupId, type ClaimRequest, type GroupId, type ReadRequest } from '#contracts';
-import type { Consistency, ReadResponse } from '../node/engine';
+import { type ClaimRequest, commitSeq, groupId, type GroupId, type ReadRequest } from '#contracts';
+import type { Consistency, ReadResponse } from '../protocol/reads';
 
 /** A command that is forwarded to a group's leader. */
 export interface ForwardedWrite {

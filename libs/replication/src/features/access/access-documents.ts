@@ -1,11 +1,11 @@
 import { type ChangeBatch, META_GROUP, type Operation } from '#contracts';
 import type { StateReader } from '#state-machine';
-import { upgradePending } from '../../errors';
-import type { Driver } from '../../group/driver';
-import type { AccessDocuments } from '../../node/engine';
 import { type Directory, rows } from '../../cluster/directory';
 import { META_NAMESPACES, parseStored } from '../../cluster/documents';
 import type { MetaWriter } from '../../cluster/meta-writer';
+import { upgradePending } from '../../errors';
+import type { Driver } from '../../group/driver';
+import type { AccessDocuments } from './access-operations';
 
 /** Older releases would store a revocation, and continue to accept the token. */
 const ACCESS_LEVEL = 5;

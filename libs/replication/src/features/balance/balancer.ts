@@ -1,20 +1,26 @@
-import { StateError, type GroupId } from '#contracts';
+import { type GroupId, StateError } from '#contracts';
 import type { ClusterAdmin } from '../../cluster/cluster-admin';
 import type { Directory } from '../../cluster/directory';
 import type { MetaWriter } from '../../cluster/meta-writer';
+import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import { allowedNodes } from '../../cluster/placement';
 import { SCALING_LEVEL } from '../../cluster/shards';
-import type { NamespaceAdmin } from '../namespaces/namespace-admin';
-import { groupsOfPlacement } from '../../cluster/namespace-placement';
-import type { NodeTuning } from '../../node/node-options';
-import type { NodeStatus } from '../../protocol/node-status';
 import type { Clock } from '../../ports';
+import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/balance-reports';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { NamespaceAdmin } from '../namespaces/namespace-admin';
 import type { SnapshotOperations } from '../snapshots/snapshot-operations';
 import { ledLoads, ledWrites, nextHandover } from './leader-balance';
 import { nextRelief } from './namespace-balance';
-import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/balance-reports';
 
-export interface BalancerOptions extends Pick<NodeTuning, 'balanceMs' | 'busyWritesPerSecond'> {
+export interface BalancerTuning {
+  /** Interval between two checks of the balancer. */
+  readonly balanceMs: number;
+  /** The balancer moves no namespace out of a group with fewer writes. */
+  readonly busyWritesPerSecond: number;
+}
+
+export interface BalancerOptions extends BalancerTuning {
   readonly mode: BalancerMode;
   readonly clock: Clock;
   readonly directory: Directory;

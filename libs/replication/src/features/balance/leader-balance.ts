@@ -1,13 +1,7 @@
-import { META_GROUP, type GroupId, type MemberId } from '#contracts';
-import type { NodeStatus, ReplicaStatus } from '../../protocol/node-status';
+import { type GroupId, type MemberId, META_GROUP } from '#contracts';
+import type { Handover } from '../../cluster/cluster-operations';
 import type { GroupLoad } from '../../protocol/balance-reports';
-
-/** A transfer of a group's leadership. */
-export interface Handover {
-  readonly group: GroupId;
-  readonly from: MemberId;
-  readonly to: MemberId;
-}
+import type { NodeStatus, ReplicaStatus } from '../../protocol/node-status';
 
 /** An idle group weighs 1, and so do this many writes per second. */
 const WRITES_PER_WEIGHT = 100;

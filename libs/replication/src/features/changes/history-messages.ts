@@ -7,15 +7,15 @@ import {
   encodeScannedObjects,
 } from '#codec';
 import {
-  commitSeq,
   type ChangeBatch,
+  commitSeq,
   type CommitSeq,
   type GroupId,
   type ReplacedDetail,
   type ScannedObject,
 } from '#contracts';
 import type { WatchFilter } from '#watch';
-import { decodeBody } from '../../cluster/cluster-messages';
+import { decodeBody } from '../../protocol/json-bodies';
 
 /** Requests a page of a namespace's changes from a node with a replica (`PeerKind.changes`). */
 export interface ChangesRequest {

@@ -1,5 +1,5 @@
 import type { GroupId, MemberId } from '#contracts';
-import { noLeader } from '../../group/pending-requests';
+import { noLeader } from '../../errors';
 import type { Network } from '../../ports';
 
 export interface ReplicaClientOptions {

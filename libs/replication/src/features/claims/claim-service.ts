@@ -1,11 +1,11 @@
 import { ByteReader, ByteWriter, decodeOutcome, encodeOutcome } from '#codec';
 import type { ClaimRequest, CommandOutcome, GroupId, MemberId } from '#contracts';
-import type { Network } from '../../ports';
-import { PeerKind } from '../../protocol/peer-kinds';
+import { noLeader } from '../../errors';
+import type { Driver } from '../../group/driver';
 import { MAX_HOPS, type PeerService } from '../../peers/peer-service';
 import { decodeForwardedClaim, encodeForwardedClaim } from '../../peers/request-messages';
-import type { Driver } from '../../group/driver';
-import { noLeader } from '../../group/pending-requests';
+import type { Network } from '../../ports';
+import { PeerKind } from '../../protocol/peer-kinds';
 import type { ClaimLimits } from './claim-desk';
 import type { Claims } from './claims';
 

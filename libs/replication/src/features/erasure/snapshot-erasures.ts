@@ -7,19 +7,13 @@ import {
   readMarks,
   readNamespace,
 } from '#state-machine';
-import type { ErasureSource, Removal } from '../snapshots/snapshot-rewriter';
-import {
-  decodeBody,
-  encodeBody,
-  type FilterRequest,
-  type FilterResponse,
-  type RewriteRequest,
-  type RewriteResponse,
-} from '../../cluster/cluster-messages';
 import type { RegionPolicy } from '../../cluster/region-policy';
-import { PeerKind } from '../../protocol/peer-kinds';
-import type { Clock, Network } from '../../ports';
 import type { Driver } from '../../group/driver';
+import type { Clock, Network } from '../../ports';
+import { decodeBody, encodeBody } from '../../protocol/json-bodies';
+import { PeerKind } from '../../protocol/peer-kinds';
+import type { ErasureSource, Removal } from '../snapshots/snapshot-rewriter';
+import type { FilterRequest, FilterResponse, RewriteRequest, RewriteResponse } from './erasure-messages';
 
 export interface SnapshotErasuresOptions {
   readonly member: MemberId;

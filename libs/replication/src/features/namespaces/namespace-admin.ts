@@ -1,35 +1,35 @@
 import {
-  LIMITS,
-  META_GROUP,
-  RESERVED_NAMESPACE_PREFIX,
-  StateError,
   type FieldError,
   type GroupId,
+  LIMITS,
   type LogIndex,
   type MemberId,
+  META_GROUP,
+  RESERVED_NAMESPACE_PREFIX,
   type SearchSettings,
+  StateError,
 } from '#contracts';
-import type { Driver } from '../../group/driver';
-import type { NamespaceOperations, NamespaceView } from '../../node/engine';
 import type { Directory, Versioned } from '../../cluster/directory';
 import {
-  NO_SETTINGS,
-  neverPlaced,
   type GroupDocument,
   type NamespaceDocument,
   type NamespaceSettings,
+  neverPlaced,
+  NO_SETTINGS,
 } from '../../cluster/documents';
+import { withScrubbing } from '../../cluster/earlier-groups';
 import { cannotBegin } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
-import { withScrubbing } from '../../cluster/earlier-groups';
-import { groupsOfPlacement, nextGroup, placementOf, type Placement } from '../../cluster/namespace-placement';
+import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
-import type { NodeStatus } from '../../protocol/node-status';
-import { noLeader } from '../../group/pending-requests';
-import type { NamespaceMover } from '../moves/namespace-mover';
-import type { Clock, Network } from '../../ports';
+import { onePerNode, SCALING_LEVEL } from '../../cluster/shards';
+import { noLeader } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
-import { SCALING_LEVEL, onePerNode } from '../../cluster/shards';
+import type { Driver } from '../../group/driver';
+import type { Clock, Network } from '../../ports';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { NamespaceMover } from '../moves/namespace-mover';
+import type { NamespaceOperations, NamespaceView } from './namespace-operations';
 
 export interface NamespaceAdminOptions {
   readonly member: MemberId;

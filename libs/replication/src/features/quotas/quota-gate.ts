@@ -1,9 +1,10 @@
 import type { CommandOutcome } from '#contracts';
 import { addUsage, type Digest, dryRun, NO_USAGE, type Steps, type Usage } from '#state-machine';
+import type { Quota } from '../../cluster/documents';
 import { moved, overloaded } from '../../errors';
 import type { PageTurns } from '../../group/page-turns';
 import type { Replica } from '../../group/replica';
-import { exceededResource, type GrowingCommand, maxGrowth, type Quota, quotaExceeded } from './quota';
+import { exceededResource, type GrowingCommand, maxGrowth, quotaExceeded } from './quota';
 
 /** Writes that wait for a dry run in one namespace, and their bytes. Further writes are refused with `overloaded`. */
 const WAITING_WRITES = 1_000;

@@ -1,11 +1,6 @@
 import { LIMITS, StateError, type StreamsCommand, type WriteCommand } from '#contracts';
 import type { Usage } from '#state-machine';
-
-export const QUOTA_RESOURCES = ['objects', 'bytes', 'streams'] as const;
-export type QuotaResource = (typeof QUOTA_RESOURCES)[number];
-
-/** Limits for the live data of a namespace. */
-export type Quota = { readonly [Resource in QuotaResource]?: number | undefined };
+import { type Quota, QUOTA_RESOURCES, type QuotaResource } from '../../cluster/documents';
 
 /** The commands that can add data to a namespace. */
 export type GrowingCommand = WriteCommand | StreamsCommand;

@@ -2,13 +2,14 @@ import { stampCommand } from '#codec';
 import { type CommandOutcome, type GroupId, RESERVED_NAMESPACE_PREFIX } from '#contracts';
 import { type Digest, type Usage, UsageMeter } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
+import { type Quota, QUOTA_RESOURCES } from '../../cluster/documents';
 import { moved } from '../../errors';
-import { growsData } from '../../node/disk-space';
-import type { Clock } from '../../ports';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
+import { growsData } from '../../node/disk-space';
+import type { Clock } from '../../ports';
 import type { CombinedStreams } from '../streams/combined-streams';
-import { type GrowingCommand, type Quota, QUOTA_RESOURCES } from './quota';
+import type { GrowingCommand } from './quota';
 import { type Proposal, QuotaGate } from './quota-gate';
 
 /** A report examines this many recently written namespaces, and as many configured ones. It contains the fullest. */

@@ -1,10 +1,11 @@
-import { StateError, type GroupId, type MemberId } from '#contracts';
-import { decodeBody, encodeBody, type PartResponse, type PartRequest } from '../../cluster/cluster-messages';
-import { PeerKind } from '../../protocol/peer-kinds';
-import type { Clock, Network } from '../../ports';
+import { type GroupId, type MemberId, StateError } from '#contracts';
 import type { Replica } from '../../group/replica';
+import type { Clock, Network } from '../../ports';
+import { decodeBody, encodeBody } from '../../protocol/json-bodies';
+import { PeerKind } from '../../protocol/peer-kinds';
 import type { SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots, SnapshotObserver } from './named-snapshots';
+import type { PartRequest, PartResponse } from './part-messages';
 
 export interface PartExchangeOptions {
   readonly member: MemberId;
