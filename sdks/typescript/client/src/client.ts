@@ -333,7 +333,7 @@ export class Client {
    * Sends any other request, for instance to `/admin`, with this client's endpoints, token and errors. It is retried
    * like all requests, so it must be idempotent or carry an idempotency key.
    */
-  request(
+  async request(
     method: string,
     path: string,
     options: CallOptions & {
@@ -341,15 +341,14 @@ export class Client {
       readonly headers?: Readonly<Record<string, string>>;
     } = {},
   ): Promise<Answer> {
-    const { body, headers, signal } = options;
-    return this.#parts.transport.send(
-      {
-        method,
-        path,
-        headers: { ...(body !== undefined && { 'content-type': 'application/json' }), ...headers },
-        ...(body !== undefined && { body: stringifyJson(body) }),
-      },
-      signal,
-    );
+    const { body, signal } = options;
+    const headers: Record<string, string> = body === undefined ? {} : { 'content-type': 'application/json' };
+    for (const [name, value] of Object.entries(options.headers ?? {})) headers[name.toLowerCase()] = value;
+    const content = body !== undefined && { body: stringifyJson(body) };
+    const request = { method: method.toUpperCase(), path, headers, ...content };
+    const answer = await this.#parts.transport.send(request, signal);
+    const received = new Headers();
+    answer.headers.forEach((value, name) => received.append(name, value));
+    return { ...answer, headers: received };
   }
 }

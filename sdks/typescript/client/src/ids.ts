@@ -1,9 +1,13 @@
 import { ConfigurationError } from './errors.js';
 
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const RANDOM = new Uint8Array(16);
+
 /** 128 random bits. `crypto.randomUUID` exists only in secure contexts. */
 export function randomId(): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(16));
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+  let id = '';
+  for (const byte of crypto.getRandomValues(RANDOM)) id += HEX[byte] as string;
+  return id;
 }
 
 /** Encodes an id for a path. The transport protects the ids `.` and `..` from URL parsers. */

@@ -51,7 +51,7 @@ import {
   momentParameter,
   type Timeline,
 } from './time.js';
-import type { Answer, Transport } from './transport/transport.js';
+import type { JsonAnswer, Transport } from './transport/transport.js';
 import { reasonOf, wait } from './transport/waiting.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
 import { hasLoneSurrogate, wellFormedJson } from './unicode.js';
@@ -534,7 +534,7 @@ export class Namespace<Body = unknown> {
     search: Record<string, string>,
     options: ReadOptions,
     body?: object,
-  ): Promise<Answer> {
+  ): Promise<JsonAnswer> {
     const query = new URLSearchParams({ ...search, ...this.consistency(options) }).toString();
     return this.send(method, query === '' ? path : `${path}?${query}`, body, callHeaders(options), options);
   }
@@ -553,7 +553,7 @@ export class Namespace<Body = unknown> {
     body: object | undefined,
     headers: Record<string, string>,
     options?: CallOptions & { readonly waitMs?: number },
-  ): Promise<Answer> {
+  ): Promise<JsonAnswer> {
     if (options?.signal?.aborted) throw reasonOf(options.signal);
     if (body !== undefined) headers['content-type'] ??= 'application/json';
     const request = {
@@ -603,7 +603,7 @@ function fenceHeaders(lease: Fence): Record<string, string> {
   return { 'if-resource': key, 'if-fence': `${lease.token}` };
 }
 
-function positionOf({ headers }: Answer): number | undefined {
+function positionOf({ headers }: JsonAnswer): number | undefined {
   const position = Number(headers.get('x-commit-seq') ?? NaN);
   return Number.isSafeInteger(position) ? position : undefined;
 }
@@ -613,7 +613,7 @@ function objectOf<Result>(json: unknown): Result {
   throw new ProtocolError(`the response is not a JSON object; ${CHECK_ENDPOINT}`);
 }
 
-export function pageOf<Item>({ json, headers }: Answer): Page<Item> {
+export function pageOf<Item>({ json, headers }: JsonAnswer): Page<Item> {
   if (!Array.isArray(json)) throw new ProtocolError(`the response is not a JSON array; ${CHECK_ENDPOINT}`);
   return { items: json as Item[], nextCursor: headers.get('x-next-cursor') ?? undefined };
 }

@@ -61,7 +61,7 @@ export interface ClientOptions {
    * Default: true, except in browsers.
    */
   readonly followLeader?: boolean;
-  /** Replaces the global `fetch`. */
+  /** Sends all requests. Default: the global `fetch`, or on Node the faster HTTP client behind it. */
   readonly fetch?: typeof globalThis.fetch;
   /** The maximum size of a response in bytes. Default 256 MiB. */
   readonly maxResponseBytes?: number;
@@ -86,6 +86,7 @@ export interface Settings {
   readonly shareWatches: boolean;
   readonly followLeader: boolean;
   readonly fetch: typeof globalThis.fetch;
+  readonly hasOwnFetch: boolean;
   readonly maxResponseBytes: number;
   readonly warn: (message: string) => void;
   readonly exactNumbers: boolean;
@@ -113,6 +114,7 @@ export function settingsOf(options: ClientOptions): Settings {
     shareWatches: options.shareWatches ?? isBrowser(),
     followLeader: options.followLeader ?? !isBrowser(),
     fetch: fetchOf(options.fetch),
+    hasOwnFetch: options.fetch !== undefined,
     maxResponseBytes: options.maxResponseBytes ?? 256 * 1024 * 1024,
     // eslint-disable-next-line no-console -- The only output that every runtime has.
     warn: options.warn ?? ((message) => console.warn(message)),

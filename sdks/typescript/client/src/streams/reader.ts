@@ -1,6 +1,6 @@
 import { CHECK_ENDPOINT, ConfigurationError, ProtocolError } from '../errors.js';
 import type { RetryOptions } from '../options.js';
-import type { OutgoingRequest } from '../transport/attempt.js';
+import type { OutgoingRequest } from '../transport/http.js';
 import { joinedBytes } from '../transport/response-body.js';
 import { type BinaryAnswer, isTransient } from '../transport/transport.js';
 import { backoffMs, wait } from '../transport/waiting.js';

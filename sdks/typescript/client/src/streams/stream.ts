@@ -1,7 +1,7 @@
 import { ApiError, CompactedError, ConfigurationError, NotFoundError } from '../errors.js';
 import { encodedId, randomId } from '../ids.js';
 import type { RetryOptions } from '../options.js';
-import type { OutgoingRequest } from '../transport/attempt.js';
+import type { OutgoingRequest } from '../transport/http.js';
 import { type BinaryAnswer, isTransient, type Transport } from '../transport/transport.js';
 import { reasonOf } from '../transport/waiting.js';
 import { Appends } from './appends.js';

@@ -1,8 +1,8 @@
 import { ApiError } from '../errors.js';
 import type { Settings } from '../options.js';
-import type { OutgoingRequest } from './attempt.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
-import { bodyText } from './response-body.js';
+import type { OutgoingRequest, ResponseHeaders } from './http.js';
+import { bodyBytes } from './response-body.js';
 
 /** Time that a leader's address gets to respond, before the client uses its endpoints again. */
 export const LEADER_TIMEOUT_MS = 2_000;
@@ -50,7 +50,7 @@ export class Leaders {
   }
 
   /** Records the leader that a successful response names. */
-  learn(request: OutgoingRequest, from: PooledEndpoint, headers: Headers): void {
+  learn(request: OutgoingRequest, from: PooledEndpoint, headers: ResponseHeaders): void {
     if (!this.settings.followLeader || !isWrite(request)) return;
     const ns = namespaceOf(request);
     const url = headers.get('x-agentstate-leader') ?? '';
@@ -78,7 +78,7 @@ export class Leaders {
     try {
       const signal = AbortSignal.timeout(LEADER_TIMEOUT_MS);
       const response = await this.settings.fetch(`${url}/health`, { redirect: 'manual', signal });
-      await bodyText(response, MAX_HEALTH_BYTES);
+      if ((await bodyBytes(response, MAX_HEALTH_BYTES)) === undefined) return false;
       const { headers } = response;
       return (
         headers.get('x-agentstate-instance') === instance && headers.get('x-agentstate-region') === region

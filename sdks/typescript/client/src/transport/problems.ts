@@ -1,5 +1,6 @@
 import { type Problem, UnknownRouteError } from '../errors.js';
 import { parseJson } from '../json.js';
+import type { HttpResponse, ResponseHeaders } from './http.js';
 import { retryAfterSeconds } from './response-body.js';
 
 /** Nodes without the code `unknown_route` report an unknown path as `not_found`, with one of these texts. */
@@ -11,7 +12,11 @@ const OLDER_UNKNOWN_ROUTES: ReadonlySet<string | undefined> = new Set([
 ]);
 
 /** Describes an error response. The status and headers override the fields of the body. */
-export function problemOf({ status, headers }: Response, text: string, exactNumbers: boolean): Problem {
+export function problemOf(
+  { status, headers }: Pick<HttpResponse, 'status' | 'headers'>,
+  text: string,
+  exactNumbers: boolean,
+): Problem {
   const retryAfter = retryAfterSeconds(headers.get('retry-after'));
   const requestId = headers.get('x-request-id');
   return {
@@ -29,7 +34,7 @@ export function isOlderNodesUnknownRoute(method: string, error: unknown): boolea
   return OLDER_UNKNOWN_ROUTES.has(error.problem.detail);
 }
 
-function fieldsOf(headers: Headers, fields: Partial<Problem> | null): Partial<Problem> {
+function fieldsOf(headers: ResponseHeaders, fields: Partial<Problem> | null): Partial<Problem> {
   if (typeof fields?.code !== 'string') {
     const code = headers.get('x-agentstate-error');
     return code === null ? {} : { code, detail: 'the response has no description' };
@@ -37,7 +42,8 @@ function fieldsOf(headers: Headers, fields: Partial<Problem> | null): Partial<Pr
   if (fields.code !== 'not_found') return fields;
   if (OLDER_UNKNOWN_ROUTES.has(fields.detail)) return { ...fields, code: 'unknown_route' };
   // The JSON of a gateway can have this code, too.
-  return headers.has('x-agentstate-node') || (fields.status === 404 && typeof fields.detail === 'string')
+  return headers.get('x-agentstate-node') !== null ||
+    (fields.status === 404 && typeof fields.detail === 'string')
     ? fields
     : {};
 }

@@ -1,40 +1,25 @@
-import { ProtocolError } from '../errors.js';
+const DECODER = new TextDecoder();
 
-/** Reads the whole body as text. Throws a {@link ProtocolError} if it exceeds `maxBytes`. */
-export async function bodyText(response: Response, maxBytes: number): Promise<string> {
-  const decoder = new TextDecoder();
-  const parts: string[] = [];
-  await readBody(response, maxBytes, (chunk) => parts.push(decoder.decode(chunk, { stream: true })));
-  parts.push(decoder.decode());
-  return parts.join('');
-}
+export const textOf = (bytes: Uint8Array): string => DECODER.decode(bytes);
 
-/** Reads the whole body. Throws a {@link ProtocolError} if it exceeds `maxBytes`. */
-export async function bodyBytes(response: Response, maxBytes: number): Promise<Uint8Array> {
+/**
+ * Reads the whole body, or returns `undefined` if it exceeds `maxBytes`. `Content-Length` is no bound for the size,
+ * because it is the size before decompression.
+ */
+export async function bodyBytes(response: Response, maxBytes: number): Promise<Uint8Array | undefined> {
+  const reader = (response.body as ReadableStream<Uint8Array> | null)?.getReader();
   const chunks: Uint8Array[] = [];
-  await readBody(response, maxBytes, (chunk) => chunks.push(chunk));
-  return joinedBytes(chunks);
-}
-
-/** `Content-Length` is no bound for the size, because it is the size before decompression. */
-async function readBody(
-  response: Response,
-  maxBytes: number,
-  receive: (chunk: Uint8Array) => void,
-): Promise<void> {
-  if (response.body === null) return;
-  const reader = (response.body as ReadableStream<Uint8Array>).getReader();
-  let bytes = 0;
-  for (;;) {
+  for (let bytes = 0; reader !== undefined;) {
     const { done, value } = await reader.read();
-    if (done) return;
+    if (done) break;
     bytes += value.byteLength;
     if (bytes > maxBytes) {
       void reader.cancel().catch(() => undefined);
-      throw new ProtocolError(`the response exceeds ${maxBytes} bytes; raise maxResponseBytes to accept it`);
+      return undefined;
     }
-    receive(value);
+    chunks.push(value);
   }
+  return joinedBytes(chunks);
 }
 
 /** Returns one array with the content of all, without a copy if there is only one. */
@@ -48,11 +33,6 @@ export function joinedBytes(parts: readonly Uint8Array[]): Uint8Array {
     at += part.length;
   }
   return joined;
-}
-
-/** Discards the body, which frees the connection. */
-export function discard(response: Response): void {
-  void response.body?.cancel().catch(() => undefined);
 }
 
 /** Parses a `Retry-After` header, a number of seconds or a date (RFC 9110, section 10.2.3). */

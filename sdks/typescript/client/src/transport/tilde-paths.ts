@@ -1,5 +1,6 @@
 import { ConfigurationError, ProtocolError, UnknownRouteError } from '../errors.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
+import type { HttpResponse } from './http.js';
 import { isOlderNodesUnknownRoute } from './problems.js';
 
 /** A path that a gateway can change: it has an escape or a dot segment. */
@@ -26,8 +27,8 @@ export function tildePath(path: string): string {
 export async function sendWithTildePath(
   endpoint: PooledEndpoint,
   { method, path }: { readonly method: string; readonly path: string },
-  send: (path: string) => Promise<Response>,
-): Promise<Response> {
+  send: (path: string) => Promise<HttpResponse>,
+): Promise<HttpResponse> {
   const tilde = tildePath(path);
   if (tilde === path) return send(path);
   if (Date.now() >= endpoint.ordinaryPathsUntilMs || DOT_SEGMENT.test(path)) {

@@ -1,5 +1,4 @@
 import {
-  AgentStateError,
   ApiError,
   CertificateError,
   CHECK_ENDPOINT,
@@ -10,11 +9,13 @@ import {
 } from '../errors.js';
 import { parseJson } from '../json.js';
 import type { Settings } from '../options.js';
-import { attempt, connectionError, type OutgoingRequest, timeoutError } from './attempt.js';
+import { attempt } from './attempt.js';
+import { Deadline } from './deadline.js';
 import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
+import type { HttpResponse, OutgoingRequest, ResponseHeaders } from './http.js';
 import { LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
 import { Outage } from './outage.js';
-import { bodyBytes, bodyText } from './response-body.js';
+import { textOf } from './response-body.js';
 import { backoffMs } from './waiting.js';
 
 /** A successful response. */
@@ -27,28 +28,36 @@ export interface Answer {
   readonly json: unknown;
 }
 
+/** An {@link Answer} inside the client, where a `Headers` object would cost too much. */
+export interface JsonAnswer {
+  readonly status: number;
+  readonly headers: ResponseHeaders;
+  readonly json: unknown;
+}
+
 /** A successful response with any content. */
 export interface BinaryAnswer {
-  readonly headers: Headers;
+  readonly headers: ResponseHeaders;
   readonly bytes: Uint8Array;
 }
 
 /** An open stream. */
 export interface OpenStream {
-  readonly response: Response;
+  readonly response: HttpResponse;
   /** Reports that the connection failed or the node closed the stream, so that other nodes are tried first. */
   readonly failed: () => void;
 }
 
-/** A request and the function that reads its response. */
-interface Exchange<Result> {
+/** A request and the way to its response. */
+interface Exchange {
   readonly request: OutgoingRequest;
   readonly signal: AbortSignal | undefined;
-  /** Reads the result. This is part of the attempt, so it can time out and be retried. */
-  read(response: Response): Promise<Result>;
   /** Whether the body is a stream, which the timeout does not cover. */
   readonly streams: boolean;
+  readonly onEndpoint?: (endpoint: PooledEndpoint) => void;
 }
+
+const EMPTY = new Uint8Array();
 
 /** After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect. */
 const RETRIED = new Set([408, 429, 502, 503, 504]);
@@ -68,51 +77,28 @@ export class Transport {
   /** Parses JSON with the client's treatment of numbers. */
   readonly parseJson = (text: string): unknown => parseJson(text, this.settings.exactNumbers);
 
-  send(request: OutgoingRequest, signal?: AbortSignal): Promise<Answer> {
-    const { maxResponseBytes } = this.settings;
-    return this.run({
-      request,
-      signal,
-      streams: false,
-      read: async (response) => {
-        const { status, headers } = response;
-        const text = status === 204 ? '' : await bodyText(response, maxResponseBytes);
-        return { status, headers, json: text === '' ? undefined : parsed(text, this.settings) };
-      },
-    });
+  async send(request: OutgoingRequest, signal?: AbortSignal): Promise<JsonAnswer> {
+    const { status, headers, bytes = EMPTY } = await this.run({ request, signal, streams: false });
+    return { status, headers, json: bytes.length === 0 ? undefined : parsed(textOf(bytes), this.settings) };
   }
 
   /** Like `send`, for a response that is not always JSON. */
-  sendForBytes(request: OutgoingRequest, signal?: AbortSignal): Promise<BinaryAnswer> {
-    return this.run({
-      request,
-      signal,
-      streams: false,
-      read: async (response) => ({
-        headers: response.headers,
-        bytes: await bodyBytes(response, this.settings.maxResponseBytes),
-      }),
-    });
+  async sendForBytes(request: OutgoingRequest, signal?: AbortSignal): Promise<BinaryAnswer> {
+    const { headers, bytes = EMPTY } = await this.run({ request, signal, streams: false });
+    return { headers, bytes };
   }
 
   /** Opens a stream. The caller reads it and reopens it after a failure. */
-  open(request: OutgoingRequest, signal: AbortSignal): Promise<OpenStream> {
+  async open(request: OutgoingRequest, signal: AbortSignal): Promise<OpenStream> {
     let usedEndpoint: PooledEndpoint | undefined;
     const failed = (): void => {
       if (usedEndpoint) this.pool.failed(usedEndpoint);
     };
-    return this.run({
-      request,
-      signal,
-      streams: true,
-      read: (response) => Promise.resolve({ response, failed }),
-      onEndpoint: (endpoint) => (usedEndpoint = endpoint),
-    });
+    const onEndpoint = (endpoint: PooledEndpoint): void => void (usedEndpoint = endpoint);
+    return { response: await this.run({ request, signal, streams: true, onEndpoint }), failed };
   }
 
-  private async run<Result>(
-    exchange: Exchange<Result> & { readonly onEndpoint?: (endpoint: PooledEndpoint) => void },
-  ): Promise<Result> {
+  private async run(exchange: Exchange): Promise<HttpResponse> {
     const { retry } = this.settings;
     const rejectedBy = new Set<PooledEndpoint>();
     let allowedRegions: readonly string[] | undefined;
@@ -179,10 +165,7 @@ export class Transport {
   }
 
   /** Falling back from the leader to the endpoint is part of one attempt, so a leader's address never fails a write. */
-  private async attemptLeaderFirst<Result>(
-    endpoint: PooledEndpoint,
-    exchange: Exchange<Result>,
-  ): Promise<Result> {
+  private async attemptLeaderFirst(endpoint: PooledEndpoint, exchange: Exchange): Promise<HttpResponse> {
     const { timeoutMs } = this.settings;
     const leader = this.leaders.pick(exchange.request);
     if (leader !== undefined) {
@@ -195,38 +178,23 @@ export class Transport {
     return this.attemptOnce(endpoint, exchange, timeoutMs);
   }
 
-  private async attemptOnce<Result>(
+  private async attemptOnce(
     endpoint: PooledEndpoint,
-    { request, signal, streams, ...exchange }: Exchange<Result>,
+    { request, signal, streams }: Exchange,
     limitMs: number,
-  ): Promise<Result> {
+  ): Promise<HttpResponse> {
     const { settings } = this;
-    const abortController = new AbortController();
-    let hasTimedOut = false;
-    const onAbort = (): void => abortController.abort(signal?.reason);
-    if (signal?.aborted) onAbort();
-    signal?.addEventListener('abort', onAbort, { once: true });
-    const timeoutMs = limitMs + (request.waitMs ?? 0);
-    const timer = setTimeout(() => {
-      hasTimedOut = true;
-      abortController.abort(timeoutError(endpoint, timeoutMs));
-    }, timeoutMs);
+    const deadline = new Deadline(endpoint.url, limitMs + (request.waitMs ?? 0), signal);
     let isStreaming = false;
     try {
-      const response = await attempt(settings, endpoint, request, abortController.signal);
-      const result = await exchange.read(response);
+      const reception = { deadline, streams, maxBytes: settings.maxResponseBytes };
+      const response = await attempt(settings, endpoint, request, reception);
       isStreaming = streams;
       this.pool.succeeded(endpoint, response.headers.get('x-agentstate-region'));
       this.leaders.learn(request, endpoint, response.headers);
-      return result;
-    } catch (error) {
-      if (hasTimedOut) throw timeoutError(endpoint, timeoutMs);
-      throw error instanceof AgentStateError
-        ? error
-        : connectionError(endpoint, error, abortController.signal);
+      return response;
     } finally {
-      clearTimeout(timer);
-      if (!isStreaming) signal?.removeEventListener('abort', onAbort);
+      deadline.clear({ isStreaming });
     }
   }
 }

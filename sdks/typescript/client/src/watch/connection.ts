@@ -1,5 +1,5 @@
 import { CHECK_ENDPOINT, ConnectionError, ProtocolError } from '../errors.js';
-import type { OutgoingRequest } from '../transport/attempt.js';
+import type { OutgoingRequest } from '../transport/http.js';
 import type { Transport } from '../transport/transport.js';
 import { reasonOf } from '../transport/waiting.js';
 import { wellFormedJson } from '../unicode.js';
@@ -78,10 +78,10 @@ export class EventConnection {
     const { response, failed } = await this.transport.open(accepting, this.closeController.signal);
     this.reportFailure = failed;
     const type = response.headers.get('content-type') ?? '';
-    if (!type.startsWith('text/event-stream') || response.body === null) {
+    if (!type.startsWith('text/event-stream') || !response.stream) {
       throw new ProtocolError(`the response to a watch is not an event stream; ${CHECK_ENDPOINT}`);
     }
-    this.reader = response.body.getReader();
+    this.reader = response.stream.getReader();
   }
 
   /** Waits for events and returns at least one, or `undefined` if the node has closed the stream. */
