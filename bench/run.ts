@@ -148,7 +148,7 @@ Options of scale:
   --connections N   connections in total (default ${CONNECTIONS})
 
 Options of stalls:
-  --rows A,B        only these of tags, objects, large, json, streams
+  --rows A,B        only these of tags, objects, large, json, operands, streams
   --baseline PATH   measures bin/agentstate of another build instead
 `;
 

@@ -1,3 +1,4 @@
+import { rejects } from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LIMITS } from '#contracts';
 
@@ -11,6 +12,11 @@ export class Api {
   /** Returns the response's text. Throws unless the request succeeds. */
   async send(method: string, path: string, body?: object | string, type?: string): Promise<string> {
     return (await this.open(method, path, body, type)).text();
+  }
+
+  /** Throws unless the server refuses the request as invalid. */
+  async refusal(method: string, path: string, body: string): Promise<void> {
+    await rejects(this.send(method, path, body), /invalid_request/);
   }
 
   /** Stores objects with the ids from 0 on, in the largest possible batches. */

@@ -142,6 +142,40 @@ async function denseJson(api: Api, measure: Measure): Promise<void> {
   await measure('delete 8 such objects', () => api.send('POST', '/v1/indexed/delete', {}));
 }
 
+/** Operands of almost 1 MiB. Stored objects equal them, so that the comparison reads them to their end. */
+async function largeOperands(api: Api, measure: Measure): Promise<void> {
+  const members = (count: number, number: (at: number) => string): string =>
+    `{${times(count, (at) => `"${at.toString(36)}_":${number(at)}`).join()}}`;
+  const operands = {
+    '90,000 keys with 1.0': members(90_000, () => '1.0'),
+    '60,000 keys with as many spellings': members(60_000, (at) => `${at}.0e0`),
+    '35,000 keys with 64-bit integers': members(35_000, (at) => `${2n ** 62n + BigInt(at)}`),
+    '68,000 keys with numbers that no double has': members(68_000, () => '1e-999'),
+    '90,000 keys with 1.0 and one 64-bit integer': members(90_000, (at) => (at > 0 ? '1.0' : `${2n ** 62n}`)),
+    '250,000 numbers such as 1.0': `[${times(250_000, (at) => `${at % 10}.0`).join()}]`,
+    '100,000 small objects': `[${times(100_000, () => '{"a":1.0}').join()}]`,
+  };
+  for (const [at, [name, operand]] of Object.entries(operands).entries()) {
+    for (const id of times(3, String))
+      await api.send('PUT', `/v1/n${at}/objects/${id}`, `{"body":${operand}}`);
+    const where = `{"$":{"eq":${operand}}}`;
+    await measure(`query with ${name}`, () => api.send('POST', `/v1/n${at}/query`, `{"where":${where}}`));
+    await measure('live query with them, which is too large', () =>
+      api.refusal('POST', `/v1/n${at}/watch`, `{"where":${where}}`),
+    );
+  }
+  const list = `{"in":[${times(128, (at) => members(20, () => `${at}.0`)).join()}]}`;
+  const where = `{${times(32, (at) => `"$[${at}]":${list}`).join()}}`;
+  await api.send(
+    'PUT',
+    '/v1/lists/objects/0',
+    `{"body":[${times(32, () => members(20, () => '127.0')).join()}]}`,
+  );
+  await measure('query with 32 lists of 128 objects', () =>
+    api.send('POST', '/v1/lists/query', `{"where":${where}}`),
+  );
+}
+
 async function manyStreams(api: Api, measure: Measure): Promise<void> {
   const data = 'x'.repeat(1_000_000);
   for (const id of times(256, String)) await api.send('PUT', `/v1/logs/streams/${id}`, data, 'text/plain');
@@ -157,5 +191,6 @@ export const WORST_CASES: Readonly<Record<string, (api: Api, measure: Measure) =
   objects: manyObjects,
   large: largeObjects,
   json: denseJson,
+  operands: largeOperands,
   streams: manyStreams,
 };

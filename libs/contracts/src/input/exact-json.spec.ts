@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { isWithinDoubles, parseExactJson, stringifyExactJson, withDoubles } from './exact-json';
+import { isWithinDoubles, parseExactJson, stringifyExactJson, toDoubles, withDoubles } from './exact-json';
 import { compareNumbers, type JsonNumber } from './json-number';
 
 const SEED = { seed: 32, numRuns: 500 };
@@ -79,7 +79,9 @@ describe('exact JSON', () => {
     ['{"a":[9007199254740993]}', false],
     ['0.10000000000000001', false],
     ['1e-400', false],
+    ['[1.0,4.1e-324,1.0]', false],
   ])('tells whether doubles keep the values of %s', (text, expected) => {
     expect(isWithinDoubles(parseExactJson(text))).toBe(expected);
+    expect(toDoubles(parseExactJson(text)).isExact).toBe(expected);
   });
 });

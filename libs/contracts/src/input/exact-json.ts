@@ -41,21 +41,72 @@ function writtenObject(members: Readonly<Record<string, unknown>>): string | und
   const parts: string[] = [];
   keys.forEach((key, at) => {
     const text = texts[at] ?? JSON.stringify(members[key]);
-    if (text !== undefined) parts.push(`${JSON.stringify(key)}:${text}`);
+    if (text !== undefined)
+      parts.push(NEEDS_NO_ESCAPE.test(key) ? `"${key}":${text}` : `${JSON.stringify(key)}:${text}`);
   });
   return `{${parts.join(',')}}`;
 }
 
-/** Returns a copy of parsed JSON in which each {@link JsonNumber} is its nearest double. */
+/** This test takes a fraction of the time of `JSON.stringify`. */
+const NEEDS_NO_ESCAPE = /^[\w .:/-]*$/;
+
+/**
+ * Returns parsed JSON in which each {@link JsonNumber} is its nearest double, and whether that has kept the decimal value of
+ * every number. Only the arrays and objects that contain such a number are copied.
+ */
+export function toDoubles(written: unknown): { readonly value: unknown; readonly isExact: boolean } {
+  let isExact = true;
+  const convert = (value: unknown): unknown => {
+    if (typeof value !== 'object' || value === null) return value;
+    if (!(value instanceof JsonNumber))
+      return Array.isArray(value) ? mapItems(value, convert) : mapMembers(value as Members, convert);
+    isExact &&= value.survivesAsDouble;
+    return value.double;
+  };
+  const value = convert(written);
+  return { value, isExact };
+}
+
+type Members = Record<string, unknown>;
+
+function mapItems(items: readonly unknown[], convert: (item: unknown) => unknown): readonly unknown[] {
+  let copy: unknown[] | undefined;
+  for (let at = 0; at < items.length; at++) {
+    const item = convert(items[at]);
+    if (item !== items[at]) (copy ??= items.slice())[at] = item;
+  }
+  return copy ?? items;
+}
+
+/** Lists the keys only once: for an object with many of them, that costs as much as parsing it. */
+function mapMembers(members: Members, convert: (member: unknown) => unknown): Members {
+  const keys = Object.keys(members);
+  const values = keys.map((key) => members[key]);
+  const converted = mapItems(values, convert);
+  if (converted === values) return members;
+  const copy: Members = {};
+  keys.forEach((key, at) => setMember(copy, key, converted[at]));
+  return copy;
+}
+
+/** Sets a member. Also works for `__proto__`, where an assignment would set the prototype. */
+export function setMember(object: Members, key: string, value: unknown): void {
+  if (key === '__proto__') {
+    Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
+  } else {
+    object[key] = value;
+  }
+}
+
+/** Returns parsed JSON in which each {@link JsonNumber} is its nearest double. */
 export function withDoubles(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof JsonNumber) return value.double;
-  if (Array.isArray(value)) return value.map(withDoubles);
-  return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, withDoubles(member)]));
+  return toDoubles(value).value;
 }
 
 /** Whether {@link withDoubles} keeps the decimal value of every number. */
 export function isWithinDoubles(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return true;
-  return value instanceof JsonNumber ? value.survivesAsDouble : Object.values(value).every(isWithinDoubles);
+  if (value instanceof JsonNumber) return value.survivesAsDouble;
+  if (Array.isArray(value)) return value.every(isWithinDoubles);
+  return Object.keys(value).every((key) => isWithinDoubles((value as Members)[key]));
 }

@@ -1,4 +1,11 @@
-export { isWithinDoubles, parseExactJson, stringifyExactJson, withDoubles } from './exact-json';
+export {
+  isWithinDoubles,
+  parseExactJson,
+  setMember,
+  stringifyExactJson,
+  toDoubles,
+  withDoubles,
+} from './exact-json';
 export { compareNumbers, isNumber, JsonNumber } from './json-number';
 export { JsonLimitError, readJson } from './read-json';
 export { ChunkDecoder, decodeText, InputError } from './read-text';

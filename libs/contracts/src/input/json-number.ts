@@ -39,6 +39,8 @@ export class JsonNumber {
 
   /** Whether the printed form of the double has the same decimal value. */
   get survivesAsDouble(): boolean {
+    // A double keeps 15 digits, except near the lower end of its range.
+    if (this.#text.length <= 15 && Math.abs(this.#double) > 1e-300) return true;
     const [written, printed] = [decimalOf(this.#text), decimalOf(String(this.double))];
     return written.digits === printed.digits && written.exponent === printed.exponent;
   }
@@ -70,6 +72,7 @@ export function isNumber(value: unknown): value is number | JsonNumber {
 export function compareNumbers(left: number | JsonNumber, right: number | JsonNumber): number {
   const difference = doubleOf(left) - doubleOf(right);
   if (difference !== 0) return difference;
+  if (left instanceof JsonNumber && right instanceof JsonNumber && left.text === right.text) return 0;
   const [one, other] = [excessOf(left), excessOf(right)];
   return one === other ? 0 : one < other ? -1 : 1;
 }

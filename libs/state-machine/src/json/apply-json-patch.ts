@@ -1,12 +1,5 @@
-import { compareNumbers, isNumber, JsonNumber, LIMITS } from '#contracts';
-import {
-  isJsonObject,
-  type JsonObject,
-  memberOf,
-  setMember,
-  arrayIndex,
-  type JsonPointer,
-} from './json-pointer';
+import { compareNumbers, isNumber, JsonNumber, LIMITS, setMember } from '#contracts';
+import { isJsonObject, type JsonObject, memberOf, arrayIndex, type JsonPointer } from './json-pointer';
 import type { JsonPatchOperation } from './json-patch';
 
 export type JsonPatchResult =

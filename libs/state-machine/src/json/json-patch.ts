@@ -1,12 +1,5 @@
-import { type FieldError, LIMITS } from '#contracts';
-import {
-  isJsonObject,
-  type JsonObject,
-  type JsonPointer,
-  memberOf,
-  parseJsonPointer,
-  setMember,
-} from './json-pointer';
+import { type FieldError, LIMITS, setMember } from '#contracts';
+import { isJsonObject, type JsonObject, type JsonPointer, memberOf, parseJsonPointer } from './json-pointer';
 
 /** One operation of a JSON Patch (RFC 6902, section 4). */
 export type JsonPatchOperation =

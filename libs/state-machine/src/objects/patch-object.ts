@@ -8,6 +8,7 @@ import {
   LIMITS,
   parseExactJson,
   type PutOperation,
+  setMember,
   stringifyExactJson,
   type Tags,
 } from '#contracts';
@@ -16,7 +17,7 @@ import { readLabels } from '../rows/head-row';
 import { attemptsError, notBeforeError, parseTime, tagsError, ttlError, typeError } from './object-rules';
 import type { Steps } from '../store/steps';
 import { applyJsonPatch, type PatchEffort } from '../json/apply-json-patch';
-import { isJsonObject, type JsonObject, memberOf, setMember } from '../json/json-pointer';
+import { isJsonObject, type JsonObject, memberOf } from '../json/json-pointer';
 import { parseJsonPatch, mergePatch } from '../json/json-patch';
 
 export type PatchedObject =

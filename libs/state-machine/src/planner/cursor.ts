@@ -68,6 +68,6 @@ function writeOptional(writer: ByteWriter, text: string | undefined): void {
 /** FNV-1a, 32 bits. Detects mistakes, not forgery: a client gains nothing by forging a position. */
 function fnv1a(bytes: Uint8Array): number {
   let hash = 0x811c9dc5;
-  for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);
+  for (let at = 0; at < bytes.length; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x01000193);
   return hash >>> 0;
 }

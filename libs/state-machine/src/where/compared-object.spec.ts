@@ -43,6 +43,21 @@ it('compares members in any order, and numbers by their exact value', () => {
   ]);
 });
 
+it('compares exact integers after the conditions have travelled to another node', () => {
+  const sent = conditions({ $: { in: parseExactJson('[{"__proto__":9007199254740993,"a":1.0},false]') } });
+  const bodies = [
+    '{"a":1,"__proto__":9007199254740993}',
+    '{"a":1,"__proto__":9007199254740992}',
+    'false',
+    'true',
+    'null',
+  ];
+  for (const where of [sent, JSON.parse(JSON.stringify(sent)) as typeof sent]) {
+    const results = bodies.map((body) => meets(encodeUtf8(`${body},`), 0, where));
+    expect(results).toEqual([true, false, true, false, false]);
+  }
+});
+
 it.each([
   ['names', '{"a":', '}', '.a'],
   ['indexes from the end', '[', ']', '[-1]'],

@@ -1,5 +1,12 @@
 import { compareUtf8, decodeUtf8 } from '#codec';
-import { compareNumbers, isNumber, parseExactJson, type WhereCondition } from '#contracts';
+import {
+  compareNumbers,
+  isNumber,
+  JsonNumber,
+  parseExactJson,
+  stringifyExactJson,
+  type WhereCondition,
+} from '#contracts';
 import { JsonPaths } from '../json/json-paths';
 import { isContainerAt, isObjectAt, type JsonSpan, memberAt, valueEnd } from '../json/json-spans';
 import { isJsonObject } from '../json/json-pointer';
@@ -131,11 +138,12 @@ function bodyStart(json: Uint8Array): number {
   return start;
 }
 
-/** Most names and numbers need no parser. */
+/** Only integers beyond 2^53 compare differently from their doubles. */
 function parseScalar(text: string): unknown {
   if (text.startsWith('"')) return text.includes('\\') ? JSON.parse(text) : text.slice(1, -1);
   const number = Number(text);
-  return String(number) === text ? number : parseExactJson(text);
+  if (Number.isNaN(number)) return text === 'null' ? null : text === 'true';
+  return Math.abs(number) <= Number.MAX_SAFE_INTEGER ? number : new JsonNumber(text);
 }
 
 function isSameScalar(found: unknown, wanted: unknown): boolean {
@@ -154,27 +162,47 @@ interface ConditionPaths {
   readonly indexes: ReadonlyMap<string, number>;
 }
 
-const pathsOf = onceEach((conditions: readonly WhereCondition[]): ConditionPaths => {
+/** Computed once for all objects that the conditions are compared with. */
+const PATHS = new WeakMap<readonly WhereCondition[], ConditionPaths>();
+
+function pathsOf(conditions: readonly WhereCondition[]): ConditionPaths {
+  const known = PATHS.get(conditions);
+  if (known) return known;
   const paths = new Map(conditions.map(({ text, path }) => [text, path]));
-  return {
+  const found = {
     finder: new JsonPaths([...paths.values()]),
     indexes: new Map([...paths.keys()].map((text, index) => [text, index])),
   };
-});
+  PATHS.set(conditions, found);
+  return found;
+}
 
-const exactOperand = onceEach(({ valueJson = '' }: WhereCondition) => parseExactJson(valueJson));
-const sizeOf = onceEach((members: object) => Object.keys(members).length);
+const SIZES = new WeakMap<object, number>();
+/** Counting fewer members takes less time than remembering their number. */
+const REMEMBERED_MEMBERS = 8;
+
+function sizeOf(members: object): number {
+  let size = SIZES.get(members);
+  if (size !== undefined) return size;
+  size = Object.keys(members).length;
+  if (size >= REMEMBERED_MEMBERS) SIZES.set(members, size);
+  return size;
+}
+
+/** The parsed `valueJson` of conditions. */
+const EXACT_OPERANDS = new WeakMap<WhereCondition, unknown>();
+
+/** Adds an operand that doubles can't represent. Only another node has to parse its text. */
+export function withExactOperand(condition: WhereCondition, written: unknown): WhereCondition {
+  const exact = { ...condition, valueJson: stringifyExactJson(written) };
+  EXACT_OPERANDS.set(exact, written);
+  return exact;
+}
 
 /** Returns the operand with its exact integers. */
 function operandOf(condition: WhereCondition): unknown {
-  return condition.valueJson === undefined ? condition.value : exactOperand(condition);
-}
-
-/** Computes a property of conditions once for all objects that they are compared with. */
-function onceEach<Key extends object, Value>(compute: (key: Key) => Value): (key: Key) => Value {
-  const known = new WeakMap<Key, Value>();
-  return (key) => {
-    if (!known.has(key)) known.set(key, compute(key));
-    return known.get(key) as Value;
-  };
+  const { value, valueJson } = condition;
+  if (valueJson === undefined) return value;
+  if (!EXACT_OPERANDS.has(condition)) EXACT_OPERANDS.set(condition, parseExactJson(valueJson));
+  return EXACT_OPERANDS.get(condition);
 }

@@ -1,15 +1,6 @@
-import {
-  type FieldError,
-  isWithinDoubles,
-  JsonNumber,
-  LIMITS,
-  stringifyExactJson,
-  type WhereCondition,
-  type WhereOperator,
-  withDoubles,
-} from '#contracts';
-import { isJsonObject } from '../json/json-pointer';
-import { ComparedObject } from './compared-object';
+import { type FieldError, LIMITS, toDoubles, type WhereCondition, type WhereOperator } from '#contracts';
+import { isJsonObject, type JsonObject } from '../json/json-pointer';
+import { ComparedObject, withExactOperand } from './compared-object';
 import { parseSingularPath } from '../json/singular-path';
 
 export type ParsedWhere =
@@ -32,39 +23,32 @@ export function parseWhere(where: unknown): ParsedWhere {
 /** A request's conditions are parsed when it is validated, and again when it runs. An operand can have a megabyte. */
 const PARSED = new WeakMap<object, ParsedWhere>();
 
-function parseConditions(where: object): ParsedWhere {
+function parseConditions(where: JsonObject): ParsedWhere {
   const conditions: WhereCondition[] = [];
-  for (const [text, wanted] of Object.entries(where)) {
+  for (const text of Object.keys(where)) {
     const field = `where.${text.slice(0, 100)}`;
     const parsed = parseSingularPath(text);
     if (parsed.kind === 'malformed')
       return malformed(field, `is not a singular JSONPath: at character ${parsed.at}, ${parsed.reason}`);
-    for (const [operator, written] of operatorsOf(wanted)) {
-      const isPlain = !hasWrittenNumber(written);
-      const value = isPlain ? written : withDoubles(written);
+    for (const [operator, written] of operatorsOf(where[text])) {
+      if (conditions.length === LIMITS.whereConditions)
+        return malformed('where', `must have at most ${LIMITS.whereConditions} conditions`);
+      const { value, isExact } = toDoubles(written);
       const reason = conditionError(operator, value);
       if (reason !== undefined) return malformed(field, reason);
-      const exact = isPlain || isWithinDoubles(written) ? {} : { valueJson: stringifyExactJson(written) };
-      conditions.push({ text, path: parsed.path, operator: operator as WhereOperator, value, ...exact });
+      const condition = { text, path: parsed.path, operator: operator as WhereOperator, value };
+      conditions.push(isExact ? condition : withExactOperand(condition, written));
     }
   }
-  if (conditions.length > LIMITS.whereConditions)
-    return malformed('where', `must have at most ${LIMITS.whereConditions} conditions`);
   return { kind: 'where', conditions };
-}
-
-function hasWrittenNumber(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  if (value instanceof JsonNumber) return true;
-  if (Array.isArray(value)) return value.some(hasWrittenNumber);
-  return Object.keys(value).some((key) => hasWrittenNumber((value as Record<string, unknown>)[key]));
 }
 
 /** A plain value is a shorthand for `eq`. */
 function operatorsOf(wanted: unknown): readonly (readonly [string, unknown])[] {
   if (!isJsonObject(wanted)) return [['eq', wanted]];
-  const entries = Object.entries(wanted);
-  return entries.length > 0 ? entries : [['', undefined]];
+  // One more than there are operators includes a wrong one.
+  const names = Object.keys(wanted).slice(0, OPERATORS.length + 1);
+  return names.length > 0 ? names.map((name) => [name, wanted[name]]) : [['', undefined]];
 }
 
 function conditionError(operator: string, value: unknown): string | undefined {

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type ArgumentMetadata, type Type, ValidationPipe } from '@nestjs/common';
 import { ValidateBy, type ValidationError } from 'class-validator';
 import type { FastifyRequest } from 'fastify';
@@ -15,6 +16,8 @@ const MAX_FIELDS = 64;
 /** Limits the size of the error response. */
 const MAX_ERRORS = 20;
 const MAX_FIELD_CHARACTERS = 128;
+/** After a longer validation, such as that of a large `where`, other work runs before the request is handled. */
+const SLOW_VALIDATION_MS = 10;
 
 /** Accepts a whole number within inclusive bounds. */
 export function wholeNumber(low: number, high: number): FieldRule {
@@ -65,7 +68,11 @@ export class RequestValidationPipe extends ValidationPipe {
     // class-validator looks fields up in a plain object, where it finds these names too.
     const inherited = fields.find(([name]) => name in Object.prototype);
     if (inherited !== undefined) throw invalidField(inherited[0], UNKNOWN_FIELD);
-    return super.transform(Object.fromEntries(fields), metadata);
+    const startMs = performance.now();
+    const valid: unknown = await super.transform(Object.fromEntries(fields), metadata);
+    // Twice, because the first callback can run before timers, and so before heartbeats.
+    if (performance.now() - startMs >= SLOW_VALIDATION_MS) await nextTurn().then(() => nextTurn());
+    return valid;
   }
 
   /** Does nothing. Nest would delete keys such as `constructor` at any depth. */
