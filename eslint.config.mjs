@@ -9,7 +9,7 @@ const UNLINTED = readFileSync(new URL('tools/lint/unlinted.txt', import.meta.url
   .trim()
   .split('\n');
 
-/** Code that only tests and benchmarks use, as in tools/tidy/project.ts. */
+/** Code that only tests and benchmarks use. */
 const TESTS = ['**/*.{spec,e2e}.ts', '**/{test,testing,bench}/**/*.ts'];
 /** Globals that depend on time, randomness, asynchrony, the machine or Node's own types. */
 const IMPURE =

@@ -9,6 +9,7 @@ const E2E = '--config=jest.e2e.config.cjs';
 /** Tests of whole processes that `npm test` includes: a node, and a cluster under `npm run cluster`. */
 const SMOKE = ['e2e/single-node.e2e.ts', 'e2e/cluster-commands.e2e.ts'];
 
+const CRUISER = 'dependency-cruiser/bin/dependency-cruise.mjs';
 const BACKUP = 'e2e/backup.e2e.ts';
 const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
 
@@ -21,6 +22,25 @@ const STEPS = [
   { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'tsconfig.source.json'] },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'apps/console'] },
+  {
+    label: 'imports',
+    tool: CRUISER,
+    args: [
+      '--config=tools/lint/imports.cjs',
+      'apps',
+      'libs',
+      'sdks/typescript/client',
+      'bench',
+      'e2e',
+      'tools',
+    ],
+  },
+  {
+    label: 'folders',
+    tool: CRUISER,
+    args: ['--config=tools/lint/folders.cjs', 'apps/server', 'libs/replication', 'libs/state-machine'],
+  },
+  { label: 'unused', tool: 'knip/bin/knip.js', args: [] },
   // Every export of the TypeScript SDK has a doc comment.
   {
     label: 'reference',

@@ -1,6 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import ts from 'typescript';
 
 /** A violation of a rule. */
 export interface Finding {
@@ -15,8 +14,6 @@ export type Rule = (project: Project) => readonly Finding[];
 
 /** The project's text files, by their path from the root with `/` as separator. */
 export class Project {
-  private readonly trees = new Map<string, ts.SourceFile>();
-
   constructor(readonly files: ReadonlyMap<string, string>) {}
 
   /** Returns the paths that match, sorted. */
@@ -32,16 +29,6 @@ export class Project {
     const text = this.files.get(file);
     if (text === undefined) throw new Error(`no such file in the project: ${file}`);
     return text;
-  }
-
-  /** The syntax tree of a source file, parsed once. */
-  tree(file: string): ts.SourceFile {
-    let tree = this.trees.get(file);
-    if (tree === undefined) {
-      tree = ts.createSourceFile(file, this.text(file), ts.ScriptTarget.ES2023, true);
-      this.trees.set(file, tree);
-    }
-    return tree;
   }
 }
 
@@ -69,17 +56,5 @@ export function readProject(root: string): Project {
   return new Project(files);
 }
 
-export const lineOf = (tree: ts.SourceFile, node: ts.Node): number =>
-  tree.getLineAndCharacterOfPosition(node.getStart(tree)).line + 1;
-
-/** Calls `visit` for every node of a tree. */
-export function walk(node: ts.Node, visit: (node: ts.Node) => void): void {
-  visit(node);
-  ts.forEachChild(node, (child) => walk(child, visit));
-}
-
-export const isTest = (file: string): boolean => /\.(spec|e2e)\.ts$/.test(file);
-/** Tests, and the folders with code that only tests and benchmarks use. */
-export const servesTests = (file: string): boolean => isTest(file) || /\/(testing|test|bench)\//.test(file);
 /** Source code, except fixtures and test data. */
 export const CODE = /^(?!.*\/(fixtures|testdata)\/).*\.(tsx?|mjs|cjs)$/;
