@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { encodeCommand } from '#codec';
 import {
   type ClaimRequest,
@@ -11,17 +12,20 @@ import {
   type Term,
   type WriteCommand,
 } from '#contracts';
-import type {
-  Engine,
-  FollowedStream,
-  NamespacePage,
-  NamespaceQuery,
-  ReadResponse,
-  ReadinessCheck,
+import {
+  type Engine,
+  type FollowedStream,
+  Forks,
+  type NamespacePage,
+  type NamespaceQuery,
+  type ReadResponse,
+  type ReadinessCheck,
 } from '#replication';
 import { ApplyBatch, evaluateRead, FreeObjects, nextExpiryMs, readApplied } from '#state-machine';
 import { MemoryStateStore, sha256 } from '#testkit';
 import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch';
+import { readConfig, type ServerConfig } from '../src/config';
+import { defaultSettings } from '../src/replication/start-node';
 import { MemoryAccess } from './memory-access';
 import { MemoryCluster } from './memory-cluster';
 import { MemoryNamespaces } from './memory-namespaces';
@@ -50,6 +54,13 @@ export class MemoryEngine implements Engine {
   isStopped = false;
   waitingClaims = 0;
   readonly store = new MemoryStateStore();
+  readonly forks: Forks;
+
+  constructor(config: ServerConfig = readConfig({ DEV_MODE: 'true' })) {
+    const random = { below: (bound: number) => randomInt(bound) };
+    const { namespaces } = this;
+    this.forks = new Forks({ ...defaultSettings(config), router: this, namespaces, random, digest: sha256 });
+  }
 
   write(command: ClientCommand): Promise<CommandOutcome> {
     if (this.failure) return Promise.reject(this.failure);

@@ -5,6 +5,7 @@ import type { Engine } from '#replication';
 import { createSigner } from 'fast-jwt';
 import type { EngineModule } from '../src/app.module';
 import { type RunningServer, serve } from '../src/bootstrap';
+import { readConfig } from '../src/config';
 import { Lifecycle } from '../src/process/lifecycle';
 import { ENGINE } from '../src/replication';
 import { MemoryEngine } from './memory-engine';
@@ -41,13 +42,14 @@ export interface SendOptions {
  * Starts a real server on free ports with a {@link MemoryEngine}; in dev mode unless `environment` contains a key.
  */
 export async function startTestServer(environment: NodeJS.ProcessEnv = {}): Promise<TestServer> {
-  const engine = new MemoryEngine();
   const mode =
     environment.CAP_KEY_ACTIVE || environment.CAP_KEY_ACTIVE_FILE
       ? { HTTP_HOST: '127.0.0.1' }
       : { DEV_MODE: 'true' };
+  const variables = { HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent', ...mode, ...environment };
+  const engine = new MemoryEngine(readConfig(variables));
   const server = await serve(
-    { HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent', ...mode, ...environment },
+    variables,
     engineModule(() => engine),
   );
   return {

@@ -28,7 +28,16 @@ export {
 export { KINDS_BEFORE_MEMBERSHIP, PeerKind } from './protocol/peer-kinds';
 export type { BusTopic, WatchBus } from './features/changes/watch-bus';
 export { type AuditLevel, type Quota, QUOTA_RESOURCES } from './cluster/documents';
-export { exceededResource, quotaExceeded } from './features/quotas/quota';
+export type {
+  ConflictResolution,
+  Forked,
+  ForkOperations,
+  ForkRequest,
+  MergeRequest,
+} from './features/forks/fork-operations';
+export { Forks } from './features/forks/forks';
+export type { DefaultSettings } from './features/forks/inherited-settings';
+export { type Difference, PastReads } from './features/forks/past-reads';
 export type { QuotaReport } from './features/quotas/quotas';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';

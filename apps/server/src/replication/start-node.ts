@@ -1,7 +1,14 @@
 import { hash, randomBytes } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import { META_GROUP, NO_MEMBER } from '#contracts';
-import { Node, type Engine, type NodeObserver, type NodeOptions, type WatchBus } from '#replication';
+import {
+  type DefaultSettings,
+  Node,
+  type Engine,
+  type NodeObserver,
+  type NodeOptions,
+  type WatchBus,
+} from '#replication';
 import { SYSTEM_CLOCK, SYSTEM_RANDOM } from '#transport';
 import { monotonicFactory } from 'ulid';
 import { memoryBudget, type ServerConfig } from '../config';
@@ -56,8 +63,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       addressOverrides: new Map(
         [...config.clusterNodes, { ...local, name: config.nodeId }].map((node) => [node.name, node]),
       ),
-      defaultReplicas: config.defaultReplicas,
-      defaultQuota: config.defaultQuota,
+      ...defaultSettings(config),
       balancer: config.balancer,
       clock: SYSTEM_CLOCK,
       random: SYSTEM_RANDOM,
@@ -183,6 +189,18 @@ function urls(
   return { httpUrl, directUrl: `${scheme}://${new URL(httpUrl).hostname}:${directPort}` };
 }
 
+/** The settings of namespaces without their own. */
+export function defaultSettings(config: ServerConfig): DefaultSettings {
+  return {
+    defaultReplicas: config.defaultReplicas,
+    defaultQuota: config.defaultQuota,
+    defaultAudit: config.auditDataAccess,
+    historyRetentionMs: config.historyRetentionSeconds * 1_000,
+    historyRetentionCommits: config.historyRetentionCommits,
+    historyRetentionBytes: config.historyRetentionBytes,
+  };
+}
+
 type Settings = Pick<
   NodeOptions,
   | 'tickMs'
@@ -190,9 +208,6 @@ type Settings = Pick<
   | 'replicaLimits'
   | 'watchLimits'
   | 'maxClockOffsetMs'
-  | 'historyRetentionMs'
-  | 'historyRetentionCommits'
-  | 'historyRetentionBytes'
   | 'erasureRoundsPerDay'
   | 'snapshotPolicy'
   | 'skippedEntries'
@@ -235,10 +250,7 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
       logBytes: config.walRetentionBytes,
     },
     maxClockOffsetMs: config.maxClockOffsetMs,
-    historyRetentionMs: config.historyRetentionSeconds * 1_000,
     skippedEntries: config.raftSkipEntries,
-    historyRetentionCommits: config.historyRetentionCommits,
-    historyRetentionBytes: config.historyRetentionBytes,
     erasureRoundsPerDay: config.erasureRoundsPerDay,
   };
 }

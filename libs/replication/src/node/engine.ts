@@ -10,6 +10,7 @@ import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch'
 import type { ClusterOperations } from '../cluster/cluster-operations';
 import type { ReadinessCheck } from '../cluster/node-part';
 import type { AccessDocuments } from '../features/access/access-operations';
+import type { ForkOperations } from '../features/forks/fork-operations';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { Consistency, ReadResponse } from '../protocol/reads';
@@ -86,6 +87,7 @@ export interface Engine {
   readonly instance: string;
   readonly access: AccessDocuments;
   readonly cluster: ClusterOperations;
+  readonly forks: ForkOperations;
   readonly namespaces: NamespaceOperations;
   readonly snapshots: SnapshotOperations;
   readiness(): readonly ReadinessCheck[];

@@ -2,7 +2,7 @@ import type { ErrorCode, GroupId, MemberId, Term } from '#contracts';
 import type { RaftConfig } from '#raft';
 import type { Digest } from '#state-machine';
 import type { WatchLimits, WatchObserver } from '#watch';
-import type { Quota } from '../cluster/documents';
+import type { AuditLevel, Quota } from '../cluster/documents';
 import type { Introductions } from '../cluster/formation';
 import type { IdentityStore, NodeIdentity } from '../cluster/identity';
 import type { NodeAddress } from '../cluster/peer-book';
@@ -51,6 +51,8 @@ export interface NodeOptions {
   readonly replicaLimits: ReplicaLimits;
   /** The quota of namespaces without one of their own, while this node leads them. */
   readonly defaultQuota?: Quota | undefined;
+  /** The audit level of namespaces without one of their own; a fork never inherits a looser one. `none` if absent. */
+  readonly defaultAudit?: AuditLevel;
   readonly watchLimits: WatchLimits;
   readonly watchObserver: WatchObserver;
   /** Largest offset of this node's clock from the time of a majority; beyond it the node doesn't lead. */

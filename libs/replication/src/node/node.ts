@@ -27,6 +27,7 @@ import { Claims } from '../features/claims/claims';
 import type { DataEraser } from '../features/erasure/data-eraser';
 import type { Erasures } from '../features/erasure/erasures';
 import type { SnapshotErasures } from '../features/erasure/snapshot-erasures';
+import { Forks } from '../features/forks/forks';
 import { Placements } from '../features/moves/placements';
 import { Quotas } from '../features/quotas/quotas';
 import type { Housekeeping } from '../features/retention/housekeeping';
@@ -319,6 +320,11 @@ export class Node {
   private newEngine(peers: PeerService): Engine {
     const { log, clock, identity } = this.options;
     const { driver, hub, history } = this;
+    const namespaces = this.placements.admin(this.writer, () => this.admin.gather());
+    const router: Pick<Engine, 'read' | 'write'> = {
+      read: (...request) => this.engine.read(...request),
+      write: (...request) => this.engine.write(...request),
+    };
     return new ReplicatedEngine({
       ...{ driver, hub, history, log, clock, identity },
       routing: this.placements.routes,
@@ -330,7 +336,8 @@ export class Node {
       tracer: this.options.tracer,
       access: this.access,
       cluster: this.admin,
-      namespaces: this.placements.admin(this.writer, () => this.admin.gather()),
+      namespaces,
+      forks: new Forks({ ...this.options, namespaces, router }),
       snapshots: this.snapshots.operations,
       mismatches: () => this.snapshots.mismatches,
       bus: this.options.bus,

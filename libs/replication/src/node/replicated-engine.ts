@@ -21,6 +21,7 @@ import type { AccessDocuments } from '../features/access/access-operations';
 import type { WatchBus } from '../features/changes/watch-bus';
 import type { WatchedHistory } from '../features/changes/watched-history';
 import type { ClaimService } from '../features/claims/claim-service';
+import type { ForkOperations } from '../features/forks/fork-operations';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { Quotas } from '../features/quotas/quotas';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
@@ -50,6 +51,7 @@ export interface ReplicatedEngineOptions {
   readonly clock: Clock;
   readonly access: AccessDocuments;
   readonly cluster: ClusterOperations;
+  readonly forks: ForkOperations;
   readonly namespaces: NamespaceOperations;
   readonly snapshots: SnapshotOperations;
   /** Describes the replicas whose states differed when they were last compared. */
@@ -88,6 +90,10 @@ export class ReplicatedEngine implements Engine {
 
   get cluster(): ClusterOperations {
     return this.options.cluster;
+  }
+
+  get forks(): ForkOperations {
+    return this.options.forks;
   }
 
   get namespaces(): NamespaceOperations {

@@ -5,7 +5,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type CommitSeq, type ErasureFilter, LIMITS, RETRIES_LEVEL, StateError } from '#contracts';
-import type { Engine } from '#replication';
+import { type Engine, PastReads } from '#replication';
 import { accessOf } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
@@ -18,7 +18,6 @@ import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { BODY_ERRORS, IDEMPOTENCY_HEADERS, readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { refuseParameters } from '../requests/validation';
-import { PastReads } from '../time/past-reads';
 import { EngineWrites, type Exchange } from '../writes/engine-writes';
 import { ErasureView, viewOf } from './erasure.view';
 
@@ -127,7 +126,7 @@ export class ErasuresController {
     if (outcome.kind !== 'erasure') throw unknownErasure();
     reply.header('x-commit-seq', String(commitSeq));
     const request = { kind: 'forks', ns, limit: LIMITS.pageRows } as const;
-    const { forks } = await new PastReads(this.engine).read(request, 'forks');
+    const { forks } = await new PastReads(this.engine, readOptions({})).read(request, 'forks');
     return viewOf(
       ns,
       outcome.erasure,

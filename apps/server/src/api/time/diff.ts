@@ -1,11 +1,10 @@
 import { hash } from 'node:crypto';
 import { compareUtf8 } from '#codec';
 import { commitSeq, type DifferencesRequest, LIMITS, type PastMoment, StateError } from '#contracts';
-import type { ReadResponse } from '#replication';
+import type { Difference, PastReads, ReadResponse } from '#replication';
 import { hasSameContent, NO_OBJECT } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import { momentOf } from '../requests/parameters';
-import type { Difference, PastReads } from './past-reads';
 import type { DiffParameters } from './time.dto';
 
 /** A page ends after this many reads of one namespace, even if it has found no difference yet. */

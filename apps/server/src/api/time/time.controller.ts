@@ -3,7 +3,7 @@ import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { TimedPosition } from '#contracts';
-import type { Engine } from '#replication';
+import { type Engine, PastReads } from '#replication';
 import { accessOf, Authorizer } from '../../auth';
 import { ENGINE } from '../../replication';
 import { Describe } from '../openapi';
@@ -16,9 +16,9 @@ import {
   readOptions,
 } from '../requests/parameters';
 import { sendPage } from '../responses/responses';
+import { doneOf, WRITE_TIMEOUT } from '../writes/engine-writes';
 import { readDiff } from './diff';
-import { ForksService } from './forks.service';
-import { PastReads } from './past-reads';
+import { forkRequest, mergeRequest } from './fork-requests';
 import {
   DifferenceView,
   DiffParameters,
@@ -36,7 +36,6 @@ export class TimeController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     private readonly authorizer: Authorizer,
-    private readonly forks: ForksService,
   ) {}
 
   @Get('timeline')
@@ -101,7 +100,12 @@ export class TimeController {
     @Req() request: FastifyRequest,
     @Res() reply: FastifyReply,
   ): Promise<void> {
-    const { source, seq, copied } = await this.forks.fork(body, { request, reply });
+    const { origin, isReplayed } = await this.engine.forks.fork(
+      forkRequest(body, request, this.authorizer),
+      WRITE_TIMEOUT,
+    );
+    if (isReplayed) reply.header('idempotency-replayed', 'true');
+    const { source, seq, copied } = origin;
     const { objects, streams } = copied;
     const fork: ForkView = {
       ns: body.to,
@@ -138,8 +142,14 @@ export class TimeController {
     @Req() request: FastifyRequest,
     @Res() reply: FastifyReply,
   ): Promise<void> {
-    const merged = await this.forks.merge(body, { request, reply });
-    reply.code(200).header('x-commit-seq', String(merged.commit_seq)).send(merged);
+    const outcome = await this.engine.forks.merge(
+      mergeRequest(body, request, this.authorizer),
+      WRITE_TIMEOUT,
+    );
+    const { commitSeq, results } = doneOf(reply, outcome);
+    if (results[0]?.kind !== 'merged') throw new Error('the engine returned no result for a merge');
+    const merged: MergeView = { commit_seq: commitSeq, ...results[0].counts };
+    reply.code(200).header('x-commit-seq', String(commitSeq)).send(merged);
   }
 }
 

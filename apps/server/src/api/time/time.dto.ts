@@ -1,6 +1,7 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { IsIn, IsOptional } from 'class-validator';
 import { NAMESPACE_PATTERN } from '#contracts';
+import type { ConflictResolution } from '#replication';
 import { ObjectView } from '../objects/object.view';
 import { IdPageParameters, POSITION, PositionField, TimeField } from '../requests/parameters';
 import { Valid } from '../requests/validation';
@@ -107,7 +108,6 @@ export class ForkView extends OriginView {
 }
 
 const RESOLUTIONS = ['fail', 'ours', 'theirs'] as const;
-export type Resolution = (typeof RESOLUTIONS)[number];
 
 export class MergeDto {
   @ApiProperty({ description: 'A fork of this namespace', example: 'agent://retry' })
@@ -117,7 +117,7 @@ export class MergeDto {
   @ApiProperty({ required: false, enum: RESOLUTIONS, default: 'fail', description: 'theirs is the fork' })
   @IsOptional()
   @IsIn(RESOLUTIONS, { message: `must be one of ${RESOLUTIONS.join(', ')}` })
-  on_conflict?: Resolution | null;
+  on_conflict?: ConflictResolution | null;
 }
 
 export class MergeView {

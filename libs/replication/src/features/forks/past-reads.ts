@@ -3,12 +3,11 @@ import {
   type PastMoment,
   type ReadOutcome,
   type ReadRequest,
+  StateError,
   type Timeline,
 } from '#contracts';
-import type { Engine } from '#replication';
 import { idOfObject, NO_OBJECT } from '#state-machine';
-import { readOptions } from '../requests/parameters';
-import { rejection } from '../responses/responses';
+import type { Router } from './router';
 
 /** The JSON of an object on both sides of a comparison; empty where it doesn't exist. */
 export interface Difference {
@@ -20,8 +19,8 @@ export interface Difference {
 /** Typed reads of the engine. They throw its rejections. */
 export class PastReads {
   constructor(
-    private readonly engine: Engine,
-    private readonly options = readOptions({}),
+    private readonly router: Pick<Router, 'read'>,
+    private readonly options: Parameters<Router['read']>[1],
   ) {}
 
   timeline(ns: string, at?: PastMoment): Promise<Timeline> {
@@ -45,8 +44,8 @@ export class PastReads {
     request: ReadRequest,
     kind: Kind,
   ): Promise<Extract<ReadOutcome, { kind: Kind }>> {
-    const { outcome } = await this.engine.read(request, this.options);
-    if (outcome.kind === 'rejected') throw rejection(outcome);
+    const { outcome } = await this.router.read(request, this.options);
+    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
     if (outcome.kind !== kind) throw new Error(`expected ${kind} from the engine, got ${outcome.kind}`);
     return outcome as Extract<ReadOutcome, { kind: Kind }>;
   }

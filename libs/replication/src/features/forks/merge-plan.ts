@@ -10,20 +10,11 @@ import {
   type Tags,
 } from '#contracts';
 import { fieldsOf, findValue, hasSameContent, isCompactedVersion, NO_OBJECT } from '#state-machine';
-import { invalidField } from '../../http/errors';
+import type { MergeRequest } from './fork-operations';
 import type { Difference, PastReads } from './past-reads';
-import type { Resolution } from './time.dto';
 
 /** Bytes of complete objects in the error. Further versions have only `id`, `ns` and `commit_seq`. */
 const LISTED_BYTES = 262_144;
-
-export interface MergeRequest {
-  readonly ns: string;
-  readonly from: string;
-  readonly onConflict: Resolution;
-  /** Maximum size of a body that the client may write. */
-  readonly bodyLimitBytes: number;
-}
 
 export interface PlannedMerge {
   readonly operations: readonly Operation[];
@@ -39,11 +30,7 @@ export async function planMerge(reads: PastReads, request: MergeRequest): Promis
   // Read first, so that the fork's position is not older than its last merge.
   const [link] = (await reads.read({ kind: 'forks', ns, from, limit: 1 }, 'forks')).forks;
   const { origin, oldest, newest } = await reads.timeline(from);
-  if (origin?.source.ns !== ns || link?.ns !== from)
-    throw invalidField(
-      'from',
-      'is not a fork of this namespace; send the request to the namespace that was forked',
-    );
+  if (origin?.source.ns !== ns || link?.ns !== from) throw notAFork();
   const range = {
     ns: from,
     fromSeq: Math.max(origin.seq, link.mergedSeq),
@@ -65,6 +52,11 @@ export async function planMerge(reads: PastReads, request: MergeRequest): Promis
     `Both namespaces changed the same objects (${counts.conflicts}); nothing was merged. Make them equal, or set on_conflict to ours or theirs.`,
     { conflicts, conflict_count: counts.conflicts },
   );
+}
+
+function notAFork(): StateError {
+  const reason = 'is not a fork of this namespace; send the request to the namespace that was forked';
+  return new StateError('invalid_request', `from: ${reason}`, { errors: [{ field: 'from', reason }] });
 }
 
 function explainCompacted(error: unknown): never {

@@ -1,15 +1,20 @@
-import { type AuditLevel, NO_SETTINGS, type NamespaceSettings, QUOTA_RESOURCES } from '#replication';
-import type { ServerConfig } from '../../config';
+import {
+  type AuditLevel,
+  NO_SETTINGS,
+  type NamespaceSettings,
+  type Quota,
+  QUOTA_RESOURCES,
+} from '../../cluster/documents';
 
-type Defaults = Pick<
-  ServerConfig,
-  | 'auditDataAccess'
-  | 'defaultQuota'
-  | 'defaultReplicas'
-  | 'historyRetentionBytes'
-  | 'historyRetentionCommits'
-  | 'historyRetentionSeconds'
->;
+/** The node's settings for namespaces without their own. */
+export interface DefaultSettings {
+  readonly defaultAudit?: AuditLevel;
+  readonly defaultQuota?: Quota | undefined;
+  readonly defaultReplicas: number;
+  readonly historyRetentionBytes: number;
+  readonly historyRetentionCommits: number;
+  readonly historyRetentionMs: number;
+}
 
 /** From the loosest to the strictest. */
 const AUDIT_LEVELS: readonly AuditLevel[] = ['none', 'writes', 'all'];
@@ -21,12 +26,12 @@ const AUDIT_LEVELS: readonly AuditLevel[] = ['none', 'writes', 'all'];
 export function inheritedSettings(
   origin: NamespaceSettings,
   target: NamespaceSettings = NO_SETTINGS,
-  defaults: Defaults,
+  defaults: DefaultSettings,
 ): Record<keyof NamespaceSettings, unknown> & NamespaceSettings {
   const quota = QUOTA_RESOURCES.map(
     (one) => [one, lower(origin.quota?.[one], target.quota?.[one], defaults.defaultQuota?.[one])] as const,
   ).filter(([, limit]) => limit !== undefined);
-  const audit = (level = defaults.auditDataAccess): number => AUDIT_LEVELS.indexOf(level);
+  const audit = (level = defaults.defaultAudit ?? 'none'): number => AUDIT_LEVELS.indexOf(level);
   const replicas = (count = defaults.defaultReplicas): number => count;
   // The regions of a pin may have fewer nodes than the default needs, so its number of replicas comes with it.
   const takesPin = origin.regions !== undefined && target.regions === undefined;
@@ -39,7 +44,7 @@ export function inheritedSettings(
     maxQps: lower(origin.maxQps, target.maxQps),
     maxBytes: lower(origin.maxBytes, target.maxBytes),
     retention: {
-      seconds: lower(origin.retention.seconds, target.retention.seconds, defaults.historyRetentionSeconds),
+      seconds: lower(origin.retention.seconds, target.retention.seconds, defaults.historyRetentionMs / 1_000),
       commits: lower(origin.retention.commits, target.retention.commits, defaults.historyRetentionCommits),
     },
     indexes: origin.indexes,

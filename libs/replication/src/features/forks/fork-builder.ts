@@ -1,0 +1,159 @@
+import {
+  type CopiedTotals,
+  type ForkSource,
+  type ForkStep,
+  type NamespaceOrigin,
+  type OperationResult,
+  StateError,
+} from '#contracts';
+import { type Digest, NO_USAGE } from '#state-machine';
+import type { Random } from '../../ports';
+import type { NamespaceOperations } from '../namespaces/namespace-operations';
+import { exceededResource, quotaExceeded } from '../quotas/quota';
+import { type ForkKeys, forkKeys, randomId } from './fork-keys';
+import type { Forked, ForkRequest, StepTimeout } from './fork-operations';
+import { type DefaultSettings, inheritedSettings } from './inherited-settings';
+import { PastReads } from './past-reads';
+import { refuseLeavingPin } from './pinned-data';
+import type { Router } from './router';
+
+export interface ForksOptions extends DefaultSettings {
+  readonly router: Pick<Router, 'read' | 'write'>;
+  readonly namespaces: NamespaceOperations;
+  readonly random: Random;
+  readonly digest: Digest;
+}
+
+/** Attempts of a step while a leader changes. */
+const ATTEMPTS = 4;
+
+/** Builds a fork as a draft in the group of its target, and then names it; see docs/adr/0110-forks.md. */
+export class ForkBuilder {
+  private readonly reads: PastReads;
+
+  constructor(
+    private readonly options: ForksOptions,
+    private readonly timeout: StepTimeout,
+  ) {
+    this.reads = new PastReads(options.router, { consistency: { kind: 'linearizable' }, ...timeout });
+  }
+
+  async build(request: ForkRequest): Promise<Forked> {
+    const { ns, to, at } = request;
+    const keys = forkKeys(request, this.options);
+    const target = await this.reads.timeline(to);
+    const isRetry = target.origin !== undefined && keys.isRetryOf(target.origin);
+    const first = isRetry ? target.origin : await this.record(ns, keys);
+    if (first) return { origin: first, isReplayed: true };
+    if (!target.isEmpty)
+      throw new StateError(
+        'namespace_not_empty',
+        'The target has objects, streams, leases or erasures. Choose another name, or delete its data.',
+      );
+    // The fork replaces the history of an emptied namespace.
+    if (target.newest.seq > 0) request.authorizeDeletion(to);
+    const { seq } = (await this.reads.timeline(ns, at)).at;
+    await this.record(ns, keys, 'key');
+    const origin = await this.copy({ ns, seq }, to, {
+      request: keys.request,
+      replacedSeq: target.newest.seq,
+    });
+    // The fork is complete. Without this record, its target recognizes a retry.
+    await this.record(ns, keys, origin).catch((error: unknown) => {
+      if (!(error instanceof StateError)) throw error;
+    });
+    return { origin, isReplayed: false };
+  }
+
+  /** Returns the result that the origin has recorded for a key. Throws if the key belongs to another request. */
+  private async record(
+    ns: string,
+    { idempotency }: ForkKeys,
+    stores?: 'key' | NamespaceOrigin,
+  ): Promise<NamespaceOrigin | undefined> {
+    const [result] = idempotency ? await this.step(ns, { action: 'key', stores, ...idempotency }) : [];
+    return result?.kind === 'forked' ? result.origin : undefined;
+  }
+
+  private async copy(
+    source: ForkSource,
+    to: string,
+    finish: { readonly request: string; readonly replacedSeq: number },
+  ): Promise<NamespaceOrigin> {
+    const { namespaces } = this.options;
+    const configured = await namespaces.get(source.ns);
+    if (configured) {
+      const settings = inheritedSettings(
+        configured.settings,
+        (await namespaces.get(to))?.settings,
+        this.options,
+      );
+      await namespaces.inherit(to, { ...configured, settings });
+    }
+    await refuseLeavingPin(namespaces, source.ns, to);
+    // Before the first read, so that the receipt of a concurrent erasure names the fork.
+    await this.step(source.ns, { action: 'link', fork: to });
+    const id = randomId(this.options.random);
+    const indexes = namespaces.settings(to)?.indexes ?? [];
+    const { number } = resultOf('draft', await this.step(to, { action: 'begin', id, source, indexes }));
+    const draft = { number, id };
+    let cursor: string | undefined;
+    let piece = 0;
+    do {
+      const page = await retried(() => this.reads.read({ kind: 'copy', cursor, ...source }, 'page'));
+      // An operator may pin the origin during the copy.
+      if (namespaces.settings(source.ns)?.regions?.join() !== configured?.settings.regions?.join())
+        throw new StateError('not_ready', 'The region pin of the namespace has changed; try again.');
+      const added = await this.step(to, { action: 'add', draft, piece: piece++ }, page.objects);
+      this.refuseOverQuota(to, resultOf('draft', added).copied);
+      cursor = page.nextCursor;
+    } while (cursor !== undefined);
+    const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
+    return resultOf('forked', await this.step(to, last)).origin;
+  }
+
+  private async step(
+    ns: string,
+    step: ForkStep,
+    entries: readonly Uint8Array[] = [],
+  ): Promise<readonly OperationResult[]> {
+    const outcome = await retried(() =>
+      this.options.router.write({ kind: 'fork', ns, step, entries }, this.timeout),
+    );
+    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    return outcome.results;
+  }
+
+  private refuseOverQuota(ns: string, copied: CopiedTotals): void {
+    const quota = { ...this.options.defaultQuota, ...this.options.namespaces.settings(ns)?.quota };
+    const resource = exceededResource(quota, NO_USAGE, copied);
+    if (resource !== undefined) throw quotaExceeded(quota, resource);
+  }
+}
+
+/** Whether an error only means that a leader is changing. */
+export function isTransient({ code }: StateError): boolean {
+  return code === 'timeout' || code === 'no_leader';
+}
+
+async function retried<Result>(run: () => Promise<Result>): Promise<Result> {
+  let timeout: StateError | undefined;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await run();
+    } catch (error) {
+      if (!(error instanceof StateError)) throw error;
+      // After a timeout the outcome stays unknown, even if a later attempt is refused.
+      if (error.code === 'timeout') timeout = error;
+      if (attempt === ATTEMPTS || !isTransient(error)) throw timeout ?? error;
+    }
+  }
+}
+
+function resultOf<Kind extends OperationResult['kind']>(
+  kind: Kind,
+  [result]: readonly OperationResult[],
+): Extract<OperationResult, { kind: Kind }> {
+  if (result?.kind !== kind) throw new Error(`expected ${kind} from the engine, got ${result?.kind}`);
+  return result as Extract<OperationResult, { kind: Kind }>;
+}
