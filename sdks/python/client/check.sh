@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Checks the Python SDK in a virtual environment, which is created if needed. Commands:
 #   install     only create the environment
-#   types       check the types, also those of the server's package
+#   generate    write the synchronous modules from the asynchronous ones
+#   types       check that they are current, and check the types, also those of the server's package
 #   reference   write the reference into dist/reference/python
 #   test        run the tests; further arguments go to pytest
 #   package     build the wheel and test it in a new environment
@@ -43,7 +44,12 @@ test_package() {
 
 case "${1:-all}" in
   install) ;;
-  types) .venv/bin/mypy && .venv/bin/mypy --config-file ../server/pyproject.toml ../server/src ;;
+  generate) .venv/bin/python generate_sync.py ;;
+  types)
+    .venv/bin/python generate_sync.py --check
+    .venv/bin/mypy
+    .venv/bin/mypy --config-file ../server/pyproject.toml ../server/src
+    ;;
   reference) .venv/bin/pdoc --output-directory ../../../dist/reference/python agentstate ;;
   test) .venv/bin/pytest --quiet "${@:2}" ;;
   package) test_package python3 "${@:2}" ;;
@@ -56,9 +62,9 @@ case "${1:-all}" in
       if [ -n "${AGENTSTATE_TEST_SUMMARY:-}" ]; then echo '0 0' >"$AGENTSTATE_TEST_SUMMARY"; fi
     fi
     ;;
-  all) .venv/bin/mypy && .venv/bin/pytest --quiet ;;
+  all) .venv/bin/python generate_sync.py --check && .venv/bin/mypy && .venv/bin/pytest --quiet ;;
   *)
-    echo "usage: $0 [install | types | reference | test | package | on VERSION] [pytest arguments]" >&2
+    echo "usage: $0 [install | generate | types | reference | test | package | on VERSION] [pytest arguments]" >&2
     exit 2
     ;;
 esac

@@ -60,6 +60,8 @@ def test_a_lease_without_a_loop_is_lost_when_it_expires(ns: agentstate.AsyncName
         lease.raise_if_lost()
 
 
+# The first loop ends while the mirror connects, and anyio then warns about a task of its own that never started.
+@pytest.mark.filterwarnings("ignore:coroutine 'connect_tcp:RuntimeWarning")
 def test_a_watch_a_mirror_and_a_stream_continue_in_later_loops(ns: agentstate.AsyncNamespace) -> None:
     async def start() -> agentstate.AsyncMirror:
         await stream.create(content_type="application/json")

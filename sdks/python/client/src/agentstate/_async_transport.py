@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+import time
 from typing import TypeVar
 
 import httpx2
@@ -20,45 +20,19 @@ from ._answers import (
 )
 from ._attempts import Attempts
 from ._calls import Call, Positions
+from ._concurrency import AsyncProbes
 from ._endpoint_pool import EndpointPool, PooledEndpoint
 from ._http import AsyncConnections, AsyncHttpOption
 from ._leaders import LEADER_TIMEOUT, Leader, Leaders
+from ._open_streams import AsyncOpenStream
 from ._outage import Outage
-from ._per_loop import PerLoop, within
+from ._per_loop import within
 from ._tilde_paths import Spelling
-from .errors import AgentStateError, ConnectionError, ProtocolError
+from ._wire import ResponseReader
+from .errors import AgentStateError
 from .options import Retry, Settings
 
 Result = TypeVar("Result")
-
-
-class AsyncOpenStream:
-    """An open stream."""
-
-    def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
-        self._response = response
-        self._endpoint = endpoint
-        self._pool = pool
-        self.content_type: str = response.headers.get("content-type", "")
-
-    async def chunks(self) -> AsyncIterator[bytes]:
-        """Yields the received bytes. Raises ``ConnectionError`` when the stream ends, even without an error."""
-        try:
-            async for chunk in self._response.aiter_bytes():
-                yield chunk
-        except httpx2.TimeoutException:
-            raise ConnectionError("no data on the watch connection for too long") from None
-        except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
-            raise ConnectionError("the watch connection failed") from error
-        raise ConnectionError("the node closed the watch connection")
-
-    def avoid_node(self) -> None:
-        """Makes the next connection try other nodes first."""
-        self._pool.failed(self._endpoint)
-
-    async def close(self) -> None:
-        """Closes the stream and frees its connection."""
-        await self._response.aclose()
 
 
 class AsyncTransport:
@@ -69,16 +43,13 @@ class AsyncTransport:
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
         self._leaders = Leaders(settings.follow_leader)
-        self._probes: PerLoop[set[asyncio.Task[None]]] = PerLoop(set)
         self._outage = Outage()
         self._connections = AsyncConnections(http)
+        self._probes = AsyncProbes(self._probe)
 
     async def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
-        probes = self._probes.get()
-        for probe in probes:
-            probe.cancel()
-        await asyncio.gather(*probes, return_exceptions=True)
+        await self._probes.close()
         await self._connections.close()
 
     async def run(self, call: Call[Result]) -> Result:
@@ -91,13 +62,10 @@ class AsyncTransport:
     async def send(self, request: Request) -> Answer:
         """Sends a request, with retries where they are safe."""
         attempts = Attempts(self._pool, self.settings.retry)
-        timeout = self.settings.timeout + request.wait
         while True:
             endpoint = attempts.endpoint()
             try:
-                return await self._attempt_leader_first(endpoint, request, timeout)
-            except asyncio.TimeoutError:
-                pauses = attempts.pauses(endpoint, timeout_error(endpoint.url, timeout), self._outage)
+                return await self._attempt_leader_first(endpoint, request)
             except AgentStateError as error:
                 pauses = attempts.pauses(endpoint, error, self._outage)
             for pause in pauses:
@@ -107,12 +75,8 @@ class AsyncTransport:
         """Sends a request to one node, once, with a timeout in seconds."""
         attempts = Attempts(self._pool, Retry(max_retries=0))
         endpoint = attempts.endpoint()
-        seconds = min(timeout, self.settings.timeout)
         try:
-            return await within(seconds, self._attempt(endpoint, request))
-        except asyncio.TimeoutError:
-            attempts.failed(endpoint, timeout_error(endpoint.url, seconds))
-            raise
+            return await self._attempt(endpoint, request, min(timeout, self.settings.timeout))
         except AgentStateError as error:
             attempts.failed(endpoint, error)
             raise
@@ -123,30 +87,22 @@ class AsyncTransport:
         while True:
             endpoint = attempts.endpoint()
             try:
-                response = await self._start(endpoint, request, silence)
-                return AsyncOpenStream(response, endpoint, self._pool)
+                return await self._attempt_open(endpoint, request, silence)
             except AgentStateError as error:
                 pauses = attempts.pauses(endpoint, error, self._outage)
             for pause in pauses:
                 await asyncio.sleep(pause)
 
-    async def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
+    async def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request) -> Answer:
         """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
-        leader = self._leaders.pick(request, self._start_probe)
+        leader = self._leaders.pick(request, self._probes.start)
         if leader is not None:
-            seconds = min(timeout, LEADER_TIMEOUT + request.wait)
             try:
-                return await within(seconds, self._attempt(leader, request))
-            except (asyncio.TimeoutError, AgentStateError) as error:
+                return await self._attempt(leader, request, min(self.settings.timeout, LEADER_TIMEOUT) + request.wait)
+            except AgentStateError as error:
                 if not leader.drop_after(error):
                     raise
-        return await within(timeout, self._attempt(endpoint, request))
-
-    def _start_probe(self, leader: Leader) -> None:
-        probe = asyncio.create_task(self._probe(leader))
-        probes = self._probes.get()
-        probes.add(probe)
-        probe.add_done_callback(probes.discard)
+        return await self._attempt(endpoint, request, self.settings.timeout + request.wait)
 
     async def _probe(self, leader: Leader) -> None:
         try:
@@ -157,74 +113,110 @@ class AsyncTransport:
         except Exception:  # Includes the errors of a client that was closed in the meantime.
             leader.probed({})
 
-    async def _attempt(self, endpoint: PooledEndpoint, request: Request) -> Answer:
-        response = await self._start(endpoint, request, self.settings.timeout + request.wait)
-        try:
-            content = await self._content(endpoint, response, self.settings.max_response_bytes)
-        finally:
-            await response.aclose()
-        return Answer(response.status_code, response.headers, content)
-
-    async def _start(self, endpoint: PooledEndpoint, request: Request, read_timeout: float) -> httpx2.Response:
+    async def _attempt(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
         spelling = Spelling(endpoint, request)
         while True:
             try:
-                return await self._exchange(endpoint, spelling.path, request, read_timeout)
+                return self._accept(endpoint, request, await self._exchange(endpoint, spelling.path, request, timeout))
             except AgentStateError as error:
                 spelling.fall_back(error)
 
-    async def _exchange(
-        self, endpoint: PooledEndpoint, path: str, request: Request, read_timeout: float
-    ) -> httpx2.Response:
-        timeout = httpx2.Timeout(self.settings.timeout, read=read_timeout)
-        # The key of a lease may have any characters.
-        headers = httpx2.Headers(request.headers, encoding="utf-8")
+    async def _attempt_open(self, endpoint: PooledEndpoint, request: Request, silence: float) -> AsyncOpenStream:
+        spelling = Spelling(endpoint, request)
+        while True:
+            try:
+                response = await self._start(endpoint.url, spelling.path, request, self._headers(request), silence)
+                content = b"" if response.is_success else await self._content(endpoint.url, response, 0, silence)
+                self._accept(endpoint, request, Answer(response.status_code, response.headers, content))
+                return AsyncOpenStream(response, endpoint, self._pool)
+            except AgentStateError as error:
+                spelling.fall_back(error)
+
+    def _accept(self, endpoint: PooledEndpoint, request: Request, response: Answer) -> Answer:
+        """Returns a successful response, and raises the error of any other."""
+        status, headers, content = response
+        if 300 <= status < 400:
+            raise redirect_error(endpoint.url, headers)
+        if not 200 <= status < 300:
+            raise response_error(status, headers, content)
+        self._pool.succeeded(endpoint, headers.get("x-agentstate-region"))
+        self._outage.end()
+        self._leaders.learn(request, endpoint, headers)
+        return response
+
+    def _headers(self, request: Request) -> dict[str, str]:
+        headers = request.headers.copy()
         if self.settings.actor is not None:
             headers["x-actor"] = self.settings.actor
         token = self.settings.token()
         if token is not None:
             headers["authorization"] = f"Bearer {token}"
+        return headers
+
+    async def _exchange(self, endpoint: PooledEndpoint, path: str, request: Request, timeout: float) -> Answer:
+        """Returns the response, with any status. Uses a direct connection unless the request needs httpx2."""
+        url, headers, limit = endpoint.url, self._headers(request), self.settings.max_response_bytes
+        direct = await self._connections.direct()
+        origin = None if direct is None else direct.origin(url)
+        message = None if origin is None else origin.encode(request.method, path, headers, request.content)
+        if direct is None or origin is None or message is None:
+            try:
+                return await within(timeout, self._exchange_by_httpx(url, path, request, headers, limit, timeout))
+            except TimeoutError:
+                raise timeout_error(url, timeout) from None
+        try:
+            return await direct.exchange(origin, message, ResponseReader(request.method, limit), timeout)
+        except TimeoutError:
+            raise timeout_error(url, timeout) from None
+        except OSError as error:
+            raise connection_error(url, error) from error
+
+    async def _exchange_by_httpx(
+        self, url: str, path: str, request: Request, headers: dict[str, str], limit: int, timeout: float
+    ) -> Answer:
+        response = await self._start(url, path, request, headers, timeout)
+        return Answer(response.status_code, response.headers, await self._content(url, response, limit, timeout))
+
+    async def _start(
+        self, url: str, path: str, request: Request, headers: dict[str, str], read_timeout: float
+    ) -> httpx2.Response:
+        timeout = httpx2.Timeout(min(self.settings.timeout, read_timeout), read=read_timeout)
+        # The key of a lease may have any characters.
+        encoded = httpx2.Headers(headers, encoding="utf-8")
         http = await self._connections.client()
         try:
             built = http.build_request(
-                request.method, endpoint.url + path, headers=headers, content=request.content, timeout=timeout
+                request.method, url + path, headers=encoded, content=request.content, timeout=timeout
             )
-            response = await http.send(built, stream=True, follow_redirects=False, auth=None)
+            return await http.send(built, stream=True, follow_redirects=False, auth=None)
         except httpx2.TimeoutException:
-            raise timeout_error(endpoint.url, read_timeout) from None
+            raise timeout_error(url, read_timeout) from None
         except httpx2.HTTPError as error:
-            raise connection_error(endpoint.url, error) from error
+            raise connection_error(url, error) from error
         except RuntimeError as error:
             if not self._connections.may_be_stale:
                 raise
-            raise connection_error(endpoint.url, error) from error
-        if 200 <= response.status_code < 300:
-            self._pool.succeeded(endpoint, response.headers.get("x-agentstate-region"))
-            self._outage.end()
-            self._leaders.learn(request, endpoint, response.headers)
-            return response
-        try:
-            if 300 <= response.status_code < 400:
-                raise redirect_error(endpoint.url, response.headers)
-            try:
-                content = await self._content(endpoint, response, MAX_PROBLEM_BYTES)
-            except ProtocolError:
-                content = b""
-            raise response_error(response.status_code, response.headers, content)
-        finally:
-            await response.aclose()
+            raise connection_error(url, error) from error
 
-    async def _content(self, endpoint: PooledEndpoint, response: httpx2.Response, limit: int) -> bytes:
+    async def _content(self, url: str, response: httpx2.Response, limit: int, timeout: float) -> bytes:
+        """Reads and closes a response. The body of an error is dropped if it is too large."""
+        deadline = time.monotonic() + timeout
         chunks: list[bytes] = []
         size = 0
         try:
             async for chunk in response.aiter_bytes():
                 size += len(chunk)
-                if size > limit:
+                if response.is_success and size > limit:
                     raise size_error(limit)
+                if not response.is_success and size > MAX_PROBLEM_BYTES:
+                    return b""
+                if time.monotonic() > deadline:
+                    raise timeout_error(url, timeout)
                 chunks.append(chunk)
         except httpx2.TimeoutException:
-            raise timeout_error(endpoint.url, self.settings.timeout) from None
+            raise timeout_error(url, timeout) from None
         except httpx2.HTTPError as error:
-            raise connection_error(endpoint.url, error) from error
+            raise connection_error(url, error) from error
+        finally:
+            await response.aclose()
         return b"".join(chunks)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
-import uuid
+import os
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import cache, lru_cache
 from typing import Any, Generic, Optional, TypeVar, cast
 from urllib.parse import quote, urlencode
 
@@ -52,6 +54,7 @@ _CLAIMS: TypeAdapter[list[ClaimRecord]] = TypeAdapter(list[ClaimRecord])
 _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
 # Additional time for the response to a fork or merge, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
+_UNRESERVED = re.compile(r"[\w.~-]+", re.ASCII)
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
 
@@ -66,7 +69,7 @@ class Page(Generic[Item]):
     """The cursor of the next page; ``None`` on the last page."""
 
 
-@dataclass(frozen=True)
+@dataclass
 class Call(Generic[Result]):
     """A request and the parser of its response."""
 
@@ -348,8 +351,8 @@ def ttl_of(options: LeaseOptions | ClaimOptions) -> float:
 
 
 def random_name() -> str:
-    """Returns a name with 122 random bits."""
-    return uuid.uuid4().hex
+    """Returns a name with 128 random bits."""
+    return os.urandom(16).hex()
 
 
 def _number(value: float) -> float:
@@ -383,7 +386,8 @@ def _read(
     parse: Callable[[Answer], Result],
     content: Any = None,
 ) -> Call[Result]:
-    query = urlencode({**search, **_consistency(ns, options, session)}, quote_via=quote)
+    search = {**search, **_consistency(ns, options, session)}
+    query = urlencode(search, quote_via=quote) if search else ""
     headers = _call_headers(options)
     if content is not None:
         headers["content-type"] = "application/json"
@@ -406,6 +410,7 @@ def _consistency(ns: str, options: ReadOptions, session: Positions | None) -> di
     return {"consistency": "stale", **({"min_seq": str(min_position)} if min_position > 0 else {})}
 
 
+@lru_cache(maxsize=1024)
 def ns_path(ns: str) -> str:
     """Returns the path of a namespace."""
     return f"/v1/{quote(ns, safe='')}"
@@ -417,6 +422,8 @@ def _object_path(id: str) -> str:
 
 def encoded_id(id: str) -> str:
     """Encodes an id for a path. The transport protects the ids ``.`` and ``..`` from URL parsers."""
+    if isinstance(id, str) and _UNRESERVED.fullmatch(id):
+        return id
     if id == "":
         raise ConfigurationError(f"{id!r} cannot be used as an id in a request path; use another id")
     check_characters(id)
@@ -457,6 +464,8 @@ def _write_headers(options: WriteOptions) -> dict[str, str]:
 
 
 def _at(options: GetOptions) -> dict[str, str]:
+    if not options:
+        return {}
     return {**_moment("at", options.get("at_seq")), **_moment("at", options.get("at"))}
 
 
@@ -475,10 +484,13 @@ def moment_text(moment: datetime | str) -> str:
     return moment.isoformat()
 
 
+@cache
 def _model(model: type[Any]) -> Callable[[Answer], Any]:
+    validate = TypeAdapter(model).validator.validate_json
+
     def parse(response: Answer) -> Any:
         try:
-            return model.model_validate_json(response.content)
+            return validate(response.content)
         except ValidationError as error:
             raise _invalid_response(error) from None
 

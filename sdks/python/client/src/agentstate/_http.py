@@ -9,9 +9,11 @@ import ssl
 import weakref
 from collections.abc import AsyncGenerator, Callable
 from dataclasses import dataclass
+from types import FunctionType
 
 import httpx2
 
+from ._direct import AsyncDirect, Direct
 from ._per_loop import PerLoop
 from ._per_process import PerProcess, current_process
 from .errors import ConfigurationError
@@ -36,6 +38,14 @@ def _certificates() -> ssl.SSLContext:
                 f"cannot load the trusted certificates ({error}); set SSL_CERT_FILE to a PEM file"
             ) from error
     return contexts[settings]
+
+
+def _is_replaced(*methods: object) -> bool:
+    """Whether tracing or a mock has wrapped a method of httpx2. It then has to see every call, in its context."""
+    for method in methods:
+        if type(method) is not FunctionType or not method.__globals__.get("__name__", "").startswith("httpx2."):
+            return True
+    return False
 
 
 @dataclass
@@ -65,13 +75,26 @@ def _use(http: object, loop: asyncio.AbstractEventLoop | None) -> None:
 
 
 class Connections:
-    """The HTTP client of each process."""
+    """The HTTP client and the direct connections of each process."""
+
+    may_be_stale = False
 
     def __init__(self, http: HttpOption) -> None:
         self._given = None if callable(http) else http
         self._clients = PerProcess(http if callable(http) else _new_client)
+        self._direct = PerProcess(lambda: Direct(_certificates())) if http is None else None
         if self._given is None:
             self._clients.get()
+        self.direct()
+
+    @staticmethod
+    def is_instrumented() -> bool:
+        """Whether the program observes the requests of httpx2."""
+        return _is_replaced(httpx2.Client.send, httpx2.HTTPTransport.handle_request)
+
+    def direct(self) -> Direct | None:
+        """Returns the direct connections of this process, or ``None`` if every request needs httpx2."""
+        return None if self._direct is None or self.is_instrumented() else self._direct.get()
 
     def client(self) -> httpx2.Client:
         """Returns the HTTP client of this process."""
@@ -84,14 +107,17 @@ class Connections:
         """Closes the connections of this process, unless the caller provided the HTTP client."""
         if (client := self._clients.existing()) is not None:
             client.close()
+        if self._direct is not None and (direct := self._direct.existing()) is not None:
+            direct.close()
 
 
 class _LoopClient:
-    """The HTTP client of one loop. It is closed when the loop shuts down its generators, as ``asyncio.run`` does."""
+    """The connections of one loop. They are closed when the loop shuts down its generators, as ``asyncio.run`` does."""
 
     def __init__(self, create: Callable[[], httpx2.AsyncClient]) -> None:
         self._create = create
         self._http = create()
+        self.direct = self._new_direct()
         self._closer: AsyncGenerator[None, None] | None = None
         self._is_closed = False
 
@@ -100,9 +126,9 @@ class _LoopClient:
             return self._http
         if self._http.is_closed:
             # Other generators can still send requests during the shutdown, for example to release a lease.
-            self._http, self._closer = self._create(), None
+            self._http, self.direct, self._closer = self._create(), self._new_direct(), None
         if self._closer is None:
-            self._closer = _closing(self._http)
+            self._closer = _closing(self._http, self.direct)
             await anext(self._closer)
         return self._http
 
@@ -112,16 +138,22 @@ class _LoopClient:
         if closer is not None:
             await closer.aclose()
 
+    def _new_direct(self) -> AsyncDirect | None:
+        return AsyncDirect(_certificates()) if self._create is _new_async_client else None
 
-async def _closing(http: httpx2.AsyncClient) -> AsyncGenerator[None, None]:
+
+async def _closing(http: httpx2.AsyncClient, direct: AsyncDirect | None) -> AsyncGenerator[None, None]:
     try:
         yield
     finally:
+        if direct is not None:
+            direct.close()
         await http.aclose()
+        await asyncio.sleep(0)  # A transport closes its socket in the next iteration of the loop.
 
 
 class AsyncConnections:
-    """The HTTP client of each event loop."""
+    """The HTTP client and the direct connections of each event loop."""
 
     def __init__(self, http: AsyncHttpOption) -> None:
         self._given = None if callable(http) else http
@@ -129,6 +161,19 @@ class AsyncConnections:
         self._clients = PerLoop(lambda: _LoopClient(create))
         if http is None:
             _certificates()  # The first request must not block its loop with this.
+
+    @staticmethod
+    def is_instrumented() -> bool:
+        """Whether the program observes the requests of httpx2."""
+        return _is_replaced(httpx2.AsyncClient.send, httpx2.AsyncHTTPTransport.handle_async_request)
+
+    async def direct(self) -> AsyncDirect | None:
+        """Returns the direct connections of the running loop, or ``None`` if every request needs httpx2."""
+        if self._given is not None or self.is_instrumented():
+            return None
+        client = self._clients.get()
+        await client.get()
+        return client.direct
 
     async def client(self) -> httpx2.AsyncClient:
         """Returns the HTTP client of the running loop."""

@@ -88,7 +88,10 @@ class Background:
 
 
 async def within(seconds: float, work: Coroutine[Any, Any, Value]) -> Value:
-    """Like ``asyncio.wait_for``, which before Python 3.12 ignores a cancellation that coincides with the result."""
+    """Like ``asyncio.wait_for``, which before Python 3.12 ignores a cancellation that coincides with the result.
+
+    Raises the built-in ``TimeoutError``, as sockets do.
+    """
     if sys.version_info >= (3, 11):
         async with asyncio.timeout(seconds):
             return await work
@@ -102,7 +105,7 @@ async def within(seconds: float, work: Coroutine[Any, Any, Value]) -> Value:
         if not task.cancelled():
             task.exception()  # After a cancellation, the loop would log it as unhandled.
     if not done and task.cancelled():
-        raise asyncio.TimeoutError
+        raise TimeoutError
     return task.result()
 
 

@@ -26,7 +26,9 @@ def tilde_path(path: str) -> str:
     if fragile is None:
         return path
     escaped = fragile[2].replace("~", "~7E").replace("%", "~")
-    return f"{fragile[1]}/~{_DOTS.sub(lambda dots: dots[0].replace('.', '~2E'), escaped)}{path[fragile.end() :]}"
+    if "/." in escaped:
+        escaped = _DOTS.sub(lambda dots: dots[0].replace(".", "~2E"), escaped)
+    return f"{fragile[1]}/~{escaped}{path[fragile.end() :]}"
 
 
 class Spelling:

@@ -1,12 +1,9 @@
+# Generated from _async_transport.py. Edit that file, then run `./check.sh generate`.
 """Selects a node for each request and retries where that is safe."""
 
 from __future__ import annotations
 
-import contextlib
-import socket
-import threading
 import time
-from collections.abc import Iterator
 from typing import TypeVar
 
 import httpx2
@@ -23,62 +20,18 @@ from ._answers import (
 )
 from ._attempts import Attempts
 from ._calls import Call, Positions
+from ._concurrency import Probes
 from ._endpoint_pool import EndpointPool, PooledEndpoint
 from ._http import Connections, HttpOption
 from ._leaders import LEADER_TIMEOUT, Leader, Leaders
+from ._open_streams import OpenStream
 from ._outage import Outage
-from ._per_process import current_process, keep_in_children
 from ._tilde_paths import Spelling
-from .errors import AgentStateError, ConnectionError, ProtocolError
+from ._wire import ResponseReader
+from .errors import AgentStateError
 from .options import Retry, Settings
 
 Result = TypeVar("Result")
-
-
-class OpenStream:
-    """An open stream. A forked child shares its socket, and therefore neither interrupts nor closes it."""
-
-    def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
-        self._response = response
-        self._endpoint = endpoint
-        self._pool = pool
-        self.content_type: str = response.headers.get("content-type", "")
-        self._chunks = response.iter_bytes()
-        self._process = current_process()
-        keep_in_children(self)
-
-    def chunks(self) -> Iterator[bytes]:
-        """Yields the received bytes. Raises ``ConnectionError`` when the stream ends, even without an error."""
-        try:
-            # `yield from` would close the connection together with this generator, in any process.
-            while (chunk := next(self._chunks, None)) is not None:
-                yield chunk
-        except httpx2.TimeoutException:
-            raise ConnectionError("no data on the watch connection for too long") from None
-        except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
-            raise ConnectionError("the watch connection failed") from error
-        raise ConnectionError("the node closed the watch connection")
-
-    def interrupt(self) -> None:
-        """Wakes a thread that reads the stream."""
-        if self._process != current_process():
-            return
-        network = self._response.extensions.get("network_stream")
-        raw = network.get_extra_info("socket") if network is not None else None
-        if raw is not None:
-            try:
-                raw.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass  # The socket is already closed.
-
-    def avoid_node(self) -> None:
-        """Makes the next connection try other nodes first."""
-        self._pool.failed(self._endpoint)
-
-    def close(self) -> None:
-        """Closes the stream and frees its connection."""
-        if self._process == current_process():
-            self._response.close()
 
 
 class Transport:
@@ -91,9 +44,11 @@ class Transport:
         self._leaders = Leaders(settings.follow_leader)
         self._outage = Outage()
         self._connections = Connections(http)
+        self._probes = Probes(self._probe)
 
     def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
+        self._probes.close()
         self._connections.close()
 
     def run(self, call: Call[Result]) -> Result:
@@ -131,8 +86,7 @@ class Transport:
         while True:
             endpoint = attempts.endpoint()
             try:
-                response = self._start(endpoint, request, silence)
-                return OpenStream(response, endpoint, self._pool)
+                return self._attempt_open(endpoint, request, silence)
             except AgentStateError as error:
                 pauses = attempts.pauses(endpoint, error, self._outage)
             for pause in pauses:
@@ -140,7 +94,7 @@ class Transport:
 
     def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request) -> Answer:
         """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
-        leader = self._leaders.pick(request, self._start_probe)
+        leader = self._leaders.pick(request, self._probes.start)
         if leader is not None:
             try:
                 return self._attempt(leader, request, min(self.settings.timeout, LEADER_TIMEOUT) + request.wait)
@@ -148,11 +102,6 @@ class Transport:
                 if not leader.drop_after(error):
                     raise
         return self._attempt(endpoint, request, self.settings.timeout + request.wait)
-
-    def _start_probe(self, leader: Leader) -> None:
-        # No thread can start while the interpreter shuts down.
-        with contextlib.suppress(RuntimeError):
-            threading.Thread(target=self._probe, args=(leader,), name="agentstate-leader", daemon=True).start()
 
     def _probe(self, leader: Leader) -> None:
         try:
@@ -164,71 +113,109 @@ class Transport:
             leader.probed({})
 
     def _attempt(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
-        deadline = time.monotonic() + timeout
-        response = self._start(endpoint, request, timeout)
-        try:
-            content = self._content(endpoint, response, self.settings.max_response_bytes, deadline)
-        finally:
-            response.close()
-        return Answer(response.status_code, response.headers, content)
-
-    def _start(self, endpoint: PooledEndpoint, request: Request, read_timeout: float) -> httpx2.Response:
         spelling = Spelling(endpoint, request)
         while True:
             try:
-                return self._exchange(endpoint, spelling.path, request, read_timeout)
+                return self._accept(endpoint, request, self._exchange(endpoint, spelling.path, request, timeout))
             except AgentStateError as error:
                 spelling.fall_back(error)
 
-    def _exchange(self, endpoint: PooledEndpoint, path: str, request: Request, read_timeout: float) -> httpx2.Response:
-        timeout = httpx2.Timeout(min(self.settings.timeout, read_timeout), read=read_timeout)
-        # The key of a lease may have any characters.
-        headers = httpx2.Headers(request.headers, encoding="utf-8")
+    def _attempt_open(self, endpoint: PooledEndpoint, request: Request, silence: float) -> OpenStream:
+        spelling = Spelling(endpoint, request)
+        while True:
+            try:
+                response = self._start(endpoint.url, spelling.path, request, self._headers(request), silence)
+                content = b"" if response.is_success else self._content(endpoint.url, response, 0, silence)
+                self._accept(endpoint, request, Answer(response.status_code, response.headers, content))
+                return OpenStream(response, endpoint, self._pool)
+            except AgentStateError as error:
+                spelling.fall_back(error)
+
+    def _accept(self, endpoint: PooledEndpoint, request: Request, response: Answer) -> Answer:
+        """Returns a successful response, and raises the error of any other."""
+        status, headers, content = response
+        if 300 <= status < 400:
+            raise redirect_error(endpoint.url, headers)
+        if not 200 <= status < 300:
+            raise response_error(status, headers, content)
+        self._pool.succeeded(endpoint, headers.get("x-agentstate-region"))
+        self._outage.end()
+        self._leaders.learn(request, endpoint, headers)
+        return response
+
+    def _headers(self, request: Request) -> dict[str, str]:
+        headers = request.headers.copy()
         if self.settings.actor is not None:
             headers["x-actor"] = self.settings.actor
         token = self.settings.token()
         if token is not None:
             headers["authorization"] = f"Bearer {token}"
+        return headers
+
+    def _exchange(self, endpoint: PooledEndpoint, path: str, request: Request, timeout: float) -> Answer:
+        """Returns the response, with any status. Uses a direct connection unless the request needs httpx2."""
+        url, headers, limit = endpoint.url, self._headers(request), self.settings.max_response_bytes
+        direct = self._connections.direct()
+        origin = None if direct is None else direct.origin(url)
+        message = None if origin is None else origin.encode(request.method, path, headers, request.content)
+        if direct is None or origin is None or message is None:
+            try:
+                return self._exchange_by_httpx(url, path, request, headers, limit, timeout)
+            except TimeoutError:
+                raise timeout_error(url, timeout) from None
+        try:
+            return direct.exchange(origin, message, ResponseReader(request.method, limit), timeout)
+        except TimeoutError:
+            raise timeout_error(url, timeout) from None
+        except OSError as error:
+            raise connection_error(url, error) from error
+
+    def _exchange_by_httpx(
+        self, url: str, path: str, request: Request, headers: dict[str, str], limit: int, timeout: float
+    ) -> Answer:
+        response = self._start(url, path, request, headers, timeout)
+        return Answer(response.status_code, response.headers, self._content(url, response, limit, timeout))
+
+    def _start(
+        self, url: str, path: str, request: Request, headers: dict[str, str], read_timeout: float
+    ) -> httpx2.Response:
+        timeout = httpx2.Timeout(min(self.settings.timeout, read_timeout), read=read_timeout)
+        # The key of a lease may have any characters.
+        encoded = httpx2.Headers(headers, encoding="utf-8")
         http = self._connections.client()
         try:
             built = http.build_request(
-                request.method, endpoint.url + path, headers=headers, content=request.content, timeout=timeout
+                request.method, url + path, headers=encoded, content=request.content, timeout=timeout
             )
-            response = http.send(built, stream=True, follow_redirects=False, auth=None)
+            return http.send(built, stream=True, follow_redirects=False, auth=None)
         except httpx2.TimeoutException:
-            raise timeout_error(endpoint.url, read_timeout) from None
+            raise timeout_error(url, read_timeout) from None
         except httpx2.HTTPError as error:
-            raise connection_error(endpoint.url, error) from error
-        if 200 <= response.status_code < 300:
-            self._pool.succeeded(endpoint, response.headers.get("x-agentstate-region"))
-            self._outage.end()
-            self._leaders.learn(request, endpoint, response.headers)
-            return response
-        try:
-            if 300 <= response.status_code < 400:
-                raise redirect_error(endpoint.url, response.headers)
-            deadline = time.monotonic() + self.settings.timeout
-            try:
-                content = self._content(endpoint, response, MAX_PROBLEM_BYTES, deadline)
-            except ProtocolError:
-                content = b""
-            raise response_error(response.status_code, response.headers, content)
-        finally:
-            response.close()
+            raise connection_error(url, error) from error
+        except RuntimeError as error:
+            if not self._connections.may_be_stale:
+                raise
+            raise connection_error(url, error) from error
 
-    def _content(self, endpoint: PooledEndpoint, response: httpx2.Response, limit: int, deadline: float) -> bytes:
+    def _content(self, url: str, response: httpx2.Response, limit: int, timeout: float) -> bytes:
+        """Reads and closes a response. The body of an error is dropped if it is too large."""
+        deadline = time.monotonic() + timeout
         chunks: list[bytes] = []
         size = 0
         try:
             for chunk in response.iter_bytes():
                 size += len(chunk)
-                if size > limit:
+                if response.is_success and size > limit:
                     raise size_error(limit)
+                if not response.is_success and size > MAX_PROBLEM_BYTES:
+                    return b""
                 if time.monotonic() > deadline:
-                    raise timeout_error(endpoint.url, self.settings.timeout)
+                    raise timeout_error(url, timeout)
                 chunks.append(chunk)
         except httpx2.TimeoutException:
-            raise timeout_error(endpoint.url, self.settings.timeout) from None
+            raise timeout_error(url, timeout) from None
         except httpx2.HTTPError as error:
-            raise connection_error(endpoint.url, error) from error
+            raise connection_error(url, error) from error
+        finally:
+            response.close()
         return b"".join(chunks)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import builtins
-from collections.abc import Callable, Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from types import TracebackType
 from typing import Any
@@ -277,7 +277,7 @@ class AsyncNamespace:
 
 
 class AsyncClient:
-    """A client of AgentState for asyncio. Use it in one event loop only.
+    """A client of AgentState for asyncio. Several tasks and event loops can share it.
 
     ```python
     import asyncio
@@ -347,6 +347,8 @@ class AsyncClient:
         ``embed`` adds a vector to each put, merge patch and search that has a text but no vector. The operations of a
         batch share a call of it. ``text_field`` and ``vector_field`` are keys of the body.
         """
+        if embed is None:
+            return AsyncNamespace(self._transport, ns)
         return AsyncNamespace(self._transport, ns, None, Embedder(embed, text_field, vector_field))
 
     def session(self) -> Self:
@@ -515,7 +517,9 @@ class AsyncClient:
 
         It is retried like all requests, so it must be idempotent or carry an idempotency key.
         """
-        return await self._transport.send(Request(method, path, dict(headers or {}), content))
+        named = {name.lower(): value for name, value in (headers or {}).items()}
+        response = await self._transport.send(Request(method, path, named, content))
+        return response._replace(headers=httpx2.Headers(response.headers, encoding="utf-8"))
 
     async def aclose(self) -> None:
         """Closes the client's connections."""

@@ -1,3 +1,4 @@
+# Generated from async_client.py. Edit that file, then run `./check.sh generate`.
 """The synchronous client."""
 
 from __future__ import annotations
@@ -342,6 +343,8 @@ class Client:
         ``embed`` adds a vector to each put, merge patch and search that has a text but no vector. The operations of a
         batch share a call of it. ``text_field`` and ``vector_field`` are keys of the body.
         """
+        if embed is None:
+            return Namespace(self._transport, ns)
         return Namespace(self._transport, ns, None, Embedder(embed, text_field, vector_field))
 
     def session(self) -> Self:
@@ -510,7 +513,9 @@ class Client:
 
         It is retried like all requests, so it must be idempotent or carry an idempotency key.
         """
-        return self._transport.send(Request(method, path, dict(headers or {}), content))
+        named = {name.lower(): value for name, value in (headers or {}).items()}
+        response = self._transport.send(Request(method, path, named, content))
+        return response._replace(headers=httpx2.Headers(response.headers, encoding="utf-8"))
 
     def close(self) -> None:
         """Closes the client's connections."""

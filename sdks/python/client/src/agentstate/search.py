@@ -89,6 +89,8 @@ class Embedder:
 
     def complete(self, writes: Sequence[Any]) -> list[Any]:
         """Returns the writes with their vectors."""
+        if self.embed is None:
+            return list(writes)
         copies, bodies = self._copies(writes)
         for part, vectors in self._calls(bodies):
             self._fill(part, vectors)
@@ -96,6 +98,8 @@ class Embedder:
 
     async def complete_async(self, writes: Sequence[Any]) -> list[Any]:
         """Like ``complete``, for a function that may be asynchronous."""
+        if self.embed is None:
+            return list(writes)
         copies, bodies = self._copies(writes)
         for part, vectors in self._calls(bodies):
             self._fill(part, await vectors if inspect.isawaitable(vectors) else vectors)
@@ -111,7 +115,7 @@ class Embedder:
 
     def _copies(self, writes: Sequence[Any]) -> tuple[list[Any], list[dict[str, Any]]]:
         bodies: list[dict[str, Any]] = []
-        return [write if self.embed is None else self._copy(write, bodies) for write in writes], bodies
+        return [self._copy(write, bodies) for write in writes], bodies
 
     def _copy(self, write: Any, bodies: list[dict[str, Any]]) -> Any:
         fields = _members(write)

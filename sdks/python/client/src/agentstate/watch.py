@@ -9,9 +9,10 @@ from types import TracebackType
 
 from ._async_transport import AsyncTransport
 from ._event_stream import EventStreamParser
+from ._open_streams import OpenStream
 from ._per_loop import PerLoop
 from ._per_process import PerProcess
-from ._transport import OpenStream, Transport
+from ._transport import Transport
 from ._watch_core import Copy, WatchCore, with_version
 from .errors import AgentStateError, ConnectionError
 from .models import LeaveEvent, WatchEvent

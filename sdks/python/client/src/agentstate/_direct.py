@@ -1,0 +1,239 @@
+"""Pooled connections straight to a node or gateway. They need a fraction of the CPU time of httpx2; see ADR 0180."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import select
+import socket
+import ssl
+import time
+import urllib.request
+from collections import deque
+from collections.abc import Callable
+from typing import Generic, TypeVar, cast
+
+from ._answers import Answer
+from ._per_loop import within
+from ._wire import Origin, ResponseReader
+
+_MAX_IDLE_CONNECTIONS = 20
+# A gateway or NAT may drop a connection that is idle for longer, without notice.
+_MAX_IDLE_SECONDS = 5.0
+_MAX_ORIGINS = 1000
+_RECEIVE_BYTES = 64 * 1024
+
+
+class _Connection:
+    """A blocking connection."""
+
+    def __init__(self, origin: Origin, tls: ssl.SSLContext, timeout: float) -> None:
+        self.idle_since = 0.0
+        self._socket = socket.create_connection((origin.host, origin.port), timeout)
+        try:
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if origin.is_secure:
+                self._socket = tls.wrap_socket(self._socket, server_hostname=origin.host)
+        except BaseException:
+            self._socket.close()
+            raise
+        self._has_input = _input_check(self._socket.fileno())
+
+    def is_usable(self) -> bool:
+        return not self._has_input()
+
+    def exchange(self, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+        connection, deadline = self._socket, time.monotonic() + timeout
+        if connection.gettimeout() != timeout:
+            connection.settimeout(timeout)
+        try:
+            connection.sendall(message)
+        except (ConnectionError, ssl.SSLError):
+            pass  # The server may have responded, with 413 for example, and closed the connection.
+        while (response := reader.feed(connection.recv(_RECEIVE_BYTES))) is None:
+            remaining = deadline - time.monotonic()
+            if remaining <= 0:
+                raise TimeoutError
+            connection.settimeout(remaining)
+        return response
+
+    def close(self) -> None:
+        self._socket.close()
+
+
+class _AsyncConnection(asyncio.Protocol):
+    """A connection of an event loop."""
+
+    def __init__(self) -> None:
+        self.idle_since = 0.0
+        self._loop = asyncio.get_running_loop()
+        self._pending: tuple[ResponseReader, asyncio.Future[Answer]] | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        self._has_input = _input_check(transport.get_extra_info("socket").fileno())
+        self._is_open = True
+
+    def data_received(self, data: bytes) -> None:
+        if self._pending is None or self._pending[1].done():
+            self.close()
+            return
+        reader, result = self._pending
+        try:
+            if (response := reader.feed(data)) is not None:
+                result.set_result(response)
+        except Exception as error:
+            result.set_exception(error)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._is_open = False
+        if error is None:
+            self.data_received(b"")
+        else:
+            self._fail(error)
+
+    def is_usable(self) -> bool:
+        # The loop may not have run since the server closed the connection.
+        return self._is_open and not self._transport.is_closing() and not self._has_input()
+
+    async def exchange(self, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+        if not self._is_open:
+            raise ConnectionResetError("the connection was closed before the request")
+        result: asyncio.Future[Answer] = self._loop.create_future()
+        self._pending = reader, result
+        timer = self._loop.call_later(timeout, self._fail, TimeoutError)
+        try:
+            self._transport.write(message)
+            return await result
+        finally:
+            timer.cancel()
+            self._pending = None
+
+    def close(self) -> None:
+        if self._is_open:
+            self._is_open = False
+            with contextlib.suppress(RuntimeError):  # The loop is closed.
+                self._transport.abort()
+
+    def _fail(self, error: Exception | type[Exception]) -> None:
+        if self._pending is not None and not self._pending[1].done():
+            self._pending[1].set_exception(error)
+
+
+Connection = TypeVar("Connection", _Connection, _AsyncConnection)
+
+
+class _Pool(Generic[Connection]):
+    """The idle connections of each origin. Threads share it without a lock, because each step is atomic."""
+
+    def __init__(self, tls: ssl.SSLContext) -> None:
+        self._tls = tls
+        self._proxies = urllib.request.getproxies()
+        self._origins: dict[str, Origin | None] = {}
+        self._idle: dict[Origin, deque[Connection]] = {}
+        self._is_closed = False
+
+    def origin(self, url: str) -> Origin | None:
+        """Returns ``None`` if the endpoint needs httpx2."""
+        if url not in self._origins and len(self._origins) < _MAX_ORIGINS:
+            origin = Origin(url) if Origin.is_plain(url) else None
+            self._origins.setdefault(url, None if origin is None or self._may_have_proxy(origin) else origin)
+        return None if self._is_closed else self._origins.get(url)
+
+    def close(self) -> None:
+        """Closes the idle connections at once, and the others after their responses."""
+        self._is_closed = True
+        for idle in list(self._idle.values()):
+            with contextlib.suppress(IndexError):
+                while True:
+                    idle.pop().close()
+
+    def _may_have_proxy(self, origin: Origin) -> bool:
+        """Recognizes only the plain entries of ``NO_PROXY``. httpx2 interprets the others."""
+        if not self._proxies.get("https" if origin.is_secure else "http") and not self._proxies.get("all"):
+            return False
+        entries = [entry.strip().lower() for entry in self._proxies.get("no", "").split(",")]
+        return not any(
+            entry in ("*", origin.host) or (entry.startswith(".") and origin.host.endswith(entry)) for entry in entries
+        )
+
+    def _take(self, origin: Origin) -> Connection | None:
+        while idle := self._idle.get(origin):
+            try:
+                connection = idle.pop()
+            except IndexError:  # Another thread took the last one.
+                break
+            if time.monotonic() - connection.idle_since < _MAX_IDLE_SECONDS and connection.is_usable():
+                return connection
+            connection.close()
+        return None
+
+    def _release(self, origin: Origin, connection: Connection, response: Answer, is_reusable: bool) -> None:
+        if "set-cookie" in response.headers:
+            # httpx2 has the cookie jar that the sticky sessions of a gateway need.
+            self._origins = {url: None if one is origin else one for url, one in list(self._origins.items())}
+        idle = self._idle.get(origin)
+        if idle is None:
+            idle = self._idle.setdefault(origin, deque())
+        if not is_reusable or len(idle) >= _MAX_IDLE_CONNECTIONS:
+            connection.close()
+            return
+        connection.idle_since = time.monotonic()
+        idle.append(connection)
+        if self._is_closed:
+            self.close()
+
+
+class Direct(_Pool[_Connection]):
+    """The direct connections of one process."""
+
+    def exchange(self, origin: Origin, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+        """Returns the response, with any status. Raises ``OSError``, which includes the built-in ``TimeoutError``."""
+        connection = self._take(origin) or _Connection(origin, self._tls, timeout)
+        try:
+            response = connection.exchange(message, reader, timeout)
+        except BaseException:
+            connection.close()
+            raise
+        self._release(origin, connection, response, reader.is_reusable)
+        return response
+
+
+class AsyncDirect(_Pool[_AsyncConnection]):
+    """The direct connections of one event loop."""
+
+    async def exchange(self, origin: Origin, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+        """Returns the response, with any status. Raises ``OSError``, which includes the built-in ``TimeoutError``."""
+        connection = self._take(origin)
+        if connection is None:
+            started = time.monotonic()
+            connection = await within(timeout, self._connect(origin))
+            timeout -= time.monotonic() - started
+        try:
+            response = await connection.exchange(message, reader, timeout)
+        except BaseException:
+            connection.close()
+            raise
+        self._release(origin, connection, response, reader.is_reusable)
+        return response
+
+    async def _connect(self, origin: Origin) -> _AsyncConnection:
+        tls = self._tls if origin.is_secure else None
+        # With several addresses, one that drops packets must not use up the timeout (RFC 8305). uvloop lacks this.
+        loop = asyncio.get_running_loop()
+        if isinstance(loop, asyncio.BaseEventLoop):
+            opened = loop.create_connection(
+                _AsyncConnection, origin.host, origin.port, ssl=tls, happy_eyeballs_delay=0.25
+            )
+        else:
+            opened = loop.create_connection(_AsyncConnection, origin.host, origin.port, ssl=tls)
+        return (await opened)[1]
+
+
+def _input_check(descriptor: int) -> Callable[[], object]:
+    """An idle connection has input only if the server has closed it, or has sent bytes that belong to no request."""
+    if not hasattr(select, "poll"):
+        return lambda: select.select([descriptor], [], [], 0)[0]
+    poll = select.poll()
+    poll.register(descriptor, select.POLLIN)
+    return lambda: poll.poll(0)

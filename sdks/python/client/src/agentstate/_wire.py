@@ -1,0 +1,157 @@
+"""HTTP/1.1 messages without I/O: the bytes of a request, and a reader of its response on top of llhttp."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from urllib.parse import urlsplit
+
+import httptools
+
+from ._answers import MAX_PROBLEM_BYTES, Answer, size_error
+
+# The most bytes of headers, trailers or chunk extensions in a row.
+_MAX_FRAMING_BYTES = 512 * 1024
+_PLAIN_URL = re.compile(r"https?://(?:[\w.-]+|\[[\da-fA-F:.]+\])(?::\d+)?(?:/[\w~-][\w.~-]*)*", re.ASCII)
+_PLAIN_HEAD = re.compile(
+    rb"[A-Z]+ (?:/(?!\.\.?[/? ])[\w.~%:@!$&'()*+,;=-]*)+(?:\?[!$-;=?-~]*)? HTTP/1\.1\r\n"
+    rb"(?:[a-z0-9-]+: (?! )[ -~\x80-\xff]*(?<! )\r\n)*"
+)
+_OWN_HEADERS = frozenset(
+    {"accept-encoding", "connection", "content-length", "expect", "host", "transfer-encoding", "upgrade", "user-agent"}
+)
+_METHODS_WITH_CONTENT = frozenset({"PATCH", "POST", "PUT"})
+
+
+class InvalidResponse(OSError):
+    """The response is incomplete, or is not HTTP. Its connection can't be used again."""
+
+
+class Origin:
+    """An endpoint that the SDK connects to without httpx2."""
+
+    def __init__(self, url: str) -> None:
+        parts = urlsplit(url)
+        self.is_secure = parts.scheme == "https"
+        self.host = parts.hostname or ""
+        self.port = parts.port or (443 if self.is_secure else 80)
+        self._prefix = parts.path
+        host = parts.netloc.lower().removesuffix(":443" if self.is_secure else ":80")
+        self._headers = f"host: {host}\r\nuser-agent: agentstate-python\r\naccept-encoding: gzip\r\n".encode()
+
+    @staticmethod
+    def is_plain(url: str) -> bool:
+        """Whether the URL needs neither escapes nor IDNA."""
+        return _PLAIN_URL.fullmatch(url) is not None
+
+    def encode(self, method: str, path: str, headers: dict[str, str], content: bytes | None) -> bytes | None:
+        """Returns the bytes of a request, or ``None`` if any part of it has to be escaped, merged or rejected."""
+        try:
+            lines = [f"{method} {self._prefix}{path} HTTP/1.1", *map(": ".join, headers.items()), ""]
+            head = "\r\n".join(lines).encode()
+        except (TypeError, UnicodeEncodeError):
+            return None
+        has_injected_line = head.count(b"\n") != len(headers) + 1
+        if has_injected_line or _PLAIN_HEAD.fullmatch(head) is None or not _OWN_HEADERS.isdisjoint(headers):
+            return None
+        if content is None and method not in _METHODS_WITH_CONTENT:
+            return head + self._headers + b"\r\n"
+        if not isinstance(content, (bytes, type(None))):
+            return None
+        return b"%b%bcontent-length: %d\r\n\r\n%b" % (head, self._headers, len(content or b""), content or b"")
+
+
+class ResponseReader:
+    """Reads one response. The parser calls the methods ``on_…``."""
+
+    def __init__(self, method: str, limit: int) -> None:
+        self.is_reusable = False
+        """Whether the connection can carry another request."""
+        self._is_head = method == "HEAD"
+        self._limit = limit
+        self._parser = httptools.HttpResponseParser(self)
+        self._status = 0
+        self._headers: dict[str, str] = {}
+        self._chunks: list[bytes] = []
+        self._size = 0
+        self._framing_bytes = 0
+        self._keeps_alive = False
+        self._is_complete = False
+
+    def feed(self, data: bytes) -> Answer | None:
+        """Takes received bytes, or none at the end of the connection. Returns the response once it is complete."""
+        if not data:
+            is_framed = "content-length" in self._headers or "transfer-encoding" in self._headers
+            if is_framed or self._status == 0:
+                raise InvalidResponse("the connection was closed before the response was complete")
+            return self._response()
+        self._framing_bytes += len(data)
+        try:
+            self._parser.feed_data(data)
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            if not self._is_complete:
+                raise InvalidResponse(f"invalid HTTP response: {error}") from None
+            self._keeps_alive = False
+        if self._is_complete or self._size > self._limit:
+            self.is_reusable = self._is_complete and self._keeps_alive
+            return self._response()
+        if self._framing_bytes > _MAX_FRAMING_BYTES:
+            raise InvalidResponse("the headers of the response are too long")
+        return None
+
+    def on_message_begin(self) -> None:
+        if self._is_complete:
+            raise InvalidResponse("a second response to one request")
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        key, text = name.decode().lower(), value.decode("utf-8", "replace").rstrip(" \t")
+        headers = self._headers
+        headers[key] = f"{headers[key]}, {text}" if key in headers else text
+
+    def on_headers_complete(self) -> None:
+        status = self._parser.get_status_code()
+        if status < 200:
+            self._headers = {}
+            return
+        self._status = status
+        self._keeps_alive = self._parser.should_keep_alive()
+        self._is_complete = self._is_head
+        if status >= 300:
+            self._limit = MAX_PROBLEM_BYTES
+
+    def on_body(self, chunk: bytes) -> None:
+        if self._is_complete:
+            raise InvalidResponse("a body in the response to HEAD")
+        self._chunks.append(chunk)
+        self._size += len(chunk)
+        self._framing_bytes = 0
+
+    def on_message_complete(self) -> None:
+        self._is_complete = self._status != 0
+
+    def _response(self) -> Answer:
+        # The parser refers to this reader. Without the cycle, the chunks are freed at once.
+        del self._parser
+        content = b"".join(self._chunks)
+        if "content-encoding" in self._headers and 0 < len(content) <= self._limit:
+            content = _decompressed(content, self._headers["content-encoding"], self._limit + 1)
+        if len(content) <= self._limit:
+            return Answer(self._status, self._headers, content)
+        if self._status < 300:
+            raise size_error(self._limit)
+        return Answer(self._status, self._headers, b"")
+
+
+def _decompressed(content: bytes, encoding: str, max_bytes: int) -> bytes:
+    if encoding.lower() not in ("gzip", "deflate"):
+        return content
+    # The first format is gzip or zlib. Some servers send `deflate` without the header of zlib.
+    for window_bits in (zlib.MAX_WBITS | 32, -zlib.MAX_WBITS):
+        decompressor = zlib.decompressobj(window_bits)
+        try:
+            plain = decompressor.decompress(content, int(min(max_bytes, 2**62)))
+        except zlib.error:
+            continue
+        if decompressor.eof or len(plain) >= max_bytes:
+            return plain
+    raise InvalidResponse("the compressed response is corrupt")

@@ -1,0 +1,243 @@
+"""Goal: direct connections read every form of HTTP/1.1, never mix up responses, and leave special cases to httpx2.
+
+Method: a server that sends given bytes, and records the requests of each connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import gzip
+import queue
+import signal
+import socket
+import socketserver
+import threading
+import zlib
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager
+
+import httpx2
+import pytest
+from blocking import blocking
+
+import agentstate
+
+Connect = Callable[..., AbstractContextManager[agentstate.Client]]
+NO_RETRY = agentstate.Retry(max_retries=0)
+
+
+def ok(body: bytes = b"hello", headers: bytes = b"") -> bytes:
+    return b"HTTP/1.1 200 OK\r\n%bContent-Length: %d\r\n\r\n%b" % (headers, len(body), body)
+
+
+class Server(socketserver.ThreadingTCPServer):
+    """Sends the next of ``responses``. After a response in a tuple, it closes the connection."""
+
+    daemon_threads = True
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.url = f"http://127.0.0.1:{self.server_address[1]}"
+        self.responses: list[bytes | tuple[bytes] | Callable[[], bytes]] = []
+        self.requests: list[bytes] = []
+        self.ports: list[int] = []
+        self.closed: queue.Queue[None] = queue.Queue()
+
+
+class Handler(socketserver.StreamRequestHandler):
+    server: Server
+
+    def handle(self) -> None:
+        with contextlib.suppress(OSError):
+            while head := b"".join(iter(lambda: self.rfile.readline().rstrip(b"\r\n"), b"")):
+                self.server.requests.append(head)
+                self.server.ports.append(self.client_address[1])
+                response = self.server.responses.pop(0)
+                if isinstance(response, tuple):
+                    self.wfile.write(response[0])
+                    self.connection.shutdown(socket.SHUT_RDWR)
+                    break
+                self.wfile.write(response() if callable(response) else response)
+        self.server.closed.put(None)
+
+
+@pytest.fixture
+def node() -> Iterator[Server]:
+    with Server() as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield server
+        server.shutdown()
+
+
+@pytest.fixture(params=["Client", "AsyncClient"])
+def connect(request: pytest.FixtureRequest, node: Server) -> Connect:
+    def create(url: str = node.url, **options) -> AbstractContextManager[agentstate.Client]:
+        client = getattr(agentstate, request.param)(url, retry=NO_RETRY, **options)
+        return client if request.param == "Client" else blocking(client)
+
+    return create
+
+
+def text(client: agentstate.Client) -> bytes:
+    return client.request("GET", "/x").content
+
+
+@pytest.mark.parametrize(
+    ("response", "connections"),
+    [
+        (ok(), 1),
+        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3;x\r\nllo\r\n0\r\nA: b\r\n\r\n", 1),
+        (b"HTTP/1.1 103 Early Hints\r\nContent-Encoding: gzip\r\n\r\n" + ok(), 1),
+        (ok(gzip.compress(b"hello", mtime=0), b"Content-Encoding: gzip\r\n"), 1),
+        (ok(zlib.compress(b"hello"), b"Content-Encoding: deflate\r\n"), 1),
+        (ok(zlib.compress(b"hello")[2:-4], b"Content-Encoding: deflate\r\n"), 1),
+        (ok(headers=b"Connection: close\r\n"), 2),
+        ((b"HTTP/1.0 200 OK\r\n\r\nhello",), 2),
+        (ok() + ok(b"stray"), 2),
+    ],
+)
+def test_forms_of_a_response(node: Server, connect: Connect, response: bytes, connections: int) -> None:
+    node.responses = [response, ok(b"next")]
+    with connect() as client:
+        assert [text(client), text(client)] == [b"hello", b"next"]
+    assert len(set(node.ports)) == connections
+    assert b"agentstate-python" in node.requests[0]
+
+
+def test_the_response_to_head_has_no_body(node: Server, connect: Connect) -> None:
+    node.responses = [ok(headers=b"A: 1\r\na: 2\r\n")[:-5], ok()]
+    with connect() as client:
+        assert client.request("HEAD", "/x").headers["A"] == "1, 2"
+        assert text(client) == b"hello"
+    assert len(set(node.ports)) == 1
+
+
+def test_a_closed_idle_connection_costs_no_attempt(node: Server, connect: Connect) -> None:
+    node.responses = [(ok(),), ok()]
+    with connect() as client:
+        text(client)
+        node.closed.get(timeout=60)
+        assert text(client) == b"hello"
+
+
+@pytest.mark.parametrize(
+    ("response", "error"),
+    [
+        ((ok()[:-1],), agentstate.ConnectionError),
+        ((b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n",), agentstate.ConnectionError),
+        ((b"",), agentstate.ConnectionError),
+        (b"SSH-2.0\r\n", agentstate.ConnectionError),
+        (b"HTTP/1.1 200 OK\r\n" + b"A: b\r\n" * 10 + b"B: " + b"x" * 2**21, agentstate.ConnectionError),
+        (ok(gzip.compress(b"hello")[:-9], b"Content-Encoding: gzip\r\n"), agentstate.ConnectionError),
+        (ok(gzip.compress(bytes(101)), b"Content-Encoding: gzip\r\n"), agentstate.ProtocolError),
+        (ok(bytes(101)), agentstate.ProtocolError),
+    ],
+    ids=["short", "short chunks", "none", "not HTTP", "long header", "corrupt", "large when plain", "large"],
+)
+def test_a_bad_response_fails_only_its_call(node: Server, connect: Connect, response: bytes, error: type) -> None:
+    node.responses = [response, ok()]
+    with connect(max_response_bytes=100) as client:
+        with pytest.raises(error) as raised:
+            text(client)
+        assert raised.type is error
+        assert text(client) == b"hello"
+
+
+def test_a_timeout_closes_the_connection(node: Server, connect: Connect) -> None:
+    node.responses = [ok()[:-1]]
+    with connect(timeout=0.05) as client:
+        with pytest.raises(agentstate.TimeoutError):
+            text(client)
+        node.closed.get(timeout=60)
+
+
+def test_ctrl_c_closes_the_connection(node: Server) -> None:
+    def interrupt() -> bytes:
+        signal.pthread_kill(main, signal.SIGINT)
+        return ok()[:-1]
+
+    main = threading.get_ident()
+    node.responses = [interrupt, ok(b"next")]
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with agentstate.Client(node.url, retry=NO_RETRY) as client:
+            with pytest.raises(KeyboardInterrupt):
+                text(client)
+            node.closed.get(timeout=60)
+            assert text(client) == b"next"
+    finally:
+        signal.signal(signal.SIGINT, previous)
+
+
+def test_a_cancellation_closes_the_connection(node: Server) -> None:
+    async def main() -> None:
+        def cancel() -> bytes:
+            loop.call_soon_threadsafe(call.cancel)
+            return ok()[:-1]
+
+        loop, node.responses = asyncio.get_running_loop(), [cancel, ok(b"next")]
+        async with agentstate.AsyncClient(node.url, retry=NO_RETRY) as client:
+            call = asyncio.create_task(client.request("GET", "/x"))
+            await asyncio.wait([call])
+            assert call.cancelled()
+            await asyncio.to_thread(node.closed.get, timeout=60)
+            assert (await client.request("GET", "/x")).content == b"next"
+
+    asyncio.run(main())
+
+
+def test_a_line_break_in_a_header_is_never_sent(node: Server, connect: Connect) -> None:
+    with connect() as client, pytest.raises(agentstate.AgentStateError):
+        client.get("demo", "a", request_id="a\r\nx-actor: b")
+    assert node.requests == []
+
+
+def test_a_path_is_escaped(node: Server, connect: Connect) -> None:
+    node.responses = [ok()]
+    with connect() as client:
+        client.request("GET", "/ü x")
+    assert node.requests[0].startswith(b"GET /%C3%BC%20x HTTP/1.1")
+
+
+@pytest.mark.parametrize(("exempt", "is_proxied"), [("", True), ("other", True), ("other, 127.0.0.1", False)])
+def test_proxy_variables(
+    node: Server, connect: Connect, monkeypatch: pytest.MonkeyPatch, exempt: str, is_proxied: bool
+) -> None:
+    monkeypatch.setenv("http_proxy", node.url)
+    monkeypatch.setenv("no_proxy", exempt)
+    node.responses = [ok()]
+    with connect() as client:
+        text(client)
+    assert node.requests[0].startswith(b"GET http://") == is_proxied
+    assert (b"agentstate-python" in node.requests[0]) != is_proxied
+
+
+def test_the_cookie_of_a_gateway_is_returned(node: Server, connect: Connect) -> None:
+    node.responses = [ok(headers=b"Set-Cookie: node=1\r\n")] * 3
+    with connect() as client:
+        for _ in range(3):
+            text(client)
+    assert b"node=1" in node.requests[-1]
+
+
+def test_an_instrumentation_of_httpx2_sees_the_calls(
+    node: Server, connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def instrument(transport: type, name: str) -> None:
+        original = getattr(transport, name)
+
+        @functools.wraps(original)
+        def traced(self, request: httpx2.Request):
+            request.headers["traceparent"] = "traced"
+            return original(self, request)
+
+        monkeypatch.setattr(transport, name, traced)
+
+    node.responses = [ok()]
+    with connect() as client:
+        instrument(httpx2.HTTPTransport, "handle_request")
+        instrument(httpx2.AsyncHTTPTransport, "handle_async_request")
+        text(client)
+    assert b"traceparent: traced" in node.requests[0]
