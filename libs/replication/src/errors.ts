@@ -75,3 +75,9 @@ export function noLeader(): StateError {
     retry_after: 1,
   });
 }
+
+export function drainingError(): StateError {
+  return new StateError('draining', 'This node is shutting down; use another one, or retry shortly.', {
+    retry_after: 1,
+  });
+}

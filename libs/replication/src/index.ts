@@ -8,7 +8,7 @@ export type { NamespaceOperations, NamespaceView } from './features/namespaces/n
 export type { FoundingMember, IdentityStore, NodeIdentity } from './cluster/identity';
 export { NO_PEERS } from './node/no-peers';
 export { DEFAULT_GROUP, homeGroupIds, homeOf } from './group/default-group';
-export { SCALING_LEVEL, isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';
+export { isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';
 export type { BalancerMode } from './protocol/balance-reports';
 export { cannotBegin, hasEnded } from './cluster/groups-in-use';
 export { Node } from './node/node';
@@ -44,7 +44,8 @@ export { RegionChanged } from './cluster/region-change';
 export { StateCorruption } from './group/state-corruption';
 export { UncertainInstall } from './group/uncertain-install';
 export { readRaftFrame } from './peers/raft-frame';
-export { COMMAND_LEVEL, NO_SETTINGS, type NamespaceSettings, type NodeDocument } from './cluster/documents';
+export { COMMAND_LEVEL, SCALING_LEVEL } from './protocol/levels';
+export { NO_SETTINGS, type NamespaceSettings, type NodeDocument } from './cluster/documents';
 export type { PartWriter, SnapshotArchive, SnapshotPart, SnapshotRecord } from './features/snapshots/archive';
 export type {
   DumpStream,

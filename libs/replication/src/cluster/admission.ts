@@ -3,13 +3,14 @@ import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
 import type { Network } from '../ports';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import { SCALING_LEVEL } from '../protocol/levels';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { JoinRequest, JoinResponse } from './cluster-messages';
 import type { Directory } from './directory';
 import type { NodeDocument } from './documents';
 import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
-import { isSurplus, SCALING_LEVEL, shardOf } from './shards';
+import { isSurplus, shardOf } from './shards';
 
 const JOIN_FIELDS = {
   name: 'string',

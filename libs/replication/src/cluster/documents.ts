@@ -29,21 +29,6 @@ export const META_NAMESPACES = {
  */
 export const REMOVALS_MARK = 'admin://nodes';
 
-/**
- * The highest level of commands that this release can apply; 1 if a node's document has none. A replica stops at an
- * entry that it can't read, so a node proposes new commands only once the document of every node has their level:
- *
- * - 2: writes with a budget; imports of values in pieces; `servedOnly`; a frozen namespace that is served again.
- * - 3: writes that store `created_at`; deletions by a query; claims, and objects with a start time or a number of
- *   attempts.
- * - 4: streams.
- * - 5: lists and queries in the past; forks and merges;
- *   provenance;
- *   erasures; history that is counted and trimmed by bytes.
- * - 6: the commands and fields of data format 3.
- */
-export const COMMAND_LEVEL = 6;
-
 /** A node, identified by its member id. Documents are never deleted, so an id is never given out twice. */
 export interface NodeDocument extends PeerAddress {
   readonly httpUrl: string;

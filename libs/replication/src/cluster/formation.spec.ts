@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { type NodeName, StateError } from '#contracts';
 import type { Clock } from '../ports';
 import { encodeBody } from '../protocol/json-bodies';
+import { COMMAND_LEVEL } from '../protocol/levels';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { JoinResponse } from './cluster-messages';
-import { COMMAND_LEVEL } from './documents';
 import { type ConfiguredNode, Formation, type Introductions, join, KnownUnderAnotherDisk } from './formation';
 import type { NodeIdentity } from './identity';
 

@@ -2,9 +2,9 @@ import { memberId, type NodeName, StateError } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Clock } from '../ports';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import { COMMAND_LEVEL } from '../protocol/levels';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { FormRequest, FormResponse, JoinRequest, JoinResponse } from './cluster-messages';
-import { COMMAND_LEVEL } from './documents';
 import type { FoundingMember, NodeIdentity } from './identity';
 
 /** An initial member as configured by the operator. */

@@ -1,5 +1,4 @@
-import { encodeCommand } from '#codec';
-import { type CommandOutcome, type CommitSeq, META_GROUP, StateError, type WriteCommand } from '#contracts';
+import { type CommitSeq, META_GROUP, StateError, type WriteCommand } from '#contracts';
 import { noLeader } from '../errors';
 import { DEFAULT_GROUP } from '../group/default-group';
 import type { Driver } from '../group/driver';
@@ -29,7 +28,7 @@ export class MetaWriter {
   constructor(
     private readonly driver: Driver,
     private readonly clock: Clock,
-    private readonly forwarding: Pick<Forwarding, 'write'>,
+    private readonly forwarding: Pick<Forwarding, 'submit'>,
     private readonly patienceMs: number,
   ) {}
 
@@ -104,16 +103,10 @@ export class MetaWriter {
   }
 
   async write(command: WriteCommand): Promise<void> {
-    const outcome = await whileLeaderless(this.clock, this.patienceMs, () => this.propose(command));
+    const outcome = await whileLeaderless(this.clock, this.patienceMs, () =>
+      this.forwarding.submit(META_GROUP, command, TIMEOUT_MS),
+    );
     if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
-  }
-
-  private async propose(command: WriteCommand): Promise<CommandOutcome> {
-    const replica = this.driver.get(META_GROUP);
-    const bytes = encodeCommand(command, this.clock.wallMs());
-    return replica?.isLeader === true
-      ? replica.propose(bytes, this.clock.monotonicMs() + TIMEOUT_MS)
-      : this.forwarding.write(META_GROUP, replica?.leader, bytes, TIMEOUT_MS);
   }
 }
 

@@ -1,10 +1,11 @@
 import type { MemberId } from '#contracts';
 import type { Clock, Network } from '../ports';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import { COMMAND_LEVEL } from '../protocol/levels';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { KnownNodes, StandingRequest, StandingResponse } from './cluster-messages';
 import type { Directory } from './directory';
-import { COMMAND_LEVEL, nodeBody, type NodeDocument } from './documents';
+import { nodeBody, type NodeDocument } from './documents';
 import type { Introductions } from './formation';
 import type { NodeIdentity } from './identity';
 import type { MetaWriter } from './meta-writer';

@@ -4,9 +4,6 @@ import type { GroupDocument, NodeDocument } from './documents';
 // A node runs one engine for each of its shards, and each is a member of the cluster. Shard 0 has the name of the node,
 // the others are called `node-1/1`, `node-1/2` and so on. See docs/adr/0130-groups-and-shards.md.
 
-/** The command level from which on nodes support home groups, shards, and moves within a placement. */
-export const SCALING_LEVEL = 5;
-
 export const shardName = (node: string, shard: number): NodeName =>
   (shard === 0 ? node : `${node}/${shard}`) as NodeName;
 

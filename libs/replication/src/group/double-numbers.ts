@@ -1,18 +1,13 @@
-import { type ClientCommand, isWithinDoubles, type Operation, parseExactJson } from '#contracts';
+import { isWithinDoubles, type Operation, parseExactJson } from '#contracts';
 import { upgradePending } from '../errors';
 
-/** The command level from which on bodies and patches contain numbers as the client wrote them. */
-export const EXACT_NUMBERS_LEVEL = 6;
-
 /**
- * Adapts a command for a cluster in which some node reads every number as a double. Patches and erasures have the same
+ * Adapts operations for a cluster in which some node reads every number as a double. Patches and erasures have the same
  * result on that node only while all stored numbers are printed as JavaScript prints them. So `1.0` becomes `1`, and a
  * number that would change its value is refused.
  */
-export function withDoubleNumbers(command: ClientCommand): ClientCommand {
-  if (command.kind === 'erasure' && command.filter.where?.some(({ valueJson }) => valueJson !== undefined))
-    throw upgradePending();
-  return command.kind === 'write' ? { ...command, operations: command.operations.map(adapted) } : command;
+export function withDoubleNumbers(operations: readonly Operation[]): readonly Operation[] {
+  return operations.map(adapted);
 }
 
 function adapted(operation: Operation): Operation {

@@ -21,10 +21,7 @@ export interface ReplicaHostOptions {
   readonly driver: Driver;
   readonly log: LogStore;
   readonly stores: StateStores;
-  readonly replica: Pick<
-    ReplicaOptions,
-    'random' | 'raft' | 'mayLead' | 'limits' | 'digest' | 'isSkipped' | 'tracer' | 'homeGroups'
-  >;
+  readonly replica: Omit<ReplicaOptions, 'group' | 'member' | 'log' | 'store' | `on${string}`>;
   readonly onChanges: (replica: Replica, changes: readonly ChangeBatch[]) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   readonly onOwnership: (replica: Replica) => void;

@@ -26,12 +26,13 @@ import {
 } from '#raft';
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
 import { diskFull, dropped, noLeader, overloaded, tooLarge } from '../errors';
-import type { LogStore, Random, StateStore } from '../ports';
+import type { Clock, LogStore, Random, StateStore } from '../ports';
 import type { ReplicaStatus } from '../protocol/node-status';
 import { type AppliedRun, AppliedState, type Pause, type StateFollower } from './applied-state';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { NamespaceOwnership } from './namespace-ownership';
 import { outcomeUnknown, PendingPositions, PendingProposals, PendingReads } from './pending-requests';
+import { Proposals, type Stage } from './proposals';
 import type { WriteTracer } from './write-tracer';
 
 /** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
@@ -53,6 +54,11 @@ export interface ReplicaOptions {
   /** Whether a member's clock is close enough to those of the voters for it to lead them. */
   readonly mayLead: (member: MemberId, voters: readonly MemberId[]) => boolean;
   readonly limits: ReplicaLimits;
+  readonly clock: Pick<Clock, 'wallMs'>;
+  /** Returns the highest level of commands that every node supports. */
+  readonly commandLevel: () => number;
+  /** Creates the stages that the replica's proposals pass, in order. */
+  readonly stagesOf: (replica: Replica) => readonly Stage[];
   readonly tracer?: WriteTracer | undefined;
   readonly digest: (bytes: Uint8Array) => string;
   /** Whether the operator has configured this entry to be skipped; if so, this also reports it. */
@@ -97,7 +103,8 @@ const MOST_ENTRY_BYTES = 13_631_488;
  */
 export class Replica {
   readonly group: GroupId;
-  readonly raft: RawNode;
+  /** The only way for a command into this replica's log. */
+  readonly proposals: Proposals;
   /** The namespaces that the group serves, according to the applied entries. */
   readonly ownership: NamespaceOwnership;
   /** Whether the current configuration survives a crash. */
@@ -108,8 +115,9 @@ export class Replica {
   clearedTo = 0 as LogIndex;
   /** The entry that opened the last round of erasures that this node has completed. */
   erasedTo = 0 as LogIndex;
+  private readonly raft: RawNode;
   private readonly state: AppliedState;
-  private readonly proposals: PendingProposals;
+  private readonly pending: PendingProposals;
   private readonly reads: PendingReads;
   private readonly positions = new PendingPositions();
   private readonly queue: LogEntry[] = [];
@@ -126,7 +134,7 @@ export class Replica {
 
   constructor(private readonly options: ReplicaOptions) {
     this.group = options.group;
-    this.proposals = new PendingProposals((error) => options.onProposalFailed(options.group, error.code));
+    this.pending = new PendingProposals((error) => options.onProposalFailed(options.group, error.code));
     this.ownership = new NamespaceOwnership(options.group, readOwnerships(options.store), options.homeGroups);
     this.state = new AppliedState(options.store, {
       group: options.group,
@@ -162,6 +170,12 @@ export class Replica {
       },
     );
     this.leaderNow = this.raft.status().leader;
+    this.proposals = new Proposals({
+      ...options,
+      replica: this,
+      stages: options.stagesOf(this),
+      append: (command, deadlineMs) => this.append(command, deadlineMs),
+    });
   }
 
   /** The current store. Callers must not keep it: installing a snapshot replaces it. */
@@ -189,6 +203,10 @@ export class Replica {
   /** Commit position of the newest change in this replica's state. */
   get commitSeq(): CommitSeq {
     return this.state.commitSeq;
+  }
+
+  get term(): Term {
+    return this.raft.term;
   }
 
   get appliedTerm(): Term {
@@ -226,7 +244,7 @@ export class Replica {
   }
 
   get waitingClients(): number {
-    return this.proposals.size + this.reads.size + this.positions.size;
+    return this.pending.size + this.reads.size + this.positions.size;
   }
 
   status(): Status {
@@ -254,14 +272,6 @@ export class Replica {
     };
   }
 
-  /**
-   * Whether this member may propose a write of a namespace: it leads, the group serves the namespace, and the replica
-   * has applied an entry of its own term, and so all earlier decisions.
-   */
-  mayWrite(ns: string): boolean {
-    return this.isReadyLeader && this.ownership.mayWrite(ns);
-  }
-
   /** Whether the clock of a voter, or of this member, agrees with the majority. */
   mayLead(member = this.options.member): boolean {
     return this.options.mayLead(member, this.state.configuration.voters);
@@ -273,13 +283,13 @@ export class Replica {
   }
 
   /** Appends a command to the log; resolves once it is committed and applied here. Leader only. */
-  propose(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
+  private append(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
     return new Promise((resolve, reject) => {
       if (this.isDiskFull) {
         reject(this.refused(diskFull()));
         return;
       }
-      if (this.proposals.size >= this.options.limits.maxPendingProposals) {
+      if (this.pending.size >= this.options.limits.maxPendingProposals) {
         reject(this.refused(overloaded()));
         return;
       }
@@ -292,7 +302,7 @@ export class Replica {
         reject(this.refused(dropped(outcome.reason)));
         return;
       }
-      this.proposals.add(outcome.index, outcome.term, deadlineMs, resolve, reject);
+      this.pending.add(outcome.index, outcome.term, deadlineMs, resolve, reject);
       this.options.onWork(this);
     });
   }
@@ -396,7 +406,7 @@ export class Replica {
     this.raft.tick(!isDiskHung || this.configuration.voters.length < 2);
     if (nowMs - this.pastEnds.sinceMs >= readRetryMs)
       this.pastEnds = { older: this.pastEnds.newer, newer: this.status().lastIndex, sinceMs: nowMs };
-    this.proposals.expire(nowMs);
+    this.pending.expire(nowMs);
     this.reads.expire(nowMs);
     this.reads.retry(nowMs, readRetryMs);
     this.positions.expire(nowMs, this.state.commitSeq);
@@ -444,7 +454,7 @@ export class Replica {
     this.raft.applied((entries[entries.length - 1] as LogEntry).index);
     this.options.onWork(this);
     if (changes.length > 0) this.options.onChanges(this.group, changes);
-    for (const [at, entry] of entries.entries()) this.proposals.settle(entry.index, entry.term, outcomes[at]);
+    for (const [at, entry] of entries.entries()) this.pending.settle(entry.index, entry.term, outcomes[at]);
     this.reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
     return isFull;
@@ -481,7 +491,7 @@ export class Replica {
     // The snapshot is durable, and contains the entry that set its configuration.
     this.configured.changedBy(this.state.index);
     this.configured.keptTo(this.state.index);
-    this.proposals.abandonThrough(this.state.index);
+    this.pending.abandonThrough(this.state.index);
     this.reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
     return before;
@@ -504,7 +514,7 @@ export class Replica {
 
   /** Rejects all waiting clients because the replica is being removed. Other members may still commit its proposals. */
   rejectWaiting(error: () => StateError): void {
-    this.proposals.rejectAll(outcomeUnknown);
+    this.pending.rejectAll(outcomeUnknown);
     this.reads.rejectAll(error);
     this.positions.rejectAll(error);
   }
@@ -549,7 +559,7 @@ export class Replica {
   private noteLeader(leader: MemberId): void {
     if (leader === this.leaderNow) return;
     this.leaderNow = leader;
-    this.ownership.forgetAnnounced();
+
     this.options.onLeader(this.group, leader, this.raft.status().term);
   }
 }

@@ -1,25 +1,7 @@
-import { StateError, type Command, type MemberId } from '#contracts';
+import type { MemberId } from '#contracts';
 import type { Driver } from '../group/driver';
-import type { NodeStatus } from '../protocol/node-status';
 import type { LogStore } from '../ports';
-
-/**
- * Rejects a command that would grow the data while the leader's disk is nearly full. Only the leader's disk counts: on
- * any other node the write takes the same room, whichever node received it from the client.
- */
-export function refuseWhenFull(log: LogStore, command: Command): void {
-  if (log.space() !== 'low' || !growsData(command)) return;
-  throw new StateError('storage_full', 'The disk is nearly full: only reads and deletes are served.');
-}
-
-/** A held lease can still be renewed and released: a client that lost it could not clean up. */
-export function growsData(command: Command): boolean {
-  if (command.kind === 'lease') return command.action === 'acquire';
-  if (command.kind === 'claim' || command.kind === 'fork') return true;
-  if (command.kind === 'streams')
-    return command.operations.some(({ op }) => op === 'create' || op === 'append');
-  return command.kind === 'write' && command.operations.some(({ op }) => op === 'put' || op === 'patch');
-}
+import type { NodeStatus } from '../protocol/node-status';
 
 export interface DiskReliefOptions {
   readonly log: LogStore;

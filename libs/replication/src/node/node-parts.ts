@@ -124,7 +124,8 @@ export function housekeepingOf(
   const { log, clock, historyRetentionMs, historyRetentionCommits, observer } = options;
   return new Housekeeping({
     ...tuning,
-    ...{ driver, directory, log },
+    driver,
+    log,
     trimming: new HistoryTrimming(directory, options.historyRetentionBytes, () => writer.refreshed()),
     indexing: new FieldIndexing({
       directory,

@@ -18,6 +18,7 @@ import { MetaWriter } from '../cluster/meta-writer';
 import { PeerBook, type PeerStanding } from '../cluster/peer-book';
 import { refuseOutsideRegions } from '../cluster/region-change';
 import { ReplicaGc } from '../cluster/replica-gc';
+import { Router } from '../cluster/router';
 import { ReplicatedAccessDocuments } from '../features/access/access-documents';
 import type { Balancer } from '../features/balance/balancer';
 import { LoadMeter } from '../features/balance/load-meter';
@@ -97,7 +98,7 @@ export class Node {
   private readonly erasures: Erasures;
   private readonly snapshotErasures: SnapshotErasures;
   private readonly claims: Claims;
-  private readonly streams: CombinedStreams;
+
   private readonly claimService: ClaimService;
   private readonly tuning: NodeTuning;
   private isReleased = false;
@@ -147,8 +148,8 @@ export class Node {
       onFatal: options.onFatal,
       onWarning: (what, error) => options.observer.warning(what, error),
     });
-    this.claims = new Claims({ driver, log, clock, digest });
-    this.streams = new CombinedStreams(clock);
+    this.claims = new Claims({ driver, clock, digest });
+
     this.quotas = this.newQuotas();
     this.book = new PeerBook({ ...options, directory });
     this.replicaGc = new ReplicaGc({
@@ -281,6 +282,9 @@ export class Node {
       stores,
       replica: {
         tracer: options.tracer,
+        clock: options.clock,
+        commandLevel: () => this.directory.commandLevel,
+        stagesOf: (replica) => [this.quotas.stage(replica), new CombinedStreams()],
         ...{ random, raft, limits, digest, homeGroups: this.directory.homeGroups },
         isSkipped: (group, entry) => this.isSkipped(group, entry),
         mayLead: (member, voters) => options.clock.mayLead(member, voters),
@@ -331,9 +335,14 @@ export class Node {
       directory: this.directory,
       forwarding: peers,
       claims: this.claimService,
-      streams: this.streams,
-      quotas: this.quotas,
-      tracer: this.options.tracer,
+      router: new Router({
+        driver,
+        routing: this.placements.routes,
+        directory: this.directory,
+        forwarding: peers,
+        clock,
+        leaderPatienceMs: leaderPatienceMs(this.options),
+      }),
       access: this.access,
       cluster: this.admin,
       namespaces,
@@ -344,17 +353,15 @@ export class Node {
       onStopping: () => (this.isStopping = true),
       release: () => this.release(),
       stopGraceMs: this.tuning.stopGraceMs,
-      leaderPatienceMs: leaderPatienceMs(this.options),
     });
   }
 
   private newQuotas(): Quotas {
-    const { directory, driver, streams, placements } = this;
+    const { directory, driver, placements } = this;
     return new Quotas({
       ...this.options,
       directory,
       driver,
-      streams,
       groupOf: (ns) => placements.routes.groupOf(ns),
     });
   }
@@ -404,7 +411,7 @@ export class Node {
   }
 
   private peerService(): PeerService {
-    const { identity, network, clock, log } = this.options;
+    const { identity, network, clock } = this.options;
     const nothing = new Uint8Array(0);
     type Answer = (from: MemberId, body: Uint8Array) => Promise<Uint8Array>;
     const others = new Map<number, Answer>([
@@ -432,10 +439,7 @@ export class Node {
       member: identity.member,
       network,
       driver: this.driver,
-      log,
       clock,
-      streams: this.streams,
-      quotas: this.quotas,
       tracer: this.options.tracer,
       holders: (group) => this.directory.holdersOf(group, identity.founders),
       ask: (member) => this.admin.ask(member),

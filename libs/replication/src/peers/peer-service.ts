@@ -1,5 +1,7 @@
-import { commandNamespace, decodeOutcome, encodeOutcome, stampCommand } from '#codec';
+import { CodecError, commandNamespace, decodeCommand, decodeOutcome, encodeOutcome } from '#codec';
 import {
+  type ClientCommand,
+  type Command,
   type CommandOutcome,
   type GroupId,
   type MemberId,
@@ -8,16 +10,13 @@ import {
   StateError,
 } from '#contracts';
 import type { Message } from '#raft';
-import type { RegionPolicy } from '../cluster/region-policy';
 import { moved, noLeader } from '../errors';
-import type { Quotas } from '../features/quotas/quotas';
-import type { CombinedStreams } from '../features/streams/combined-streams';
+import { encodeWithinLimit, ruleOf } from '../group/command-rules';
 import type { Driver } from '../group/driver';
-import { proposeForwarded } from '../group/propose-command';
 import type { Replica } from '../group/replica';
 import { readFrom } from '../group/replica-reads';
 import type { WriteTracer } from '../group/write-tracer';
-import type { Clock, LogStore, Network } from '../ports';
+import type { Clock, Network } from '../ports';
 import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { Consistency, ReadResponse } from '../protocol/reads';
@@ -37,17 +36,19 @@ export interface PeerServiceOptions {
   readonly member: MemberId;
   readonly network: Network;
   readonly driver: Driver;
-  readonly log: LogStore;
+
   readonly clock: Clock;
-  readonly streams: CombinedStreams;
-  readonly quotas: Quotas;
+
   readonly tracer?: WriteTracer | undefined;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
   /** Returns the status of another node, if it responds. */
   readonly ask: (member: MemberId) => Promise<NodeStatus | undefined>;
   /** Decides which nodes may receive the data of a group, and send data to it. */
-  readonly regionPolicy: RegionPolicy;
+  readonly regionPolicy: {
+    isPinned(group: GroupId): boolean;
+    allows(group: GroupId, member: MemberId): boolean;
+  };
   /** A message for a group that has no replica here, but may need one. */
   readonly onMissingReplica: (group: GroupId, message: Message) => void;
   /** A message that offers a snapshot: the data is fetched before the core gets the message. */
@@ -80,7 +81,23 @@ export class PeerService implements Forwarding {
     });
   }
 
-  async write(
+  async submit(group: GroupId, command: Command, timeoutMs: number): Promise<CommandOutcome> {
+    const { driver, clock, tracer } = this.options;
+    const replica = driver.get(group);
+    if (replica?.isLeader === true)
+      return replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + timeoutMs });
+    const outcome = this.forward(
+      group,
+      replica?.leader,
+      encodeWithinLimit(command, clock.wallMs()),
+      timeoutMs,
+    );
+    if (ruleOf(command).sender === 'client')
+      tracer?.began('forward', group, command as ClientCommand, outcome);
+    return outcome;
+  }
+
+  private async forward(
     group: GroupId,
     leader: MemberId | undefined,
     command: Uint8Array,
@@ -166,19 +183,17 @@ export class PeerService implements Forwarding {
 
   private async serveWrite(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
     const { group, hops, timeoutMs, command } = decodeForwardedWrite(body);
-    const { clock, driver, log, streams, quotas, tracer } = this.options;
+    const { clock, driver } = this.options;
     const replica = driver.get(group);
     this.refuseCommandBeyond(group, from, command);
     if (replica?.isLeader === true) {
-      // A command carries the time of the leader that proposes it.
-      stampCommand(command, clock.wallMs());
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       return encodeOutcome(
-        await proposeForwarded(replica, command, { log, streams, quotas, tracer, deadlineMs }),
+        await replica.proposals.submit({ command: readForwarded(command), bytes: command, deadlineMs }),
       );
     }
     if (replica === undefined || hops >= MAX_HOPS) throw noLeader();
-    return encodeOutcome(await this.write(group, replica.leader, command, timeoutMs, hops));
+    return encodeOutcome(await this.forward(group, replica.leader, command, timeoutMs, hops));
   }
 
   private async serveRead(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
@@ -188,5 +203,21 @@ export class PeerService implements Forwarding {
     const replica = driver.get(group);
     if (replica === undefined) throw noLeader();
     return encodeReadResponse(await readFrom(replica, request, { consistency, timeoutMs, clock, driver }));
+  }
+}
+
+/** Refuses a command that this release can't read, because it would stop every replica of this release. */
+function readForwarded(bytes: Uint8Array): Command {
+  try {
+    const { command } = decodeCommand(bytes);
+    if (ruleOf(command).sender !== 'leader') return command;
+    throw new StateError('invalid_request', 'Only the leader itself can propose this command.');
+  } catch (error) {
+    if (!(error instanceof CodecError)) throw error;
+    throw new StateError(
+      'not_ready',
+      'The leader runs an older release than the node that sent the write; finish the upgrade, then try again.',
+      { retry_after: 1 },
+    );
   }
 }

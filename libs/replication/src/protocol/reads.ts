@@ -1,4 +1,5 @@
-import type { CommitSeq, ReadOutcome } from '#contracts';
+import type { CommitSeq, ReadOutcome, ReadRequest } from '#contracts';
+import { BULK_LEVEL, FIRST_LEVEL, FORKS_LEVEL, HISTORY_LEVEL, LISTINGS_LEVEL, STREAMS_LEVEL } from './levels';
 
 /** The freshness that a read requires. */
 export type Consistency =
@@ -10,4 +11,38 @@ export interface ReadResponse {
   readonly outcome: ReadOutcome;
   /** Commit position of the replica that served the read. */
   readonly commitSeq: CommitSeq;
+}
+
+/** The command level from which on nodes support a request, without ignoring a part of it. */
+export function levelOfRead(request: ReadRequest): number {
+  switch (request.kind) {
+    case 'erasure':
+      return HISTORY_LEVEL;
+    case 'leases':
+    case 'streamList':
+    case 'commits':
+      return LISTINGS_LEVEL;
+    case 'feed':
+    case 'stream':
+    case 'streams':
+      return STREAMS_LEVEL;
+    case 'copy':
+    case 'differences':
+    case 'forks':
+    case 'timeline':
+      return FORKS_LEVEL;
+    case 'list':
+      return request.at ? FORKS_LEVEL : FIRST_LEVEL;
+    case 'query':
+      if (request.at) return FORKS_LEVEL;
+      return request.order === '-id' || request.ids !== undefined ? BULK_LEVEL : FIRST_LEVEL;
+    case 'count':
+    case 'matches':
+    case 'namespaces':
+    case 'objects':
+    case 'segments':
+      return BULK_LEVEL;
+    default:
+      return FIRST_LEVEL;
+  }
 }

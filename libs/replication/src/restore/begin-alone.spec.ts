@@ -1,26 +1,26 @@
 import { encodeCommand } from '#codec';
 import {
-  META_GROUP,
-  memberId,
   type CommitSeq,
   type GroupId,
   type LogIndex,
+  memberId,
+  META_GROUP,
   type NodeName,
   type Term,
 } from '#contracts';
 import { ApplyBatch, readApplied, readOwnerships } from '#state-machine';
 import { MemoryStateStore, sha256 } from '#testkit';
-import { DEFAULT_GROUP } from '../group/default-group';
 import { Directory } from '../cluster/directory';
 import {
-  META_NAMESPACES,
   groupBody,
+  type GroupDocument,
+  META_NAMESPACES,
   namespaceBody,
   neverPlaced,
-  COMMAND_LEVEL,
   nodeBody,
-  type GroupDocument,
 } from '../cluster/documents';
+import { DEFAULT_GROUP } from '../group/default-group';
+import { COMMAND_LEVEL } from '../protocol/levels';
 import { beginAlone, beginLost, lostGroups, takeOverMeta } from './begin-alone';
 
 const SELF = memberId(3);

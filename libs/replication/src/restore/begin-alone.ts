@@ -1,27 +1,22 @@
 import { encodeCommand } from '#codec';
 import {
-  memberId,
   type CommitSeq,
   type GroupId,
   type LogIndex,
+  memberId,
   type MemberId,
   type Term,
   type WriteCommand,
 } from '#contracts';
-import { ApplyBatch, markRestored, readApplied, type Digest, type StateReader } from '#state-machine';
+import { ApplyBatch, type Digest, markRestored, readApplied, type StateReader } from '#state-machine';
+import { Directory } from '../cluster/directory';
+import { groupBody, type GroupDocument, META_NAMESPACES, nodeBody } from '../cluster/documents';
+import type { FoundingMember } from '../cluster/identity';
 import { beginState } from '../group/bootstrap';
 import { DEFAULT_GROUP } from '../group/default-group';
-import type { FoundingMember } from '../cluster/identity';
-import { Directory } from '../cluster/directory';
-import {
-  COMMAND_LEVEL,
-  META_NAMESPACES,
-  groupBody,
-  nodeBody,
-  type GroupDocument,
-} from '../cluster/documents';
+import { CONF_STATE_KEY, encodeConfState, encodeInstalled, INSTALLED_KEY } from '../group/replica-rows';
 import type { StateStore } from '../ports';
-import { CONF_STATE_KEY, INSTALLED_KEY, encodeConfState, encodeInstalled } from '../group/replica-rows';
+import { COMMAND_LEVEL } from '../protocol/levels';
 
 /** The identity of a restored node, which becomes the only member of a new cluster. */
 export interface RestoredSelf extends Omit<FoundingMember, 'member'> {

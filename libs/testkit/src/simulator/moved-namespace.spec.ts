@@ -1,4 +1,3 @@
-import { encodeCommand } from '#codec';
 import { META_GROUP, StateError, type CommitSeq } from '#contracts';
 import { DEFAULT_GROUP, NO_SETTINGS } from '#replication';
 import { SseParser } from '../sse';
@@ -107,7 +106,7 @@ test('a namespace that has moved is erased although an older snapshot is incompl
   await host.drive(put(run, MOVED, ['a']));
   const groups = [META_GROUP, DEFAULT_GROUP];
   const command = { kind: 'snapshot', snapshotId: 'snap-incomplete', createdMs: 1, groups } as const;
-  const told = node['driver'].get(DEFAULT_GROUP)?.propose(encodeCommand(command, 1), Infinity);
+  const told = node['driver'].get(DEFAULT_GROUP)?.proposals.submit({ command, deadlineMs: Infinity });
   expect(await host.drive(Promise.resolve(told))).toMatchObject({ kind: 'done' });
   const startMs = host.nowMs;
   const isErased = async (): Promise<void> => {

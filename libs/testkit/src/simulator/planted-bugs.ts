@@ -99,11 +99,7 @@ const PRODUCT_BUGS = {
   ],
   /** Old history is also removed while a namespace is being copied. */
   tendFrozen: [
-    [
-      'replication/src/features/retention/housekeeping.js',
-      'replica.ownership.hasUnserved(replica.store)',
-      'false',
-    ],
+    ['replication/src/group/proposals.js', 'ownership.hasUnserved(store) || this.leaving.size > 0', 'false'],
   ],
 } as const satisfies Record<string, readonly Patch[]>;
 

@@ -5,10 +5,8 @@ import { META_NAMESPACES, parseStored } from '../../cluster/documents';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { upgradePending } from '../../errors';
 import type { Driver } from '../../group/driver';
+import { ACCESS_LEVEL } from '../../protocol/levels';
 import type { AccessDocuments } from './access-operations';
-
-/** Older releases would store a revocation, and continue to accept the token. */
-const ACCESS_LEVEL = 5;
 
 /** Stores access documents in the meta group, which has a replica on every node. */
 export class ReplicatedAccessDocuments implements AccessDocuments {

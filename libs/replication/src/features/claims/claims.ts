@@ -1,16 +1,14 @@
-import { encodeCommand } from '#codec';
 import type { ClaimRequest, CommandOutcome, GroupId } from '#contracts';
 import { type Digest, hasIdempotencyRecord } from '#state-machine';
 import { moved } from '../../errors';
-import { refuseWhenFull } from '../../node/disk-space';
-import type { Clock, LogStore } from '../../ports';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
+import type { Clock } from '../../ports';
 import { ClaimDesk, type ClaimLimits } from './claim-desk';
 
 export interface ClaimsOptions {
   readonly driver: Pick<Driver, 'get' | 'pageTurns'>;
-  readonly log: LogStore;
+
   readonly clock: Clock;
   /** Finds idempotency records that an erasure has stored under the digests of their keys. */
   readonly digest?: Digest;
@@ -32,26 +30,25 @@ export class Claims {
    */
   async claim(replica: Replica, request: ClaimRequest, limits: ClaimLimits): Promise<CommandOutcome> {
     const { ns, owner, ttlMs, idempotency, provenance } = request;
-    const { clock, log } = this.options;
+    const { clock } = this.options;
     const endMs = clock.monotonicMs() + request.waitMs;
     const isRepeated = (): boolean =>
       idempotency !== undefined &&
       hasIdempotencyRecord(replica.reader, ns, idempotency.key, this.options.digest);
     for (;;) {
       if (limits.signal.aborted) return nothingFrom(replica);
-      if (!replica.mayWrite(ns)) throw moved();
+      // The client must wait at the leader that serves the namespace.
+      if (!replica.proposals.accepts(ns)) throw moved();
       const waitMs = isRepeated() ? 0 : Math.max(0, endMs - clock.monotonicMs());
       const taken = await this.deskOf(replica).take({ ...request, waitMs }, limits);
       try {
         // A repeated request returns the objects of its first execution, even if none is free now.
         if (taken.objects.length === 0 && !isRepeated()) return nothingFrom(replica);
-        // Checked again after the wait: no claim may follow the freeze of a namespace in the log.
-        if (!replica.mayWrite(ns)) throw moved();
+
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
         const command = { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance } as const;
-        refuseWhenFull(log, command);
-        const bytes = encodeCommand(command, clock.wallMs());
-        const outcome = await replica.propose(bytes, clock.monotonicMs() + limits.timeoutMs);
+        const deadlineMs = clock.monotonicMs() + limits.timeoutMs;
+        const outcome = await replica.proposals.submit({ command, deadlineMs });
         if (outcome.kind === 'rejected' || outcome.results.length > 0) return outcome;
       } finally {
         taken.release();
@@ -67,7 +64,7 @@ export class Claims {
 
   /** Ends the waits in namespaces that the group no longer serves. */
   ownershipChanged(replica: Replica): void {
-    this.desks.get(replica)?.end((ns) => !replica.ownership.mayWrite(ns));
+    this.desks.get(replica)?.end((ns) => !replica.proposals.accepts(ns));
   }
 
   /** Called periodically. */

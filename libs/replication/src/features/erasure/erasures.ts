@@ -1,4 +1,3 @@
-import { encodeCommand } from '#codec';
 import {
   type Command,
   type ErasureReport,
@@ -23,14 +22,16 @@ import {
   readNamespace,
 } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
-import { expectedMembers } from '../../cluster/expected-members';
 import { earlierGroups, joinGivenUp } from '../../cluster/earlier-groups';
-import { pauseAfter } from '../../group/step-pace';
-import type { NodeStatus } from '../../protocol/node-status';
-import type { Clock } from '../../ports';
+import { expectedMembers } from '../../cluster/expected-members';
+import type { MetaWriter } from '../../cluster/meta-writer';
+import { isMoved } from '../../errors';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
-import type { MetaWriter } from '../../cluster/meta-writer';
+import { pauseAfter } from '../../group/step-pace';
+import type { Clock } from '../../ports';
+import { REWRITING_LEVEL } from '../../protocol/levels';
+import type { NodeStatus } from '../../protocol/node-status';
 import type { SnapshotErasures } from './snapshot-erasures';
 
 export interface ErasuresOptions {
@@ -53,8 +54,6 @@ const STEP_TIMEOUT_MS = 10_000;
 /** A run ends after this many namespaces in a row had no work; the next run continues behind them. */
 const IDLE_NAMESPACES = 16;
 const SNAPSHOT_PAUSE_MS = 3_000;
-/** The command level from which on nodes rewrite their snapshots. Older ones would delete them. */
-const REWRITING_LEVEL = 6;
 
 /**
  * Carries out the erasures of the groups that this node leads:
@@ -180,7 +179,7 @@ export class Erasures {
     await writer.refreshed();
     if (!this.leads(replica)) return true;
     const all = pendingErasures(replica.store).filter(
-      ({ ns }) => this.isSettled(replica.group, ns) && replica.mayWrite(ns),
+      ({ ns }) => this.isSettled(replica.group, ns) && replica.proposals.accepts(ns),
     );
     const begun = all.filter(
       ({ erasure, isBlocked }) => erasure.phase === 'marks' && erasure.snapshots && !isBlocked,
@@ -219,17 +218,21 @@ export class Erasures {
     }
   }
 
-  /** Returns false if the namespace is frozen: no step may follow that in the log. */
+  /** Returns false if the namespace is being moved away. */
   private async proposeStep(
     replica: Replica,
     ns: string,
     { id }: Erasure,
     report: ErasureReport,
   ): Promise<boolean> {
-    if (!replica.mayWrite(ns)) return false;
     const reported = this.options.directory.commandLevel >= REWRITING_LEVEL ? { report } : {};
-    await this.propose(replica, { kind: 'erasureStep', ns, id, ...STEP, ...reported });
-    return true;
+    try {
+      await this.propose(replica, { kind: 'erasureStep', ns, id, ...STEP, ...reported });
+      return true;
+    } catch (error) {
+      if (isMoved(error)) return false;
+      throw error;
+    }
   }
 
   private async advanceRound(replica: Replica): Promise<void> {
@@ -291,7 +294,7 @@ export class Erasures {
   private async propose(replica: Replica, command: Command): Promise<void> {
     const { clock } = this.options;
     if (this.leads(replica))
-      await replica.propose(encodeCommand(command, clock.wallMs()), clock.monotonicMs() + STEP_TIMEOUT_MS);
+      await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + STEP_TIMEOUT_MS });
   }
 
   private leads(replica: Replica): boolean {

@@ -2,12 +2,11 @@
  * Goal: a leader proposes the steps that bring indexes to their settings, and undoes no settings that it has not read
  * yet. Method: real documents in a real meta state, which the directory may lag behind, and a real state of the group.
  */
-import { META_GROUP, groupId, type Command } from '#contracts';
+import { type Command, groupId, META_GROUP } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
-import { DEFAULT_GROUP } from '../../group/default-group';
 import { Directory } from '../../cluster/directory';
-import { META_NAMESPACES, NO_SETTINGS, namespaceBody, type NamespaceDocument } from '../../cluster/documents';
-import { NamespaceOwnership } from '../../group/namespace-ownership';
+import { META_NAMESPACES, namespaceBody, type NamespaceDocument, NO_SETTINGS } from '../../cluster/documents';
+import { DEFAULT_GROUP } from '../../group/default-group';
 import { FieldIndexing, type IndexedReplica } from './field-indexing';
 
 const NS = 'agent://indexed';
@@ -15,14 +14,14 @@ const NS = 'agent://indexed';
 let meta: MemoryStateStore;
 let store: MemoryStateStore;
 let directory: Directory;
-let ownership: NamespaceOwnership;
+let isAccepted: boolean;
 let indexing: FieldIndexing;
 let refreshes: number;
 beforeEach(() => {
   meta = new MemoryStateStore();
   store = new MemoryStateStore();
   directory = new Directory();
-  ownership = new NamespaceOwnership(DEFAULT_GROUP, new Map());
+  isAccepted = true;
   refreshes = 0;
   indexing = new FieldIndexing({
     directory,
@@ -60,7 +59,13 @@ function fill(count: number): void {
 }
 
 const due = (more: Partial<IndexedReplica> = {}): Promise<Command | undefined> =>
-  indexing.due({ group: DEFAULT_GROUP, isReadyLeader: true, store, ownership, ...more });
+  indexing.due({
+    group: DEFAULT_GROUP,
+    isReadyLeader: true,
+    store,
+    proposals: { accepts: () => isAccepted },
+    ...more,
+  });
 
 test('proposes the missing index, then the steps of its build, then nothing', async () => {
   fill(300);
@@ -97,12 +102,10 @@ test('ignores groups that it does not lead, moving namespaces, and namespaces of
   directory.refresh(meta);
   expect(await due({ isReadyLeader: false })).toBeUndefined();
   expect(await due({ group: META_GROUP })).toBeUndefined();
-  expect(
-    await due({ group: groupId(7), ownership: new NamespaceOwnership(groupId(7), new Map()) }),
-  ).toBeUndefined();
-  ownership.announce({ ns: NS, state: 'frozen', generation: 1 });
+  expect(await due({ group: groupId(7) })).toBeUndefined();
+  isAccepted = false;
   expect(await due()).toBeUndefined();
-  ownership.settled(NS, 1);
+  isAccepted = true;
   set(['$.a'], { movingTo: groupId(7) });
   directory.refresh(meta);
   expect(await due()).toBeUndefined();

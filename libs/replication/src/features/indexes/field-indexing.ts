@@ -1,6 +1,7 @@
-import { META_GROUP, type BuildCommand, type IndexesCommand } from '#contracts';
-import { allFieldIndexes, isSamePath, parseSingularPath, type FieldIndex } from '#state-machine';
+import { type BuildCommand, type IndexesCommand, META_GROUP } from '#contracts';
+import { allFieldIndexes, type FieldIndex, isSamePath, parseSingularPath } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
+import type { Proposals } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 
 /** Maximum size of the objects that one command processes. */
@@ -9,7 +10,9 @@ const BYTES_PER_STEP = 262_144;
 const NO_PATHS: readonly string[] = [];
 
 /** The parts of a replica that are used here. */
-export type IndexedReplica = Pick<Replica, 'group' | 'isReadyLeader' | 'store' | 'ownership'>;
+export type IndexedReplica = Pick<Replica, 'group' | 'isReadyLeader' | 'store'> & {
+  readonly proposals: Pick<Proposals, 'accepts'>;
+};
 
 export interface FieldIndexingOptions {
   readonly directory: Directory;
@@ -60,7 +63,7 @@ export class FieldIndexing {
     const document = this.options.directory.namespaces.get(ns);
     const isSettled =
       document === undefined || (document.group === replica.group && document.movingTo === undefined);
-    return isSettled && replica.ownership.mayWrite(ns);
+    return isSettled && replica.proposals.accepts(ns);
   }
 }
 

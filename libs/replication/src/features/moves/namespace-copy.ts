@@ -1,26 +1,25 @@
-import { encodeCommand } from '#codec';
 import {
-  StateError,
   type Command,
   type CommandOutcome,
   type GroupId,
   type MemberId,
   type RowPlace,
+  StateError,
   type Term,
 } from '#contracts';
-import { readBack, type Digest, type StateReader } from '#state-machine';
-import type { Driver } from '../../group/driver';
+import { type Digest, readBack, type StateReader } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
-import { PeerKind } from '../../protocol/peer-kinds';
-import type { Clock, Network } from '../../ports';
 import { moved } from '../../errors';
-import type { Replica } from '../../group/replica';
 import { unseal } from '../../group/catch-up/chunk';
+import type { Driver } from '../../group/driver';
+import type { Replica } from '../../group/replica';
+import type { Clock, Network } from '../../ports';
+import { PeerKind } from '../../protocol/peer-kinds';
 import {
   decodeRowResponse,
   encodeRowRequest,
-  type RowResponse,
   type RowRequest,
+  type RowResponse,
   type RowStage,
 } from './row-request';
 import type { RowServer } from './row-server';
@@ -122,8 +121,8 @@ export class NamespaceCopy {
     const { clock } = this.options;
     const { target, term, timeMs, isWanted } = this.job;
     if (!target.isLeader || target.status().term !== term || !isWanted()) throw moved();
-    const bytes = encodeCommand(command, Math.max(timeMs, clock.wallMs()));
-    const outcome = await target.propose(bytes, clock.monotonicMs() + STEP_TIMEOUT_MS);
+    const deadlineMs = clock.monotonicMs() + STEP_TIMEOUT_MS;
+    const outcome = await target.proposals.submit({ command, deadlineMs, minTimeMs: timeMs });
     if (outcome.kind === 'done') return outcome;
     throw new StateError(outcome.code, outcome.detail, outcome.extras);
   }

@@ -1,30 +1,18 @@
-import { encodeCommand } from '#codec';
 import {
-  StateError,
-  commitSeq,
-  logIndex,
   type Command,
   type CommandOutcome,
+  commitSeq,
   type CommitSeq,
   type GroupId,
+  logIndex,
   type MemberId,
-  type RowPlace,
   type OwnershipState,
+  type RowPlace,
+  StateError,
 } from '#contracts';
-import { firstRowFrom, readNamespace, type Digest, wasWritten } from '#state-machine';
-import type { Driver } from '../../group/driver';
-import type { Forwarding } from '../../peers/forwarding';
+import { type Digest, firstRowFrom, readNamespace, wasWritten } from '#state-machine';
 import type { Directory, Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
-import { expectedMembers } from '../../cluster/expected-members';
-import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
-import type { MetaWriter } from '../../cluster/meta-writer';
-import type { NodeStatus } from '../../protocol/node-status';
-import type { Clock, Network } from '../../ports';
-import { proposeOwnership } from '../../group/propose-command';
-import type { Replica } from '../../group/replica';
-import { NamespaceCopy } from './namespace-copy';
-import type { RowServer } from './row-server';
 import {
   confinedToPin,
   isScrubbedIn,
@@ -34,6 +22,17 @@ import {
   withoutGroup,
   withScrubbing,
 } from '../../cluster/earlier-groups';
+import { expectedMembers } from '../../cluster/expected-members';
+import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
+import type { MetaWriter } from '../../cluster/meta-writer';
+import type { Driver } from '../../group/driver';
+import type { Replica } from '../../group/replica';
+import type { Forwarding } from '../../peers/forwarding';
+import type { Clock, Network } from '../../ports';
+import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
+import type { NodeStatus } from '../../protocol/node-status';
+import { NamespaceCopy } from './namespace-copy';
+import type { RowServer } from './row-server';
 
 export interface NamespaceMoverOptions {
   readonly member: MemberId;
@@ -41,7 +40,7 @@ export interface NamespaceMoverOptions {
   readonly directory: Directory;
   readonly writer: MetaWriter;
   readonly network: Network;
-  readonly forwarding: Pick<Forwarding, 'write'>;
+  readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly rows: RowServer;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
@@ -101,7 +100,7 @@ export class NamespaceMover {
    */
   async cancel(document: Versioned<NamespaceDocument>): Promise<Versioned<NamespaceDocument>> {
     const { ns, group, movingTo, erasing } = document;
-    if (this.options.directory.commandLevel < 2) {
+    if (this.options.directory.commandLevel < LIVE_MOVES_LEVEL) {
       const detail = 'A move can be cancelled once all nodes run this version: upgrade the others first.';
       throw new StateError('not_ready', detail, { retry_after: 60 });
     }
@@ -305,24 +304,13 @@ export class NamespaceMover {
       readonly seqFloor: CommitSeq;
     },
   ): Promise<Done> {
-    const { driver, clock, forwarding } = this.options;
     const command = { kind: 'ownership', ...ownership } as const;
-    const bytes = encodeCommand(command, clock.wallMs());
-    const replica = driver.get(group);
-    const outcome =
-      replica?.isLeader === true
-        ? await proposeOwnership(replica, command, {
-            bytes,
-            deadlineMs: clock.monotonicMs() + STEP_TIMEOUT_MS,
-          })
-        : await forwarding.write(group, replica?.leader, bytes, STEP_TIMEOUT_MS);
-    return refuseRejected(outcome);
+    return refuseRejected(await this.options.forwarding.submit(group, command, STEP_TIMEOUT_MS));
   }
 
-  private async propose(replica: Replica, command: Command): Promise<Done> {
-    const { clock } = this.options;
-    const bytes = encodeCommand(command, clock.wallMs());
-    return refuseRejected(await replica.propose(bytes, clock.monotonicMs() + STEP_TIMEOUT_MS));
+  private async propose({ proposals }: Replica, command: Command): Promise<Done> {
+    const deadlineMs = this.options.clock.monotonicMs() + STEP_TIMEOUT_MS;
+    return refuseRejected(await proposals.submit({ command, deadlineMs }));
   }
 }
 

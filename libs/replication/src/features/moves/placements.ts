@@ -55,7 +55,7 @@ export class Placements {
   /** Starts this node's part of the work, which needs the documents and the peer links. */
   start(
     writer: MetaWriter,
-    forwarding: Pick<Forwarding, 'write'>,
+    forwarding: Pick<Forwarding, 'submit'>,
     gather: () => Promise<readonly NodeStatus[]>,
   ): void {
     this.founder = new GroupFounder({

@@ -1,13 +1,14 @@
-import { StateError, type GroupId, type MemberId } from '#contracts';
-import { exportRows, type Digest } from '#state-machine';
-import type { RegionPolicy } from '../../cluster/region-policy';
+import { type GroupId, type MemberId, StateError } from '#contracts';
+import { type Digest, exportRows } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
-import type { Clock } from '../../ports';
+import type { RegionPolicy } from '../../cluster/region-policy';
 import { moved } from '../../errors';
-import type { Replica } from '../../group/replica';
 import { seal } from '../../group/catch-up/chunk';
+import type { Replica } from '../../group/replica';
+import type { Clock } from '../../ports';
+import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
 import { ROW_PAGE_BYTES, RowCopies } from './row-copies';
-import { decodeRowRequest, encodeRowResponse, type RowResponse, type RowRequest } from './row-request';
+import { decodeRowRequest, encodeRowResponse, type RowRequest, type RowResponse } from './row-request';
 
 export interface RowServerOptions {
   readonly directory: Pick<Directory, 'namespaces' | 'commandLevel'>;
@@ -42,7 +43,8 @@ export class RowServer {
   page(from: MemberId, request: RowRequest): RowResponse {
     const page = this.rowsOf(from, request);
     // Replicas of older releases would import pieces of a value as rows of their own.
-    if (page.next?.from !== undefined && this.options.directory.commandLevel < 2) throw moved();
+    if (page.next?.from !== undefined && this.options.directory.commandLevel < LIVE_MOVES_LEVEL)
+      throw moved();
     return page;
   }
 

@@ -3,6 +3,7 @@ import { addUsage, type Digest, dryRun, NO_USAGE, type Steps, type Usage } from 
 import type { Quota } from '../../cluster/documents';
 import { moved, overloaded } from '../../errors';
 import type { PageTurns } from '../../group/page-turns';
+import type { NextStage, Proposal } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import { exceededResource, type GrowingCommand, maxGrowth, quotaExceeded } from './quota';
 
@@ -12,13 +13,12 @@ const WAITING_BYTES = 33_554_432;
 /** Writes that one round examines. */
 const ROUND_WRITES = 128;
 
-export interface Proposal {
-  readonly command: GrowingCommand;
+/** The size of its bytes limits the growth of a command, and a dry run applies them. */
+export interface EncodedProposal extends Proposal<GrowingCommand> {
   readonly bytes: Uint8Array;
-  readonly deadlineMs: number;
 }
 
-interface Write extends Proposal {
+interface Write extends EncodedProposal {
   readonly maxGrowth: Usage;
   readonly resolve: (outcome: CommandOutcome) => void;
   readonly reject: (error: unknown) => void;
@@ -32,7 +32,7 @@ export interface QuotaGateOptions {
   readonly quota: () => Quota;
   /** Returns `undefined` until all streams are counted. */
   readonly usage: () => Usage | undefined;
-  readonly propose: (proposal: Proposal) => Promise<CommandOutcome>;
+  readonly propose: NextStage;
   /** No write is waiting or being committed. */
   readonly onIdle: () => void;
 }
@@ -50,7 +50,7 @@ export class QuotaGate {
 
   constructor(private readonly options: QuotaGateOptions) {}
 
-  admit(proposal: Proposal): Promise<CommandOutcome> {
+  admit(proposal: EncodedProposal): Promise<CommandOutcome> {
     return new Promise((resolve, reject) => {
       const write = {
         maxGrowth: maxGrowth(proposal.command, proposal.bytes.length),
@@ -151,7 +151,8 @@ export class QuotaGate {
   private inTurn<Result>(deadlineMs: number, run: () => Result): Promise<Result> {
     const { ns, replica, turns } = this.options;
     return turns.run(ns, deadlineMs, () => {
-      if (!replica.mayWrite(ns)) throw moved();
+      // A refusal must not rest on the usage in a group that the namespace has left.
+      if (!replica.proposals.accepts(ns)) throw moved();
       return run();
     });
   }

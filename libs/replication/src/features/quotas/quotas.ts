@@ -1,16 +1,14 @@
 import { stampCommand } from '#codec';
-import { type CommandOutcome, type GroupId, RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import { type GroupId, RESERVED_NAMESPACE_PREFIX } from '#contracts';
 import { type Digest, type Usage, UsageMeter } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
 import { type Quota, QUOTA_RESOURCES } from '../../cluster/documents';
-import { moved } from '../../errors';
+import { encodeWithinLimit, growsData } from '../../group/command-rules';
 import type { Driver } from '../../group/driver';
+import type { NextStage, Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
-import { growsData } from '../../node/disk-space';
 import type { Clock } from '../../ports';
-import type { CombinedStreams } from '../streams/combined-streams';
-import type { GrowingCommand } from './quota';
-import { type Proposal, QuotaGate } from './quota-gate';
+import { QuotaGate } from './quota-gate';
 
 /** A report examines this many recently written namespaces, and as many configured ones. It contains the fullest. */
 const EXAMINED_NAMESPACES = 1_000;
@@ -23,7 +21,7 @@ export interface QuotasOptions {
   readonly directory: Pick<Directory, 'namespaces'>;
   readonly groupOf: (ns: string) => GroupId;
   readonly driver: Driver;
-  readonly streams: CombinedStreams;
+
   readonly clock: Clock;
   readonly digest: Digest;
 }
@@ -37,38 +35,43 @@ export interface QuotaReport {
 /** Enforces and reports the quotas of the namespaces that this node leads. */
 export class Quotas {
   private readonly meters = new WeakMap<Replica, UsageMeter>();
-  /** A gate exists while writes of its namespace wait or are being committed. */
-  private readonly gates = new WeakMap<Replica, Map<string, QuotaGate>>();
   private readonly written = new Set<string>();
   private reported: readonly QuotaReport[] = [];
 
   constructor(private readonly options: QuotasOptions) {}
 
-  /** Whether a command must be proposed through {@link propose}. Deletions never are. */
-  restricts(command: GrowingCommand): boolean {
-    return this.quotaOf(command.ns) !== undefined && growsData(command);
-  }
-
-  /** Rejects like `Replica.propose`, and with `quota_exceeded` or `moved`. */
-  propose(replica: Replica, proposal: Proposal): Promise<CommandOutcome> {
-    const { ns } = proposal.command;
-    const gates = this.gates.get(replica) ?? new Map<string, QuotaGate>();
-    let gate = gates.get(ns);
-    if (gate === undefined) {
-      gate = new QuotaGate({
-        ns,
-        replica,
-        turns: this.options.driver.pageTurns,
-        digest: this.options.digest,
-        quota: () => this.quotaOf(ns) ?? {},
-        usage: () => this.usageOf(replica, ns),
-        propose: (admitted) => this.proposeAdmitted(replica, admitted),
-        onIdle: () => gates.delete(ns),
-      });
-      this.gates.set(replica, gates.set(ns, gate));
-    }
-    if (this.written.size < EXAMINED_NAMESPACES) this.written.add(ns);
-    return gate.admit(proposal);
+  /** Returns the stage that rejects a replica's proposals with `quota_exceeded`. Deletions pass it at once. */
+  stage(replica: Replica): Stage {
+    const { driver, digest, clock } = this.options;
+    // A gate exists while writes of its namespace wait or are being committed.
+    const gates = new Map<string, QuotaGate>();
+    const gateOf = (ns: string, propose: NextStage): QuotaGate => {
+      const gate =
+        gates.get(ns) ??
+        new QuotaGate({
+          ns,
+          replica,
+          turns: driver.pageTurns,
+          digest,
+          quota: () => this.quotaOf(ns) ?? {},
+          usage: () => this.usageOf(replica, ns),
+          propose,
+          onIdle: () => gates.delete(ns),
+        });
+      gates.set(ns, gate);
+      return gate;
+    };
+    return {
+      admit: ({ command, bytes, deadlineMs }, next) => {
+        if (command.kind !== 'write' && command.kind !== 'streams') return undefined;
+        if (this.quotaOf(command.ns) === undefined || !growsData(command)) return undefined;
+        if (this.written.size < EXAMINED_NAMESPACES) this.written.add(command.ns);
+        // A dry run decides by the time in the bytes, which must be the leader's.
+        if (bytes !== undefined) stampCommand(bytes, clock.wallMs());
+        const encoded = bytes ?? encodeWithinLimit(command, clock.wallMs());
+        return gateOf(command.ns, next).admit({ command, bytes: encoded, deadlineMs });
+      },
+    };
   }
 
   /** Returns the namespaces that are closest to their quotas. */
@@ -95,7 +98,7 @@ export class Quotas {
   private reportOf(ns: string): QuotaReport | undefined {
     const replica = this.options.driver.get(this.options.groupOf(ns));
     const quota = this.quotaOf(ns);
-    if (quota === undefined || replica?.mayWrite(ns) !== true) return undefined;
+    if (quota === undefined || replica?.proposals.accepts(ns) !== true) return undefined;
     const usage = this.usageOf(replica, ns);
     return usage && { ns, quota, usage };
   }
@@ -120,16 +123,6 @@ export class Quotas {
       lost: () => this.meters.delete(replica),
     });
     return meter;
-  }
-
-  private proposeAdmitted(
-    replica: Replica,
-    { command, bytes, deadlineMs }: Proposal,
-  ): Promise<CommandOutcome> {
-    if (!replica.mayWrite(command.ns)) return Promise.reject(moved());
-    if (command.kind === 'streams') return this.options.streams.propose(replica, command, deadlineMs);
-    stampCommand(bytes, this.options.clock.wallMs());
-    return replica.propose(bytes, deadlineMs);
   }
 }
 

@@ -2,8 +2,8 @@ import type { TrimCommand } from '#contracts';
 import { type NamespaceRow, namespacesAfter, readNamespace } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
 import type { Replica } from '../../group/replica';
+import { HISTORY_LEVEL } from '../../protocol/levels';
 
-const TRIM_LEVEL = 5;
 /** Namespaces that one round of housekeeping checks. */
 const CHECKED_NAMESPACES = 256;
 /** Old changes after which counting starts in a namespace that no write has started it in, such as one of streams. */
@@ -23,7 +23,7 @@ export class HistoryTrimming {
 
   /** Checks the next namespaces of a group that this node leads. */
   async check(replica: Replica): Promise<void> {
-    if (this.directory.commandLevel < TRIM_LEVEL || !replica.isReadyLeader) return;
+    if (this.directory.commandLevel < HISTORY_LEVEL || !replica.isReadyLeader) return;
     const progress = this.progress.get(replica) ?? { after: '', due: new Set<string>() };
     this.progress.set(replica, progress);
     const page = namespacesAfter(replica.store, progress.after, CHECKED_NAMESPACES);
@@ -40,7 +40,7 @@ export class HistoryTrimming {
     for (const ns of due) {
       due.delete(ns);
       const row = readNamespace(replica.store, ns);
-      if (!row || !this.exceeds(ns, row) || !replica.mayWrite(ns)) continue;
+      if (!row || !this.exceeds(ns, row) || !replica.proposals.accepts(ns)) continue;
       due.add(ns);
       // Trims a little more, or every write would need a command of its own.
       return { kind: 'trim', ns, retentionBytes: Math.floor(this.limitOf(ns) * 0.99), ...STEP };

@@ -1,11 +1,12 @@
 import { decodeCommand, encodeCommand } from '#codec';
-import { EntryKind, groupId, type CommitSeq, type LogEntry, type LogIndex, type Term } from '#contracts';
+import { type CommitSeq, EntryKind, groupId, type LogEntry, type LogIndex, type Term } from '#contracts';
 import type { Ownership } from '#state-machine';
 import { MemoryStateStore, sha256, SimClock } from '#testkit';
-import { Housekeeping, type HousekeepingOptions } from './housekeeping';
+import { NamespaceOwnership } from '../../group/namespace-ownership';
+import { Proposals } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import { rollForward } from '../../restore/roll-forward';
-import { NamespaceOwnership } from '../../group/namespace-ownership';
+import { Housekeeping, type HousekeepingOptions } from './housekeeping';
 
 const ROUND_MS = 500;
 const KEPT_COMMITS = 1;
@@ -52,19 +53,28 @@ async function startHousekeeping(
     configured: { isKept: true },
     ownership: new NamespaceOwnership(groupId(1), ownerships),
     store,
-    propose: (bytes: Uint8Array) => {
-      const { command } = decodeCommand(bytes);
-      proposed.push('servedOnly' in command ? `${command.kind} served` : command.kind);
-      return Promise.resolve({ kind: 'rejected' });
-    },
+    term: 1 as Term,
   };
   const clock = new SimClock();
+  const proposals = new Proposals({
+    replica: led,
+    append: (bytes) => {
+      const { command } = decodeCommand(bytes);
+      proposed.push('servedOnly' in command ? `${command.kind} served` : command.kind);
+      return Promise.resolve({ kind: 'rejected', code: 'conflict', detail: '' });
+    },
+    stages: [],
+    commandLevel: () => commandLevel,
+    log: { space: () => 'ok' },
+    clock,
+  });
+  const replica = { ...led, proposals } as unknown as Replica;
   const housekeeping = new Housekeeping({
-    driver: { all: () => [led as unknown as Replica].values() },
+    driver: { all: () => [replica].values() },
     log: { state: () => undefined, stats: () => ({ bytes: 0 }) } as unknown as HousekeepingOptions['log'],
     indexing: { due: () => Promise.resolve(undefined) },
     trimming: { check: () => Promise.resolve(), due: () => undefined },
-    directory: { commandLevel },
+
     clock,
     intervalMs: ROUND_MS,
     retentionOf: () => ({ retentionMs: 10 * 365 * 86_400_000, retentionCommits: KEPT_COMMITS }),

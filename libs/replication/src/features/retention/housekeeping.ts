@@ -1,12 +1,10 @@
-import { encodeCommand } from '#codec';
-import { StateError, type Command, type GroupId, type LogIndex } from '#contracts';
+import { type Command, type GroupId, type LogIndex, StateError } from '#contracts';
 import { nextExpiryMs, oldestCommit } from '#state-machine';
 import type { Driver } from '../../group/driver';
-import { pauseAfter } from '../../group/step-pace';
-import type { FieldIndexing } from '../indexes/field-indexing';
-import type { Directory } from '../../cluster/directory';
-import { StateDiskFull, type Clock, type LogStore } from '../../ports';
 import type { Replica } from '../../group/replica';
+import { pauseAfter } from '../../group/step-pace';
+import { type Clock, type LogStore, StateDiskFull } from '../../ports';
+import type { FieldIndexing } from '../indexes/field-indexing';
 import type { HistoryTrimming } from './history-trimming';
 
 export interface HousekeepingOptions {
@@ -14,7 +12,7 @@ export interface HousekeepingOptions {
   readonly log: LogStore;
   readonly indexing: Pick<FieldIndexing, 'due'>;
   readonly trimming: Pick<HistoryTrimming, 'check' | 'due'>;
-  readonly directory: Pick<Directory, 'commandLevel'>;
+
   readonly clock: Omit<Clock, 'soon'>;
   readonly intervalMs: number;
   /** Returns the retention of a group's history. */
@@ -114,15 +112,22 @@ export class Housekeeping {
   }
 
   private async maintain(replica: Replica): Promise<void> {
-    // A leader that has not applied all earlier entries may have a freeze ahead of it in its log.
+    try {
+      await this.proposeDue(replica);
+    } finally {
+      if (this.running && this.isHeld(replica)) await this.trim(replica);
+    }
+  }
+
+  private async proposeDue(replica: Replica): Promise<void> {
     for (let proposed = 1; this.running && replica.isReadyLeader; proposed++) {
       const command =
         this.due(replica) ?? this.options.trimming.due(replica) ?? (await this.options.indexing.due(replica));
       if (command === undefined) break;
       const { clock } = this.options;
-      const bytes = encodeCommand(command, clock.wallMs());
+
       const [startMs, from] = [clock.monotonicMs(), replica.applied];
-      const outcome = await replica.propose(bytes, startMs + PROPOSAL_TIMEOUT_MS);
+      const outcome = await replica.proposals.submit({ command, deadlineMs: startMs + PROPOSAL_TIMEOUT_MS });
       // A command that is rejected now, for example while a namespace starts to move, may succeed in the next round.
       if (outcome.kind === 'rejected') break;
       const step = { tookMs: clock.monotonicMs() - startMs, others: replica.applied - from - 1 };
@@ -130,24 +135,19 @@ export class Housekeeping {
       if (pauseMs > 0) await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
       if (this.running && proposed % COMMANDS_PER_TRIM === 0) await this.trim(replica);
     }
-    if (this.running) await this.trim(replica);
   }
 
   private due(replica: Replica): Command | undefined {
-    const servedOnly = replica.ownership.hasUnserved(replica.store);
-    if (servedOnly && this.options.directory.commandLevel < 2) return undefined;
-    const scope = servedOnly ? { servedOnly: true as const } : {};
     const nowMs = this.options.clock.wallMs();
     const expiryMs = nextExpiryMs(replica.store);
-    if (expiryMs !== undefined && expiryMs <= nowMs)
-      return { kind: 'expire', limit: ROWS_PER_COMMAND, ...scope };
+    if (expiryMs !== undefined && expiryMs <= nowMs) return { kind: 'expire', limit: ROWS_PER_COMMAND };
     const { retentionMs, retentionCommits } = this.options.retentionOf(replica.group);
     const oldest = oldestCommit(replica.store);
     if (oldest === undefined) return undefined;
     const tooOld = oldest.tsMs < nowMs - retentionMs;
     const tooMany = oldest.commitSeq <= replica.commitSeq - retentionCommits;
     return tooOld || tooMany
-      ? { kind: 'compact', retentionMs, retentionCommits, limit: ROWS_PER_COMMAND, ...scope }
+      ? { kind: 'compact', retentionMs, retentionCommits, limit: ROWS_PER_COMMAND }
       : undefined;
   }
 

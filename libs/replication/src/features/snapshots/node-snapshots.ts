@@ -36,7 +36,7 @@ export interface NodeSnapshotsOptions {
   readonly network: Network;
   readonly digest: Digest;
   readonly routing: Routing;
-  readonly forwarding: Pick<Forwarding, 'write'>;
+  readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly groups: () => Iterable<GroupId>;
   readonly holders: (group: GroupId) => readonly MemberId[];
   readonly nameOf: (member: MemberId) => string;

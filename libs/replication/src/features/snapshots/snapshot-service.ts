@@ -1,19 +1,19 @@
-import { encodeCommand } from '#codec';
 import {
-  META_GROUP,
-  StateError,
   type GroupId,
   type LogEntry,
   type LogIndex,
+  META_GROUP,
   type SnapshotCommand,
+  StateError,
 } from '#contracts';
 import { openDump } from '#state-machine';
+import type { Routing } from '../../cluster/routing';
+import { moved } from '../../errors';
 import type { Driver } from '../../group/driver';
+import { whileLeaderless } from '../../group/leader-patience';
+import type { Replica } from '../../group/replica';
 import type { Forwarding } from '../../peers/forwarding';
 import type { Clock, LogSegment, LogStore } from '../../ports';
-import { moved } from '../../errors';
-import type { Replica } from '../../group/replica';
-import type { Routing } from '../../cluster/routing';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PartExchange } from './part-exchange';
@@ -26,7 +26,6 @@ import type {
   SnapshotPrefix,
 } from './snapshot-operations';
 import { snapshotIdOf } from './snapshot-retention';
-import { whileLeaderless } from '../../group/leader-patience';
 
 export interface SnapshotServiceOptions {
   readonly clusterId: string;
@@ -34,7 +33,7 @@ export interface SnapshotServiceOptions {
   readonly log: LogStore;
   readonly clock: Clock;
   readonly routing: Routing;
-  readonly forwarding: Pick<Forwarding, 'write'>;
+  readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly archive: SnapshotArchive;
   readonly snapshots: NamedSnapshots;
   readonly exchange: PartExchange;
@@ -169,13 +168,7 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   private async name(group: GroupId, command: SnapshotCommand): Promise<void> {
-    const { driver, clock, forwarding } = this.options;
-    const replica = driver.get(group);
-    const bytes = encodeCommand(command, clock.wallMs());
-    const outcome =
-      replica?.isLeader === true
-        ? await replica.propose(bytes, clock.monotonicMs() + PROPOSAL_TIMEOUT_MS)
-        : await forwarding.write(group, replica?.leader, bytes, PROPOSAL_TIMEOUT_MS);
+    const outcome = await this.options.forwarding.submit(group, command, PROPOSAL_TIMEOUT_MS);
     if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
   }
 

@@ -1,8 +1,6 @@
-import { encodeCommand } from '#codec';
-import { LIMITS, type CommandOutcome, type StreamOperation, type StreamsCommand } from '#contracts';
-import { moved, overloaded, tooLarge } from '../../errors';
-import type { Clock } from '../../ports';
-import type { Replica } from '../../group/replica';
+import { type CommandOutcome, LIMITS, type StreamOperation } from '#contracts';
+import { overloaded } from '../../errors';
+import type { NextStage, Proposal, Stage } from '../../group/proposals';
 
 /** Data that one command combines. A larger operation has a command of its own. */
 const COMMAND_BYTES = 4_194_304;
@@ -23,19 +21,17 @@ interface Queue {
 }
 
 /**
- * Proposes operations on streams at the leader. While a command of a namespace is being committed, further operations of
+ * Combines operations on streams at the leader. While a command of a namespace is being committed, further operations of
  * this namespace wait, and then share the next command. A thousand small appends thus need a few entries of the log.
  */
-export class CombinedStreams {
+export class CombinedStreams implements Stage {
   /** Exists for a namespace while a command of it is being committed. */
-  private readonly queues = new WeakMap<Replica, Map<string, Queue>>();
+  private readonly queues = new Map<string, Queue>();
 
-  constructor(private readonly clock: Clock) {}
-
-  /** Rejects like `Replica.propose`, and with `moved` if the group doesn't accept writes of the namespace. */
-  propose(replica: Replica, { ns, operations }: StreamsCommand, deadlineMs: number): Promise<CommandOutcome> {
-    const queues = this.queues.get(replica) ?? new Map<string, Queue>();
-    this.queues.set(replica, queues);
+  admit({ command, deadlineMs }: Proposal, next: NextStage): Promise<CommandOutcome> | undefined {
+    if (command.kind !== 'streams') return undefined;
+    const { ns, operations } = command;
+    const { queues } = this;
     const busy = queues.get(ns);
     const queue = busy ?? { waiting: [], bytes: 0 };
     const bytes = operations.reduce((sum, operation) => sum + sizeOf(operation), 0);
@@ -45,21 +41,17 @@ export class CombinedStreams {
       queue.bytes += bytes;
       if (busy !== undefined) return;
       queues.set(ns, queue);
-      void this.run(replica, ns, queue).finally(() => queues.delete(ns));
+      void this.run(ns, queue, next).finally(() => queues.delete(ns));
     });
   }
 
-  private async run(replica: Replica, ns: string, queue: Queue): Promise<void> {
+  private async run(ns: string, queue: Queue, next: NextStage): Promise<void> {
     while (queue.waiting.length > 0) {
       const taken = takeNext(queue);
       const operations = taken.flatMap((waiting) => waiting.operations);
       try {
-        // Checked for each command: none may follow the freeze of a namespace in the log.
-        if (!replica.mayWrite(ns)) throw moved();
-        const command = encodeCommand({ kind: 'streams', ns, operations }, this.clock.wallMs());
-        if (command.length > LIMITS.writeBytes) throw tooLarge(command.length, LIMITS.writeBytes);
         const deadlineMs = Math.max(...taken.map((waiting) => waiting.deadlineMs));
-        respond(taken, await replica.propose(command, deadlineMs));
+        respond(taken, await next({ command: { kind: 'streams', ns, operations }, deadlineMs }));
       } catch (error) {
         for (const { reject } of taken) reject(error);
       }

@@ -1,5 +1,6 @@
 import type { ClientCommand } from '#contracts';
-import { withDoubleNumbers } from './double-numbers';
+import { EXACT_NUMBERS_LEVEL } from '../protocol/levels';
+import { fitCommand } from './command-rules';
 
 const write = (json: string): ClientCommand => ({
   kind: 'write',
@@ -10,9 +11,12 @@ const write = (json: string): ClientCommand => ({
   ],
 });
 
+const withDoubleNumbers = (command: ClientCommand): ClientCommand =>
+  fitCommand(command, EXACT_NUMBERS_LEVEL - 1);
+
 describe('a command for a cluster in which some node reads numbers as doubles', () => {
   it('has its numbers as JavaScript prints them', () => {
-    expect(withDoubleNumbers(write('[1.0,1e-05,-0]'))).toEqual(write('[1,0.00001,0]'));
+    expect(withDoubleNumbers(write('[1.0,1e-05,-0]'))).toMatchObject(write('[1,0.00001,0]'));
   });
 
   it('is refused if that node would store or erase something else', () => {

@@ -1,0 +1,176 @@
+import {
+  type ClientCommand,
+  type CommandOutcome,
+  type CommitSeq,
+  type GroupId,
+  NO_MEMBER,
+  type ReadRequest,
+  StateError,
+} from '#contracts';
+import { drainingError, isMoved, overloaded, upgradePending } from '../errors';
+import { fitCommand } from '../group/command-rules';
+import type { Driver } from '../group/driver';
+import { isLeaderless } from '../group/leader-patience';
+import { readFrom } from '../group/replica-reads';
+import type { Forwarding } from '../peers/forwarding';
+import type { Clock } from '../ports';
+import { FORK_RECORDS_LEVEL, STREAMS_LEVEL } from '../protocol/levels';
+import { type Consistency, levelOfRead, type ReadResponse } from '../protocol/reads';
+import type { Directory } from './directory';
+import type { Routing } from './routing';
+
+export interface RouterOptions {
+  readonly driver: Driver;
+  readonly routing: Routing;
+  readonly directory: Pick<Directory, 'commandLevel'>;
+  readonly forwarding: Forwarding;
+  readonly clock: Clock;
+  /**
+   * Maximum time that a request waits for its group's leader, in milliseconds; then it is rejected with `no_leader`.
+   */
+  readonly leaderPatienceMs: number;
+}
+
+/** Delay before a request is routed again, and the maximum number of requests that wait for this. */
+const ROUTE_AGAIN_MS = 20;
+const ROUTE_WAITERS = 10_000;
+
+/** Takes the requests of clients to the group that serves their namespace, on this node or on another one. */
+export class Router {
+  private draining = false;
+  private waitingForRoutes = 0;
+
+  constructor(private readonly options: RouterOptions) {}
+
+  /** The highest level of commands that every node of the cluster supports. */
+  get commandLevel(): number {
+    return this.options.directory.commandLevel;
+  }
+
+  get isDraining(): boolean {
+    return this.draining;
+  }
+
+  /** Rejects all further requests with `draining`. */
+  drain(): void {
+    this.draining = true;
+  }
+
+  refuseWhenDraining(): void {
+    if (this.draining) throw drainingError();
+  }
+
+  /** See `Engine.write`. */
+  async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
+    this.refuseWhenDraining();
+    const { routing, driver, clock, forwarding } = this.options;
+    // Until every node supports these records, only its target recognizes the retry of a fork.
+    if (command.kind === 'fork' && command.step.action === 'key' && this.commandLevel < FORK_RECORDS_LEVEL)
+      return { kind: 'done', commitSeq: 0 as CommitSeq, results: [] };
+    routing.refuseOutside(command.ns);
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const replica = driver.get(routing.groupOf(command.ns));
+    if (replica?.isLeader === true && routing.knows(command.ns)) {
+      try {
+        return await replica.proposals.submit({
+          command: fitCommand(command, this.commandLevel),
+          deadlineMs,
+        });
+      } catch (error) {
+        if (!isLeaderless(error) && !isMoved(error)) throw error;
+      }
+    }
+    return this.routed(command.ns, deadlineMs - clock.monotonicMs(), (group, leftMs) =>
+      forwarding.submit(group, fitCommand(command, this.commandLevel), leftMs),
+    );
+  }
+
+  /** See `Engine.read`. */
+  async read(
+    request: ReadRequest,
+    { consistency, timeoutMs }: { consistency: Consistency; timeoutMs: number },
+  ): Promise<ReadResponse> {
+    this.refuseWhenDraining();
+    const { routing, driver, clock, forwarding, directory } = this.options;
+    // Before every node supports streams, there are none.
+    if (request.kind === 'streams' && directory.commandLevel < STREAMS_LEVEL)
+      return { outcome: { kind: 'streams', ids: [] }, commitSeq: 0 as CommitSeq };
+    if (directory.commandLevel < levelOfRead(request)) throw upgradePending();
+    routing.refuseOutside(request.ns);
+    const replica = driver.get(routing.groupOf(request.ns));
+    if (replica?.ownership.mayRead(request.ns) === true && routing.knows(request.ns)) {
+      try {
+        return await readFrom(replica, request, { consistency, timeoutMs, clock, driver });
+      } catch (error) {
+        if (!isMoved(error) && !isLeaderless(error)) throw error;
+      }
+    }
+    return this.routed(request.ns, timeoutMs, (group, leftMs) => {
+      const holder = driver.get(group);
+      // An older node would return expiries as deletions.
+      const isForMerge = request.kind === 'differences' && request.isForMerge;
+      if (!holder && isForMerge && directory.commandLevel < FORK_RECORDS_LEVEL) throw upgradePending();
+      return holder === undefined
+        ? forwarding.read(group, request, consistency, leftMs)
+        : readFrom(holder, request, { consistency, timeoutMs: leftMs, clock, driver });
+    });
+  }
+
+  /**
+   * Runs a request in the group that serves its namespace. Runs it again if the group refuses it because it does not
+   * serve the namespace or has no leader: requests wait while a namespace moves or a leader is elected. A request that
+   * was refused like this has had no effect.
+   */
+  async routed<Answer>(
+    ns: string,
+    timeoutMs: number,
+    run: (group: GroupId, leftMs: number) => Promise<Answer>,
+  ): Promise<Answer> {
+    const { routing, clock, leaderPatienceMs } = this.options;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    let isWaiting = false;
+    let isLed = true;
+    let leaderDeadlineMs = deadlineMs;
+    try {
+      for (;;) {
+        this.refuseWhenDraining();
+        routing.refuseOutside(ns);
+        const leftMs = deadlineMs - clock.monotonicMs();
+        try {
+          if (routing.knows(ns)) return await run(routing.groupOf(ns), leftMs);
+        } catch (error) {
+          isLed = !isLeaderless(error);
+          if (!isLed) leaderDeadlineMs = Math.min(leaderDeadlineMs, clock.monotonicMs() + leaderPatienceMs);
+          const isTransient = isLed
+            ? isMoved(error)
+            : clock.monotonicMs() + ROUTE_AGAIN_MS < leaderDeadlineMs;
+          if (!isTransient) throw error;
+        }
+        if (leftMs <= ROUTE_AGAIN_MS) throw notReady();
+        if (!isWaiting && this.waitingForRoutes >= ROUTE_WAITERS) throw overloaded();
+        if (!isWaiting) this.waitingForRoutes += 1;
+        isWaiting = true;
+        do await this.pause(ROUTE_AGAIN_MS);
+        while (!isLed && this.hasNoLeader(ns) && clock.monotonicMs() < leaderDeadlineMs);
+      }
+    } finally {
+      if (isWaiting) this.waitingForRoutes -= 1;
+    }
+  }
+
+  /** Whether this node holds the namespace's group while the group has no leader: a retry can't succeed yet. */
+  private hasNoLeader(ns: string): boolean {
+    const { driver, routing } = this.options;
+    return !this.draining && driver.get(routing.groupOf(ns))?.leader === NO_MEMBER;
+  }
+
+  private pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.options.clock.after(ms, resolve));
+  }
+}
+
+function notReady(): StateError {
+  return new StateError('not_ready', 'The namespace is being moved, or not ready yet; try again shortly.', {
+    retry_after: 1,
+  });
+}

@@ -1,0 +1,169 @@
+import { encodeCommand } from '#codec';
+import {
+  type ClientCommand,
+  type Command,
+  type CompactCommand,
+  type ErasureCommand,
+  type ExpireCommand,
+  type ForkCommand,
+  LIMITS,
+  type WriteCommand,
+} from '#contracts';
+import { tooLarge, upgradePending } from '../errors';
+import {
+  BUDGET_LEVEL,
+  BULK_LEVEL,
+  CLAIM_LEVEL,
+  CREATED_AT_LEVEL,
+  EXACT_NUMBERS_LEVEL,
+  FIRST_LEVEL,
+  FORK_RECORDS_LEVEL,
+  FORKS_LEVEL,
+  HISTORY_LEVEL,
+  LIVE_MOVES_LEVEL,
+  PROVENANCE_LEVEL,
+  STREAMS_LEVEL,
+} from '../protocol/levels';
+import { withDoubleNumbers } from './double-numbers';
+
+/** The conditions under which one kind of command may enter the log. */
+export interface CommandRule<Kind extends Command = Command> {
+  /** The level that every node must have, or a replica would stop at the command. */
+  readonly level: number | ((command: Kind) => number);
+  /** Whether it can add data. Such commands are refused while the leader's disk is nearly full. */
+  readonly grows: boolean | ((command: Kind) => boolean);
+  /**
+   * - `ownership`: the group accepts writes of the command's namespace.
+   * - `servedRows`: the command changes the rows of many namespaces, and skips those that the group doesn't serve.
+   * - `readyLeader`: the leader has applied all entries of earlier terms. The two values above include this.
+   * - `leader`: any leader may propose it.
+   */
+  readonly needs:
+    | (Kind extends { readonly ns: string } ? 'ownership' : never)
+    | ('servedOnly' extends keyof Kind ? 'servedRows' : never)
+    | 'readyLeader'
+    | 'leader';
+  /**
+   * - `client`: any node may forward it. It is traced, and limited to `LIMITS.writeBytes`.
+   * - `node`: any node may forward it.
+   * - `leader`: only the leader creates it.
+   */
+  readonly sender: 'client' | 'node' | 'leader';
+  /** Gives a client's command exactly the options that every node supports at this level. */
+  readonly fit?: (command: Kind, level: number) => Kind;
+}
+
+type CommandRules = {
+  readonly [Kind in Command['kind']]: CommandRule<Extract<Command, { readonly kind: Kind }>>;
+};
+
+const COMMAND_RULES: CommandRules = {
+  write: {
+    level: levelOfWrite,
+    grows: ({ operations }) => operations.some(({ op }) => op === 'put' || op === 'patch'),
+    needs: 'ownership',
+    sender: 'client',
+    fit: fitWrite,
+  },
+  lease: {
+    level: FIRST_LEVEL,
+    // A held lease can still be renewed and released: a client that lost it could not clean up.
+    grows: ({ action }) => action === 'acquire',
+    needs: 'ownership',
+    sender: 'client',
+  },
+  streams: {
+    level: STREAMS_LEVEL,
+    grows: ({ operations }) => operations.some(({ op }) => op === 'create' || op === 'append'),
+    needs: 'ownership',
+    sender: 'client',
+  },
+  fork: { level: FORKS_LEVEL, grows: true, needs: 'ownership', sender: 'client', fit: fitFork },
+  remove: { level: BULK_LEVEL, grows: false, needs: 'ownership', sender: 'client' },
+  erasure: { level: levelOfErasure, grows: false, needs: 'ownership', sender: 'client' },
+  claim: { level: CLAIM_LEVEL, grows: true, needs: 'ownership', sender: 'leader' },
+  trim: { level: HISTORY_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
+  erasureStep: { level: HISTORY_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
+  erasureRound: { level: HISTORY_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
+  indexes: { level: FIRST_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
+  build: { level: FIRST_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
+  expire: { level: levelOfRemoval, grows: false, needs: 'servedRows', sender: 'leader' },
+  compact: { level: levelOfRemoval, grows: false, needs: 'servedRows', sender: 'leader' },
+  ownership: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'node' },
+  import: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
+  dropNamespace: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
+  snapshot: { level: FIRST_LEVEL, grows: false, needs: 'leader', sender: 'node' },
+};
+
+export function ruleOf({ kind }: Command): Omit<CommandRule, 'needs'> & { readonly needs: Need } {
+  return COMMAND_RULES[kind] as CommandRule;
+}
+
+type Need = CommandRules[Command['kind']]['needs'];
+
+export function growsData(command: Command): boolean {
+  const { grows } = ruleOf(command);
+  return typeof grows === 'function' ? grows(command) : grows;
+}
+
+/** Throws `not_ready` if some node of a cluster at this level can't apply the command. */
+export function refuseUnsupported(command: Command, clusterLevel: number): void {
+  const { level } = ruleOf(command);
+  if (clusterLevel < (typeof level === 'function' ? level(command) : level)) throw upgradePending();
+}
+
+/** Adapts a client's command to a cluster at this level. Throws `not_ready` if that would change its meaning. */
+export function fitCommand(command: ClientCommand, level: number): ClientCommand {
+  refuseUnsupported(command, level);
+  const known =
+    level < PROVENANCE_LEVEL && 'provenance' in command ? { ...command, provenance: undefined } : command;
+  return (ruleOf(known).fit?.(known, level) ?? known) as ClientCommand;
+}
+
+/** Throws `payload_too_large` if a client's command exceeds the limit. */
+export function encodeWithinLimit(command: Command, timeMs: number): Uint8Array {
+  const bytes = encodeCommand(command, timeMs);
+  if (bytes.length > LIMITS.writeBytes && ruleOf(command).sender === 'client')
+    throw tooLarge(bytes.length, LIMITS.writeBytes);
+  return bytes;
+}
+
+function levelOfWrite({ operations, merge }: WriteCommand): number {
+  if (merge !== undefined) return FORKS_LEVEL;
+  const hasSchedule = operations.some(
+    (one) => one.op === 'put' && (one.notBeforeMs !== undefined || one.attempts !== undefined),
+  );
+  return hasSchedule ? CLAIM_LEVEL : FIRST_LEVEL;
+}
+
+function levelOfErasure({ filter }: ErasureCommand): number {
+  const hasExactNumber = filter.where?.some(({ valueJson }) => valueJson !== undefined) === true;
+  return hasExactNumber ? EXACT_NUMBERS_LEVEL : HISTORY_LEVEL;
+}
+
+function levelOfRemoval({ servedOnly }: ExpireCommand | CompactCommand): number {
+  return servedOnly ? LIVE_MOVES_LEVEL : FIRST_LEVEL;
+}
+
+function fitWrite(command: WriteCommand, level: number): WriteCommand {
+  const { kind, ns, idempotency, fence, provenance, merge } = command;
+  const operations = level < EXACT_NUMBERS_LEVEL ? withDoubleNumbers(command.operations) : command.operations;
+  if (level < BUDGET_LEVEL) return { ...command, operations };
+  return {
+    kind,
+    ns,
+    operations,
+    idempotency,
+    fence,
+    merge,
+    provenance,
+    budgetBytes: LIMITS.writeBytes,
+    withCreatedAt: level < CREATED_AT_LEVEL ? undefined : true,
+    countsHistory: level < HISTORY_LEVEL ? undefined : true,
+  };
+}
+
+function fitFork(command: ForkCommand, level: number): ForkCommand {
+  if (command.step.action !== 'finish' || level >= FORK_RECORDS_LEVEL) return command;
+  return { ...command, step: { ...command.step, keepsRecords: undefined } };
+}

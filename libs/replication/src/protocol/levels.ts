@@ -1,0 +1,41 @@
+/**
+ * The highest level of commands that this release can apply; 1 if a node's document has none. A replica stops at an
+ * entry that it can't read, so a node uses a feature only once the document of every node has the feature's level.
+ */
+export const COMMAND_LEVEL = 6;
+
+/** Supported by every release. */
+export const FIRST_LEVEL = 1;
+
+/** Writes have a budget of bytes. */
+export const BUDGET_LEVEL = 2;
+/** Moves can be cancelled and import values in pieces; expiry and compaction can skip moving namespaces. */
+export const LIVE_MOVES_LEVEL = 2;
+
+/** Objects store `created_at`. */
+export const CREATED_AT_LEVEL = 3;
+/** Objects have a start time and a number of attempts, and can be claimed. */
+export const CLAIM_LEVEL = 3;
+/** Counts, deletions by a query, queries by ids or in descending order, and lists of namespaces. */
+export const BULK_LEVEL = 3;
+
+export const STREAMS_LEVEL = 4;
+
+/** Whole namespaces can be read in the past, forked and merged. */
+export const FORKS_LEVEL = 5;
+/** History is counted and trimmed by bytes, and can be erased. */
+export const HISTORY_LEVEL = 5;
+export const PROVENANCE_LEVEL = 5;
+/** Leases, streams and commits can be listed. */
+export const LISTINGS_LEVEL = 5;
+/** Home groups, shards, and moves within a placement. */
+export const SCALING_LEVEL = 5;
+/** Access documents. Older releases would store a revocation, and continue to accept the token. */
+export const ACCESS_LEVEL = 5;
+
+/** Origins record the keys of forks, and forks record their compacted deletions. */
+export const FORK_RECORDS_LEVEL = 6;
+/** Bodies and patches contain numbers as the client wrote them. */
+export const EXACT_NUMBERS_LEVEL = 6;
+/** Nodes rewrite their snapshots for an erasure. Older ones would delete them. */
+export const REWRITING_LEVEL = 6;
