@@ -8,9 +8,9 @@ import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { TransferRequest } from './cluster-messages';
 import type { ClusterOperations, ClusterView, Handover } from './cluster-operations';
-import { foundingNode } from './cluster-reconciler';
+import { foundingNode, type NodeDocument } from './documents';
 import type { Directory, Versioned } from './directory';
-import type { NodeDocument } from './documents';
+
 import { hasEnded, isServing } from './groups-in-use';
 import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';

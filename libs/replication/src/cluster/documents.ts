@@ -9,6 +9,7 @@ import {
   type SearchSettings,
 } from '#contracts';
 import type { PeerAddress } from '../ports';
+import type { FoundingMember } from './identity';
 
 /**
  * Namespaces of the meta group's documents. They are ordinary objects in reserved namespaces of its own state machine,
@@ -269,3 +270,16 @@ export type QuotaResource = (typeof QUOTA_RESOURCES)[number];
 
 /** Limits for the live data of a namespace. */
 export type Quota = { readonly [Resource in QuotaResource]?: number | undefined };
+
+/** Returns the document of an initial member. */
+export function foundingNode({
+  member,
+  name,
+  region,
+  host,
+  port,
+  incarnation,
+  commandLevel,
+}: FoundingMember): NodeDocument {
+  return { member, name, region, host, port, httpUrl: '', incarnation, state: 'active', commandLevel };
+}

@@ -17,7 +17,7 @@ import { drainingError, upgradePending } from '../errors';
 import type { AccessDocuments } from '../features/access/access-operations';
 import type { WatchBus } from '../features/changes/watch-bus';
 import type { WatchedHistory } from '../features/changes/watched-history';
-import type { ClaimService } from '../features/claims/claim-service';
+import type { ClaimService } from '../features/claims/claim-router';
 import type { ForkOperations } from '../features/forks/fork-operations';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';

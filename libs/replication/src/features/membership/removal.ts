@@ -1,6 +1,6 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { ConfState } from '#raft';
-import type { NodeStatus, ReplicaStatus } from '../protocol/node-status';
+import type { NodeStatus, ReplicaStatus } from '../../protocol/node-status';
 
 /** `member` includes learners, `voter` does not. */
 export type FormerPart = 'member' | 'voter';

@@ -6,7 +6,7 @@ import { NamespaceOwnership } from '../../group/namespace-ownership';
 import { Proposals } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import { rollForward } from '../../restore/roll-forward';
-import { Housekeeping, type HousekeepingOptions } from './housekeeping';
+import { Housekeeping, type HousekeepingOptions } from './retention';
 
 const ROUND_MS = 500;
 const KEPT_COMMITS = 1;

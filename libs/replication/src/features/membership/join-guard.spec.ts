@@ -1,6 +1,6 @@
 import { META_GROUP, groupId, memberId, type LogIndex, type Term } from '#contracts';
-import type { NodeStatus } from '../protocol/node-status';
-import type { Replica } from '../group/replica';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { Replica } from '../../group/replica';
 import { JoinGuard } from './join-guard';
 
 /**

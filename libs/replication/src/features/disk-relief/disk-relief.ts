@@ -1,7 +1,7 @@
 import type { MemberId } from '#contracts';
-import type { Driver } from '../group/driver';
-import type { LogStore } from '../ports';
-import type { NodeStatus } from '../protocol/node-status';
+import type { Driver } from '../../group/driver';
+import type { LogStore } from '../../ports';
+import type { NodeStatus } from '../../protocol/node-status';
 
 export interface DiskReliefOptions {
   readonly log: LogStore;

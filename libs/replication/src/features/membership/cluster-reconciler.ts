@@ -1,18 +1,18 @@
 import { META_GROUP, StateError, type MemberId } from '#contracts';
-import type { NodeStatus } from '../protocol/node-status';
-import type { Driver } from '../group/driver';
-import type { FoundingMember } from './identity';
-import type { Directory } from './directory';
-import { placementOf } from './namespace-placement';
-import { NO_SETTINGS, type GroupDocument, type NodeDocument } from './documents';
-import { ENDED, cannotBegin, hasEnded, isServing, wasEnded } from './groups-in-use';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { Driver } from '../../group/driver';
+import type { FoundingMember } from '../../cluster/identity';
+import type { Directory } from '../../cluster/directory';
+import { placementOf } from '../../cluster/namespace-placement';
+import { foundingNode, NO_SETTINGS, type GroupDocument, type NodeDocument } from '../../cluster/documents';
+import { ENDED, cannotBegin, hasEnded, isServing, wasEnded } from '../../cluster/groups-in-use';
 import { reconcileMembership } from './reconcile-membership';
-import type { MetaWriter } from './meta-writer';
-import { DEFAULT_GROUP, homeGroupIds } from '../group/default-group';
-import { isSurplus, onePerNode, shardOf } from './shards';
+import type { MetaWriter } from '../../cluster/meta-writer';
+import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
+import { isSurplus, onePerNode, shardOf } from '../../cluster/shards';
 import type { LostNodes } from './lost-nodes';
 import { JoinGuard } from './join-guard';
-import { allowedNodes, planAround, planMeta, planReadReplicas, planVoters } from './placement';
+import { allowedNodes, planAround, planMeta, planReadReplicas, planVoters } from '../../cluster/placement';
 import { hasQuorum, isRemovalKept } from './removal';
 
 export interface ClusterReconcilerOptions {
@@ -166,19 +166,6 @@ export class ClusterReconciler {
     }
     return isRemovalKept(META_GROUP, member, statuses, 'voter') && waiting.length === 0;
   }
-}
-
-/** Returns the document of an initial member. */
-export function foundingNode({
-  member,
-  name,
-  region,
-  host,
-  port,
-  incarnation,
-  commandLevel,
-}: FoundingMember): NodeDocument {
-  return { member, name, region, host, port, httpUrl: '', incarnation, state: 'active', commandLevel };
 }
 
 function sameMembers(left: readonly MemberId[], right: readonly MemberId[]): boolean {

@@ -1,6 +1,6 @@
 import type { GroupId, LogIndex, MemberId, Term } from '#contracts';
-import type { NodeStatus } from '../protocol/node-status';
-import type { Replica } from '../group/replica';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { Replica } from '../../group/replica';
 
 interface Check {
   readonly term: Term;

@@ -1,8 +1,8 @@
 import { memberId, type MemberId } from '#contracts';
 import { SimClock } from '#testkit';
-import type { Directory } from './directory';
+import type { Directory } from '../../cluster/directory';
 import { LostNodes } from './lost-nodes';
-import { planAround } from './placement';
+import { planAround } from '../../cluster/placement';
 
 /** Goal: a node that is offline for long is only replaced by nodes in the allowed regions. Method: hand-made links. */
 const REGIONS = ['eu', 'eu', 'eu', 'us'];

@@ -1,7 +1,7 @@
 import type { MemberId } from '#contracts';
 import type { ConfChange, ConfState, Status } from '#raft';
-import type { Replica } from '../group/replica';
-import type { GroupDocument } from './documents';
+import type { Replica } from '../../group/replica';
+import type { GroupDocument } from '../../cluster/documents';
 
 /** A learner this close to the leader's last entry may become a voter, even if the log has only just grown. */
 const CAUGHT_UP_ENTRIES = 256;

@@ -1,8 +1,8 @@
 import { META_GROUP, NO_MEMBER, type MemberId } from '#contracts';
-import type { NodeStatus } from '../protocol/node-status';
-import type { Replica } from '../group/replica';
-import type { Directory } from './directory';
-import { cannotBegin, isAbandoned } from './groups-in-use';
+import type { NodeStatus } from '../../protocol/node-status';
+import type { Replica } from '../../group/replica';
+import type { Directory } from '../../cluster/directory';
+import { cannotBegin, isAbandoned } from '../../cluster/groups-in-use';
 import { isRemovalKept } from './removal';
 
 export interface ReplicaGcOptions {

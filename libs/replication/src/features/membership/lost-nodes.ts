@@ -1,6 +1,6 @@
 import type { MemberId } from '#contracts';
-import type { Clock, Network } from '../ports';
-import type { Directory } from './directory';
+import type { Clock, Network } from '../../ports';
+import type { Directory } from '../../cluster/directory';
 
 /**
  * Detects nodes that this one has had no link to for so long that others should replace them. A node that is cut off
