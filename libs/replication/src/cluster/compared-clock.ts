@@ -87,7 +87,7 @@ export class ComparedClock implements Clock {
   }
 
   /** Hands over the groups that this node must not lead, and uses the wall clock unless some group disputes it. */
-  look(replicas: readonly Replica[]): void {
+  tick(replicas: readonly Replica[]): void {
     const nowMs = this.monotonicMs();
     if (nowMs - this.askedMs >= ASK_INTERVAL_MS) {
       this.askedMs = nowMs;

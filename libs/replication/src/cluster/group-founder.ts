@@ -32,7 +32,7 @@ export class GroupFounder {
 
   constructor(private readonly options: GroupFounderOptions) {}
 
-  step(): void {
+  tick(): void {
     const { directory, driver, member } = this.options;
     for (const document of directory.groups.values()) {
       const { group, forming, founders } = document;

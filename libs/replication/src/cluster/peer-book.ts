@@ -83,7 +83,7 @@ export class PeerBook {
    * to get them from its peers.
    */
   async askAround(): Promise<void> {
-    this.standing.look();
+    this.standing.tick();
     const { directory, identity, network } = this.options;
     const known = directory.nodes.size > 0 ? [...directory.nodes.values()] : identity.founders;
     const connected = known.filter(({ member }) => member !== identity.member && network.connected(member));
@@ -152,7 +152,7 @@ export class Standing {
   }
 
   /** To be called while the meta group has no leader here; does nothing while any peer is connected. */
-  look(): void {
+  tick(): void {
     const { clock, introductions } = this.options;
     if (introductions === undefined || this.asking || clock.monotonicMs() < this.nextMs) return;
     const peers = this.peers();

@@ -192,7 +192,7 @@ export class Node {
     this.housekeeping = housekeepingOf(options, this.tuning, {
       ...parts,
       snapshots: this.snapshots,
-      onRound: () => this.maintain(),
+      onRound: () => this.tick(),
     });
     this.engine = this.newEngine(peers);
   }
@@ -491,8 +491,8 @@ export class Node {
     this.refuseOutsideRegions();
     this.book.connect();
     this.hub.endNamespaces((ns) => !this.placements.routes.mayServe(ns), 'region_changed');
-    this.placements.step();
-    this.reconciler.step();
+    this.placements.tick();
+    this.reconciler.tick();
     const self = this.directory.nodes.get(this.options.identity.member);
     if (self?.state === 'removed') this.options.onRemoved();
   }
@@ -504,24 +504,24 @@ export class Node {
   }
 
   /** Periodic work: membership, this node's own document, a full disk, replicas that moved away. */
-  private maintain(): void {
-    this.options.clock.look([...this.driver.all()]);
-    this.placements.step();
-    this.reconciler.step();
-    this.meter.step();
-    this.balancer.step();
-    this.history.look();
-    this.claims.look();
-    this.erasures.step();
+  private tick(): void {
+    this.options.clock.tick([...this.driver.all()]);
+    this.placements.tick();
+    this.reconciler.tick();
+    this.meter.tick();
+    this.balancer.tick();
+    this.history.tick();
+    this.claims.tick();
+    this.erasures.tick();
     // Until then, a replica that has data to erase may not be open yet.
-    if (this.isOpened) this.dataEraser.step();
-    this.snapshots.maintain();
+    if (this.isOpened) this.dataEraser.tick();
+    this.snapshots.tick();
     void this.book.announce(this.writer).catch(() => undefined);
-    void this.relief.step().catch(() => undefined);
+    void this.relief.tick().catch(() => undefined);
     for (const replica of this.driver.all()) {
       if (replica.group === META_GROUP && replica.leader === NO_MEMBER) void this.book.askAround();
       void this.confirm(replica);
-      this.replicaGc.look(replica);
+      this.replicaGc.tick(replica);
     }
   }
 

@@ -60,7 +60,7 @@ export class Balancer {
   }
 
   /** Starts a check if one is due; called periodically. */
-  step(): void {
+  tick(): void {
     const { mode, clock, writer, balanceMs, onError } = this.options;
     if (!writer.leads) return this.busyChecks.clear();
     if (mode === 'off' || this.isChecking || clock.monotonicMs() - this.checkedMs < balanceMs) return;

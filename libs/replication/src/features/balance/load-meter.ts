@@ -31,7 +31,7 @@ export class LoadMeter {
   }
 
   /** Completes the interval if it is over; called periodically. */
-  step(): void {
+  tick(): void {
     const elapsedMs = this.clock.monotonicMs() - this.sinceMs;
     if (elapsedMs < this.intervalMs) return;
     const rate = (count: number): number => Math.round((count * 1_000) / elapsedMs);

@@ -75,7 +75,7 @@ export class BusFeed {
   }
 
   /** Namespaces move between placements: renews the subscriptions that have changed. */
-  look(): void {
+  tick(): void {
     for (const ns of this.subscribed.keys()) this.set(ns, true);
   }
 

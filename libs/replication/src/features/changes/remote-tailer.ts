@@ -51,7 +51,7 @@ export class RemoteTailer {
   }
 
   /** Replicas come and go: follows the namespaces whose replica has left this node. */
-  look(): void {
+  tick(): void {
     for (const ns of this.watched) this.begin(ns);
   }
 

@@ -116,9 +116,9 @@ export class WatchedHistory implements ChangeSource {
   }
 
   /** Called periodically, because replicas come and go. */
-  look(): void {
-    this.bus?.look();
-    this.remoteTailer.look();
+  tick(): void {
+    this.bus?.tick();
+    this.remoteTailer.tick();
   }
 
   /** This node no longer holds the group. Its watchers must reconnect, and then read from another replica. */

@@ -68,7 +68,7 @@ export class Claims {
   }
 
   /** Called periodically. */
-  look(): void {
+  tick(): void {
     const { driver } = this.options;
     for (const [replica, desk] of this.desks)
       if (driver.get(replica.group) !== replica || desk.removeIdle()) this.close(replica);

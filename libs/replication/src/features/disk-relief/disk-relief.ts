@@ -19,7 +19,7 @@ export class DiskRelief {
 
   constructor(private readonly options: DiskReliefOptions) {}
 
-  async step(): Promise<void> {
+  async tick(): Promise<void> {
     const { log, driver, member, gather } = this.options;
     if (this.asking || log.space() !== 'low') return;
     if (![...driver.all()].some(({ leadsOthers }) => leadsOthers)) return;

@@ -69,7 +69,7 @@ export class DataEraser {
   }
 
   /** Starts the due work, unless some is under way. */
-  step(): void {
+  tick(): void {
     if (this.run !== undefined || this.stopped) return;
     const works = [...this.dueScrubbings(), ...this.dueRounds(), ...this.duePurge()];
     if (works.length === 0) this.awaitsSnapshot = false;

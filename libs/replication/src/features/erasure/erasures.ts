@@ -76,7 +76,7 @@ export class Erasures {
   constructor(private readonly options: ErasuresOptions) {}
 
   /** Starts the due work; called periodically. */
-  step(): void {
+  tick(): void {
     for (const replica of this.options.driver.all()) {
       this.start(this.removing, replica, () => this.advanceErasures(replica));
       this.start(this.confirming, replica, () => this.advanceRound(replica));

@@ -44,14 +44,14 @@ export class ClusterReconciler {
   constructor(private readonly options: ClusterReconcilerOptions) {
     this.joinGuard = new JoinGuard(
       options.ask,
-      () => this.step(),
+      () => this.tick(),
       (group, region) => options.directory.groups.get(group)?.regions?.includes(region) ?? true,
     );
   }
 
   /** Takes the next steps, if there are any and none is under way. */
-  step(): void {
-    this.options.lost.look();
+  tick(): void {
+    this.options.lost.tick();
     this.carryOut();
     if (this.busy || !this.options.writer.leads) return;
     this.busy = true;

@@ -26,24 +26,24 @@ function setUp(connected: Set<MemberId>) {
 test('a node is lost after the grace period, not before, and is back as soon as it is connected', () => {
   const connected = new Set([2, 3, 4].map(memberId));
   const { clock, lost } = setUp(connected);
-  lost.look();
+  lost.tick();
   connected.delete(memberId(2));
   clock.advance(999);
-  lost.look();
+  lost.tick();
   expect([...lost.all()]).toEqual([]);
   clock.advance(1);
   expect([...lost.all()]).toEqual([2]);
   connected.add(memberId(2));
-  lost.look();
+  lost.tick();
   expect([...lost.all()]).toEqual([]);
 });
 
 test('a node in the allowed regions replaces it; if there is none, it keeps its place', () => {
   const connected = new Set([3, 4].map(memberId));
   const { clock, lost, plan } = setUp(connected);
-  lost.look();
+  lost.tick();
   clock.advance(1_000);
-  lost.look();
+  lost.tick();
   expect(plan(['eu'], 2, [1, 2])).toEqual([1, 3]);
   expect(plan(['eu'], 3, [1, 2, 3])).toEqual([1, 2, 3]);
   expect(plan(undefined, 3, [1, 2, 3])).toEqual([1, 3, 4]);
@@ -52,6 +52,6 @@ test('a node in the allowed regions replaces it; if there is none, it keeps its 
 test('a node that was never checked before counts as just seen', () => {
   const { clock, lost } = setUp(new Set());
   clock.advance(10_000);
-  lost.look();
+  lost.tick();
   expect([...lost.all()]).toEqual([]);
 });

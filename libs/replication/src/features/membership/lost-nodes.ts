@@ -21,7 +21,7 @@ export class LostNodes {
   ) {}
 
   /** Records which nodes are connected; to be called periodically. A node that is new here counts as just seen. */
-  look(): void {
+  tick(): void {
     const { directory, network, clock, member } = this.options;
     const nowMs = clock.monotonicMs();
     for (const node of directory.nodes.keys()) {

@@ -20,7 +20,7 @@ export class ReplicaGc {
   constructor(private readonly options: ReplicaGcOptions) {}
 
   /** Checks whether a replica can be deleted. Asks the other members first; does nothing while a check is under way. */
-  look(replica: Replica): void {
+  tick(replica: Replica): void {
     const { member, directory } = this.options;
     const wanted = directory.groups.get(replica.group);
     if (replica.group === META_GROUP || wanted === undefined) return;

@@ -73,7 +73,7 @@ export class NamespaceMover {
   constructor(private readonly options: NamespaceMoverOptions) {}
 
   /** Starts the work that the current documents require of this node. */
-  step(): void {
+  tick(): void {
     for (const document of this.options.directory.unsettled()) {
       if (this.busy.has(document.ns)) continue;
       const work = this.workOn(document);

@@ -81,13 +81,13 @@ export class Placements {
   }
 
   /** Starts the work that the documents require of this node, unless it is already under way. */
-  step(): void {
-    this.founder?.step();
-    this.mover?.step();
+  tick(): void {
+    this.founder?.tick();
+    this.mover?.tick();
   }
 
   /** Starts a group that this node should hold and that does not exist yet. */
   begin(): void {
-    this.founder?.step();
+    this.founder?.tick();
   }
 }

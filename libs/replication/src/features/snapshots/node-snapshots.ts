@@ -152,12 +152,12 @@ export class NodeSnapshots {
   }
 
   /** Periodic work between requests. */
-  maintain(): void {
-    this.schedule.step();
+  tick(): void {
+    this.schedule.tick();
     const { isOverdue } = this.hold;
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
-    void this.exchange.step();
+    void this.exchange.tick();
     if (this.options.log.space() === 'low') void this.removeOld();
   }
 

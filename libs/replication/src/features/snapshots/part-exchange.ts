@@ -95,7 +95,7 @@ export class PartExchange {
   }
 
   /** Sends the outstanding requests; called periodically. */
-  async step(): Promise<void> {
+  async tick(): Promise<void> {
     if (this.busy || this.comparisons.length === 0) return;
     this.busy = true;
     const now = this.comparisons.splice(0);

@@ -38,7 +38,7 @@ class Scheduled {
   async pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += STEP_MS) {
       this.clock.advance(STEP_MS);
-      this.schedule.step();
+      this.schedule.tick();
       // The work of a step ends within it.
       for (let turn = 0; turn < 5; turn++) await Promise.resolve();
     }

@@ -52,7 +52,7 @@ export class SnapshotSchedule {
   }
 
   /** Takes a snapshot if one is due; called periodically. */
-  step(): void {
+  tick(): void {
     const { clock, onError } = this.options;
     if (this.busy || clock.monotonicMs() < this.notBeforeMs) return;
     this.busy = true;
