@@ -26,6 +26,7 @@ export {
   type Introductions,
 } from './cluster/formation';
 export { KINDS_BEFORE_MEMBERSHIP, PeerKind } from './protocol/peer-kinds';
+export type { FollowedStream } from './features/changes/watches';
 export type { BusTopic, WatchBus } from './features/changes/watch-bus';
 export { type AuditLevel, type Quota, QUOTA_RESOURCES } from './cluster/documents';
 export type {

@@ -1,16 +1,16 @@
 import { type GroupId, type MemberId, StateError } from '#contracts';
+import { readApplied } from '#state-machine';
 import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
+import type { Replica } from '../group/replica';
 import type { Clock, LogStore, Network } from '../ports';
-import type { BalanceStatus } from '../protocol/balance-reports';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
-import type { NodeStatus } from '../protocol/node-status';
+import type { NodeStatus, ReplicaStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { TransferRequest } from './cluster-messages';
 import type { ClusterOperations, ClusterView, Handover } from './cluster-operations';
-import { foundingNode, type NodeDocument } from './documents';
 import type { Directory, Versioned } from './directory';
-
+import { foundingNode, type NodeDocument } from './documents';
 import { hasEnded, isServing } from './groups-in-use';
 import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
@@ -29,14 +29,12 @@ export interface ClusterAdminOptions {
   readonly directory: Directory;
   readonly network: Network;
   readonly writer: MetaWriter;
-  readonly erasure: () => Pick<NodeStatus, 'forgetting' | 'awaitsSnapshot' | 'scrubbed' | 'rounds'>;
-  readonly balance: () => Omit<BalanceStatus, 'chosen'>;
+  /** Returns the fields that the parts of the node add to its status. */
+  readonly reports: (request: Uint8Array) => Partial<NodeStatus>;
 }
 
 const STATUS_FIELDS = { member: 'number', replicas: 'object', space: 'string' } as const;
 const NO_BODY: Uint8Array = new Uint8Array(0);
-/** The body of a status request for an erasure: the receiver deletes torn log records that it keeps for inspection. */
-export const FOR_ERASURE = Uint8Array.of(1);
 const STATUS_TIMEOUT_MS = 1_000;
 const TRANSFER_TIMEOUT_MS = 5_000;
 /** The balancer keeps a leader that an operator has chosen for this long. */
@@ -49,14 +47,26 @@ export class ClusterAdmin implements ClusterOperations {
   constructor(private readonly options: ClusterAdminOptions) {}
 
   /** This node's replicas. */
-  status(): NodeStatus {
-    const { member, region, driver, log, clock, erasure, balance } = this.options;
-    const replicas = [...driver.all()].map((replica) => replica.report());
+  status(request = NO_BODY): NodeStatus {
+    const { member, region, driver, log, clock, reports } = this.options;
+    const replicas = [...driver.all()].map(statusOf);
     const space = driver.isDiskHung ? 'low' : log.space();
     const chosen = [...this.chosenUntilMs].flatMap(([group, ms]) =>
       clock.monotonicMs() < ms ? [group] : [],
     );
-    return { member, region, replicas, ...erasure(), space, ...balance(), chosen };
+    const { scrubbed, rounds, forgetting = true, awaitsSnapshot, ...others } = reports(request);
+    return {
+      member,
+      region,
+      replicas,
+      scrubbed,
+      rounds,
+      forgetting,
+      awaitsSnapshot,
+      space,
+      ...others,
+      chosen,
+    };
   }
 
   async view(): Promise<ClusterView> {
@@ -240,4 +250,24 @@ export class ClusterAdmin implements ClusterOperations {
       throw new StateError('not_found', `There is no node named ${name}.`);
     return node;
   }
+}
+
+function statusOf(replica: Replica): ReplicaStatus {
+  const { role, leader, term, commit, applied, progress } = replica.status();
+  return {
+    group: replica.group,
+    role,
+    leader,
+    term,
+    commit,
+    applied,
+    commitSeq: replica.commitSeq,
+    configuration: replica.configuration,
+    timeMs: readApplied(replica.reader).lastTsMs,
+    configurationKept: replica.configured.isKept,
+    scrubbedTo: replica.scrubbedTo,
+    clearedTo: replica.clearedTo,
+    erasedTo: replica.erasedTo,
+    matches: progress.map(({ member, match }) => ({ member, match })),
+  };
 }

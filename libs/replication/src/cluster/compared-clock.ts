@@ -1,8 +1,9 @@
 import { ByteReader, ByteWriter } from '#codec';
 import type { MemberId } from '#contracts';
+import { handLeadershipOver } from '../group/hand-over';
+import type { Replica } from '../group/replica';
 import type { Clock, Network } from '../ports';
 import { PeerKind } from '../protocol/peer-kinds';
-import type { Replica } from '../group/replica';
 
 export interface ComparedClockOptions {
   readonly member: MemberId;
@@ -96,7 +97,7 @@ export class ComparedClock implements Clock {
       for (const voter of voters) void this.ask(voter);
     }
     const disputed = replicas.filter((replica) => !replica.mayLead());
-    for (const replica of disputed) replica.handLeadershipOver();
+    for (const replica of disputed) handLeadershipOver(replica);
     const isOff = disputed.length > 0;
     this.offsetMs = this.ownOffsetMs() - (isOff ? this.aheadMs : 0);
     if (isOff !== this.isOff) this.options.onOff(isOff ? this.aheadMs : 0);

@@ -27,7 +27,6 @@ import {
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
 import { diskFull, dropped, noLeader, overloaded, tooLarge } from '../errors';
 import type { Clock, LogStore, Random, StateStore } from '../ports';
-import type { ReplicaStatus } from '../protocol/node-status';
 import { type AppliedRun, AppliedState, type Pause, type StateFollower } from './applied-state';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { NamespaceOwnership } from './namespace-ownership';
@@ -76,15 +75,6 @@ export interface ReplicaOptions {
   readonly onProposalFailed: (group: GroupId, reason: ErrorCode) => void;
 }
 
-/** The first entry that a follower lacks, and the time since which it is the same. */
-interface FollowerNeed {
-  readonly from: number;
-  readonly sinceMs: number;
-}
-
-/** A follower that acknowledges nothing for this long no longer prevents the log from being trimmed. */
-const STUCK_MS = 10_000;
-
 /** After this many election timeouts without a leader, a group has probably lost its majority. */
 const LEADERLESS_ELECTIONS = 10;
 
@@ -124,7 +114,7 @@ export class Replica {
   /** A run of entries that has paused. */
   private applying: Generator<Pause, AppliedRun, void> | undefined;
   private isDiskFull = false;
-  private needs = new Map<MemberId, FollowerNeed>();
+
   /** Two past values of the log's last index; the older one is at least an election timeout old. */
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
   private leaderNow: MemberId;
@@ -251,27 +241,6 @@ export class Replica {
     return this.raft.status();
   }
 
-  /** Returns this replica's part of the node's status report. */
-  report(): ReplicaStatus {
-    const { role, leader, term, commit, applied, progress } = this.status();
-    return {
-      group: this.group,
-      role,
-      leader,
-      term,
-      commit,
-      applied,
-      commitSeq: this.commitSeq,
-      configuration: this.configuration,
-      timeMs: readApplied(this.reader).lastTsMs,
-      configurationKept: this.configured.isKept,
-      scrubbedTo: this.scrubbedTo,
-      clearedTo: this.clearedTo,
-      erasedTo: this.erasedTo,
-      matches: progress.map(({ member, match }) => ({ member, match })),
-    };
-  }
-
   /** Whether the clock of a voter, or of this member, agrees with the majority. */
   mayLead(member = this.options.member): boolean {
     return this.options.mayLead(member, this.state.configuration.voters);
@@ -330,44 +299,9 @@ export class Replica {
     return this.positions.wait(seq, this.state.commitSeq, deadlineMs);
   }
 
-  /**
-   * Returns the first entry of this leader's log that a follower still needs; beyond its end if none needs any. A
-   * follower that installs a snapshot needs the entries after it. One that has stopped making progress, or has a
-   * backlog of more than `maxBacklogBytes`, needs nothing: it gets a new snapshot.
-   */
-  neededFrom(nowMs: number, maxBacklogBytes: number): LogIndex {
-    const { id, progress, lastIndex } = this.status();
-    const { floorIndex = 0, entryBytes = 0 } = this.options.log.state(this.group) ?? {};
-    const needs = new Map<MemberId, FollowerNeed>();
-    let first = lastIndex + 1;
-    for (const { member, match, next, state } of progress) {
-      const from = state === 'snapshot' ? next : match + 1;
-      if (member === id || from > lastIndex) continue;
-      const before = this.needs.get(member);
-      const sinceMs = before?.from === from ? before.sinceMs : nowMs;
-      needs.set(member, { from, sinceMs });
-      // The sender of a snapshot detects a stalled transfer and aborts it.
-      const isStuck = state !== 'snapshot' && nowMs - sinceMs > STUCK_MS;
-      const backlogBytes = ((lastIndex + 1 - from) / (lastIndex - floorIndex)) * entryBytes;
-      if (from > floorIndex && !isStuck && backlogBytes <= maxBacklogBytes) first = Math.min(first, from);
-    }
-    this.needs = needs;
-    return first as LogIndex;
-  }
-
   /** Whether this member leads other voters: when it stops, they have no leader until they elect one. */
   get leadsOthers(): boolean {
     return this.isLeader && this.configuration.voters.length > 1;
-  }
-
-  /**
-   * Transfers leadership to the allowed voter whose log is longest. Does nothing if none was active recently, or during
-   * another transfer, which ends after an election timeout if its target doesn't take over.
-   */
-  handLeadershipOver(allowed: (voter: MemberId) => boolean = () => true): void {
-    const isGiven = this.status().transferee !== NO_MEMBER;
-    const to = this.isLeader && !isGiven ? this.successor(allowed) : undefined;
-    if (to !== undefined) this.transferLeadership(to);
   }
 
   /** Stands for election without waiting for the election timeout. */
@@ -541,19 +475,6 @@ export class Replica {
   private refused(error: StateError): StateError {
     this.options.onProposalFailed(this.group, error.code);
     return error;
-  }
-
-  private successor(allowed: (voter: MemberId) => boolean): MemberId | undefined {
-    const { progress, confState } = this.status();
-    const candidates = progress.filter(
-      ({ member, recentActive }) =>
-        member !== this.options.member &&
-        recentActive &&
-        confState.voters.includes(member) &&
-        this.mayLead(member) &&
-        allowed(member),
-    );
-    return candidates.sort((left, right) => right.match - left.match)[0]?.member;
   }
 
   private noteLeader(leader: MemberId): void {

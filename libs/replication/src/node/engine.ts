@@ -11,6 +11,7 @@ import type { ClusterOperations } from '../cluster/cluster-operations';
 import type { ReadinessCheck } from '../cluster/node-part';
 import type { AccessDocuments } from '../features/access/access-operations';
 import type { ForkOperations } from '../features/forks/fork-operations';
+import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { Consistency, ReadResponse } from '../protocol/reads';
@@ -28,21 +29,13 @@ export interface NamespacePage {
   readonly next?: string;
 }
 
-/** A stream that a client waits for. `owner` is the client's token, for the limit of watches. */
-export interface FollowedStream {
-  readonly ns: string;
-  /** `undefined`: all changes of the namespace's objects. */
-  readonly stream: string | undefined;
-  readonly owner?: string | undefined;
-}
-
 /** The address at which a leader accepts clients, and its {@link Engine.instance}. */
 export interface LeaderHint {
   readonly url: string;
   readonly instance: string;
 }
 
-/** The server's interface to the engine. It uses only plain data, so that the engine can run in another thread. */
+/** The server's interface to the engine. */
 export interface Engine {
   /** The highest level of commands that every node of the cluster supports. */
   readonly commandLevel: number;

@@ -8,10 +8,12 @@ import type { IdentityStore, NodeIdentity } from '../cluster/identity';
 import type { NodeAddress } from '../cluster/peer-book';
 import type { BalancerTuning } from '../features/balance/balancer';
 import type { WatchBus } from '../features/changes/watch-bus';
+import type { LogTuning } from '../features/retention/log-trimming';
 import type { SnapshotArchive } from '../features/snapshots/archive';
 import type { BackupPort } from '../features/snapshots/backup-port';
 import type { SnapshotPolicy } from '../features/snapshots/node-snapshots';
 import type { SnapshotPrefix } from '../features/snapshots/snapshot-operations';
+import type { SnapshotEvents } from '../features/snapshots/snapshots-part';
 import type { EntryName } from '../group/entry-name';
 import type { ReplicaLimits } from '../group/replica';
 import type { WriteTracer } from '../group/write-tracer';
@@ -76,25 +78,14 @@ export interface NodeOptions {
 }
 
 /** Receives the events of a node. Calls come from the engine's event loop: they must be cheap and must not throw. */
-export interface NodeObserver {
+export interface NodeObserver extends SnapshotEvents {
   leaderChanged(group: GroupId, leader: MemberId, term: Term): void;
   /** A write was refused or abandoned after it reached its leader; `reason` is the error's code. */
   proposalFailed?(group: GroupId, reason: ErrorCode): void;
-  /** A named snapshot was taken on this node, or failed. */
-  snapshotTaken?(result: 'ok' | 'failed', seconds: number): void;
-  /**
-   * Whether the log uses twice its limit, or the disk is nearly full, while the newest named snapshot needs that log
-   * and no newer one could be taken. Called when it changes.
-   */
-  logHeld?(isHeld: boolean): void;
   /** The log's disk has not responded for several election timeouts, or responds again. */
   diskHung?(isHung: boolean): void;
   /** Offset of this node's clock, when it is too large for the node to lead; 0 when the clock is right again. */
   clockOff?(offsetMs: number): void;
-  /** Replicas that should be equal differ; operators must be alerted. */
-  statesDiffer?(what: string): void;
-  /** A named snapshot was deleted or rewritten, or restore points were lost. */
-  restorePointsChanged?(what: string, fields: object): void;
   /** An error that the node tolerates. */
   warning(what: string, error: Error): void;
 }
@@ -113,21 +104,11 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 }
 
 /** Intervals and limits of a node's background work. */
-export interface NodeTuning extends BalancerTuning {
+export interface NodeTuning extends BalancerTuning, LogTuning {
+  /** Time between two ticks of the parts. */
   readonly housekeepingMs: number;
   /** Maximum number of objects or rows that one step of building or removing indexes processes. */
   readonly indexRowsPerStep: number;
-  /**
-   * Entries that the log keeps for followers that are slightly behind. It is trimmed in steps of about
-   * `trimEveryEntries`.
-   */
-  readonly keepEntries: number;
-  readonly trimEveryEntries: number;
-  /**
-   * Above this size, the log is trimmed as far as followers allow. A follower whose backlog exceeds both this and the
-   * size of the state gets a new snapshot instead.
-   */
-  readonly logBytes: number;
   /** Maximum time that a stop waits for clients and for a new leader. */
   readonly stopGraceMs: number;
   /** A node that is unreachable for this long loses its replicas to other nodes, if there are any. */

@@ -54,8 +54,10 @@ export interface PeerServiceOptions {
   /** A message that offers a snapshot: the data is fetched before the core gets the message. */
   readonly onSnapshotOffer: (replica: Replica, message: Message) => void;
   readonly onPeer: (member: MemberId, connected: boolean) => void;
-  /** Handlers for further kinds of requests. */
-  readonly others: ReadonlyMap<number, (from: MemberId, body: Uint8Array) => Promise<Uint8Array>>;
+  /** Returns the handler for another kind of request. */
+  readonly handlerOf: (
+    kind: number,
+  ) => ((from: MemberId, body: Uint8Array) => Uint8Array | Promise<Uint8Array>) | undefined;
 }
 
 /** A forwarded write passes at most this many nodes: a replica, then the leader. */
@@ -175,7 +177,7 @@ export class PeerService implements Forwarding {
   private async onRequest(from: MemberId, kind: number, body: Uint8Array): Promise<Uint8Array> {
     if (kind === PeerKind.write) return this.serveWrite(from, body);
     if (kind === PeerKind.read) return this.serveRead(from, body);
-    const other = this.options.others.get(kind);
+    const other = this.options.handlerOf(kind);
     if (other === undefined)
       throw new StateError('invalid_request', `Unknown kind of peer request: ${kind}.`);
     return other(from, body);

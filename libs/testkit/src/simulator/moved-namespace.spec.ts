@@ -106,7 +106,7 @@ test('a namespace that has moved is erased although an older snapshot is incompl
   await host.drive(put(run, MOVED, ['a']));
   const groups = [META_GROUP, DEFAULT_GROUP];
   const command = { kind: 'snapshot', snapshotId: 'snap-incomplete', createdMs: 1, groups } as const;
-  const told = node['driver'].get(DEFAULT_GROUP)?.proposals.submit({ command, deadlineMs: Infinity });
+  const told = node['context'].driver.get(DEFAULT_GROUP)?.proposals.submit({ command, deadlineMs: Infinity });
   expect(await host.drive(Promise.resolve(told))).toMatchObject({ kind: 'done' });
   const startMs = host.nowMs;
   const isErased = async (): Promise<void> => {

@@ -72,7 +72,7 @@ test('a shard keeps its snapshots if it hands over a group that will return to i
 
   // This is the state of a node whose SHARDS was lowered, and raised again before the shard was removed.
   const leaving = { ...directory.nodes.get(shard.member)!, state: 'leaving' } as const;
-  await cluster.response(shard.node!['writer'].writeNodes([leaving]));
+  await cluster.response(shard.node!['context'].writer.writeNodes([leaving]));
   await cluster.until('handover', () => replica() === undefined);
   await cluster.until('removal', () => directory.nodes.get(shard.member)?.state === 'removed' || !shard.isUp);
 

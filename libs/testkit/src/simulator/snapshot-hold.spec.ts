@@ -272,8 +272,8 @@ test('a replica counts as deleted only once its snapshots are deleted', async ()
   await host.drive(put(run, 10));
   await host.drive(take(run));
   const { node } = run;
-  const replica = node['driver'].get(DEFAULT_GROUP)!;
-  const deleted = node['host'].destroy(replica);
+  const replica = node['context'].driver.get(DEFAULT_GROUP)!;
+  const deleted = node['context'].host.destroy(replica);
   const hasPart = (): boolean => host.disk.list(SNAPSHOT_FOLDER).some((name) => name.endsWith('group-1'));
   expect(hasPart()).toBe(true);
   await until(host, 'the removal', () => {

@@ -83,7 +83,7 @@ test('a leader whose clock is a year ahead transfers leadership and does not adv
   const others = hosts.filter((host) => host !== wrong);
   await cluster.until(() => {
     const leading = others.find(({ member }) => member === cluster.leader());
-    const replica = leading?.node?.['driver'].get(DEFAULT_GROUP);
+    const replica = leading?.node?.['context'].driver.get(DEFAULT_GROUP);
     if (replica?.status().transferee === NO_MEMBER) replica.transferLeadership(wrong.member);
     return cluster.leader() === wrong.member;
   });

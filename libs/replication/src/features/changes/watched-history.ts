@@ -1,4 +1,4 @@
-import { StateError, type ChangeBatch, type CommitSeq, type GroupId, type MemberId } from '#contracts';
+import { type ChangeBatch, type CommitSeq, type GroupId, type MemberId, StateError } from '#contracts';
 import type {
   Arrival,
   ChangePage,
@@ -8,21 +8,22 @@ import type {
   WatchFilter,
   WatchHub,
 } from '#watch';
-import type { FoundingMember } from '../../cluster/identity';
 import type { Directory } from '../../cluster/directory';
+import type { FoundingMember } from '../../cluster/identity';
+import type { PeerRequests } from '../../cluster/node-part';
 import type { Driver } from '../../group/driver';
+import type { Replica } from '../../group/replica';
 import type { Clock, Network, Random } from '../../ports';
 import { PeerKind } from '../../protocol/peer-kinds';
-import type { Replica } from '../../group/replica';
-import type { WatchBus } from './watch-bus';
 import { BusFeed, type BusMessage } from './bus-feed';
 import { ChangesService } from './changes-service';
 import { HISTORY_LIMITS } from './history-limits';
-import { ReplicaClient } from './replica-client';
 import { LocalHistory, type ReplicaFor } from './local-history';
 import { RemoteHistory } from './remote-history';
-import { ScanService } from './scan-service';
 import { RemoteTailer } from './remote-tailer';
+import { ReplicaClient } from './replica-client';
+import { ScanService } from './scan-service';
+import type { WatchBus } from './watch-bus';
 
 export interface WatchedHistoryOptions {
   readonly member: MemberId;
@@ -40,8 +41,6 @@ export interface WatchedHistoryOptions {
   readonly mayHave: (member: MemberId, group: GroupId) => boolean;
   readonly onWarning: (what: string, error: Error) => void;
 }
-
-type Answer = (from: MemberId, body: Uint8Array) => Promise<Uint8Array>;
 
 /**
  * The history that the watchers of this node read: from local replicas, or from other nodes if there is none here. Also
@@ -82,12 +81,11 @@ export class WatchedHistory implements ChangeSource {
     this.scanService = new ScanService({ clock, random, replica });
   }
 
-  /** Handlers for the requests of peers. */
-  get answers(): readonly (readonly [kind: number, answer: Answer])[] {
-    return [
-      [PeerKind.changes, (from, body) => this.changesService.serve(from, body)],
-      [PeerKind.scan, (from, body) => this.scanService.serve(from, body)],
-    ];
+  get requests(): PeerRequests {
+    return {
+      [PeerKind.changes]: (from, body) => this.changesService.serve(from, body),
+      [PeerKind.scan]: (from, body) => this.scanService.serve(from, body),
+    };
   }
 
   /** Sets the receiver of the changes. To be called once, before the first of them. */

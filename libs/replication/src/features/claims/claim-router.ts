@@ -1,18 +1,22 @@
 import { ByteReader, ByteWriter, decodeOutcome, encodeOutcome } from '#codec';
 import type { ClaimRequest, CommandOutcome, GroupId, MemberId } from '#contracts';
-import { noLeader } from '../../errors';
+import type { Router } from '../../cluster/router';
+import { noLeader, upgradePending } from '../../errors';
 import type { Driver } from '../../group/driver';
 import { MAX_HOPS, type PeerService } from '../../peers/peer-service';
 import { decodeForwardedClaim, encodeForwardedClaim } from '../../peers/request-messages';
-import type { Network } from '../../ports';
+import type { Clock, Network } from '../../ports';
+import { CLAIM_LEVEL, PROVENANCE_LEVEL } from '../../protocol/levels';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { ClaimLimits } from './claim-desk';
 import type { Claims } from './claims';
 
-export interface ClaimServiceOptions {
+export interface ClaimRouterOptions {
   readonly claims: Claims;
   readonly driver: Pick<Driver, 'get'>;
   readonly network: Network;
+  readonly clock: Clock;
+  readonly router: Router;
   readonly peers: Pick<PeerService, 'towardsLeader' | 'refuseBeyond'>;
 }
 
@@ -22,14 +26,58 @@ const NOTHING = new Uint8Array(0);
  * Serves claims here or at the group's leader. A forwarded claim waits at the leader. If its client disconnects, this
  * ends the wait there, because an object that the leader leased then would stay untouched until the lease expires.
  */
-export class ClaimService {
+export class ClaimRouter {
   /** The claims of other nodes, by node and number. */
   private readonly forwarded = new Map<MemberId, Map<number, AbortController>>();
+  /** Ends the claims of this node that wait for objects. */
+  private readonly claiming = new Set<AbortController>();
   private lastNumber = 0;
 
-  constructor(private readonly options: ClaimServiceOptions) {}
+  constructor(private readonly options: ClaimRouterOptions) {}
 
-  async claim(group: GroupId, claim: ClaimRequest, limits: ClaimLimits, hops = 0): Promise<CommandOutcome> {
+  /** See `Engine.claim`. */
+  async claim(request: ClaimRequest, { timeoutMs, signal }: ClaimLimits): Promise<CommandOutcome> {
+    const { clock, router } = this.options;
+    if (router.commandLevel < CLAIM_LEVEL) throw upgradePending();
+    const provenance = router.commandLevel < PROVENANCE_LEVEL ? undefined : request.provenance;
+    const endMs = clock.monotonicMs() + request.waitMs;
+    const controller = new AbortController();
+    const end = (): void => controller.abort();
+    this.claiming.add(controller);
+    signal.addEventListener('abort', end);
+    try {
+      for (;;) {
+        // Each round may meet a new leader, and so wait for an election.
+        const roundMs = Math.max(0, endMs - clock.monotonicMs()) + timeoutMs;
+        const outcome = await router.routed(request.ns, roundMs, (group, leftMs) => {
+          const waitMs = Math.max(0, leftMs - timeoutMs);
+          return this.claimIn(
+            group,
+            { ...request, waitMs, provenance },
+            { timeoutMs, signal: controller.signal },
+          );
+        });
+        // A rounding error of a shorter wait would repeat it without any time passing.
+        const isOver = signal.aborted || endMs - clock.monotonicMs() < 1;
+        if (outcome.kind === 'rejected' || outcome.results.length > 0 || isOver) return outcome;
+      }
+    } finally {
+      this.claiming.delete(controller);
+      signal.removeEventListener('abort', end);
+    }
+  }
+
+  /** Ends the waits of this node's clients. */
+  drain(): void {
+    for (const controller of this.claiming) controller.abort();
+  }
+
+  private async claimIn(
+    group: GroupId,
+    claim: ClaimRequest,
+    limits: ClaimLimits,
+    hops = 0,
+  ): Promise<CommandOutcome> {
     const { claims, driver, network, peers } = this.options;
     const replica = driver.get(group);
     if (replica?.isLeader === true) return claims.claim(replica, claim, limits);
@@ -65,7 +113,7 @@ export class ClaimService {
     ofNode.set(number, controller);
     try {
       const { signal } = controller;
-      return encodeOutcome(await this.claim(group, claim, { timeoutMs, signal }, hops));
+      return encodeOutcome(await this.claimIn(group, claim, { timeoutMs, signal }, hops));
     } finally {
       if (ofNode.get(number) === controller) ofNode.delete(number);
     }

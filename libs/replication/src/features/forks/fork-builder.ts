@@ -15,7 +15,7 @@ import type { Forked, ForkRequest, StepTimeout } from './fork-operations';
 import { type DefaultSettings, inheritedSettings } from './inherited-settings';
 import { PastReads } from './past-reads';
 import { refuseLeavingPin } from './pinned-data';
-import type { Router } from './router';
+import type { Router } from '../../cluster/router';
 
 export interface ForksOptions extends DefaultSettings {
   readonly router: Pick<Router, 'read' | 'write'>;

@@ -7,7 +7,7 @@ import {
   type Timeline,
 } from '#contracts';
 import { idOfObject, NO_OBJECT } from '#state-machine';
-import type { Router } from './router';
+import type { Router } from '../../cluster/router';
 
 /** The JSON of an object on both sides of a comparison; empty where it doesn't exist. */
 export interface Difference {

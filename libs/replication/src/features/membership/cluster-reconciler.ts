@@ -1,18 +1,18 @@
-import { META_GROUP, StateError, type MemberId } from '#contracts';
-import type { NodeStatus } from '../../protocol/node-status';
-import type { Driver } from '../../group/driver';
-import type { FoundingMember } from '../../cluster/identity';
+import { type MemberId, META_GROUP, StateError } from '#contracts';
 import type { Directory } from '../../cluster/directory';
-import { placementOf } from '../../cluster/namespace-placement';
-import { foundingNode, NO_SETTINGS, type GroupDocument, type NodeDocument } from '../../cluster/documents';
-import { ENDED, cannotBegin, hasEnded, isServing, wasEnded } from '../../cluster/groups-in-use';
-import { reconcileMembership } from './reconcile-membership';
+import { foundingNode, type GroupDocument, NO_SETTINGS } from '../../cluster/documents';
+import { cannotBegin, ENDED, hasEnded, isServing, wasEnded } from '../../cluster/groups-in-use';
+import type { FoundingMember } from '../../cluster/identity';
 import type { MetaWriter } from '../../cluster/meta-writer';
-import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
-import { isSurplus, onePerNode, shardOf } from '../../cluster/shards';
-import type { LostNodes } from './lost-nodes';
-import { JoinGuard } from './join-guard';
+import { placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planAround, planMeta, planReadReplicas, planVoters } from '../../cluster/placement';
+import { isSurplus, onePerNode, shardOf } from '../../cluster/shards';
+import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
+import type { Driver } from '../../group/driver';
+import type { NodeStatus } from '../../protocol/node-status';
+import { JoinGuard } from './join-guard';
+import type { LostNodes } from './lost-nodes';
+import { reconcileMembership } from './reconcile-membership';
 import { hasQuorum, isRemovalKept } from './removal';
 
 export interface ClusterReconcilerOptions {

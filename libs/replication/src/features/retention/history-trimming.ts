@@ -4,7 +4,7 @@ import type { Directory } from '../../cluster/directory';
 import type { Replica } from '../../group/replica';
 import { HISTORY_LEVEL } from '../../protocol/levels';
 
-/** Namespaces that one round of housekeeping checks. */
+/** Namespaces that one tick checks. */
 const CHECKED_NAMESPACES = 256;
 /** Old changes after which counting starts in a namespace that no write has started it in, such as one of streams. */
 const UNCOUNTED_CHANGES = 10_000;

@@ -6,7 +6,7 @@ import { NamespaceOwnership } from '../../group/namespace-ownership';
 import { Proposals } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import { rollForward } from '../../restore/roll-forward';
-import { Housekeeping, type HousekeepingOptions } from './retention';
+import { Retention } from './retention';
 
 const ROUND_MS = 500;
 const KEPT_COMMITS = 1;
@@ -35,8 +35,8 @@ interface Led {
   readonly commandLevel?: number;
 }
 
-/** Starts the housekeeping of a leader on a test clock; returns the commands that it proposes. */
-async function startHousekeeping(
+/** Starts the retention of a leader on a test clock; returns the commands that it proposes. */
+async function startRetention(
   entries: LogEntry[],
   { isReadyLeader, ownerships = new Map(), commandLevel = 2 }: Led,
 ) {
@@ -49,8 +49,7 @@ async function startHousekeeping(
     group: groupId(1),
     commitSeq: entries.length as CommitSeq,
     applied: entries.length as LogIndex,
-    releasable: 0 as LogIndex,
-    configured: { isKept: true },
+
     ownership: new NamespaceOwnership(groupId(1), ownerships),
     store,
     term: 1 as Term,
@@ -69,39 +68,33 @@ async function startHousekeeping(
     clock,
   });
   const replica = { ...led, proposals } as unknown as Replica;
-  const housekeeping = new Housekeeping({
+  const retention = new Retention({
     driver: { all: () => [replica].values() },
-    log: { state: () => undefined, stats: () => ({ bytes: 0 }) } as unknown as HousekeepingOptions['log'],
-    indexing: { due: () => Promise.resolve(undefined) },
     trimming: { check: () => Promise.resolve(), due: () => undefined },
 
     clock,
     intervalMs: ROUND_MS,
     retentionOf: () => ({ retentionMs: 10 * 365 * 86_400_000, retentionCommits: KEPT_COMMITS }),
-    trimEveryEntries: 10,
-    keepEntries: 10,
-    logBytes: 1,
-    trimmableTo: () => undefined,
-    onRound: () => undefined,
-    onError: (error) => {
+    onWarning: (_, error) => {
       throw error;
     },
   });
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms);
+    if (ms === ROUND_MS) retention.tick();
     await new Promise(setImmediate);
   };
-  return { proposed, pass, housekeeping };
+  return { proposed, pass, retention };
 }
 
 /** Returns the commands that a leader with too much history proposes in two rounds. */
 async function proposedBy(replica: Led): Promise<string[]> {
-  const { proposed, pass, housekeeping } = await startHousekeeping(
+  const { proposed, pass, retention } = await startRetention(
     [1, 2, 3].map((index) => put(index)),
     replica,
   );
   for (let round = 0; round < 2; round++) await pass(ROUND_MS);
-  housekeeping.stop();
+  retention.stop();
   return proposed;
 }
 
@@ -122,12 +115,12 @@ test('a leader that has applied them removes old history', async () => {
  * two rounds.
  */
 test('a leader proposes an expiry when it is due, not in the next round', async () => {
-  const { proposed, pass, housekeeping } = await startHousekeeping([put(1, 1)], { isReadyLeader: true });
+  const { proposed, pass, retention } = await startRetention([put(1, 1)], { isReadyLeader: true });
   await pass(ROUND_MS);
   await pass(299);
   expect(proposed).toEqual([]);
   await pass(1);
-  housekeeping.stop();
+  retention.stop();
   expect(proposed).toEqual(['expire']);
 });
 

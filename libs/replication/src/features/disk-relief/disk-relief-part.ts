@@ -1,9 +1,12 @@
 import type { MemberId } from '#contracts';
+import type { NodeContext } from '../../cluster/node-context';
+import type { NodePart } from '../../cluster/node-part';
 import type { Driver } from '../../group/driver';
+import { handLeadershipOver } from '../../group/hand-over';
 import type { LogStore } from '../../ports';
 import type { NodeStatus } from '../../protocol/node-status';
 
-export interface DiskReliefOptions {
+interface DiskReliefOptions {
   readonly log: LogStore;
   readonly driver: Driver;
   readonly member: MemberId;
@@ -14,7 +17,7 @@ export interface DiskReliefOptions {
  * Transfers leadership to a voter with free space when this node's disk is nearly full, so that writes continue. Keeps
  * leadership if no voter has room, because moving it around would not help.
  */
-export class DiskRelief {
+class DiskRelief {
   private asking = false;
 
   constructor(private readonly options: DiskReliefOptions) {}
@@ -29,9 +32,14 @@ export class DiskRelief {
       const roomy = new Set(
         nodes.filter((node) => node.space === 'ok' && node.member !== member).map((node) => node.member),
       );
-      for (const replica of driver.all()) replica.handLeadershipOver((voter) => roomy.has(voter));
+      for (const replica of driver.all()) handLeadershipOver(replica, (voter) => roomy.has(voter));
     } finally {
       this.asking = false;
     }
   }
+}
+
+export function diskReliefPart(context: NodeContext): NodePart {
+  const relief = new DiskRelief(context);
+  return { tick: () => void relief.tick().catch(() => undefined) };
 }

@@ -1,0 +1,50 @@
+import type { GroupId, MemberId } from '#contracts';
+import type { Digest } from '#state-machine';
+import type { Driver } from '../group/driver';
+import type { ReplicaHost } from '../group/replica-host';
+import type { PeerService } from '../peers/peer-service';
+import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
+import type { NodeStatus } from '../protocol/node-status';
+import type { ClusterAdmin } from './cluster-admin';
+import type { Directory } from './directory';
+import type { NodeIdentity } from './identity';
+import type { MetaWriter } from './meta-writer';
+import type { RegionPolicy } from './region-policy';
+import type { Router } from './router';
+import type { Routing } from './routing';
+
+/** The ports and the lower tiers of a node, from which each feature builds its part. */
+export interface NodeContext {
+  readonly identity: NodeIdentity;
+  readonly member: MemberId;
+  readonly region: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly digest: Digest;
+  readonly log: LogStore;
+  readonly stores: StateStores;
+  readonly network: Network;
+
+  readonly driver: Driver;
+  readonly host: ReplicaHost;
+  /** Groups whose next state is being built on this node; one at a time for each group. */
+  readonly building: Set<GroupId>;
+  readonly forwarding: PeerService;
+  readonly directory: Directory;
+  readonly writer: MetaWriter;
+  readonly regionPolicy: RegionPolicy;
+  readonly routing: Routing;
+  readonly router: Router;
+  readonly admin: ClusterAdmin;
+
+  /** Returns the status of this node and of every other node that responds. */
+  readonly gather: () => Promise<readonly NodeStatus[]>;
+  /** Whether all replicas of this node are open. */
+  readonly isOpened: () => boolean;
+  /** Whether the node hands its groups over, and must not get them back. */
+  readonly isStopping: () => boolean;
+  /** Reports an error that the node tolerates. */
+  readonly onWarning: (what: string, error: Error) => void;
+  /** The process must end. */
+  readonly onFatal: (error: Error) => void;
+}

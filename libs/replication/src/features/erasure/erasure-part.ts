@@ -1,0 +1,73 @@
+import type { GivenUp } from '#contracts';
+import type { NodeContext } from '../../cluster/node-context';
+import type { NodePart } from '../../cluster/node-part';
+import { PeerKind } from '../../protocol/peer-kinds';
+import type { BackupPort } from '../snapshots/backup-port';
+import type { SnapshotEvents, SnapshotsPart } from '../snapshots/snapshots-part';
+import { DataEraser } from './data-eraser';
+import { Erasures } from './erasures';
+import { SnapshotErasures } from './snapshot-erasures';
+
+export interface ErasureSettings {
+  readonly erasureRoundsPerDay: number;
+  readonly backups?: BackupPort | undefined;
+  readonly observer: Pick<SnapshotEvents, 'restorePointsChanged'>;
+}
+
+/** The body of a status request for an erasure: the receiver deletes torn log records that it keeps for inspection. */
+const FOR_ERASURE = Uint8Array.of(1);
+
+const GIVEN_UP: Readonly<Record<GivenUp['kind'], string>> = {
+  roll_forward:
+    'cut the log to erase data; the moments between two snapshots can only be restored from a backup',
+  backup:
+    'cut the log to erase data while its upload failed; the backup lacks the last moments before the cut',
+  snapshot: 'deleted a corrupt part of a snapshot: it may contain erased data',
+};
+
+/** Erases deleted objects and moved namespaces from the files of this node, and leads the erasures of its groups. */
+export function erasurePart(
+  context: NodeContext,
+  { erasureRoundsPerDay, backups, observer }: ErasureSettings,
+  { stored, operations }: SnapshotsPart,
+): NodePart {
+  const { host, log, admin } = context;
+  const eraser = new DataEraser({
+    ...context,
+    snapshots: stored,
+    backups,
+    isGivingUp: () => host.isGivingUp,
+    onGivenUp: (givenUp) => observer.restorePointsChanged?.(GIVEN_UP[givenUp.kind], givenUp),
+  });
+  const snapshots = new SnapshotErasures({ ...context, remove: (removals) => stored.remove(removals) });
+  const erasures = new Erasures({
+    ...context,
+    roundsPerDay: erasureRoundsPerDay,
+    gather: () => admin.gather(FOR_ERASURE),
+    snapshots,
+    takeSnapshot: () => operations.take('base'),
+  });
+  return {
+    requests: {
+      [PeerKind.rewriteSnapshots]: (from, body) => snapshots.answerRewrite(from, body),
+      [PeerKind.erasureFilter]: (from, body) => snapshots.answerFilter(from, body),
+    },
+    tick: () => {
+      erasures.tick();
+      // Until then, a replica that has data to erase may not be open yet.
+      if (context.isOpened()) eraser.tick();
+    },
+    stop: () => {
+      erasures.stop();
+      return eraser.stop();
+    },
+    status: (request) => {
+      if (request[0] === FOR_ERASURE[0]) eraser.isConfirming = true;
+      return {
+        ...eraser.report(),
+        forgetting: host.isGivingUp || log.holdsForgotten || log.holdsAside,
+        awaitsSnapshot: eraser.awaitsSnapshot && !stored.isWriting,
+      };
+    },
+  };
+}

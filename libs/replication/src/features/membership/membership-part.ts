@@ -1,0 +1,52 @@
+import type { NodeContext } from '../../cluster/node-context';
+import type { NodePart } from '../../cluster/node-part';
+import type { NamespaceAdmin } from '../namespaces/namespace-admin';
+import type { BackupPort } from '../snapshots/backup-port';
+import { ClusterReconciler } from './cluster-reconciler';
+import { LostNodes } from './lost-nodes';
+import { ReplicaGc } from './replica-gc';
+
+export interface MembershipSettings {
+  readonly defaultReplicas: number;
+  readonly nodeLostMs: number;
+  readonly backups?: Pick<BackupPort, 'saveLog'> | undefined;
+}
+
+/** Changes the members of groups until they match the documents, and deletes the replicas that have moved away. */
+export function membershipPart(
+  context: NodeContext,
+  { defaultReplicas, nodeLostMs, backups }: MembershipSettings,
+  namespaces: Pick<NamespaceAdmin, 'placeAgain'>,
+): NodePart {
+  const { identity, driver, host, building, admin, onFatal } = context;
+  let isStopped = false;
+  const reconciler = new ClusterReconciler({
+    ...context,
+    founders: identity.founders,
+    defaultReplicas,
+    ask: (member) => admin.ask(member),
+    lost: new LostNodes({ ...context, graceMs: nodeLostMs }),
+    placeAgain: (ns) => namespaces.placeAgain(ns),
+    onError: (error) => context.onWarning('cluster maintenance failed; retrying', error),
+  });
+  const replicaGc = new ReplicaGc({
+    ...context,
+    giveUp: (replica) => {
+      if (isStopped || driver.get(replica.group) !== replica) return;
+      // A state that is being installed would outlive the replica.
+      if (building.has(replica.group)) return;
+      if (backups?.saveLog(replica.group, replica.applied) === 'waiting') return;
+      host.destroy(replica).catch((error: unknown) => onFatal(error as Error));
+    },
+  });
+  return {
+    tick: () => {
+      reconciler.tick();
+      for (const replica of driver.all()) replicaGc.tick(replica);
+    },
+    directoryChanged: () => reconciler.tick(),
+    stop: () => {
+      isStopped = true;
+    },
+  };
+}

@@ -1,0 +1,21 @@
+import type { NodeContext } from '../../cluster/node-context';
+import type { NodePart } from '../../cluster/node-part';
+import { PeerKind } from '../../protocol/peer-kinds';
+import { NamespaceMover } from './namespace-mover';
+import { RowServer } from './row-server';
+
+export interface MovesPart extends NodePart {
+  readonly cancelMove: NamespaceMover['cancel'];
+}
+
+/** Moves namespaces between groups, and serves the rows of those that leave a group of this node. */
+export function movesPart(context: NodeContext): MovesPart {
+  const rows = new RowServer({ ...context, replica: (group) => context.driver.get(group) });
+  const mover = new NamespaceMover({ ...context, rows });
+  return {
+    cancelMove: (document) => mover.cancel(document),
+    requests: { [PeerKind.namespaceRows]: (from, body) => rows.serve(from, body) },
+    tick: () => mover.tick(),
+    directoryChanged: () => mover.tick(),
+  };
+}

@@ -1,0 +1,262 @@
+import {
+  type ChangeBatch,
+  type GroupId,
+  type LogEntry,
+  type MemberId,
+  META_GROUP,
+  NO_MEMBER,
+  StateError,
+} from '#contracts';
+import type { Message } from '#raft';
+import { Admission } from '../cluster/admission';
+import { ClusterAdmin } from '../cluster/cluster-admin';
+import type { ComparedClock } from '../cluster/compared-clock';
+import { Directory } from '../cluster/directory';
+import { GroupFounder } from '../cluster/group-founder';
+import { MetaWriter } from '../cluster/meta-writer';
+import type { NodeContext } from '../cluster/node-context';
+import type { NodePart, PeerRequests } from '../cluster/node-part';
+import { PeerBook } from '../cluster/peer-book';
+import { RegionPolicy } from '../cluster/region-policy';
+import { Router } from '../cluster/router';
+import { RouteTable } from '../cluster/routing';
+import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
+import { SnapshotSender } from '../group/catch-up/snapshot-sender';
+import { Driver } from '../group/driver';
+import { entryName } from '../group/entry-name';
+import type { Replica } from '../group/replica';
+import { ReplicaHost } from '../group/replica-host';
+import { PeerService } from '../peers/peer-service';
+import { Outbox } from '../peers/raft-frame';
+import { encodeBody } from '../protocol/json-bodies';
+import type { NodeStatus } from '../protocol/node-status';
+import { PeerKind } from '../protocol/peer-kinds';
+import { electionTimeoutMs, leaderPatienceMs, type NodeOptions, type NodeTuning } from './node-options';
+
+/** The events of the lower tiers that the node handles. */
+export interface CoreEvents extends Pick<NodeContext, 'isOpened' | 'isStopping'> {
+  /** The parts of the node. The list is filled before the first replica opens. */
+  readonly parts: readonly NodePart[];
+  /** The meta group has applied changes, or installed a whole state. */
+  readonly onDocuments: (meta: Replica, changes?: readonly ChangeBatch[]) => void;
+}
+
+export type CoreSettings = NodeOptions & NodeTuning & { readonly clock: ComparedClock };
+
+const NOTHING = new Uint8Array(0);
+
+/** Connects the tiers below the features: replicas, peer links, documents and routes. It is the first part of a node. */
+export class NodeCore implements NodePart {
+  readonly context: NodeContext;
+  readonly requests: PeerRequests;
+  readonly book: PeerBook;
+  readonly admission: Admission;
+  private readonly founder: GroupFounder;
+  private readonly sender: SnapshotSender;
+  private readonly receiver: SnapshotReceiver;
+
+  constructor(
+    private readonly settings: CoreSettings,
+    private readonly events: CoreEvents,
+  ) {
+    const context = (this.context = this.newContext());
+    const { identity, driver, regionPolicy, member, admin } = context;
+    this.book = new PeerBook({ ...settings, directory: context.directory });
+    this.admission = new Admission({ ...context, clusterId: identity.clusterId });
+    this.founder = new GroupFounder({ ...context, mayHold: (group) => regionPolicy.allows(group, member) });
+    this.sender = new SnapshotSender({
+      ...context,
+      replica: (group) => driver.get(group),
+      mayHave: (group, to) => regionPolicy.allows(group, to),
+      chunkBytes: settings.snapshotChunkBytes,
+      idleMs: settings.snapshotIdleMs,
+    });
+    this.receiver = new SnapshotReceiver({
+      ...context,
+      step: (replica, message) => driver.step(replica, message),
+      chunkTimeoutMs: settings.snapshotChunkTimeoutMs,
+      attempts: settings.snapshotChunkAttempts,
+      onInstalled: (replica) => {
+        if (replica.group === META_GROUP) events.onDocuments(replica);
+        for (const part of events.parts) part.stateReplaced?.(replica);
+      },
+    });
+    this.requests = {
+      [PeerKind.status]: (_, body) => this.answerStatus(body),
+      [PeerKind.nodes]: () => this.book.answer(),
+      [PeerKind.join]: (_, body) => this.admission.admit(body),
+      [PeerKind.snapshotChunk]: (from, body) => this.sender.serve(from, body),
+      [PeerKind.time]: () => settings.clock.answer(),
+      [PeerKind.transfer]: (_, body) => {
+        admin.handOver(body);
+        return NOTHING;
+      },
+    };
+  }
+
+  tick(): void {
+    const { driver, writer } = this.context;
+    this.settings.clock.tick([...driver.all()]);
+    this.founder.tick();
+    void this.book.announce(writer).catch(() => undefined);
+    if (driver.get(META_GROUP)?.leader === NO_MEMBER) void this.book.askAround();
+  }
+
+  stop(): void {
+    this.sender.stop();
+    this.receiver.stop();
+  }
+
+  directoryChanged(): void {
+    this.book.connect();
+    this.founder.tick();
+  }
+
+  peerChanged(member: MemberId, isConnected: boolean): void {
+    this.settings.clock.peerChanged(member, isConnected);
+  }
+
+  private newContext(): NodeContext {
+    const { identity, address, clock, random, digest, log, stores, network, observer, onFatal } =
+      this.settings;
+    const { parts, isOpened, isStopping } = this.events;
+    const { member, founders, clusterId } = identity;
+    const { region } = address;
+    const patienceMs = leaderPatienceMs(this.settings);
+    const directory = new Directory(founders, identity.homeGroups, identity.name);
+    const driver = this.newDriver();
+    const regionPolicy = new RegionPolicy(directory, { member, region });
+    const routing = new RouteTable(directory, region, {
+      wereCurrent: () => driver.get(META_GROUP)?.hasCaughtUp === true,
+      areFollowed: () => (driver.get(META_GROUP)?.leader ?? NO_MEMBER) !== NO_MEMBER,
+    });
+    const base = { identity, member, region, clock, random, digest, log, stores, network, driver, directory };
+    const forwarding = new PeerService({
+      ...base,
+      regionPolicy,
+      tracer: this.settings.tracer,
+      holders: (group) => directory.holdersOf(group, founders),
+      ask: (other) => this.context.admin.ask(other),
+      onPeer: (other, isConnected) => parts.forEach((part) => part.peerChanged?.(other, isConnected)),
+      onMissingReplica: (group) => this.hostIfWanted(group),
+      onSnapshotOffer: (replica, message) => this.receiver.offer(replica, message),
+      handlerOf: (kind) => parts.map(({ requests }) => requests?.[kind as PeerKind]).find(Boolean),
+    });
+    const writer = new MetaWriter(driver, clock, forwarding, patienceMs);
+    const admin = new ClusterAdmin({
+      ...base,
+      clusterId,
+      founders,
+      writer,
+      reports: (request) =>
+        parts.reduce<Partial<NodeStatus>>((all, part) => ({ ...all, ...part.status?.(request) }), {}),
+    });
+    return {
+      ...base,
+      host: this.newHost(driver, directory),
+      building: new Set(),
+      forwarding,
+      writer,
+      regionPolicy,
+      routing,
+      router: new Router({ ...base, routing, forwarding, leaderPatienceMs: patienceMs }),
+      admin,
+      gather: () => admin.gather(),
+      isOpened,
+      isStopping,
+      onWarning: (what, error) => observer.warning(what, error),
+      onFatal,
+    };
+  }
+
+  private newDriver(): Driver {
+    const { settings } = this;
+    const { log, clock, network } = settings;
+    const outbox = new Outbox(network);
+    return new Driver({
+      log,
+      clock,
+      tickMs: settings.tickMs,
+      readRetryMs: electionTimeoutMs(settings),
+      diskPatienceMs: leaderPatienceMs(settings),
+      onDiskHung: (isHung) => settings.observer.diskHung?.(isHung),
+      send: (replica, messages) => this.send(outbox, replica, messages),
+      flushSent: () => outbox.flush(),
+      onFatal: settings.onFatal,
+    });
+  }
+
+  private newHost(driver: Driver, directory: Directory): ReplicaHost {
+    const { identity, log, stores, clock, digest, random, raft, replicaLimits, tracer, observer } =
+      this.settings;
+    const { parts, onDocuments } = this.events;
+    return new ReplicaHost({
+      member: identity.member,
+      driver,
+      log,
+      stores,
+      replica: {
+        tracer,
+        clock,
+        random,
+        raft,
+        digest,
+        limits: replicaLimits,
+        homeGroups: directory.homeGroups,
+        commandLevel: () => directory.commandLevel,
+        stagesOf: (replica) => parts.flatMap((part) => part.stage?.(replica) ?? []),
+        isSkipped: (group, entry) => this.isSkipped(group, entry),
+        mayLead: (member, voters) => clock.mayLead(member, voters),
+      },
+      onChanges: (replica, changes) => {
+        if (replica.group === META_GROUP) onDocuments(replica, changes);
+        for (const part of parts) part.applied?.(replica, changes);
+      },
+      onLeader: (group, leader, term) => {
+        for (const part of parts) part.leaderChanged?.(group);
+        observer.leaderChanged(group, leader, term);
+      },
+      onOwnership: (replica) => parts.forEach((part) => part.ownershipChanged?.(replica)),
+      onSnapshot: (replica, command) => parts.forEach((part) => part.snapshotNamed?.(replica, command)),
+      onGone: async (group) => {
+        await Promise.all(parts.map(async (part) => part.replicaGone?.(group)));
+      },
+      onProposalFailed: (group, reason) => observer.proposalFailed?.(group, reason),
+    });
+  }
+
+  private isSkipped(group: GroupId, entry: LogEntry): boolean {
+    const { skippedEntries = [], observer } = this.settings;
+    if (skippedEntries.length === 0) return false;
+    const name = entryName(group, entry);
+    if (!skippedEntries.includes(name)) return false;
+    const effect = new Error('this node now differs from every node that applies the entry');
+    observer.warning(`skipped entry ${name}, as configured by RAFT_SKIP_ENTRIES`, effect);
+    return true;
+  }
+
+  /** A status without a replica proves that the node has no data of its group, so a partial list must not be sent. */
+  private answerStatus(request: Uint8Array): Uint8Array {
+    if (!this.events.isOpened()) throw new StateError('not_ready', 'The node is still opening its replicas.');
+    return encodeBody(this.context.admin.status(request));
+  }
+
+  private send(outbox: Outbox, replica: Replica, messages: readonly Message[]): void {
+    for (const message of messages) {
+      // Nothing of a pinned group leaves its regions, even if its configuration has members elsewhere.
+      if (!this.context.regionPolicy.allows(replica.group, message.to)) continue;
+      if (message.snapshot !== undefined) this.sender.offered(replica.group, message.to);
+      outbox.add(replica.group, message);
+    }
+  }
+
+  /** A leader has sent a message to a replica that is not here. Creates it if this node should hold the group. */
+  private hostIfWanted(group: GroupId): void {
+    const { directory, member, regionPolicy, host, isOpened, onFatal } = this.context;
+    const wanted = isOpened() ? directory.groups.get(group) : undefined;
+    if (wanted === undefined || ![...wanted.voters, ...wanted.learners].includes(member)) return;
+    if (!regionPolicy.allows(group, member)) return;
+    if (wanted.forming) return this.founder.tick();
+    host.open(group).catch((error: unknown) => onFatal(error as Error));
+  }
+}

@@ -1,0 +1,74 @@
+import type { NodeContext } from '../cluster/node-context';
+import type { NodePart } from '../cluster/node-part';
+import { accessPart, type AccessPart } from '../features/access/access-part';
+import { balancePart } from '../features/balance/balance-part';
+import { type ChangesPart, changesPart } from '../features/changes/changes-part';
+import { claimsPart, type ClaimsPart } from '../features/claims/claims-part';
+import { diskReliefPart } from '../features/disk-relief/disk-relief-part';
+import { erasurePart } from '../features/erasure/erasure-part';
+import { type ForksPart, forksPart } from '../features/forks/forks-part';
+import { indexesPart } from '../features/indexes/indexes-part';
+import { membershipPart } from '../features/membership/membership-part';
+import { movesPart } from '../features/moves/moves-part';
+import { type NamespacesPart, namespacesPart } from '../features/namespaces/namespaces-part';
+import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
+import { retentionPart } from '../features/retention/retention-part';
+import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
+import { streamsPart } from '../features/streams/streams-part';
+import type { NodeOptions, NodeTuning } from './node-options';
+
+export interface Features {
+  /** In the order in which the node calls them, and in which proposals pass their stages. */
+  readonly parts: readonly NodePart[];
+  /** The requests that features offer to the server. */
+  readonly operations: {
+    readonly access: AccessPart['operations'];
+    readonly namespaces: NamespacesPart['operations'];
+    readonly forks: ForksPart['operations'];
+    readonly snapshots: SnapshotsPart['operations'];
+    readonly claims: ClaimsPart['operations'];
+    readonly watches: ChangesPart['operations'];
+    readonly quotas: QuotasPart['operations'];
+  };
+}
+
+/** The one list of a node's features. A feature that uses another one gets it as an argument. */
+export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTuning): Features {
+  const access = accessPart(context);
+  const snapshots = snapshotsPart(context, settings);
+  const changes = changesPart(context, settings);
+  const claims = claimsPart(context);
+  const quotas = quotasPart(context, settings);
+  const moves = movesPart(context);
+  const namespaces = namespacesPart(context, moves);
+  const forks = forksPart(context, settings, namespaces.operations);
+  return {
+    parts: [
+      access,
+      snapshots,
+      changes,
+      claims,
+      // Quotas refuse single operations, so they come before the stages that combine them.
+      quotas,
+      streamsPart(),
+      retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group)),
+      indexesPart(context, settings),
+      moves,
+      namespaces,
+      forks,
+      membershipPart(context, settings, namespaces.operations),
+      balancePart(context, settings, { namespaces: namespaces.operations, snapshots: snapshots.operations }),
+      erasurePart(context, settings, snapshots),
+      diskReliefPart(context),
+    ],
+    operations: {
+      access: access.operations,
+      namespaces: namespaces.operations,
+      forks: forks.operations,
+      snapshots: snapshots.operations,
+      claims: claims.operations,
+      watches: changes.operations,
+      quotas: quotas.operations,
+    },
+  };
+}
