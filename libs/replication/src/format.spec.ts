@@ -151,16 +151,28 @@ const replacedAnswer: ChangesResponse = {
       ...changesAnswer.batches[0]!,
       events: [
         {
-          ...{ kind: 'put', id: 'ü', type: 't', tags, object: bytes('{}') },
+          kind: 'put',
+          id: 'ü',
+          type: 't',
+          tags,
+          object: bytes('{}'),
           replaced: { type: 't', tags, object: bytes('"old"') },
         },
         { kind: 'put', id: 'n', type: 't', tags: noTags, object: bytes('[]'), replaced: null },
         {
-          ...{ kind: 'put', id: 'm', type: 't', tags: noTags, object: bytes('1') },
+          kind: 'put',
+          id: 'm',
+          type: 't',
+          tags: noTags,
+          object: bytes('1'),
           replaced: { type: 'u', tags: { k: 'w' } },
         },
         {
-          ...{ kind: 'delete', reason: 'delete', id: 'b', type: 't', tags: noTags },
+          kind: 'delete',
+          reason: 'delete',
+          id: 'b',
+          type: 't',
+          tags: noTags,
           replaced: { type: 't', tags: noTags, object: bytes('"gone"') },
         },
       ],
@@ -184,7 +196,12 @@ const scanAnswer = {
 };
 const place = { table: 0x10, rest: bytes('id') };
 const rowRequest = {
-  ...{ group, ns: 'a', generation: 3, attempt: 8, round: 2, given: 5 },
+  group,
+  ns: 'a',
+  generation: 3,
+  attempt: 8,
+  round: 2,
+  given: 5,
   stage: 'touched' as const,
   after: place,
 };

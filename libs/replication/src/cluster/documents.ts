@@ -162,8 +162,16 @@ export function neverPlaced(ns: string, home: GroupId): NamespaceDocument {
 export function nodeBody(node: NodeDocument): string {
   const { name, region, host, port, httpUrl, incarnation, state, commandLevel, shards, directUrl } = node;
   return JSON.stringify({
-    ...{ name, region, host, port, http_url: httpUrl, incarnation, state },
-    ...{ command_level: commandLevel, shards, direct_url: directUrl },
+    name,
+    region,
+    host,
+    port,
+    http_url: httpUrl,
+    incarnation,
+    state,
+    command_level: commandLevel,
+    shards,
+    direct_url: directUrl,
   });
 }
 

@@ -27,15 +27,31 @@ const namespaceIn = (group: GroupId, changes: Partial<NamespaceDocument> = {}) =
     [
       'agent://a',
       {
-        ...{ ns: 'agent://a', settings: NO_SETTINGS, dropped: false, group, generation: 1 },
-        ...{ movingTo: undefined, erasing: [], scrubbing: [], visited: [], ...changes, ...VERSION },
+        ns: 'agent://a',
+        settings: NO_SETTINGS,
+        dropped: false,
+        group,
+        generation: 1,
+        movingTo: undefined,
+        erasing: [],
+        scrubbing: [],
+        visited: [],
+        ...changes,
+        ...VERSION,
       },
     ],
   ]);
 
 const pinned = (...voters: readonly number[]): Versioned<GroupDocument> => ({
-  ...{ group: GROUP, regions: ['ap'], replicas: 3, readReplicas: {}, forming: false, learners: [] },
-  ...{ retention: NO_SETTINGS.retention, voters: voters.map(memberId), founders: voters.map(memberId) },
+  group: GROUP,
+  regions: ['ap'],
+  replicas: 3,
+  readReplicas: {},
+  forming: false,
+  learners: [],
+  retention: NO_SETTINGS.retention,
+  voters: voters.map(memberId),
+  founders: voters.map(memberId),
   ...VERSION,
 });
 

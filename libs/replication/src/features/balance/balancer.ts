@@ -142,7 +142,9 @@ export class Balancer {
       return 'measuring the effect of a move';
     const allowed = allowedNodes(document, directory.nodes.values()).map(({ member }) => member);
     const relief = nextRelief({
-      ...{ load, leader, siblings: siblings.map(({ group }) => group) },
+      load,
+      leader,
+      siblings: siblings.map(({ group }) => group),
       members: statuses.filter(({ member }) => allowed.includes(member)),
       mayMove: (ns) => !this.moved.has(ns),
     });

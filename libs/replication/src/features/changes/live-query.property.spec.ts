@@ -39,8 +39,13 @@ const LIMITS = {
 };
 const IGNORED = (): void => undefined;
 const OBSERVER = {
-  ...{ clients: IGNORED, events: IGNORED, received: IGNORED, dropped: IGNORED },
-  ...{ backlog: IGNORED, emitLag: IGNORED, resumed: IGNORED },
+  clients: IGNORED,
+  events: IGNORED,
+  received: IGNORED,
+  dropped: IGNORED,
+  backlog: IGNORED,
+  emitLag: IGNORED,
+  resumed: IGNORED,
 };
 
 interface WireEvent {

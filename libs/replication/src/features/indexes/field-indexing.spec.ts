@@ -42,7 +42,11 @@ function run(to: MemoryStateStore, command: Command): void {
 function set(indexes: readonly string[], more: Partial<NamespaceDocument> = {}): void {
   const served = { ns: NS, dropped: false, group: DEFAULT_GROUP, generation: 0 };
   const document = {
-    ...{ ...served, movingTo: undefined, erasing: [], scrubbing: [], visited: [] },
+    ...served,
+    movingTo: undefined,
+    erasing: [],
+    scrubbing: [],
+    visited: [],
     ...more,
     settings: { ...NO_SETTINGS, indexes },
   };

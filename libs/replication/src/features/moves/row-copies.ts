@@ -64,8 +64,15 @@ export class RowCopies {
       throw moved();
     const touched = new TouchedRows(namespace.number);
     const copy: Copy = {
-      ...{ from, request, replica, touched },
-      ...{ round: 0, places: [], usedMs: 0, isLost: false, end: () => undefined },
+      from,
+      request,
+      replica,
+      touched,
+      round: 0,
+      places: [],
+      usedMs: 0,
+      isLost: false,
+      end: () => undefined,
     };
     const stop = replica.follow({
       wrote: (writes: WriteSet) => {

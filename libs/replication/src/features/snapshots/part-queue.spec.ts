@@ -31,7 +31,10 @@ class Snapshotting {
     const queue = new PartQueue(this.archive(), clock);
     let end: SnapshotPart | Error | undefined;
     queue.add({
-      ...{ snapshotId: 'snap-1', group: 1 as GroupId, index: 1 as LogIndex, term: 1 as Term },
+      snapshotId: 'snap-1',
+      group: 1 as GroupId,
+      index: 1 as LogIndex,
+      term: 1 as Term,
       commitSeq: 1 as CommitSeq,
       pieces: this.timed(new StatePieces(store, () => 'digest')),
       done: (part) => (end = part),
