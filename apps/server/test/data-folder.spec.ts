@@ -64,8 +64,8 @@ describe('the data folder', () => {
 
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
-    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":5}');
-    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 5');
+    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":6}');
+    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 6');
     expect(readdirSync(DATA_DIR)).toEqual(['node.json']);
   });
 });

@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   OWNERSHIP_STATES,
+  type AppendToStream,
+  type CallOutcome,
   type Command,
   type CommandOutcome,
   type CommitSeq,
@@ -95,6 +97,25 @@ const streamOperation = fc.oneof(
     producer: optional(fc.record({ id: wellFormed, epoch: fc.maxSafeNat(), seq: fc.maxSafeNat() })),
   }),
 );
+const decided = optional(
+  fc.constantFrom<CallOutcome>(
+    { kind: 'skipped' },
+    { kind: 'rejected', code: 'rate_limited', detail: 'wait' },
+  ),
+);
+const call = fc.oneof(
+  fc.record({
+    kind: fc.constant('write' as const),
+    operations: fc.array(fc.oneof(put, remove, patch, check), { maxLength: 2 }),
+    fence: optional(fence),
+    decided,
+  }),
+  fc.record({
+    kind: fc.constant('append' as const),
+    operation: streamOperation.filter(({ op }) => op === 'append') as fc.Arbitrary<AppendToStream>,
+    decided,
+  }),
+);
 const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record(
     {
@@ -143,6 +164,12 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     },
     { requiredKeys: ['kind', 'ns', 'objects', 'hasMore'] },
   ),
+  fc.record({
+    kind: fc.constant('calls' as const),
+    ns,
+    calls: fc.array(call, { maxLength: 4 }),
+    idempotency,
+  }),
   fc.record({
     kind: fc.constant('streams' as const),
     ns,

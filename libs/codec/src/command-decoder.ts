@@ -18,6 +18,7 @@ import {
   type OwnershipState,
 } from '#contracts';
 import { ByteReader } from './byte-reader';
+import { type CallsView, decodeCalls, viewCalls } from './calls-format';
 import { CodecError } from './codec-error';
 import {
   COMMAND_HEADER_BYTES,
@@ -31,18 +32,13 @@ import {
 } from './command-format';
 import { readFork } from './forks-format';
 import { readStreams } from './streams-format';
-import { decodeOperation, type OperationView, refuseExtensions, viewOperations } from './operation-decoder';
+import { decodeOperation, refuseExtensions, viewOperations, type WriteView } from './operation-decoder';
 import { type HistoryCommand, readHistoryCommand } from './history-commands';
 
 /** A command as the state machine reads it. Strings that the state machine may not need stay encoded. */
 export type CommandView =
-  | (Guards & {
-      readonly kind: 'write';
-      readonly tsMs: number;
-      readonly ns: string;
-      readonly bytes: Uint8Array;
-      readonly operations: readonly OperationView[];
-    })
+  | WriteView
+  | CallsView
   | (LeaseCommand & { readonly tsMs: number })
   | (RemoveCommand & { readonly tsMs: number })
   | (ClaimCommand & { readonly tsMs: number })
@@ -83,6 +79,7 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
     CommandFlag.provenance,
   [CommandKind.erasure]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.erasureOfKeys]: CommandFlag.idempotency | CommandFlag.provenance,
+  [CommandKind.calls]: CommandFlag.idempotency,
   [CommandKind.lease]: CommandFlag.idempotency,
   [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.removeStreams]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
@@ -104,6 +101,8 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   if (kind === CommandKind.write) {
     const ns = reader.string();
     view = { kind: 'write', tsMs, ns, bytes, operations: viewOperations(reader), ...guards };
+  } else if (kind === CommandKind.calls) {
+    view = viewCalls(reader, tsMs, guards);
   } else if (kind === CommandKind.lease) {
     const { idempotency } = guards;
     view = { kind: 'lease', tsMs, idempotency, ...readLease(reader) };
@@ -160,6 +159,7 @@ function scopeOf(servedOnly = false): { readonly servedOnly?: true } {
 
 const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.write,
+  CommandKind.calls,
   CommandKind.lease,
   CommandKind.remove,
   CommandKind.removeStreams,
@@ -208,6 +208,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       const operations = view.operations.map((operation) => decodeOperation(bytes, operation));
       return { command: { kind: 'write', ns: view.ns, operations, ...presentGuards(view) }, tsMs };
     }
+    case 'calls':
+      return { command: decodeCalls(view), tsMs };
     case 'lease': {
       const { ns, action, key, owner, token, ttlMs, idempotency } = view;
       const command: LeaseCommand = {

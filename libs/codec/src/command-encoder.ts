@@ -11,6 +11,7 @@ import {
   type WriteCommand,
 } from '#contracts';
 import { ByteWriter, sizedLength, varintLength } from './byte-writer';
+import { encodeCalls } from './calls-format';
 import {
   COMMAND_HEADER_BYTES,
   COMMAND_VERSION,
@@ -38,6 +39,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
   switch (command.kind) {
     case 'write':
       return encodeWrite(command, tsMs);
+    case 'calls':
+      return encodeCalls(command, (bytes) => begin(CommandKind.calls, tsMs, bytes, command));
     case 'lease':
       return encodeLease(command, tsMs);
     case 'remove':

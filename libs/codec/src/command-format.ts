@@ -23,6 +23,7 @@ export const CommandKind = {
   claim: 7,
   streams: 9,
   removeStreams: 11,
+  calls: 12,
   fork: 48,
   snapshot: 16,
   ownership: 24,

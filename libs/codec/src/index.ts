@@ -12,7 +12,9 @@ export {
   viewCommand,
   type CommandView,
 } from './command-decoder';
+export type { CallsView, CallView } from './calls-format';
 export {
+  decodeOperation,
   readTags,
   type CheckView,
   type DeleteView,
@@ -20,6 +22,7 @@ export {
   type PatchView,
   type PutView,
   type Span,
+  type WriteView,
 } from './operation-decoder';
 export type { Guards } from './command-format';
 export {

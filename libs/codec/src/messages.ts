@@ -1,4 +1,5 @@
 import type {
+  CallOutcome,
   ChangeBatch,
   ChangeEvent,
   ClaimRequest,
@@ -20,35 +21,41 @@ import { encodeUtf8 } from './utf8';
 const OBJECT = { kind: 'object' } as const;
 const NO_BLOBS: readonly Uint8Array[] = [];
 
-/** The JSON of a `done` outcome. Objects are replaced with `{"kind":"object"}` and follow as blobs. */
-interface DoneHead {
-  readonly kind: 'done';
-  readonly commitSeq: CommitSeq;
-  readonly results: readonly (Exclude<OperationResult, { kind: 'object' }> | { readonly kind: 'object' })[];
-  readonly replayed?: true;
+export function encodeOutcome(outcome: CommandOutcome): Uint8Array {
+  const blobs: Uint8Array[] = [];
+  return pack(MessageKind.outcome, headOf(outcome, blobs), blobs);
 }
 
-export function encodeOutcome(outcome: CommandOutcome): Uint8Array {
-  if (outcome.kind === 'rejected') return pack(MessageKind.outcome, outcome, NO_BLOBS);
-  const blobs = outcome.results.flatMap((result) => (result.kind === 'object' ? [result.json] : []));
-  const results = outcome.results.map((result) => (result.kind === 'object' ? OBJECT : result));
-  const head: DoneHead = { ...outcome, results };
-  return pack(MessageKind.outcome, head, blobs);
+/** Replaces objects with `{"kind":"object"}`, and adds them to `blobs`. */
+function headOf(outcome: CallOutcome, blobs: Uint8Array[]): object {
+  if (outcome.kind !== 'done') return outcome;
+  const results = outcome.results.map((result) => {
+    if (result.kind === 'call') return { kind: 'call', outcome: headOf(result.outcome, blobs) };
+    if (result.kind !== 'object') return result;
+    blobs.push(result.json);
+    return OBJECT;
+  });
+  return { ...outcome, results };
 }
 
 /** Objects in the result are views of `bytes`. Throws {@link CodecError} on malformed input. */
 export function decodeOutcome(bytes: Uint8Array): CommandOutcome {
   const { head, blobs } = unpack(MessageKind.outcome, bytes);
-  const kind = kindOf(head);
-  if (kind === 'rejected') return head as Extract<CommandOutcome, { kind: 'rejected' }>;
-  const outcome = head as DoneHead;
-  if (kind !== 'done' || !isListOfObjects(outcome.results)) throw new CodecError('malformed outcome');
-  positionOf(outcome.commitSeq);
   let next = 0;
-  const results = outcome.results.map((result): OperationResult => {
-    return result.kind === 'object' ? { kind: 'object', json: blobAt(blobs, next++) } : result;
-  });
-  return { ...outcome, results };
+  const outcomeOf = (part: unknown, isCall: boolean): CommandOutcome => {
+    const kind = kindOf(part);
+    const outcome = part as CommandOutcome;
+    if (outcome.kind === 'rejected' || (isCall && kind === 'skipped')) return outcome;
+    if (kind !== 'done' || !isListOfObjects(outcome.results)) throw new CodecError('malformed outcome');
+    positionOf(outcome.commitSeq);
+    const results = outcome.results.map((result): OperationResult => {
+      if (result.kind === 'call' && !isCall)
+        return { kind: 'call', outcome: outcomeOf(result.outcome, true) };
+      return result.kind === 'object' ? { kind: 'object', json: blobAt(blobs, next++) } : result;
+    });
+    return { ...outcome, results };
+  };
+  return outcomeOf(head, false);
 }
 
 export function encodeReadRequest(request: ReadRequest): Uint8Array {

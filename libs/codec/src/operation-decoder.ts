@@ -1,7 +1,7 @@
 import type { CommitSeq, Operation, Tags } from '#contracts';
 import { ByteReader } from './byte-reader';
 import { CodecError } from './codec-error';
-import { OperationFlag, OperationKind, PatchFormat } from './command-format';
+import { type Guards, OperationFlag, OperationKind, PatchFormat } from './command-format';
 import { decodeUtf8 } from './utf8';
 
 /** Bytes `start` (inclusive) to `end` (exclusive) of a command. */
@@ -56,6 +56,14 @@ export interface CheckView {
 }
 
 export type OperationView = PutView | DeleteView | PatchView | CheckView;
+
+export interface WriteView extends Guards {
+  readonly kind: 'write';
+  readonly tsMs: number;
+  readonly ns: string;
+  readonly bytes: Uint8Array;
+  readonly operations: readonly OperationView[];
+}
 
 /** Reads a tags section. The result has no prototype, because a key may be `__proto__`. */
 export function readTags(reader: ByteReader): Tags {

@@ -21,7 +21,7 @@ const CreateFlag = {
 const AppendFlag = { last: 1, seq: 2, producer: 4 } as const;
 
 /** Room for the fields of an operation besides its data. Operations that need more make the writer copy. */
-const FIELD_BYTES = 160;
+export const FIELD_BYTES = 160;
 
 /** Estimated length of the output of {@link writeStreams}. */
 export function streamsLength({ ns, operations }: StreamsCommand): number {
@@ -111,7 +111,7 @@ function readCreate(reader: ByteReader, id: string): Operation<'create'> {
   return { op: 'create', id, contentType, ttlSeconds, expiresAtMs, isClosed, data, fork, sourceEpoch };
 }
 
-function writeAppend(writer: ByteWriter, operation: Operation<'append'>): void {
+export function writeAppend(writer: ByteWriter, operation: Operation<'append'>): void {
   const { contentType, data, isLast, seq, producer } = operation;
   writer.u8(
     (isLast ? AppendFlag.last : 0) |
@@ -128,7 +128,7 @@ function writeAppend(writer: ByteWriter, operation: Operation<'append'>): void {
   writer.sized(data);
 }
 
-function readAppend(reader: ByteReader, id: string): Operation<'append'> {
+export function readAppend(reader: ByteReader, id: string): Operation<'append'> {
   const flags = reader.u8();
   refuseUnknown(flags, AppendFlag);
   const contentType = reader.string();

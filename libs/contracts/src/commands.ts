@@ -1,6 +1,7 @@
 import type { CommitSeq, GroupId, IdempotencyKey } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { ChangeBatch, Provenance, Tags } from './changes';
+import type { CallResult, CallsCommand, StoredResult } from './calls';
 import type { ForkCommand, ForkResult, MergeMark } from './forks';
 import type { StreamResult, StreamsCommand } from './streams';
 import type { ErasureFilter, ErasureRoundCommand, ErasureStepCommand } from './erasures';
@@ -11,6 +12,7 @@ import type { ErasureFilter, ErasureRoundCommand, ErasureStepCommand } from './e
  */
 export type Command =
   | WriteCommand
+  | CallsCommand
   | LeaseCommand
   | RemoveCommand
   | ClaimCommand
@@ -170,7 +172,7 @@ export interface ErasureCommand {
 
 /** A command that a client sends. */
 export type ClientCommand =
-  WriteCommand | LeaseCommand | RemoveCommand | StreamsCommand | ErasureCommand | ForkCommand;
+  WriteCommand | CallsCommand | LeaseCommand | RemoveCommand | StreamsCommand | ErasureCommand | ForkCommand;
 
 /** An active lease. */
 export interface Lease {
@@ -308,6 +310,8 @@ export type OperationResult =
   /** The check succeeded. `commitSeq` is the object's version, or 0 if it doesn't exist. */
   | { readonly kind: 'checked'; readonly commitSeq: CommitSeq }
   | { readonly kind: 'lease'; readonly lease: Lease }
+  | CallResult
+  | StoredResult
   | ForkResult
   | StreamResult;
 

@@ -1,5 +1,5 @@
 /**
- * Every limit that a client can reach. Limits that an operator may change are defaults here and variables in the
+ * The limits of requests and of stored data. Limits that an operator may change are defaults here and variables in the
  * server's configuration. The others are fixed, because stored keys and other nodes depend on them.
  */
 export const LIMITS = {
@@ -30,6 +30,9 @@ export const LIMITS = {
   writeBytes: 9_437_184,
   /** Operations per batch. */
   batchOperations: 128,
+  /** Calls that share a request, and the size of that request. */
+  sharedCalls: 256,
+  sharedBytes: 1_048_576,
   /** Operations per JSON Patch. */
   patchOperations: 1_000,
   /** Rows per page of a list, query or history. */

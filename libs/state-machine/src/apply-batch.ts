@@ -10,6 +10,7 @@ import { applyRemove } from './objects/apply-remove';
 import { applyWrite } from './objects/apply-write';
 import { BatchState } from './batch/batch-state';
 import { applyClaim } from './leases/apply-claim';
+import { applyCalls } from './calls/apply-calls';
 import { encodeCounters } from './rows/counters';
 import { applyBuild, applyIndexes } from './fields/apply-indexes';
 import { applyFork, applyMerge } from './forks/apply-fork';
@@ -31,6 +32,8 @@ import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/app
  * discard the batch and stop the replica.
  */
 export class ApplyBatch {
+  /** For a restore to a position: the calls of a shared request that would take a later position are skipped. */
+  lastSeq = Infinity;
   private readonly state: BatchState;
   private readonly builder: ObjectRowBuilder;
   private deferredLabels: readonly LabelChange[] | undefined;
@@ -105,6 +108,8 @@ export class ApplyBatch {
         const steps = view.merge ? applyMerge(state, view, view.merge, write) : write;
         return view.idempotency ? onceInSteps(state, view, tsMs, steps) : steps;
       }
+      case 'calls':
+        return applyCalls(view, { state, builder: this.builder, tsMs, lastSeq: this.lastSeq });
       case 'remove':
         if (view.streams) return applyOnce(state, view, tsMs, () => removeStreams(state, view, tsMs));
         return onceInSteps(state, view, tsMs, applyRemove(state, view, tsMs));

@@ -33,7 +33,7 @@ export function* dryRun(
   digest: Digest,
   ns: string,
   command: Uint8Array,
-): Steps<Applied & { readonly growth: Usage }> {
+): Steps<Applied & { readonly growth: Usage; readonly writes: WriteSet }> {
   const { appliedIndex, appliedTerm } = readApplied(reader);
   // Index rows don't count, so they need not be derived.
   const batch = new ApplyBatch(reader, digest, true);
@@ -45,7 +45,7 @@ export function* dryRun(
   const after = row ? decodeNamespace(row) : before;
   let growth = { objects: after.objects - before.objects, bytes: after.bytes - before.bytes, streams: 0 };
   for (const change of streamChanges(reader, writes, () => true)) growth = addUsage(growth, change.growth);
-  return { growth, ...applied };
+  return { growth, writes, ...applied };
 }
 
 /** Streams that one call of {@link UsageMeter.read} counts. */

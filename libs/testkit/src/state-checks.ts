@@ -44,6 +44,8 @@ function outcomeText(outcome: CommandOutcome): string {
         return `${result.effect}@${result.tail}`;
       case 'refused':
         return result.code;
+      case 'call':
+      case 'stored':
       case 'bound':
       case 'draft':
       case 'forked':

@@ -9,6 +9,7 @@ interface GroupLog {
   readonly group: GroupId;
   /** `undefined` for a group that is younger than the snapshot. */
   readonly part: SnapshotPart | undefined;
+  /** Each call of a shared request counts as an entry. */
   readonly entries: number;
   readonly isWritten: boolean;
   /** Whether an entry of any namespace may have skipped positions. */
@@ -95,6 +96,7 @@ function readGroupLog(
     const owner = kind === EntryKind.normal && data.length > 0 ? commandNamespace(data) : undefined;
     if (owner === undefined) continue;
     const command = viewCommand(data);
+    if (command.kind === 'calls') log.entries += command.calls.length - 1;
     log.hasJumps ||= command.kind === 'fork' || command.kind === 'ownership';
     if (owner.ns !== (ns ?? owner.ns)) continue;
     log.isWritten ||= owner.isWrite;

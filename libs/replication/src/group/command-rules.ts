@@ -1,5 +1,6 @@
 import { encodeCommand } from '#codec';
 import {
+  CALLS_LEVEL,
   type ClientCommand,
   type Command,
   type CompactCommand,
@@ -60,10 +61,16 @@ type CommandRules = {
 const COMMAND_RULES: CommandRules = {
   write: {
     level: levelOfWrite,
-    grows: ({ operations }) => operations.some(({ op }) => op === 'put' || op === 'patch'),
+    grows: storesObjects,
     needs: 'ownership',
     sender: 'client',
     fit: fitWrite,
+  },
+  calls: {
+    level: CALLS_LEVEL,
+    grows: ({ calls }) => calls.some((call) => call.kind === 'append' || storesObjects(call)),
+    needs: 'ownership',
+    sender: 'client',
   },
   lease: {
     level: FIRST_LEVEL,
@@ -126,6 +133,10 @@ export function encodeWithinLimit(command: Command, timeMs: number): Uint8Array 
   if (bytes.length > LIMITS.writeBytes && ruleOf(command).sender === 'client')
     throw tooLarge(bytes.length, LIMITS.writeBytes);
   return bytes;
+}
+
+function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolean {
+  return operations.some(({ op }) => op === 'put' || op === 'patch');
 }
 
 function levelOfWrite({ operations, merge }: WriteCommand): number {

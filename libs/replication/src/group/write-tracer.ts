@@ -1,8 +1,10 @@
-import type { ChangeBatch, CommandOutcome, GroupId, Provenance } from '#contracts';
+import type { Call, ChangeBatch, CommandOutcome, GroupId, Provenance } from '#contracts';
 
 export interface TracedCommand {
   readonly ns: string;
   readonly provenance?: Provenance | undefined;
+  /** Each call of a shared request has its own trace. */
+  readonly calls?: readonly Call[];
 }
 
 /** Measures the steps of writes that belong to a trace. Calls must be cheap and must not throw. */

@@ -41,6 +41,7 @@ export async function rollForward(options: {
   for (let more = target.kind !== 'snapshot'; more;) {
     const before = readApplied(store);
     const batch = new ApplyBatch(store, digest);
+    if (target.kind === 'seq') batch.lastSeq = target.seq;
     let timeMs = before.lastTsMs;
     let count = 0;
     let recorded: Uint8Array | undefined;

@@ -8,7 +8,14 @@ import {
   sizedLength,
   utf8Length,
 } from '#codec';
-import { type Applied, type CommandOutcome, type CommitSeq, type IdempotencyKey, LIMITS } from '#contracts';
+import {
+  type Applied,
+  type CallOutcome,
+  type CommandOutcome,
+  type CommitSeq,
+  type IdempotencyKey,
+  LIMITS,
+} from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
 import { readApplied } from '../rows/counters';
 import { requestedRound, ROUND_KEY } from '../rows/erasure-rows';
@@ -82,9 +89,13 @@ export function recordedOutcome(
   }
   const outcome = decodeOutcome(record.outcome);
   // The retry has put the erased data into the log again. No snapshot has it.
-  if (outcome.kind === 'rejected' && outcome.erased)
-    state.rows.put(ROUND_KEY, requestedRound(state.rows, state.counters.commitSeq + 1));
+  if (isErased(outcome)) state.rows.put(ROUND_KEY, requestedRound(state.rows, state.counters.commitSeq + 1));
   return unchanged({ ...outcome, replayed: true });
+}
+
+function isErased(outcome: CallOutcome): boolean {
+  if (outcome.kind !== 'done') return outcome.kind === 'rejected' && outcome.erased === true;
+  return outcome.results.some((result) => result.kind === 'call' && isErased(result.outcome));
 }
 
 /** Stores the outcome of a command that has run, if it has a key. Returns `applied`. */

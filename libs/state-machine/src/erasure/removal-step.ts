@@ -42,6 +42,7 @@ interface Version {
 }
 
 const SEQUENCE_BYTES = 8;
+const CALL_BYTES = 512;
 const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
 
 /**
@@ -205,21 +206,33 @@ export class RemovalStep {
     const { digestsKeys } = this.erasure;
     const erase = (replacement?: CommandOutcome): void =>
       eraseRecord(this.state, this.ns, [key, value], replacement);
+    const kept = this.withoutErased(outcome);
+    if (kept !== outcome) return erase(outcome.kind === 'rejected' ? digestsKeys && kept : kept);
+    if (digestsKeys ? !isDigest(key) : outcome.kind === 'done' && this.markOf(`${outcome.commitSeq}`) > 0)
+      erase(outcome);
+  }
+
+  /** Returns the same outcome if it refers to no erased data. The calls of a shared request are erased one by one. */
+  private withoutErased(outcome: CommandOutcome): CommandOutcome {
     const gone = (first: 'applied' | 'refused'): CommandOutcome => {
       const detail = `the request with this idempotency key was ${first}, and its result has been erased since`;
-      return { kind: 'rejected', code: 'gone', detail, ...(digestsKeys && { erased: true }) };
+      return { kind: 'rejected', code: 'gone', detail, ...(this.erasure.digestsKeys && { erased: true }) };
     };
-    if (outcome.kind === 'rejected') {
-      // Rejections name objects in quotes.
-      if (outcome.detail.match(QUOTED)?.some((name) => this.isErasedId(name)))
-        return erase(digestsKeys && gone('refused'));
-    } else if (outcome.results.some((result) => this.isErased(result, outcome.commitSeq))) {
+    // Rejections name objects in quotes.
+    if (outcome.kind === 'rejected')
+      return outcome.detail.match(QUOTED)?.some((name) => this.isErasedId(name)) ? gone('refused') : outcome;
+    if (outcome.results.some((result) => this.isErased(result, outcome.commitSeq))) {
       this.erasure.since = Math.min(this.erasure.since, outcome.commitSeq);
-      return erase(gone('applied'));
-    } else if (!digestsKeys && this.markOf(`${outcome.commitSeq}`) > 0) {
-      return erase(outcome);
+      return gone('applied');
     }
-    if (digestsKeys && !isDigest(key)) erase(outcome);
+    const results = outcome.results.map((result): OperationResult => {
+      if (result.kind !== 'call' || result.outcome.kind === 'skipped') return result;
+      // Each call costs a digest and a read, which the few bytes of its result don't reflect.
+      this.spend(CALL_BYTES);
+      const kept = this.withoutErased(result.outcome);
+      return kept === result.outcome ? result : { kind: 'call', outcome: kept };
+    });
+    return results.every((result, at) => result === outcome.results[at]) ? outcome : { ...outcome, results };
   }
 
   /** `name` is an id as JSON. A filter on ids alone also covers those that were never written. */
@@ -240,6 +253,7 @@ export class RemovalStep {
       const { key } = result.lease;
       return this.markOf(JSON.stringify(key)) > 0 && !this.headOf(encodeUtf8(key));
     }
+    if (result.kind === 'stored') return this.isErasedPut(result.id, seq);
     if (result.kind !== 'object') return false;
     const { json } = result;
     const field = (...path: string[]): unknown => {
@@ -258,6 +272,14 @@ export class RemovalStep {
       Object.entries(tags).every(([name, wanted]) => stored[name] === wanted) &&
       this.matchesBody(json, findValue(json, 0, ['body'])?.start ?? 0)
     );
+  }
+
+  /** The record of a put lacks its content. If the history lacks it too, the filter on ids alone decides. */
+  private isErasedPut(id: string, seq: CommitSeq): boolean {
+    if (seq <= this.markOf(JSON.stringify(id))) return true;
+    if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
+    const idBytes = encodeUtf8(id);
+    return this.filter.matchesId(idBytes) && this.headOf(idBytes)?.commitSeq !== seq;
   }
 
   /** Objects that were created after the request never match. */

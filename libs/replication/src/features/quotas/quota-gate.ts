@@ -1,11 +1,21 @@
-import type { CommandOutcome } from '#contracts';
-import { addUsage, type Digest, dryRun, NO_USAGE, type Steps, type Usage } from '#state-machine';
+import { commandTime, encodeCommand } from '#codec';
+import type { CommandOutcome, StateError } from '#contracts';
+import {
+  addUsage,
+  type Digest,
+  dryRun,
+  hasIdempotencyRecord,
+  NO_USAGE,
+  type Steps,
+  type Usage,
+} from '#state-machine';
 import type { Quota } from '../../cluster/documents';
 import { moved, overloaded } from '../../errors';
 import type { PageTurns } from '../../group/page-turns';
 import type { NextStage, Proposal } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
-import { exceededResource, type GrowingCommand, maxGrowth, quotaExceeded } from './quota';
+import { fitCalls } from './fit-calls';
+import { exceededResource, type GrowingCommand, maxGrowth, operationsOf, quotaExceeded } from './quota';
 
 /** Writes that wait for a dry run in one namespace, and their bytes. Further writes are refused with `overloaded`. */
 const WAITING_WRITES = 1_000;
@@ -107,8 +117,8 @@ export class QuotaGate {
     const later: Write[] = [];
     for (const write of this.waiting.splice(0, ROUND_WRITES)) {
       const { command } = write;
-      const keys = command.operations.map(({ id }) => id);
-      if (command.kind === 'write' && command.idempotency) keys.push(command.idempotency.key);
+      const keys = operationsOf(command).map(({ id }) => id);
+      if (command.kind !== 'streams' && command.idempotency) keys.push(command.idempotency.key);
       (keys.some((key) => seen.has(key)) ? later : round).push(write);
       for (const key of keys) seen.add(key);
     }
@@ -129,13 +139,27 @@ export class QuotaGate {
     // Refusals don't pass through the log, so a deposed leader must not decide them.
     await replica.readLinearizable(() => undefined, deadlineMs);
     let used = counted;
+    const reserve = (growth: Usage): StateError | undefined => {
+      const resource = exceededResource(quota(), used, growth);
+      if (resource !== undefined) return quotaExceeded(quota(), resource);
+      used = addUsage(used, withoutSavings(growth));
+      return undefined;
+    };
     const decide = function* (this: QuotaGate, write: Write): Steps<void> {
+      const { command } = write;
+      const isRetry = (key?: string): boolean =>
+        key !== undefined && hasIdempotencyRecord(replica.reader, ns, key, digest);
+      if (command.kind === 'calls' && !isRetry(command.idempotency?.key)) {
+        // Proposed even if no call fits: its record stops a delayed attempt from running calls that were refused.
+        const timeMs = commandTime(write.bytes);
+        const fitted = yield* fitCalls(command, { reader: replica.reader, digest, timeMs, reserve });
+        return this.commit({ ...write, command: fitted, bytes: encodeCommand(fitted, timeMs) });
+      }
       const { outcome, changes, growth } = yield* dryRun(replica.reader, digest, ns, write.bytes);
       // If it were proposed, a condition that fails now could hold by then.
       if (changes.length === 0) return write.resolve(outcome);
-      const resource = exceededResource(quota(), used, growth);
-      if (resource !== undefined) throw quotaExceeded(quota(), resource);
-      used = addUsage(used, withoutSavings(growth));
+      const refusal = reserve(growth);
+      if (refusal) throw refusal;
       this.commit(write);
     };
     await Promise.all(

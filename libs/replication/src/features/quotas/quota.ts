@@ -1,9 +1,23 @@
-import { LIMITS, StateError, type StreamsCommand, type WriteCommand } from '#contracts';
+import {
+  type Call,
+  type CallsCommand,
+  LIMITS,
+  type Operation,
+  StateError,
+  type StreamOperation,
+  type StreamsCommand,
+  type WriteCommand,
+} from '#contracts';
 import type { Usage } from '#state-machine';
 import { type Quota, QUOTA_RESOURCES, type QuotaResource } from '../../cluster/documents';
 
 /** The commands that can add data to a namespace. */
-export type GrowingCommand = WriteCommand | StreamsCommand;
+export type GrowingCommand = WriteCommand | StreamsCommand | CallsCommand;
+
+export function operationsOf(command: GrowingCommand | Call): readonly (Operation | StreamOperation)[] {
+  if (command.kind === 'calls') return command.calls.flatMap(operationsOf);
+  return command.kind === 'append' ? [command.operation] : command.operations;
+}
 
 /** Returns a resource that would grow beyond its limit. A namespace above a limit may keep or reduce its usage. */
 export function exceededResource(quota: Quota, usage: Usage, growth: Usage): QuotaResource | undefined {
@@ -28,9 +42,9 @@ const OWN_FIELDS_BYTES = 4_096;
 const LABELS_BYTES = ESCAPED * (LIMITS.typeBytes + 2 * LIMITS.tags * LIMITS.tagBytes);
 
 /** Returns an upper limit for the growth by a command, in any state. */
-export function maxGrowth({ operations }: GrowingCommand, commandBytes: number): Usage {
+export function maxGrowth(command: GrowingCommand, commandBytes: number): Usage {
   const growth = { objects: 0, bytes: ESCAPED * commandBytes, streams: 0 };
-  for (const operation of operations) {
+  for (const operation of operationsOf(command)) {
     growth.bytes += OWN_FIELDS_BYTES;
     if (operation.op === 'put') growth.objects += 1;
     if (operation.op === 'create') growth.streams += 1;

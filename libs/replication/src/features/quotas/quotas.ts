@@ -63,7 +63,8 @@ export class Quotas {
     };
     return {
       admit: ({ command, bytes, deadlineMs }, next) => {
-        if (command.kind !== 'write' && command.kind !== 'streams') return undefined;
+        if (command.kind !== 'write' && command.kind !== 'streams' && command.kind !== 'calls')
+          return undefined;
         if (this.quotaOf(command.ns) === undefined || !growsData(command)) return undefined;
         if (this.written.size < EXAMINED_NAMESPACES) this.written.add(command.ns);
         // A dry run decides by the time in the bytes, which must be the leader's.
