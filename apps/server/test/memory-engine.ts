@@ -50,7 +50,7 @@ export class MemoryEngine implements Engine {
   failure: Error | undefined;
   /** Added to the clock, so that tests need not wait for expiry. */
   skippedMs = 0;
-  commandLevel = 6;
+  commandLevel = 7;
   isStopped = false;
   waitingClaims = 0;
   readonly store = new MemoryStateStore();

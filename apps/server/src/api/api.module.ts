@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
 import { AdminModule } from './admin/admin.module';
 import { BatchModule } from './batch/batch.module';
+import { CallsModule } from './calls/calls.module';
 import { ClaimsModule } from './claims/claims.module';
 import { ClusterModule } from './cluster/cluster.module';
 import { DeletionsModule } from './deletions/deletions.module';
@@ -28,6 +29,7 @@ import { WatchModule } from './watch/watch.module';
     NamespacesModule,
     ObjectsModule,
     BatchModule,
+    CallsModule,
     DeletionsModule,
     ErasuresModule,
     QueryModule,

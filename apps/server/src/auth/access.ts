@@ -1,4 +1,5 @@
 import type { FastifyRequest } from 'fastify';
+import { StateError } from '#contracts';
 import { CLOCK_SKEW_SECONDS, type Grant, type Operation, type VerifiedToken } from '#tokens';
 
 /** Result of authorizing a request, available before its body is read. */
@@ -17,6 +18,18 @@ export interface Access {
 export function accessOf(request: FastifyRequest): Access {
   if (!request.access) throw new Error('an API route declares no capability in its RouteConfig');
   return request.access;
+}
+
+/** The error for a body beyond the limit of its request. It names the setting that causes the limit. */
+export function bodyTooLarge(access: Access | undefined, maxBodyBytes: number): StateError {
+  const bytes = access?.bodyLimitBytes ?? maxBodyBytes;
+  const owner = access?.capability?.maxBodyBytes === bytes ? 'token' : 'namespace';
+  const name = bytes === maxBodyBytes ? 'MAX_BODY_BYTES of this node' : `max_bytes of the ${owner}`;
+  return new StateError(
+    'payload_too_large',
+    `The body is larger than ${bytes} bytes, the limit in ${name}. Send a smaller one, or raise the limit.`,
+    { limit_bytes: bytes },
+  );
 }
 
 /** Shortens a wait, so that it ends when the token of the request is no longer accepted. */

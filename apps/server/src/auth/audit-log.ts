@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
-import { ADMIN_NAMESPACE, NAMESPACE_PATTERN } from '#contracts';
+import { ADMIN_NAMESPACE, type ErrorCode, NAMESPACE_PATTERN } from '#contracts';
 import type { AuditLevel } from '#replication';
 import type { Logger } from '../logging';
 import { SharedBudget } from '../telemetry/shared-budget';
@@ -16,6 +16,14 @@ const TEXT_CHARACTERS = 1_024;
 const DENIED_LINES_PER_SECOND = 20;
 /** Sources whose dropped lines are reported separately. */
 const REPORTED_SOURCES = 20;
+
+/** A call of a shared request. Its line names the ordinary route. */
+export interface AuditedCall {
+  readonly route: { readonly method: string; readonly url: string; readonly capability: Access['operation'] };
+  readonly id: string | undefined;
+  readonly status: number;
+  readonly code: ErrorCode | undefined;
+}
 
 export interface AuditOptions {
   readonly logger: Logger;
@@ -57,11 +65,13 @@ export class AuditLog {
   /** Called once for each request, when its response begins. */
   record(request: FastifyRequest, status: number): void {
     const { access } = request;
-    if (access?.operation === 'ADMIN') {
+    if (access && request.calls?.length) {
+      for (const call of request.calls) this.recordCall(request, access, call);
+    } else if (access?.operation === 'ADMIN') {
       this.write('admin', request, status, adminTargetOf(request));
     } else if (access === undefined && request.routeOptions.config?.capability === 'ADMIN') {
       this.write('denied', request, status, adminTargetOf(request));
-    } else if (isDenied(request, status)) {
+    } else if (isDenied(request.errorCode, status)) {
       // Without the id: this node may be outside the regions of the namespace.
       const ns =
         access?.otherNamespaces.at(-1)?.ns ?? parametersOf(request).ns ?? mcpNamespaceOf(request) ?? '';
@@ -83,8 +93,15 @@ export class AuditLog {
     this.dropped.clear();
   }
 
+  private recordCall(request: FastifyRequest, { ns }: Access, call: AuditedCall): void {
+    const { route, id, status, code } = call;
+    if (isDenied(code, status)) this.write('denied', request, status, { ns }, call);
+    else if (this.isAudited(route, { ns, operation: route.capability }))
+      this.write('data', request, status, { ns, id: shortened(id) }, call);
+  }
+
   private isAudited(
-    { method }: FastifyRequest,
+    { method }: { readonly method: string },
     { ns, operation }: Pick<Access, 'ns' | 'operation'>,
   ): boolean {
     const level = ns === '' ? 'none' : this.options.levelOf(ns);
@@ -92,7 +109,14 @@ export class AuditLog {
     return method !== 'GET' && operation !== 'GET' && operation !== 'WATCH';
   }
 
-  private write(kind: Kind, request: FastifyRequest, status: number, target: Target): void {
+  private write(
+    kind: Kind,
+    request: FastifyRequest,
+    status: number,
+    target: Target,
+    call?: AuditedCall,
+  ): void {
+    const code = call ? call.code : request.errorCode;
     const capability = (request.raw as Credentials).verified;
     const actor = shortened(capability?.actor ?? capability?.owner) ?? null;
     const source = (kind === 'data' ? target.ns : actor) ?? '';
@@ -105,11 +129,11 @@ export class AuditLog {
         token_id: shortened(capability?.id) ?? null,
         key_id: capability?.keyId ?? null,
         remote_address: request.raw.socket?.remoteAddress,
-        method: request.method,
-        route: request.routeOptions.url,
+        method: call?.route.method ?? request.method,
+        route: call?.route.url ?? request.routeOptions.url,
         status,
-        outcome: isDenied(request, status) ? 'denied' : status < 400 ? 'ok' : 'failed',
-        code: request.errorCode,
+        outcome: isDenied(code, status) ? 'denied' : status < 400 ? 'ok' : 'failed',
+        code,
         ...target,
       },
       MESSAGES[kind],
@@ -133,8 +157,8 @@ interface Target {
   readonly snapshot_id?: string | undefined;
 }
 
-function isDenied(request: FastifyRequest, status: number): boolean {
-  return status === 401 || status === 451 || (status === 403 && request.errorCode !== 'producer_fenced');
+function isDenied(code: ErrorCode | undefined, status: number): boolean {
+  return status === 401 || status === 451 || (status === 403 && code !== 'producer_fenced');
 }
 
 function adminTargetOf(request: FastifyRequest): Target {

@@ -11,6 +11,7 @@ import type { Authenticator, Credentials } from './authenticator';
 import { RateLimiter } from './rate-limiter';
 
 const MCP_OPERATIONS = ['GET', 'PUT', 'DELETE', 'WATCH'] as const;
+const CALL_OPERATIONS = ['PUT', 'DELETE', 'GET'] as const;
 const MCP_NAMESPACE = 'mcp';
 
 /** The permissions that an open response depends on. Defaults: the operation and the namespace of its request. */
@@ -65,6 +66,26 @@ export class Authorizer {
     const granted = this.within(capability, ns)?.operations;
     const operation = MCP_OPERATIONS.find((one) => granted?.has(one)) ?? 'GET';
     return this.admit(capability, operation, ns, nowMs);
+  }
+
+  /** Authorizes a shared request, for which one operation is enough. Each call needs {@link authorizeCall}. */
+  authorizeCalls(nsParameter: string, credentials: Credentials): Access {
+    const nowMs = Date.now();
+    const capability = this.authenticator.authenticate(credentials, nowMs);
+    const granted = this.within(capability, nsParameter)?.operations;
+    const operation = CALL_OPERATIONS.find((one) => granted?.has(one)) ?? 'PUT';
+    return this.admit(capability, operation, nsParameter, nowMs);
+  }
+
+  authorizeCall({ capability, ns }: Access, operation: CapabilityOperation): void {
+    if (capability) this.checkCapability(capability, operation, ns);
+  }
+
+  /** Counts a call of a shared request for the rate limits, like a request of its own. */
+  limitCall({ capability, ns }: Access): void {
+    const nowMs = Date.now();
+    if (capability) this.limitToken(capability, ns, nowMs);
+    this.limitNamespace(ns, this.settingsOf(ns), nowMs);
   }
 
   private admit(

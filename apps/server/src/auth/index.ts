@@ -1,4 +1,4 @@
-export { type Access, accessOf, type CapabilityOperation, permittedWaitMs } from './access';
+export { type Access, accessOf, bodyTooLarge, type CapabilityOperation, permittedWaitMs } from './access';
 export { AuthModule } from './auth.module';
 export { Authorizer } from './authorizer';
 export { AccessStore, REVOCATION_KINDS, type RevocationTarget } from './access-store';

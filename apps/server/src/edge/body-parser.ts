@@ -1,8 +1,9 @@
-import { isAscii, isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { decodeText, mediaTypeOf, StateError } from '#contracts';
+import { LIMITS, mediaTypeOf, StateError } from '#contracts';
+import { bodyTooLarge } from '../auth';
+import { unsupportedMediaType } from '../http/errors';
 import { http2StreamOf } from '../http/http2';
-import { invalidJson, parseJson } from '../http/json-text';
+import { parseJsonBytes } from '../http/json-text';
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -40,16 +41,18 @@ export function registerBodyParser(
     fastify.addHttpMethod(method, { hasBody: false, overrideExisting: true });
   }
   fastify.addHook('preValidation', (request, reply, done) => {
-    const { mediaTypes = JSON_ALONE, emptyBody, hasRawBody } = request.routeOptions.config;
+    const { mediaTypes = JSON_ALONE, emptyBody, hasRawBody, hasCalls } = request.routeOptions.config;
     request.body = hasRawBody ? NO_BYTES : emptyBody;
     if (!hasBody(request) || !METHODS_WITH_BODY.includes(request.method)) return done();
     if (!hasRawBody && !mediaTypes.includes(mediaTypeOf(request.headers['content-type'] ?? '')))
       return done(unsupportedMediaType(mediaTypes));
     // Fastify's `onResponse` isn't called if the client disconnects.
     reply.raw.once('close', () => bodies.release(request));
-    const limitBytes = request.access?.bodyLimitBytes ?? maxBodyBytes;
-    const limit = { bytes: limitBytes, name: () => limitName(request, limitBytes, maxBodyBytes) };
-    const parse = hasRawBody ? (bytes: Buffer): Buffer => bytes : bytesToJson;
+    const { access } = request;
+    const limit = hasCalls
+      ? SHARED_LIMIT
+      : { bytes: access?.bodyLimitBytes ?? maxBodyBytes, error: () => bodyTooLarge(access, maxBodyBytes) };
+    const parse = hasRawBody ? (bytes: Buffer): Buffer => bytes : parseJsonBytes;
     readBody(request, { limit, bodies, parse }, (error, body) => {
       if (body !== undefined) request.body = body;
       if (error || hasRawBody || request.bodyBytes < LARGE_BYTES) return done(error);
@@ -62,14 +65,19 @@ export function registerBodyParser(
 /** The smallest of the limits that apply to a request. */
 interface BodyLimit {
   readonly bytes: number;
-  /** Names the setting for the error. */
-  readonly name: () => string;
+  readonly error: () => StateError;
 }
 
-function limitName({ access }: FastifyRequest, limitBytes: number, maxBodyBytes: number): string {
-  if (limitBytes === maxBodyBytes) return 'MAX_BODY_BYTES of this node';
-  return `max_bytes of the ${access?.capability?.maxBodyBytes === limitBytes ? 'token' : 'namespace'}`;
-}
+/** The limits of an ordinary request apply to each call of a shared one. */
+const SHARED_LIMIT: BodyLimit = {
+  bytes: LIMITS.sharedBytes,
+  error: () =>
+    new StateError(
+      'payload_too_large',
+      `A shared request has at most ${LIMITS.sharedBytes} bytes. Send fewer calls, and large ones on their ordinary routes.`,
+      { limit_bytes: LIMITS.sharedBytes },
+    ),
+};
 
 function hasBody({ headers, raw }: FastifyRequest): boolean {
   const stream = http2StreamOf(raw);
@@ -118,7 +126,7 @@ function readBody(
   done: Done,
 ): void {
   const payload = request.raw;
-  if (Number(request.headers['content-length'] ?? 0) > limit.bytes) return done(tooLarge(limit));
+  if (Number(request.headers['content-length'] ?? 0) > limit.bytes) return done(limit.error());
   const chunks: Buffer[] = [];
   let finished = false;
   const finish = (error?: Error, body?: unknown): void => {
@@ -129,7 +137,7 @@ function readBody(
   };
   const onData = (chunk: Buffer): void => {
     const fits = bodies.add(request, chunk.length);
-    if (request.bodyBytes > limit.bytes) finish(tooLarge(limit));
+    if (request.bodyBytes > limit.bytes) finish(limit.error());
     else if (fits) chunks.push(chunk);
     else {
       // Frees its memory at once, so that the other requests can complete.
@@ -153,41 +161,11 @@ function readBody(
   });
 }
 
-/** Treats an empty body as absent, because some clients send a content type with every `DELETE`. */
-function bytesToJson(bytes: Buffer): unknown {
-  if (bytes.length === 0) return undefined;
-  // In UTF-16, one of the first two bytes is zero.
-  if (bytes[0] !== 0 && bytes[1] !== 0) {
-    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'));
-    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'));
-  }
-  try {
-    return parseJson(decodeText(bytes));
-  } catch (error) {
-    throw invalidJson(error);
-  }
-}
-
-function tooLarge({ bytes, name }: BodyLimit): StateError {
-  return new StateError(
-    'payload_too_large',
-    `The body is larger than ${bytes} bytes, the limit in ${name()}. Send a smaller one, or raise the limit.`,
-    { limit_bytes: bytes },
-  );
-}
-
 function tooManyBytes(): StateError {
   return new StateError(
     'overloaded',
     'The node has no memory for further requests of this size. Retry later, and send fewer at a time.',
     { retry_after: 1 },
-  );
-}
-
-function unsupportedMediaType(mediaTypes: readonly string[]): StateError {
-  return new StateError(
-    'unsupported_media_type',
-    `The content type is not supported. Send JSON with Content-Type: ${mediaTypes.join(' or ')}.`,
   );
 }
 

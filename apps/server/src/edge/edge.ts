@@ -1,6 +1,7 @@
 import type { Server } from 'node:http';
 import type { AddressInfo, Server as TcpServer } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
+import { CALLS_LEVEL } from '#contracts';
 import type { Engine } from '#replication';
 import type { Authorizer } from '../auth';
 import { AuditLog } from '../auth/audit-log';
@@ -54,6 +55,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
       onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
       onConnectionRefused: (reason) => this.metrics.connectionRefused(reason),
       leaderHint: (ns) => this.engine?.leaderHint(ns),
+      sharesCalls: () => (this.engine?.commandLevel ?? 0) >= CALLS_LEVEL,
       authorizer: () => {
         if (!this.authorizer) throw new Error('request received before the application was created');
         return this.authorizer;

@@ -35,7 +35,7 @@ export interface HttpServers {
 
 export interface HttpServersHost extends Pick<
   RequestHookOptions,
-  'authorizer' | 'leaderHint' | 'onResponse' | 'onOperation'
+  'authorizer' | 'leaderHint' | 'sharesCalls' | 'onResponse' | 'onOperation'
 > {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */

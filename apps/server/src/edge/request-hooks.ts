@@ -1,10 +1,11 @@
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
-import { type ErrorCode, StateError } from '#contracts';
+import { type ErrorCode, LIMITS, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { Pending } from '#tokens';
 import type { Authorizer, CapabilityOperation } from '../auth';
+import type { AuditedCall } from '../auth/audit-log';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
 import { MethodNotAllowed, invalidField, unknownRoute } from '../http/errors';
@@ -18,6 +19,8 @@ declare module 'fastify' {
     access: Access | undefined;
     /** Set by the error filter. */
     errorCode: ErrorCode | undefined;
+    /** The calls of a shared request that have ended, for the audit log. */
+    calls: AuditedCall[] | undefined;
   }
   interface FastifyReply {
     /** Like `hijack`, for a response with the status 200. Unlike it, keeps the request in the audit log and in traces. */
@@ -32,6 +35,8 @@ declare module 'fastify' {
     mediaTypes?: readonly string[];
     /** The body is passed on as bytes, whatever its content type. */
     hasRawBody?: true;
+    /** The body consists of calls, and each needs the operation of its ordinary route instead of `capability`. */
+    hasCalls?: true;
     /** The operation that a token must grant for a request with the query parameter `live`. */
     liveCapability?: CapabilityOperation;
     /** The namespace is the query parameter `ns`, and other operations than `capability` are accepted too. */
@@ -56,6 +61,8 @@ export interface RequestHookOptions {
   /** Called per request, because routes are registered before the application is created. */
   readonly authorizer: () => Authorizer;
   readonly leaderHint: Engine['leaderHint'];
+  /** Whether every node supports shared requests. */
+  readonly sharesCalls: () => boolean;
   /** Whether a request arrived on the admin port. */
   readonly isOnAdminPort: (message: IncomingMessage) => boolean;
   readonly isDraining: () => boolean;
@@ -76,6 +83,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
   const routes = new RouteTable();
   fastify.decorateRequest('access', undefined);
   fastify.decorateRequest('errorCode', undefined);
+  fastify.decorateRequest('calls', undefined);
 
   fastify.addHook('onRequest', (request: FastifyRequest, reply: FastifyReply, done: Done) => {
     reply.header('x-request-id', request.id);
@@ -121,6 +129,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
         if (error instanceof Pending) return resume(error, reply, () => check(request, reply, done));
         return done(error as Error);
       }
+      if (request.access?.ns && options.sharesCalls()) reply.header('x-agentstate-calls', SHARED_CALLS);
       if (WRITES.has(capability)) nameLeader(request, reply, options);
       done(isCatchAll ? wrongMethod(routes, request) : undefined);
     };
@@ -128,6 +137,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
   });
 }
 
+const SHARED_CALLS = String(LIMITS.sharedCalls);
 const WRITES: ReadonlySet<CapabilityOperation> = new Set(['PUT', 'DELETE', 'LEASE']);
 
 /** Lets the client send its next writes to the leader, which saves forwarding them. */
@@ -208,6 +218,8 @@ function accessOf(
 ): FastifyRequest['access'] {
   if (operation === 'ADMIN') return authorizer.authorizeAdmin(request.raw);
   const { ns } = request.params as { readonly ns?: string };
+  if (ns !== undefined && request.routeOptions.config.hasCalls)
+    return authorizer.authorizeCalls(ns, request.raw);
   if (ns !== undefined) return authorizer.authorize(operation, ns, request.raw);
   return request.routeOptions.config.acceptsAnyToken
     ? authorizer.authorizeAnyToken(request.raw)
@@ -267,7 +279,7 @@ const ALLOWED_METHODS = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 const ALLOWED_HEADERS =
   'authorization, content-type, if-match, if-none-match, if-resource, if-resource-encoded, if-fence, idempotency-key, last-event-id, x-request-id, x-actor, traceparent, stream-ttl, stream-expires-at, stream-closed, stream-seq, stream-forked-from, stream-fork-offset, stream-fork-sub-offset, producer-id, producer-epoch, producer-seq, mcp-protocol-version, mcp-session-id, mcp-method, mcp-name';
 const EXPOSED_HEADERS =
-  'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, X-AgentState-Leader, X-AgentState-Leader-Instance, X-AgentState-Instance, X-AgentState-Error, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
+  'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, X-AgentState-Leader, X-AgentState-Leader-Instance, X-AgentState-Instance, X-AgentState-Error, X-AgentState-Calls, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
 
 /**
  * Implements CORS (Fetch standard) for the configured origins. Clients authenticate with bearer tokens, not cookies.

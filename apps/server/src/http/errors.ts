@@ -38,18 +38,23 @@ export function unknownRoute(): StateError {
   return new StateError('unknown_route', UNKNOWN_ROUTE);
 }
 
+export function unsupportedMediaType(mediaTypes: readonly string[]): StateError {
+  return new StateError(
+    'unsupported_media_type',
+    `The content type is not supported. Send JSON with Content-Type: ${mediaTypes.join(' or ')}.`,
+  );
+}
+
 /** Renders an error. `requestId` lets an operator find the request in the log. */
 export function problemOf(error: StateError, requestId: string): Problem {
   const { status, title } = STATUS_TABLE[error.code];
-  const { retry_after: retryAfter, ...members } = error.extras;
+  const retryAfter = retryAfterOf(error);
   const headers: [string, string][] = [
     ['content-type', PROBLEM_CONTENT_TYPE],
     // The response to a HEAD has no body with the code.
     ['x-agentstate-error', error.code],
   ];
-  if (retryAfter !== undefined || RETRYABLE_STATUSES.has(status)) {
-    headers.push(['retry-after', String(Math.max(1, Math.ceil(retryAfter ?? RETRY_AFTER_SECONDS_DEFAULT)))]);
-  }
+  if (retryAfter !== undefined) headers.push(['retry-after', retryAfter]);
   if (status === 401) headers.push(['www-authenticate', 'Bearer']);
   if (error instanceof MethodNotAllowed) headers.push(['allow', error.allowedMethods.join(', ')]);
   const json = stringifyExactJson({
@@ -59,9 +64,16 @@ export function problemOf(error: StateError, requestId: string): Problem {
     detail: error.message,
     code: error.code,
     request_id: requestId,
-    ...({ ...members, moved: undefined } satisfies ErrorExtras),
+    ...({ ...error.extras, retry_after: undefined, moved: undefined } satisfies ErrorExtras),
   });
   return { status, headers, json };
+}
+
+/** The value of `Retry-After` for an error, if it has that header. */
+export function retryAfterOf({ code, extras }: StateError): string | undefined {
+  if (extras.retry_after === undefined && !RETRYABLE_STATUSES.has(STATUS_TABLE[code].status))
+    return undefined;
+  return String(Math.max(1, Math.ceil(extras.retry_after ?? RETRY_AFTER_SECONDS_DEFAULT)));
 }
 
 /** An `invalid_request` error for one field. */

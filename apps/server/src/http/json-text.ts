@@ -1,4 +1,5 @@
-import { InputError, JsonLimitError, readJson, StateError } from '#contracts';
+import { isAscii, isUtf8 } from 'node:buffer';
+import { decodeText, InputError, JsonLimitError, readJson, StateError } from '#contracts';
 import { invalidField } from './errors';
 
 const SURROGATE_ESCAPE = /\\u[dD][89a-fA-F]/;
@@ -24,6 +25,21 @@ export function parseJson(text: string): unknown {
   // Lone surrogates can only come from escapes: the text itself was decoded from valid Unicode.
   if (SURROGATE_ESCAPE.test(text)) refuseLoneSurrogates(value, '');
   return value;
+}
+
+/** Treats an empty body as absent, because some clients send a content type with every `DELETE`. */
+export function parseJsonBytes(bytes: Buffer): unknown {
+  if (bytes.length === 0) return undefined;
+  // In UTF-16, one of the first two bytes is zero.
+  if (bytes[0] !== 0 && bytes[1] !== 0) {
+    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'));
+    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'));
+  }
+  try {
+    return parseJson(decodeText(bytes));
+  } catch (error) {
+    throw invalidJson(error);
+  }
 }
 
 /** Converts an error of `readJson` or `decodeText` into the error of a request. */

@@ -11,6 +11,9 @@ const RESERVED = /^(?:feed|watch|objects(?:\/[^/]+(?:\/history)?)?|(?:lease|stre
 const POST_ROUTES = /^(?:batch|claim|delete|erase|fork|get|merge|query|search)$/;
 const GET_ROUTES = /^(?:commits|diff|erasures\/[^/]+|leases|prefixes|streams|timeline)$/;
 
+/** The content type of a shared request. Without it, `/v1/stream/calls` is a stream. */
+export const CALLS_MEDIA_TYPE = 'application/vnd.agentstate.calls';
+
 type RequestHead = Pick<IncomingMessage, 'method' | 'headers'>;
 
 /**
@@ -25,6 +28,7 @@ export function nativeStreamUrl(url: string, ns: string, request: RequestHead): 
 }
 
 function isForNamespace(path: string, search: string, { method, headers }: RequestHead): boolean {
+  if (path === 'calls') return mediaTypeOf(headers['content-type'] ?? '') === CALLS_MEDIA_TYPE;
   if (GET_ROUTES.test(path)) return method === 'GET' && !new URLSearchParams(search).has('offset');
   if (!POST_ROUTES.test(path)) return RESERVED.test(path);
   // No JSON stream is created here: the route would acknowledge its appends.

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
-import type { ChangeBatch, CommandOutcome, GroupId } from '#contracts';
+import type { CallOutcome, ChangeBatch, CommandOutcome, GroupId } from '#contracts';
 import type { TracedCommand, WriteTracer } from '#replication';
 import type { OtlpExport, SampledSpan } from '#telemetry';
 import { stateErrorOf } from '../http/errors';
@@ -61,15 +61,31 @@ export class Tracing implements WriteTracer {
     command: TracedCommand,
     outcome: Promise<CommandOutcome>,
   ): void {
+    for (const [at, call] of command.calls?.entries() ?? []) {
+      if (call.kind !== 'write' || call.provenance?.trace === undefined) continue;
+      const { ns } = command;
+      this.trace(step, group, { ns, provenance: call.provenance }, () =>
+        outcome.then((all) => outcomeOfCall(all, at)),
+      );
+    }
+    this.trace(step, group, command, () => outcome);
+  }
+
+  private trace(
+    step: string,
+    group: GroupId,
+    command: TracedCommand,
+    ended: () => Promise<CallOutcome>,
+  ): void {
     const span = this.spanOf(step, command);
     if (span === undefined) return;
     const place = { 'agentstate.namespace': command.ns, 'agentstate.group': group };
-    outcome.then(
+    ended().then(
       (result) =>
         span.end(
           result.kind === 'done'
             ? { 'agentstate.commit_seq': result.commitSeq, ...place }
-            : { 'agentstate.code': result.code, ...place },
+            : { 'agentstate.code': result.kind === 'rejected' ? result.code : undefined, ...place },
         ),
       (error: unknown) => span.end(place, stateErrorOf(error).code),
     );
@@ -103,6 +119,11 @@ export class Tracing implements WriteTracer {
     this.dropped.inc();
     return false;
   }
+}
+
+function outcomeOfCall(outcome: CommandOutcome, at: number): CallOutcome {
+  const result = outcome.kind === 'done' ? outcome.results[at] : undefined;
+  return result?.kind === 'call' ? result.outcome : outcome;
 }
 
 function placeOf({ ns, commitSeq }: ChangeBatch): Record<string, string | number> {

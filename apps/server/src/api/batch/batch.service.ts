@@ -5,9 +5,7 @@ import { ObjectsService } from '../objects/objects.service';
 import { refuseConditions } from '../requests/conditions';
 import { sendBatch } from '../responses/responses';
 import { EngineWrites } from '../writes/engine-writes';
-import { readBatch } from './read-batch';
-
-const NOT_FOR_BATCHES = 'does not apply to a batch; set if_match or if_none_match in each operation instead';
+import { NOT_FOR_BATCHES, readBatch } from './read-batch';
 
 /** Converts a batch into one write, and sends its results. */
 @Injectable()

@@ -11,6 +11,9 @@ export interface ReadBatch {
   readonly requested: readonly Operation[];
 }
 
+export const NOT_FOR_BATCHES =
+  'does not apply to a batch; set if_match or if_none_match in each operation instead';
+
 const OPS = ['put', 'patch', 'delete', 'check'] as const;
 const ETAG = /^(?:W\/)?"?(\d{1,16})"?$/;
 

@@ -62,8 +62,7 @@ export class ObjectsService {
       options,
     );
     if (outcome.kind === 'rejected') throw rejection(outcome);
-    if (outcome.kind !== 'object')
-      throw new StateError('not_found', 'No object has this id. Check the id and the namespace.');
+    if (outcome.kind !== 'object') throw noSuchObject();
     sendObject(reply, { json: outcome.json, version: outcome.commitSeq, position: commitSeq });
   }
 
@@ -133,4 +132,8 @@ export class ObjectsService {
     );
     sendPage(reply, page);
   }
+}
+
+export function noSuchObject(): StateError {
+  return new StateError('not_found', 'No object has this id. Check the id and the namespace.');
 }

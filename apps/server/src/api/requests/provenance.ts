@@ -6,11 +6,11 @@ import { invalidField } from '../../http/errors';
 import { traceOf } from '../../http/identifiers';
 
 /** Returns the author and the trace of a request. With a token, `X-Actor` has no effect: any client can send it. */
-export function provenanceOf(request: FastifyRequest): Provenance | undefined {
+export function provenanceOf(request: FastifyRequest, headers = request.headers): Provenance | undefined {
   const { capability } = accessOf(request);
-  const { 'x-actor': actor } = request.headers;
+  const { 'x-actor': actor } = headers;
   const by = capability ? storable(capability.actor) : declaredActor(actor);
-  const trace = traceOf(request.headers);
+  const trace = traceOf(headers);
   return by === undefined && trace === undefined ? undefined : { by, trace };
 }
 

@@ -34,12 +34,16 @@ export function sendDeleted(reply: FastifyReply, position: CommitSeq): void {
   reply.status(204).header('x-commit-seq', String(position)).send();
 }
 
-/** Sends the result of each operation of a batch: objects as their stored bytes, the others as small JSON objects. */
-export function sendBatch(
-  reply: FastifyReply,
-  operations: readonly Operation[],
-  { commitSeq, results }: Extract<CommandOutcome, { kind: 'done' }>,
-): void {
+type Done = Pick<Extract<CommandOutcome, { kind: 'done' }>, 'commitSeq' | 'results'>;
+
+export function sendBatch(reply: FastifyReply, operations: readonly Operation[], done: Done): void {
+  reply.header('content-type', JSON_CONTENT_TYPE);
+  reply.header('x-commit-seq', String(done.commitSeq));
+  reply.code(200).send(batchJson(operations, done));
+}
+
+/** Joins the result of each operation of a batch: objects as their stored bytes, the others as small JSON objects. */
+export function batchJson(operations: readonly Operation[], { commitSeq, results }: Done): Buffer {
   const parts: Uint8Array[] = [Buffer.from(`{"commit_seq":${commitSeq},"results":[`)];
   results.forEach((result, index) => {
     if (index > 0) parts.push(COMMA);
@@ -50,9 +54,7 @@ export function sendBatch(
     parts.push(Buffer.from(JSON.stringify(version === 0 ? entry : { ...entry, commit_seq: version })));
   });
   parts.push(Buffer.from(']}'));
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('x-commit-seq', String(commitSeq));
-  reply.code(200).send(Buffer.concat(parts));
+  return Buffer.concat(parts);
 }
 
 export function sendLease(reply: FastifyReply, lease: Lease, position: CommitSeq): void {

@@ -16,6 +16,7 @@ import { invalidField } from '../../http/errors';
 import { checkId } from '../../http/identifiers';
 import { invalidJson } from '../../http/json-text';
 import { streamOfPath } from '../../http/stream-urls';
+import { refuseConditions } from '../requests/conditions';
 
 /** The namespace and id of a stream. */
 export interface StreamName {
@@ -27,6 +28,12 @@ const DEFAULT_TYPE = 'application/octet-stream';
 /** An HTTP field value that is safe to send back. */
 const VISIBLE = /^[ -~]+$/;
 const WHOLE = /^(?:0|[1-9]\d{0,15})$/;
+
+const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
+
+export function refuseStreamConditions(headers: IncomingHttpHeaders): void {
+  refuseConditions(headers, CONDITIONS, 'does not apply to streams; use the headers of a producer');
+}
 
 /** Converts a `PUT`. `typeOf` returns the content type of a fork's source. */
 export async function readCreate(

@@ -1,5 +1,13 @@
 import type { FastifyReply } from 'fastify';
-import { isJsonStream, isPlainText, StateError, type StreamPage, type StreamResult } from '#contracts';
+import {
+  type AppendToStream,
+  isJsonStream,
+  isPlainText,
+  StateError,
+  streamOffset,
+  type StreamPage,
+  type StreamResult,
+} from '#contracts';
 
 const OPEN = Buffer.from('[');
 const CLOSE = Buffer.from(']');
@@ -71,17 +79,43 @@ export function isTextStream(contentType: string): boolean {
   return isPlainText(contentType) || isJsonStream(contentType);
 }
 
-/** Sets the headers of a refused operation, and throws its error. */
-export function refuse(reply: FastifyReply, refusal: Extract<StreamResult, { kind: 'refused' }>): never {
-  const { code, detail, extras = {} } = refusal;
-  const headers = {
+type Written = Extract<StreamResult, { kind: 'stream' }>;
+type Refusal = Extract<StreamResult, { kind: 'refused' }>;
+
+/** The headers that describe the end of a stream after a write. */
+export function tailHeaders({ tail, epoch, isClosed }: Written): Record<string, string> {
+  const headers: Record<string, string> = { 'stream-next-offset': streamOffset(tail, epoch) };
+  if (isClosed) headers['stream-closed'] = 'true';
+  return headers;
+}
+
+export function appendResponse(
+  { producer, data }: AppendToStream,
+  result: Written,
+): { readonly status: number; readonly headers: Record<string, string> } {
+  const headers = tailHeaders(result);
+  if (producer) headers['producer-epoch'] = String(producer.epoch);
+  if (producer) headers['producer-seq'] = String(result.producerSeq);
+  // The protocol distinguishes new data from a repeated append by the status.
+  const hasNewData = producer !== undefined && data.length > 0 && result.effect === 'changed';
+  return { status: hasNewData ? 200 : 204, headers };
+}
+
+export function refusalHeaders({ extras = {} }: Refusal): Record<string, string> {
+  const headers = Object.entries({
     'stream-closed': extras.closed,
     'stream-next-offset': extras.next_offset,
     'producer-epoch': extras.producer_epoch,
     'producer-expected-seq': extras.expected_seq,
     'producer-received-seq': extras.received_seq,
-  };
-  for (const [name, value] of Object.entries(headers))
-    if (value !== undefined) reply.header(name, String(value));
-  throw new StateError(code, detail, extras);
+  });
+  return Object.fromEntries(
+    headers.flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]])),
+  );
+}
+
+/** Sets the headers of a refused operation, and throws its error. */
+export function refuse(reply: FastifyReply, refusal: Refusal): never {
+  reply.headers(refusalHeaders(refusal));
+  throw new StateError(refusal.code, refusal.detail, refusal.extras);
 }

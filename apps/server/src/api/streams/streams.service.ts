@@ -5,7 +5,6 @@ import {
   LIMITS,
   RETRIES_LEVEL,
   StateError,
-  streamOffset,
   STREAM_END,
   STREAM_START,
   type CommandOutcome,
@@ -22,13 +21,13 @@ import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
-import { refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { EventStream } from '../responses/event-stream';
 import { rejection } from '../responses/responses';
 import { StreamChanges } from './stream-changes';
-import { readAppend, readCreate, type StreamName } from './stream-requests';
+import { readAppend, readCreate, refuseStreamConditions, type StreamName } from './stream-requests';
 import {
+  appendResponse,
   contentOf,
   describePage,
   etagOf,
@@ -37,6 +36,7 @@ import {
   nextCursor,
   PROTECTIVE_HEADERS,
   refuse,
+  tailHeaders,
 } from './stream-responses';
 
 const TIMEOUT_MS = 10_000;
@@ -46,7 +46,6 @@ const POLL_MS = 15_000;
 const FIRST_POLL_MS = 3_000;
 const EVENTS_MS = 60_000;
 const LINEARIZABLE = { kind: 'linearizable' } as const;
-const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
 
 interface Exchange {
   readonly request: FastifyRequest;
@@ -83,19 +82,20 @@ export class StreamsService {
     const isNew = result.effect === 'created';
     if (isNew) reply.header('location', `${request.protocol}://${request.host}${request.originalUrl}`);
     reply.header('content-type', result.contentType);
-    this.respond(reply.status(isNew ? 201 : 200), result);
+    reply
+      .status(isNew ? 201 : 200)
+      .headers(tailHeaders(result))
+      .send();
   }
 
   async append({ request, reply }: Exchange): Promise<void> {
     const name = this.begin({ request, reply });
     const operation = readAppend(name.id, request.headers, request.body as Buffer);
-    const result = await this.write(name, operation, { request, reply });
-    const { producer, data } = operation;
-    if (producer) reply.header('producer-epoch', String(producer.epoch));
-    if (producer) reply.header('producer-seq', String(result.producerSeq));
-    // The protocol distinguishes new data from a repeated append by the status.
-    const hasNewData = producer !== undefined && data.length > 0 && result.effect === 'changed';
-    this.respond(reply.status(hasNewData ? 200 : 204), result);
+    const { status, headers } = appendResponse(
+      operation,
+      await this.write(name, operation, { request, reply }),
+    );
+    reply.status(status).headers(headers).send();
   }
 
   async remove({ request, reply }: Exchange): Promise<void> {
@@ -259,13 +259,7 @@ export class StreamsService {
 
   private begin({ request, reply }: Exchange): StreamName {
     reply.headers(PROTECTIVE_HEADERS);
-    if (request.method !== 'GET' && request.method !== 'HEAD') {
-      refuseConditions(
-        request.headers,
-        CONDITIONS,
-        'does not apply to streams; use the headers of a producer',
-      );
-    }
+    if (request.method !== 'GET' && request.method !== 'HEAD') refuseStreamConditions(request.headers);
     return { ns: accessOf(request).ns, id: checkId(pathParameter(request.params, 'id')) };
   }
 
@@ -320,15 +314,6 @@ export class StreamsService {
         if (!isUnknown || !isRepeatable(operation) || performance.now() >= endMs) throw error;
       }
     }
-  }
-
-  private respond(
-    reply: FastifyReply,
-    { tail, epoch, isClosed }: Extract<StreamResult, { kind: 'stream' }>,
-  ): void {
-    reply.header('stream-next-offset', streamOffset(tail, epoch));
-    if (isClosed) reply.header('stream-closed', 'true');
-    reply.send();
   }
 
   /** Records that a stream with a TTL was read, unless the record is recent enough. */

@@ -111,9 +111,16 @@ const AFTER_ID = Buffer.from(',"ns":"');
 /** Filters the results for a token. Without `GET`, it receives only the ids and versions of the objects it wrote. */
 export function visibleResults(
   { ns, capability }: Access,
+  done: Extract<CommandOutcome, { kind: 'done' }>,
+): readonly OperationResult[] {
+  return !capability || capability.operations.has('GET') ? done.results : versionsOnly(ns, done);
+}
+
+/** Reduces each object among the results to its id, namespace and version. */
+export function versionsOnly(
+  ns: string,
   { commitSeq, results }: Extract<CommandOutcome, { kind: 'done' }>,
 ): readonly OperationResult[] {
-  if (!capability || capability.operations.has('GET')) return results;
   return results.map((result) => {
     if (result.kind !== 'object') return result;
     // The id is the first field and its quotes are escaped, so it cannot contain these bytes.
