@@ -7,8 +7,13 @@ module.exports = {
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/sdks/typescript/client', '<rootDir>/tools'],
   testEnvironment: '<rootDir>/tools/jest/environment.cjs',
   setupFilesAfterEnv: ['<rootDir>/tools/jest/clean-up.ts'],
+  // Jest's sandbox makes every use of a global slow. These become local variables of each module.
+  sandboxInjectedGlobals:
+    'Array ArrayBuffer BigInt DataView JSON Map Math Number Object Set String Uint8Array'.split(' '),
   // By default Jest leaves one core idle, which halves the speed on a machine with two.
   maxWorkers: '100%',
+  // The modules of finished test files stay in memory, and make garbage collection slow. This restarts the worker.
+  workerIdleMemoryLimit: '1GB',
   // Only ends hanging tests. Machines in CI can be several times slower than usual.
   testTimeout: 60_000,
   testMatch: ['**/*.spec.ts'],

@@ -10,16 +10,18 @@ const E2E = '--config=jest.e2e.config.cjs';
 const SMOKE = ['e2e/single-node.e2e.ts', 'e2e/cluster-commands.e2e.ts'];
 
 const CRUISER = 'dependency-cruiser/bin/dependency-cruise.mjs';
+/** Scenarios with whole simulated clusters. */
+const SIMULATIONS = 'libs/testkit/src/simulator/';
 const BACKUP = 'e2e/backup.e2e.ts';
 const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
 
 /**
- * `npm test` runs the quick steps, `npm run test:all` all of them. Steps with a tool use one core each and run first, at
- * the same time. A Jest step counts each of its tests; any other step counts as one test.
+ * `npm test` runs the quick steps, `npm run test:all` all of them. Steps with a tool use one core each and start
+ * first. A Jest step counts each of its tests; any other step counts as one test.
  */
 const STEPS = [
   { label: 'format', tool: 'prettier/bin/prettier.cjs', args: ['--check', '.'] },
-  { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
+  { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'], hasOwnCore: true },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'tsconfig.source.json'] },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'apps/console'] },
   {
@@ -47,13 +49,14 @@ const STEPS = [
     tool: 'typedoc/bin/typedoc',
     args: ['--options', 'sdks/typescript/client/typedoc.json', '--emit', 'none'],
   },
-  { label: 'unit', jest: [] },
+  { label: 'unit', jest: [ignored('/node_modules/'), ignored(SIMULATIONS)] },
   { label: 'smoke', jest: [E2E, ...SMOKE] },
   {
     label: 'e2e',
     isLong: true,
     jest: [E2E, '--roots=<rootDir>/e2e', ...[...SMOKE, BACKUP, 'e2e/slow/'].map(ignored)],
   },
+  { label: 'simulations', isLong: true, jest: [SIMULATIONS] },
   // The first run builds an S3 server, which takes some minutes and needs Go.
   { label: 'backup', isLong: true, jest: [E2E, BACKUP] },
   { label: 'docs', isLong: true, jest: [E2E, '--roots=<rootDir>/tools/docs'] },
@@ -73,9 +76,10 @@ const FAILURE_LINES = 25;
 
 const labels = (steps) => [...new Set(steps.map(({ label }) => label))].join(', ');
 
-const USAGE = `usage: npm test -- [--only step,step] [--summary file]
+const USAGE = `usage: npm test -- [--only step,step] [--shard 1/4] [--summary file]
 steps of npm test: ${labels(STEPS.filter(({ isLong }) => !isLong))}
 npm run test:all adds: ${labels(STEPS.filter(({ isLong }) => isLong))}
+--shard 1/4 runs the first quarter of a step's test files, one at a time
 `;
 
 /** Runs the chosen steps, even if one fails, and prints the total. Resolves to the exit code. */
@@ -94,8 +98,11 @@ export async function runTests(args, { all }) {
       failures.push(...counts.failures);
     };
     const chosen = STEPS.filter(({ label, isLong }) => options.only?.includes(label) ?? (all || !isLong));
-    (await Promise.all(chosen.filter(({ tool }) => tool).map(toolStep))).forEach(add);
-    for (const one of chosen.filter(({ jest }) => jest)) add(await jestStep(one, folder));
+    // ESLint takes longer than all other tools together, so the other steps don't wait for it.
+    const inBackground = Promise.all(chosen.filter(({ hasOwnCore }) => hasOwnCore).map(toolStep));
+    for (const one of chosen.filter(({ hasOwnCore }) => !hasOwnCore))
+      add(await (one.tool ? toolStep(one) : jestStep(one, folder, options.shard)));
+    (await inBackground).forEach(add);
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
@@ -117,6 +124,7 @@ function parse(args) {
     const value = args[index + 1];
     if (value === undefined) return undefined;
     if (args[index] === '--summary') options.summary = path.resolve(value);
+    else if (args[index] === '--shard') options.shard = value;
     else if (args[index] === '--only') options.only = value.split(',');
     else return undefined;
   }
@@ -132,10 +140,11 @@ async function toolStep({ label, tool, args }) {
   return { passed: 0, failed: 1, leftOut: 0, failures: [`FAIL ${label}`] };
 }
 
-async function jestStep({ label, jest, env }, folder) {
+async function jestStep({ label, jest, env }, folder, shard) {
   const file = path.join(folder, `${label}.json`);
   const summaries = path.join(folder, `${label}.txt`);
   const args = [inRoot('node_modules/jest/bin/jest.js'), '--ci', '--json', `--outputFile=${file}`, ...jest];
+  if (shard !== undefined) args.push(`--shard=${shard}`, '--maxWorkers=1');
   const { code, output, took } = await step(label, process.execPath, args, {
     NESTED_SUMMARIES: summaries,
     ...env,
