@@ -10,7 +10,7 @@ const run = promisify(execFile);
 const PACKAGES = ['@durable-streams/server-conformance-tests@0.3.6', 'vitest@4.1.12'];
 const INSTALL = ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
 
-/** The tests take about 90 s each time. */
+/** The tests take about 60 s each time. They mostly wait, so the three runs overlap. */
 const DEADLINE_MS = 900_000;
 
 interface Report {
@@ -50,7 +50,7 @@ describe('the tests of the Durable Streams protocol pass', () => {
     expect(numPassedTests).toBeGreaterThan(300);
   }
 
-  test(
+  test.concurrent(
     'against a single node',
     async () => {
       const { url } = await scratch.start({ dataDir: await scratch.folder() });
@@ -59,7 +59,7 @@ describe('the tests of the Durable Streams protocol pass', () => {
     DEADLINE_MS,
   );
 
-  test(
+  test.concurrent(
     'against a follower',
     async () => {
       await Cluster.with({ nodes: 3 }, async (cluster) => {
@@ -70,7 +70,7 @@ describe('the tests of the Durable Streams protocol pass', () => {
     DEADLINE_MS,
   );
 
-  test(
+  test.concurrent(
     'against a node without a replica',
     async () => {
       await Cluster.with({ nodes: 3 }, async (cluster) => {
