@@ -1,11 +1,13 @@
 // Compares a request with the expectations of a script.
 import { isDeepStrictEqual } from 'node:util';
+import { callsOf } from './calls.mjs';
 
 /**
  * Returns the first difference between a request and a step, or `undefined`. `captured` stores header values for
  * comparisons in later steps.
  */
-export function mismatch({ server, request, path, query, json, text, headers = {} }, seen, captured) {
+export function mismatch(step, seen, captured) {
+  const { server, request, path, query, json, text, calls, same_body: bodyName, headers = {} } = step;
   if (server !== undefined && server !== seen.server) return `expected server ${server}, not ${seen.server}`;
   const url = new URL(seen.url, 'http://node');
   if (request !== undefined && request !== `${seen.method} ${ordinaryPath(url.pathname)}`)
@@ -20,6 +22,10 @@ export function mismatch({ server, request, path, query, json, text, headers = {
   if (text !== undefined && text !== seen.body) {
     return `expected the body ${JSON.stringify(text)}, not ${JSON.stringify(seen.body)}`;
   }
+  if (calls !== undefined && !isDeepStrictEqual(callsOf(seen.body), calls))
+    return `expected the calls ${JSON.stringify(calls)}, not ${seen.body}`;
+  if (bodyName !== undefined && headerMismatch(seen.body, `$${bodyName}`, captured))
+    return 'expected the same body as before';
   for (const [name, expected] of Object.entries(headers)) {
     const difference = headerMismatch(seen.headers[name], expected, captured);
     if (difference !== undefined) return `header ${name}: ${difference}`;

@@ -3,6 +3,7 @@
 //
 // It prints one line, {"control": "http://127.0.0.1:port"}, and exits when its standard input closes.
 import http from 'node:http';
+import { CALLS_TYPE, resultsText } from './calls.mjs';
 import { mismatch } from './expectations.mjs';
 import { FaultyStream } from './stream-model.mjs';
 
@@ -100,7 +101,8 @@ class Script {
       Object.entries(answer.headers ?? {}).map(([name, value]) => [name, this.withUrls(value)]),
     );
     if (answer.stream) return this.stream(answer, headers, response);
-    if (answer.code) headers['x-request-id'] = 'r-1';
+    if (answer.code || answer.results) headers['x-request-id'] = 'r-1';
+    if (answer.results) headers['content-type'] = CALLS_TYPE;
     const json = responseJson(answer);
     const text = json === undefined ? textOf(answer) : JSON.stringify(json);
     if (json !== undefined) {
@@ -168,8 +170,10 @@ class Script {
   }
 }
 
-const textOf = ({ text = '', hex }) =>
-  hex === undefined ? text : Buffer.from(hex.replaceAll(' ', ''), 'hex');
+function textOf({ text = '', hex, results }) {
+  if (results) return resultsText(results, responseJson);
+  return hex === undefined ? text : Buffer.from(hex.replaceAll(' ', ''), 'hex');
+}
 
 /** The JSON body of a response, completed as a node would send it. */
 function responseJson({ status, code, json, object, objects }) {

@@ -35,6 +35,7 @@ import {
   type SearchSettings,
 } from './search.js';
 import { SessionPositions } from './session.js';
+import { SharedRequests } from './sharing/shared-requests.js';
 import type { Stream, StreamOptions } from './streams/stream.js';
 import type { Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline } from './time.js';
 import { deriveToken, ParentToken, type TokenLimits } from './tokens.js';
@@ -79,6 +80,7 @@ export class Client {
     this.#token = new ParentToken(settings.token);
     this.#parts = {
       transport,
+      requests: new SharedRequests(transport, settings),
       watches: settings.shareWatches ? new SharedConnection(transport, CONNECTION_DEFAULTS) : undefined,
       retry: settings.retry,
       session: merged.session ? new SessionPositions() : undefined,
@@ -346,7 +348,7 @@ export class Client {
     for (const [name, value] of Object.entries(options.headers ?? {})) headers[name.toLowerCase()] = value;
     const content = body !== undefined && { body: stringifyJson(body) };
     const request = { method: method.toUpperCase(), path, headers, ...content };
-    const answer = await this.#parts.transport.send(request, signal);
+    const answer = await this.#parts.transport.send(request, { signal });
     const received = new Headers();
     answer.headers.forEach((value, name) => received.append(name, value));
     return { ...answer, headers: received };

@@ -40,6 +40,8 @@ import type {
 } from './request-options.js';
 import type { Embedder, SearchHit, SearchQuery } from './search.js';
 import type { SessionPositions } from './session.js';
+import type { Operation } from './sharing/format.js';
+import type { SharedRequests } from './sharing/shared-requests.js';
 import {
   atParameters,
   type Difference,
@@ -76,6 +78,7 @@ const COPY_MS = 300_000;
 /** The parts of a client that all its namespaces use. */
 export interface ClientParts {
   readonly transport: Transport;
+  readonly requests: SharedRequests;
   readonly retry: Settings['retry'];
   readonly session: SessionPositions | undefined;
   /** The connection of all watches; `undefined` if each has its own. */
@@ -107,13 +110,30 @@ export class Namespace<Body = unknown> {
     const { id, ...rest } = this.embedder ? await this.embedder.complete(object) : object;
     // Without an id, the server generates one; the idempotency key prevents a retry from creating a second object.
     return id === undefined
-      ? this.write('POST', '/objects', rest, this.fenced(options))
-      : this.writeObject('put', id, options, (all) => this.write('PUT', objectPath(id), rest, all));
+      ? this.writeShared({ op: 'put' }, 'POST', '/objects', rest, this.fenced(options))
+      : this.writeObject('put', id, options, (all) =>
+          this.writeShared({ op: 'put', id }, 'PUT', objectPath(id), rest, all),
+        );
   }
 
   /** Returns the current version of an object, or an earlier one. Throws `NotFoundError` if there is none. */
   async get(id: string, options: GetOptions = {}): Promise<StoredObject<Body>> {
-    const { json } = await this.read('GET', objectPath(id), atParameters(options), options);
+    const { at, atSeq, minSeq } = options;
+    const path = objectPath(id);
+    const staleSeq = this.staleSeq(options);
+    // A position of the caller may lie in the future, and would hold up the other calls of a request.
+    const isShared = at === undefined && atSeq === undefined && minSeq === undefined;
+    const operation = { op: 'get', id, minSeq: staleSeq } as const;
+    const { json } = await (isShared
+      ? this.send(
+          'GET',
+          withQuery(path, consistency(staleSeq)),
+          undefined,
+          callHeaders(options),
+          options,
+          operation,
+        )
+      : this.read('GET', path, atParameters(options), options));
     return objectOf<StoredObject<Body>>(json);
   }
 
@@ -158,7 +178,7 @@ export class Namespace<Body = unknown> {
     const type = Array.isArray(patch) ? 'application/json-patch+json' : 'application/merge-patch+json';
     const complete = this.embedder ? await this.embedder.complete(patch) : patch;
     return this.writeObject('patch', id, options, (all) =>
-      this.write('PATCH', objectPath(id), complete, all, type),
+      this.writeShared({ op: 'patch', id }, 'PATCH', objectPath(id), complete, all, type),
     );
   }
 
@@ -166,7 +186,10 @@ export class Namespace<Body = unknown> {
   async delete(id: string, options?: WriteOptions): Promise<Deleted> {
     checkDeletion(options);
     return this.writeObject('delete', id, options, async (all) => {
-      const response = await this.send('DELETE', objectPath(id), undefined, writeHeaders(all), options);
+      const response = await this.send('DELETE', objectPath(id), undefined, conditionHeaders(all), options, {
+        op: 'delete',
+        id,
+      });
       return { commit_seq: positionOf(response) ?? 0 };
     });
   }
@@ -337,7 +360,7 @@ export class Namespace<Body = unknown> {
     const fenced = this.fenced(options);
     return this.guarded(ops, fenced, (condition, target) => {
       const all = target ? ops.map((one) => (one === target ? { ...one, ...condition } : one)) : ops;
-      return this.write<BatchResult>('POST', '/batch', { ops: all }, fenced);
+      return this.writeShared<BatchResult>({ op: 'batch' }, 'POST', '/batch', { ops: all }, fenced);
     });
   }
 
@@ -520,12 +543,22 @@ export class Namespace<Body = unknown> {
     path: string,
     body: object,
     options?: WriteOptions,
+  ): Promise<Result> {
+    return objectOf<Result>((await this.send(method, path, body, writeHeaders(options), options)).json);
+  }
+
+  /** Sends a write that can share a request with others. */
+  private async writeShared<Result>(
+    operation: Operation,
+    method: string,
+    path: string,
+    body: object,
+    options: WriteOptions | undefined,
     contentType?: string,
   ): Promise<Result> {
-    const headers = writeHeaders(options);
+    const headers = conditionHeaders(options);
     if (contentType !== undefined) headers['content-type'] = contentType;
-    const { json } = await this.send(method, path, body, headers, options);
-    return objectOf<Result>(json);
+    return objectOf<Result>((await this.send(method, path, body, headers, options, operation)).json);
   }
 
   private read(
@@ -535,16 +568,15 @@ export class Namespace<Body = unknown> {
     options: ReadOptions,
     body?: object,
   ): Promise<JsonAnswer> {
-    const query = new URLSearchParams({ ...search, ...this.consistency(options) }).toString();
-    return this.send(method, query === '' ? path : `${path}?${query}`, body, callHeaders(options), options);
+    const all = { ...search, ...consistency(this.staleSeq(options)) };
+    return this.send(method, withQuery(path, all), body, callHeaders(options), options);
   }
 
-  private consistency({ consistency, minSeq }: ReadOptions): Record<string, string> {
+  /** Returns the commit position that a stale read must reflect, or `undefined` for a linearizable read. */
+  private staleSeq({ consistency: given, minSeq }: ReadOptions): number | undefined {
     const seen = this.client.session?.get(this.name);
-    const kind = consistency ?? (seen === undefined && minSeq === undefined ? 'linearizable' : 'stale');
-    if (kind === 'linearizable') return {};
-    const minPosition = Math.max(minSeq ?? 0, seen ?? 0);
-    return { consistency: 'stale', ...(minPosition > 0 && { min_seq: `${minPosition}` }) };
+    const kind = given ?? (seen === undefined && minSeq === undefined ? 'linearizable' : 'stale');
+    return kind === 'linearizable' ? undefined : Math.max(minSeq ?? 0, seen ?? 0);
   }
 
   private async send(
@@ -553,6 +585,7 @@ export class Namespace<Body = unknown> {
     body: object | undefined,
     headers: Record<string, string>,
     options?: CallOptions & { readonly waitMs?: number },
+    operation?: Operation,
   ): Promise<JsonAnswer> {
     if (options?.signal?.aborted) throw reasonOf(options.signal);
     if (body !== undefined) headers['content-type'] ??= 'application/json';
@@ -563,8 +596,11 @@ export class Namespace<Body = unknown> {
       ...(body !== undefined && { body: wellFormedJson(body) }),
       ...(options?.waitMs !== undefined && { waitMs: options.waitMs }),
     };
-    const { transport, session } = this.client;
-    const response = await transport.send(request, options?.signal);
+    const { transport, requests, session } = this.client;
+    const signal = options?.signal;
+    const response = await (operation
+      ? requests.send(this.name, operation, request, signal)
+      : transport.send(request, { signal }));
     const position = session && positionOf(response);
     if (position !== undefined) session?.saw(this.name, position);
     return response;
@@ -572,6 +608,14 @@ export class Namespace<Body = unknown> {
 }
 
 const objectPath = (id: string): string => `/objects/${encodedId(id)}`;
+
+const withQuery = (path: string, search: Record<string, string>): string =>
+  Object.keys(search).length === 0 ? path : `${path}?${new URLSearchParams(search).toString()}`;
+
+function consistency(staleSeq: number | undefined): Record<string, string> {
+  if (staleSeq === undefined) return {};
+  return { consistency: 'stale', ...(staleSeq > 0 && { min_seq: `${staleSeq}` }) };
+}
 
 /** With a replacement character, different ids would name the same object. */
 function checkCharacters(id: string): void {
@@ -584,8 +628,16 @@ function callHeaders(options: CallOptions | undefined): Record<string, string> {
 }
 
 function writeHeaders(options: WriteOptions | undefined): Record<string, string> {
+  const headers = conditionHeaders(options);
+  headers['idempotency-key'] ??= randomId();
+  return headers;
+}
+
+/** Has an idempotency key only if the caller chose one. */
+function conditionHeaders(options: WriteOptions | undefined): Record<string, string> {
   const headers = callHeaders(options);
-  headers['idempotency-key'] = options?.idempotencyKey ?? randomId();
+  const key = options?.idempotencyKey ?? undefined;
+  if (key !== undefined) headers['idempotency-key'] = key;
   if (options?.ifMatch !== undefined) headers['if-match'] = `"${options.ifMatch}"`;
   if (options?.ifNoneMatch) headers['if-none-match'] = options.ifNoneMatch;
   if (options?.lease !== undefined) Object.assign(headers, fenceHeaders(options.lease));

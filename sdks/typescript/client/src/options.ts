@@ -57,6 +57,11 @@ export interface ClientOptions {
    */
   readonly shareWatches?: boolean;
   /**
+   * Lets concurrent gets, puts, patches, deletes, batches and appends share HTTP requests. Each call keeps its own result.
+   * Default: true, unless the program passes a `fetch` or replaces the global one.
+   */
+  readonly shareRequests?: boolean;
+  /**
    * Sends writes directly to the leader of their namespace, if it is reachable, even if it is not one of the endpoints.
    * Default: true, except in browsers.
    */
@@ -84,6 +89,8 @@ export interface Settings {
   readonly timeoutMs: number;
   readonly retry: Required<RetryOptions>;
   readonly shareWatches: boolean;
+  /** `undefined` depends on the `fetch` at the time of a call. */
+  readonly shareRequests: boolean | undefined;
   readonly followLeader: boolean;
   readonly fetch: typeof globalThis.fetch;
   readonly hasOwnFetch: boolean;
@@ -112,6 +119,7 @@ export function settingsOf(options: ClientOptions): Settings {
     timeoutMs: options.timeoutMs ?? 15_000,
     retry: { ...DEFAULT_RETRY, ...options.retry },
     shareWatches: options.shareWatches ?? isBrowser(),
+    shareRequests: options.shareRequests,
     followLeader: options.followLeader ?? !isBrowser(),
     fetch: fetchOf(options.fetch),
     hasOwnFetch: options.fetch !== undefined,

@@ -14,6 +14,8 @@ export interface Call extends Values {
   readonly call: string;
   readonly result?: unknown;
   readonly error?: Values;
+  /** With `together`: the calls to start at the same moment. */
+  readonly calls?: readonly Call[];
 }
 
 /** A case of sdks/conformance, which every SDK must pass. */
@@ -27,7 +29,7 @@ export interface ConformanceCase extends Script {
 
 export function conformanceCases(): readonly (readonly [file: string, cases: readonly ConformanceCase[]])[] {
   return readdirSync(FOLDER)
-    .filter((file) => file.endsWith('.yaml'))
+    .filter((file) => /\.ya?ml$/.test(file))
     .map((file) => {
       const text = readFileSync(path.join(FOLDER, file), 'utf8');
       const cases = parse(text, { version: '1.1' }) as readonly ConformanceCase[];

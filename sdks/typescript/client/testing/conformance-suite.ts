@@ -15,13 +15,17 @@ export function testConformance(load: () => typeof Client): void {
       const script = await server.play(one);
       const caller = new Caller(clientOf(load(), one, script.urls));
       try {
-        for (const call of one.calls) {
-          const { result, error } = await caller.execute(call);
+        for (const step of one.calls) {
+          const calls = step.calls ?? [step];
+          const outcomes = await Promise.all(calls.map((call) => caller.execute(call)));
           const problems = (await script.report()).problems.filter((text) => !text.includes('not reached'));
-          expect({ call, problems, error: describeError(error), result }).toMatchObject({
-            problems: [],
-            error: call.error ?? undefined,
-            ...(call.result !== undefined && { result: call.result }),
+          calls.forEach((call, at) => {
+            const { result, error } = outcomes[at] ?? {};
+            expect({ call, problems, error: describeError(error), result }).toMatchObject({
+              problems: [],
+              error: call.error ?? undefined,
+              ...(call.result !== undefined && { result: call.result }),
+            });
           });
         }
       } finally {

@@ -1,6 +1,7 @@
 import { ApiError, CompactedError, ConfigurationError, NotFoundError } from '../errors.js';
 import { encodedId, randomId } from '../ids.js';
 import type { RetryOptions } from '../options.js';
+import type { SharedRequests } from '../sharing/shared-requests.js';
 import type { OutgoingRequest } from '../transport/http.js';
 import { type BinaryAnswer, isTransient, type Transport } from '../transport/transport.js';
 import { reasonOf } from '../transport/waiting.js';
@@ -82,7 +83,11 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
 
   /** @internal */
   constructor(
-    private readonly client: { readonly transport: Transport; readonly retry: Required<RetryOptions> },
+    private readonly client: {
+      readonly transport: Transport;
+      readonly requests: SharedRequests;
+      readonly retry: Required<RetryOptions>;
+    },
     private readonly ns: string,
     /** The id of the stream. */
     readonly id: string,
@@ -216,9 +221,17 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   private writerOf(contentType: string): { readonly kind: ContentKind; readonly appends: Appends } {
     const kind = contentKind(contentType);
     const appends = new Appends(kind === 'json', async ({ headers, body }) => {
-      const content = body.length > 0 && { body };
-      const typed = { ...headers, ...(content && { 'content-type': contentType }) };
-      await this.send({ method: 'POST', path: this.path, headers: typed, ...content });
+      const { signal } = this.options;
+      if (signal?.aborted) throw reasonOf(signal);
+      const request = { method: 'POST', path: this.path, headers };
+      if (body.length > 0) headers['content-type'] = contentType;
+      const operation = { op: 'append', id: this.id } as const;
+      await this.client.requests.send(
+        this.ns,
+        operation,
+        body.length > 0 ? { ...request, body } : request,
+        signal,
+      );
     });
     return { kind, appends };
   }

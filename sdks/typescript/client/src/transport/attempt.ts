@@ -6,8 +6,15 @@ import { sendWithFetch } from './fetch-client.js';
 import { type HttpResponse, isRedirect, isSuccess, type OutgoingRequest, type Reception } from './http.js';
 import { nodeDispatcher, sendWithDispatcher } from './node-client.js';
 import { problemOf } from './problems.js';
-import { textOf } from './response-body.js';
+import { textOf, tooLargeError } from './response-body.js';
 import { sendWithTildePath } from './tilde-paths.js';
+
+/** No node has executed the request. Programs see a plain {@link ProtocolError}. */
+export class RedirectError extends ProtocolError {
+  override get name(): string {
+    return 'ProtocolError';
+  }
+}
 
 /**
  * Sends a request to one node, once. Resolves with a 2xx response. Throws an `ApiError` for any other status, a
@@ -31,7 +38,7 @@ async function send(
   request: OutgoingRequest,
   reception: Reception,
 ): Promise<HttpResponse> {
-  const { deadline, streams, maxBytes } = reception;
+  const { deadline, streams } = reception;
   if (deadline.reason !== undefined) throw deadline.reason;
   const dispatcher = streams || settings.hasOwnFetch ? undefined : nodeDispatcher();
   const url = endpoint.url + path;
@@ -44,11 +51,12 @@ async function send(
     throw reception.deadline.reason ?? connectionError(endpoint, error);
   }
   const { status, bytes } = response;
+  reception.onHeaders(response.headers);
   if (isSuccess(status)) {
     if (bytes !== undefined || streams) return response;
-    throw new ProtocolError(`the response exceeds ${maxBytes} bytes; raise maxResponseBytes to accept it`);
+    throw tooLargeError(settings.maxResponseBytes);
   }
-  if (isRedirect(status)) throw new ProtocolError(redirectMessage(endpoint, response));
+  if (isRedirect(status)) throw new RedirectError(redirectMessage(endpoint, response));
   throw apiError(bytes ? problemOf(response, textOf(bytes), settings.exactNumbers) : { status });
 }
 

@@ -9,11 +9,16 @@ export interface OutgoingRequest {
   readonly body?: string | Uint8Array;
   /** Time that the server may wait before it responds, in addition to the timeout. */
   readonly waitMs?: number;
+  /** Marks a read that is cheapest at the leader. */
+  readonly prefersLeader?: boolean;
 }
 
 /** The part of `Headers` that the client uses. Names are in lower case. */
-export interface ResponseHeaders {
+export interface HeaderLookup {
   get(name: string): string | null;
+}
+
+export interface ResponseHeaders extends HeaderLookup {
   forEach(visit: (value: string, name: string) => void): void;
 }
 
@@ -34,6 +39,8 @@ export interface Reception {
   readonly maxBytes: number;
   /** Whether the caller reads that body as a stream. */
   readonly streams: boolean;
+  /** Receives the headers, whatever the status. */
+  readonly onHeaders: (headers: HeaderLookup) => void;
 }
 
 /** Limit for the body of an error response. Nodes send far less. */

@@ -34,9 +34,9 @@ export class Leaders {
 
   constructor(private readonly settings: Pick<Settings, 'fetch' | 'followLeader'>) {}
 
-  /** Returns the verified leader for a write. Never waits: verification runs in the background. */
+  /** Returns the verified leader for a request. Never waits: verification runs in the background. */
   pick(request: OutgoingRequest): Leader | undefined {
-    const leader = isWrite(request) ? this.byNamespace.get(namespaceOf(request)) : undefined;
+    const leader = suitsLeader(request) ? this.byNamespace.get(namespaceOf(request)) : undefined;
     if (leader === undefined) return undefined;
     const nowMs = Date.now();
     if (++leader.writes >= WRITES_PER_VERIFICATION && nowMs >= leader.verifyAtMs) {
@@ -51,7 +51,7 @@ export class Leaders {
 
   /** Records the leader that a successful response names. */
   learn(request: OutgoingRequest, from: PooledEndpoint, headers: ResponseHeaders): void {
-    if (!this.settings.followLeader || !isWrite(request)) return;
+    if (!this.settings.followLeader || !suitsLeader(request)) return;
     const ns = namespaceOf(request);
     const url = headers.get('x-agentstate-leader') ?? '';
     const instance = headers.get('x-agentstate-leader-instance');
@@ -99,8 +99,8 @@ const UNVERIFIED = {
 };
 
 /** Only writes that the server deduplicates go to a leader, because each may be sent again to an endpoint. */
-const isWrite = ({ headers }: OutgoingRequest): boolean =>
-  'idempotency-key' in headers || 'producer-id' in headers;
+const suitsLeader = ({ headers, prefersLeader }: OutgoingRequest): boolean =>
+  prefersLeader === true || 'idempotency-key' in headers || 'producer-id' in headers;
 
 const namespaceOf = ({ path }: OutgoingRequest): string => path.split('/', 3)[2] ?? '';
 

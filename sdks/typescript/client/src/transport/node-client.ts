@@ -39,26 +39,26 @@ interface NodeGlobals {
 const host = globalThis as NodeGlobals;
 
 let lastFetch: unknown;
-let isLastFetchOfNode = false;
+let lastOrigin: 'node' | 'other runtime' | 'program' = 'program';
 
-/** Whether the global `fetch` is Node's own. A program may replace it at any time, also before it loads this module. */
-export function hasFetchOfNode(): boolean {
+/** A program may replace the global `fetch` at any time, also before it loads this module. */
+function originOfFetch(): typeof lastOrigin {
   const { fetch } = globalThis;
-  if (fetch !== lastFetch) {
-    lastFetch = fetch;
-    isLastFetchOfNode =
-      typeof fetch === 'function' &&
-      Function.prototype.toString.call(fetch).includes('internal/deps/undici') &&
-      host.process?.getBuiltinModule !== undefined &&
-      // Node loads undici, which creates the dispatcher, on the first use of one of its classes.
-      typeof Headers === 'function';
-  }
-  return isLastFetchOfNode;
+  if (fetch === lastFetch) return lastOrigin;
+  lastFetch = fetch;
+  const source = typeof fetch === 'function' ? Function.prototype.toString.call(fetch) : '';
+  // Node loads undici, which creates the dispatcher, on the first use of one of its classes.
+  if (source.includes('internal/deps/undici') && typeof Headers === 'function') return (lastOrigin = 'node');
+  // Deno's `fetch` is written in JavaScript.
+  const isBuiltIn = /^function fetch\(\) \{\s*\[native code\]/.test(source) || 'Deno' in globalThis;
+  return (lastOrigin = isBuiltIn ? 'other runtime' : 'program');
 }
+
+export const hasBuiltInFetch = (): boolean => originOfFetch() !== 'program';
 
 /** Returns the dispatcher that the global `fetch` would use, or `undefined` unless that is Node's own. */
 export const nodeDispatcher = (): Dispatcher | undefined =>
-  hasFetchOfNode() ? host[GLOBAL_DISPATCHER] : undefined;
+  originOfFetch() === 'node' && host.process?.getBuiltinModule ? host[GLOBAL_DISPATCHER] : undefined;
 
 /** The headers that `fetch` adds. Some firewalls refuse requests without them. */
 const DEFAULT_HEADERS = { accept: '*/*', 'accept-encoding': 'gzip, deflate, br', 'user-agent': 'node' };

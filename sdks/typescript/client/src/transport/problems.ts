@@ -1,6 +1,6 @@
 import { type Problem, UnknownRouteError } from '../errors.js';
 import { parseJson } from '../json.js';
-import type { HttpResponse, ResponseHeaders } from './http.js';
+import type { HeaderLookup } from './http.js';
 import { retryAfterSeconds } from './response-body.js';
 
 /** Nodes without the code `unknown_route` report an unknown path as `not_found`, with one of these texts. */
@@ -13,7 +13,7 @@ const OLDER_UNKNOWN_ROUTES: ReadonlySet<string | undefined> = new Set([
 
 /** Describes an error response. The status and headers override the fields of the body. */
 export function problemOf(
-  { status, headers }: Pick<HttpResponse, 'status' | 'headers'>,
+  { status, headers }: { readonly status: number; readonly headers: HeaderLookup },
   text: string,
   exactNumbers: boolean,
 ): Problem {
@@ -34,7 +34,7 @@ export function isOlderNodesUnknownRoute(method: string, error: unknown): boolea
   return OLDER_UNKNOWN_ROUTES.has(error.problem.detail);
 }
 
-function fieldsOf(headers: ResponseHeaders, fields: Partial<Problem> | null): Partial<Problem> {
+function fieldsOf(headers: HeaderLookup, fields: Partial<Problem> | null): Partial<Problem> {
   if (typeof fields?.code !== 'string') {
     const code = headers.get('x-agentstate-error');
     return code === null ? {} : { code, detail: 'the response has no description' };

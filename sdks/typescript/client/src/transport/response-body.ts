@@ -1,6 +1,11 @@
+import { ProtocolError } from '../errors.js';
+
 const DECODER = new TextDecoder();
 
 export const textOf = (bytes: Uint8Array): string => DECODER.decode(bytes);
+
+export const tooLargeError = (maxBytes: number): ProtocolError =>
+  new ProtocolError(`the response exceeds ${maxBytes} bytes; raise maxResponseBytes to accept it`);
 
 /**
  * Reads the whole body, or returns `undefined` if it exceeds `maxBytes`. `Content-Length` is no bound for the size,

@@ -12,11 +12,11 @@ import type { Settings } from '../options.js';
 import { attempt } from './attempt.js';
 import { Deadline } from './deadline.js';
 import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
-import type { HttpResponse, OutgoingRequest, ResponseHeaders } from './http.js';
+import type { HeaderLookup, HttpResponse, OutgoingRequest } from './http.js';
 import { LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
 import { Outage } from './outage.js';
 import { textOf } from './response-body.js';
-import { backoffMs } from './waiting.js';
+import { backoffMs, wait } from './waiting.js';
 
 /** A successful response. */
 export interface Answer {
@@ -31,13 +31,13 @@ export interface Answer {
 /** An {@link Answer} inside the client, where a `Headers` object would cost too much. */
 export interface JsonAnswer {
   readonly status: number;
-  readonly headers: ResponseHeaders;
+  readonly headers: HeaderLookup;
   readonly json: unknown;
 }
 
 /** A successful response with any content. */
 export interface BinaryAnswer {
-  readonly headers: ResponseHeaders;
+  readonly headers: HeaderLookup;
   readonly bytes: Uint8Array;
 }
 
@@ -48,13 +48,24 @@ export interface OpenStream {
   readonly failed: () => void;
 }
 
-/** A request and the way to its response. */
-interface Exchange {
-  readonly request: OutgoingRequest;
+interface SendOptions {
   readonly signal: AbortSignal | undefined;
+  /** The token of the first attempt, if the caller already has it. */
+  readonly token?: string | undefined;
+  /** The retries that the call has already used. */
+  readonly retries?: number;
+}
+
+/** A request and the way to its response. */
+interface Exchange extends SendOptions {
+  readonly request: OutgoingRequest;
   /** Whether the body is a stream, which the timeout does not cover. */
-  readonly streams: boolean;
+  readonly streams?: boolean;
+  /** Replaces `maxResponseBytes`. */
+  readonly maxBytes?: number;
   readonly onEndpoint?: (endpoint: PooledEndpoint) => void;
+  /** Receives the error of each attempt, and returns the error to continue with. */
+  readonly onFailure?: (error: unknown) => unknown;
 }
 
 const EMPTY = new Uint8Array();
@@ -64,6 +75,8 @@ const RETRIED = new Set([408, 429, 502, 503, 504]);
 
 /** Selects a node for each request and retries where that is safe. All views of a client share one transport. */
 export class Transport {
+  /** The most calls that may share a request, as the nodes have announced it. */
+  maxCalls = 0;
   private readonly pool: EndpointPool;
   private readonly leaders: Leaders;
   private readonly outage: Outage;
@@ -77,14 +90,38 @@ export class Transport {
   /** Parses JSON with the client's treatment of numbers. */
   readonly parseJson = (text: string): unknown => parseJson(text, this.settings.exactNumbers);
 
-  async send(request: OutgoingRequest, signal?: AbortSignal): Promise<JsonAnswer> {
-    const { status, headers, bytes = EMPTY } = await this.run({ request, signal, streams: false });
-    return { status, headers, json: bytes.length === 0 ? undefined : parsed(textOf(bytes), this.settings) };
+  /** Parses the body of a successful response. */
+  parseBody(text: string): unknown {
+    try {
+      return text === '' ? undefined : this.parseJson(text);
+    } catch {
+      throw new ProtocolError(`the response is not valid JSON; ${CHECK_ENDPOINT}`);
+    }
+  }
+
+  async send(
+    request: OutgoingRequest,
+    { signal, token, retries = 0 }: SendOptions,
+  ): Promise<JsonAnswer & Pick<HttpResponse, 'headers'>> {
+    const { status, headers, bytes = EMPTY } = await this.run({ request, signal, token, retries });
+    return { status, headers, json: this.parseBody(textOf(bytes)) };
+  }
+
+  /** Continues with the retries of a call whose first attempt was part of another request. */
+  async retry(
+    request: OutgoingRequest,
+    error: ApiError,
+    signal: AbortSignal | undefined,
+  ): Promise<JsonAnswer> {
+    const delayMs = this.settings.retry.maxRetries > 0 ? this.delayMs(error, 0) : undefined;
+    if (delayMs === undefined) throw error;
+    await wait(delayMs, signal);
+    return this.send(request, { signal, retries: 1 });
   }
 
   /** Like `send`, for a response that is not always JSON. */
   async sendForBytes(request: OutgoingRequest, signal?: AbortSignal): Promise<BinaryAnswer> {
-    const { headers, bytes = EMPTY } = await this.run({ request, signal, streams: false });
+    const { headers, bytes = EMPTY } = await this.run({ request, signal });
     return { headers, bytes };
   }
 
@@ -98,16 +135,19 @@ export class Transport {
     return { response: await this.run({ request, signal, streams: true, onEndpoint }), failed };
   }
 
-  private async run(exchange: Exchange): Promise<HttpResponse> {
+  /** Sends a request until it succeeds or may not be retried. */
+  async run(exchange: Exchange): Promise<HttpResponse> {
     const { retry } = this.settings;
     const rejectedBy = new Set<PooledEndpoint>();
     let allowedRegions: readonly string[] | undefined;
-    let retries = 0;
+    let { retries = 0, token } = exchange;
     const startMs = Date.now();
     for (;;) {
       // If no endpoint qualifies, the best of all is used.
       const endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
-      const authorized = await this.authorized(exchange.request);
+      // A token function may have renewed the token since the last attempt.
+      const authorized = this.authorized(exchange.request, token ?? (await this.settings.token()));
+      token = undefined;
       try {
         const result = await this.attemptLeaderFirst(endpoint, { ...exchange, request: authorized });
         exchange.onEndpoint?.(endpoint);
@@ -131,9 +171,12 @@ export class Transport {
     }
   }
 
-  /** Adds the actor and the current token, which a token function may have renewed since the last attempt. */
-  private async authorized(request: OutgoingRequest): Promise<OutgoingRequest> {
-    const token = await this.settings.token();
+  private readonly onHeaders = (headers: HeaderLookup): void => {
+    const announced = Number(headers.get('x-agentstate-calls'));
+    if (announced > 0) this.maxCalls = announced;
+  };
+
+  private authorized(request: OutgoingRequest, token: string | undefined): OutgoingRequest {
     const { actor } = this.settings;
     if (token === undefined && actor === undefined) return request;
     const identity = {
@@ -180,19 +223,21 @@ export class Transport {
 
   private async attemptOnce(
     endpoint: PooledEndpoint,
-    { request, signal, streams }: Exchange,
+    { request, signal, streams = false, maxBytes = this.settings.maxResponseBytes, onFailure }: Exchange,
     limitMs: number,
   ): Promise<HttpResponse> {
     const { settings } = this;
     const deadline = new Deadline(endpoint.url, limitMs + (request.waitMs ?? 0), signal);
     let isStreaming = false;
     try {
-      const reception = { deadline, streams, maxBytes: settings.maxResponseBytes };
+      const reception = { deadline, streams, maxBytes, onHeaders: this.onHeaders };
       const response = await attempt(settings, endpoint, request, reception);
       isStreaming = streams;
       this.pool.succeeded(endpoint, response.headers.get('x-agentstate-region'));
       this.leaders.learn(request, endpoint, response.headers);
       return response;
+    } catch (error) {
+      throw onFailure ? onFailure(error) : error;
     } finally {
       deadline.clear({ isStreaming });
     }
@@ -204,13 +249,5 @@ export const isTransient = (error: unknown): boolean =>
   (error instanceof ConnectionError && !(error instanceof CertificateError)) ||
   (error instanceof ApiError && (error.status === 408 || error.status === 429 || error.status >= 500));
 
-const isRetried = (error: unknown): boolean =>
+export const isRetried = (error: unknown): boolean =>
   error instanceof ConnectionError || (error instanceof ApiError && RETRIED.has(error.status));
-
-function parsed(text: string, { exactNumbers }: Settings): unknown {
-  try {
-    return parseJson(text, exactNumbers);
-  } catch {
-    throw new ProtocolError(`the response is not valid JSON; ${CHECK_ENDPOINT}`);
-  }
-}

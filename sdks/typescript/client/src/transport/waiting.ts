@@ -14,6 +14,16 @@ export function wait(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/** Like `promise`, but rejects with the signal's reason if that is aborted first. */
+export function unlessAborted(promise: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  if (signal === undefined) return promise;
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(reasonOf(signal));
+    signal.addEventListener('abort', onAbort, { once: true });
+    promise.finally(() => signal.removeEventListener('abort', onAbort)).then(resolve, reject);
+  });
+}
+
 /** Returns the signal's reason, wrapped in an `Error` if it is another value. */
 export function reasonOf(signal: AbortSignal): Error {
   const reason: unknown = signal.reason;

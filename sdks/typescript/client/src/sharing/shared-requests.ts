@@ -1,0 +1,155 @@
+import { apiError, ProtocolError } from '../errors.js';
+import { randomId } from '../ids.js';
+import type { Settings } from '../options.js';
+import { isSuccess, type OutgoingRequest } from '../transport/http.js';
+import { hasBuiltInFetch } from '../transport/node-client.js';
+import { problemOf } from '../transport/problems.js';
+import { tooLargeError } from '../transport/response-body.js';
+import { isRetried, type JsonAnswer, type Transport } from '../transport/transport.js';
+import { reasonOf } from '../transport/waiting.js';
+import { Fallback } from './fallback.js';
+import { CallResult, CALLS_TYPE, decodeResults, encodeCall, encodeCalls, type Operation } from './format.js';
+import type { Call, Group, Outcome } from './group.js';
+import { Lane } from './lane.js';
+import { Support } from './support.js';
+import { activeTraceparent } from './trace.js';
+
+/** A larger call would delay the others. */
+const MAX_CALL_LENGTH = 32 * 1024;
+/** A node stops adding results to a response well before this size. */
+const SHARED_RESPONSE_BYTES = 8 * 1024 * 1024;
+
+/** The properties that the calls of a lane have in common. */
+interface Route {
+  readonly ns: string;
+  readonly kind: 'write' | 'get' | 'stale get';
+  readonly token: string | undefined;
+}
+
+/** Lets concurrent calls share requests. Each call still gets the response or the error of its ordinary request. */
+export class SharedRequests {
+  /** Private at runtime, too, because the keys contain tokens. */
+  readonly #lanes = new Map<string, Lane>();
+  private readonly support: Support;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly settings: Settings,
+  ) {
+    this.support = new Support(() => transport.maxCalls);
+  }
+
+  /** Sends a call. A write without an idempotency key gets that of its request. */
+  async send(
+    ns: string,
+    operation: Operation,
+    request: OutgoingRequest,
+    signal: AbortSignal | undefined,
+  ): Promise<JsonAnswer> {
+    const { transport, support } = this;
+    const alone = (): OutgoingRequest => withKey(operation, request);
+    if (!this.mayShare(request)) return transport.send(alone(), { signal });
+    if (support.isUnknown) {
+      if (support.mayDiscover) return support.discoverWith(transport.send(alone(), { signal }));
+      await support.discovered(signal);
+    }
+    if (support.maxCalls === 0) return transport.send(alone(), { signal });
+
+    const pending = this.settings.token();
+    const token = typeof pending === 'object' ? await pending : pending;
+    if (signal?.aborted) throw reasonOf(signal);
+    const outcome = await this.join({ ns, kind: kindOf(operation), token }, operation, request, signal);
+    if (!(outcome instanceof CallResult)) {
+      try {
+        return await transport.send(alone(), { signal, token });
+      } finally {
+        outcome?.();
+      }
+    }
+
+    const { status, line } = outcome;
+    if (isSuccess(status)) return { status, headers: outcome, json: this.parsed(line) };
+    const error = apiError(problemOf({ status, headers: outcome }, line, this.settings.exactNumbers));
+    // A write gets a new key, which is safe only if the result says that it had no effect.
+    const isRepeatable = operation.op === 'get' ? isRetried(error) : status === 429 || status === 503;
+    if (!isRepeatable) throw error;
+    return transport.retry(alone(), error, signal);
+  }
+
+  /** A custom `fetch` may add credentials or a trace to each request, which must not apply to the calls of others. */
+  private mayShare({ headers, body = '' }: OutgoingRequest): boolean {
+    const { shareRequests, hasOwnFetch } = this.settings;
+    if (!(shareRequests ?? (!hasOwnFetch && hasBuiltInFetch()))) return false;
+    return body.length <= MAX_CALL_LENGTH && !('idempotency-key' in headers || 'x-request-id' in headers);
+  }
+
+  private join(
+    route: Route,
+    operation: Operation,
+    request: OutgoingRequest,
+    signal: AbortSignal | undefined,
+  ): Promise<Outcome> | undefined {
+    const traceparent = activeTraceparent();
+    const { head, line } = encodeCall(operation, request, traceparent);
+    if (head.length > MAX_CALL_LENGTH) return undefined;
+    // A call without a trace would become part of the request's trace. A token has no line breaks.
+    const key = `${route.kind}\n${traceparent !== undefined}\n${route.token}\n${route.ns}`;
+    let lane = this.#lanes.get(key);
+    if (lane === undefined) {
+      lane = new Lane(
+        (group) => this.sendGroup(route, group),
+        () => this.#lanes.delete(key),
+      );
+      this.#lanes.set(key, lane);
+    }
+    return lane.add({ head, line, minSeq: operation.minSeq, signal }, this.support.maxCalls);
+  }
+
+  private async sendGroup(route: Route, group: Group): Promise<void> {
+    const { calls, signal } = group.seal();
+    if (calls.length === 0) return group.resolve([]);
+    if (calls.length === 1) return new Promise((onEnd) => group.resolve([onEnd]));
+    const fallback = new Fallback(route.kind === 'write', () => this.support.pause());
+    try {
+      const response = await this.transport.run({
+        request: sharedRequest(route, calls),
+        signal,
+        token: route.token,
+        maxBytes: this.settings.maxResponseBytes + SHARED_RESPONSE_BYTES,
+        onFailure: (error) => fallback.afterAttempt(error),
+      });
+      group.resolve(decodeResults(response, calls.length));
+    } catch (error) {
+      if (error instanceof ProtocolError) this.support.pause();
+      if (fallback.isSafeAfter(error)) group.resolve([]);
+      else group.reject(error);
+    }
+  }
+
+  private parsed(line: string): unknown {
+    const { maxResponseBytes } = this.settings;
+    if (line.length * 3 > maxResponseBytes && new TextEncoder().encode(line).length > maxResponseBytes)
+      throw tooLargeError(maxResponseBytes);
+    return this.transport.parseBody(line);
+  }
+}
+
+const kindOf = ({ op, minSeq }: Operation): Route['kind'] =>
+  op !== 'get' ? 'write' : minSeq === undefined ? 'get' : 'stale get';
+
+/** The server recognizes a repeated append by its sequence number. */
+function withKey({ op }: Operation, request: OutgoingRequest): OutgoingRequest {
+  if (op === 'get' || op === 'append') return request;
+  return { ...request, headers: { 'idempotency-key': randomId(), ...request.headers } };
+}
+
+function sharedRequest({ ns, kind }: Route, calls: readonly Call[]): OutgoingRequest {
+  const headers: Record<string, string> = { 'content-type': CALLS_TYPE };
+  let path = `/v1/${encodeURIComponent(ns)}/calls`;
+  if (kind === 'write') headers['idempotency-key'] = randomId();
+  if (kind === 'stale get') {
+    const minSeq = Math.max(...calls.map((call) => call.minSeq ?? 0));
+    path += minSeq > 0 ? `?consistency=stale&min_seq=${minSeq}` : '?consistency=stale';
+  }
+  return { method: 'POST', path, headers, body: encodeCalls(calls), prefersLeader: kind === 'get' };
+}
