@@ -20,6 +20,7 @@ import { measureManyObjects } from './many-objects';
 import { overheadBench } from './overhead';
 import { queriesBench } from './queries/queries-bench';
 import { scaleBench } from './scale/scale-bench';
+import { sdkBench } from './sdk/sdk-bench';
 import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
@@ -62,6 +63,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   node: {
     about: 'one node compared with a handler without storage (default)',
     run: singleNodeBench,
+  },
+  sdk: {
+    about: 'three nodes through the TypeScript SDK, compared with three etcd nodes through their clients',
+    run: sdkBench,
   },
   cluster: {
     about: 'three nodes compared with three etcd nodes',
