@@ -50,8 +50,9 @@ TRANSPORT: Rules = [
     (r", for asyncio\.", "."),
     (r", in any event loop\.", ". Threads and forked processes can share it."),
     (r"import asyncio\n", ""),
+    (r"from \._per_loop import PerLoop, within", "from ._per_process import PerProcess"),
+    (r"PerLoop", "PerProcess"),
     # A thread can't be cancelled, so it relies on the timeouts of its sockets.
-    (r"from \._per_loop import within\n", ""),
     (r"within\(timeout, (.+)\)\n", r"\1\n"),
 ]
 MODULES = [("async_client.py", "client.py", CLIENT), ("_async_transport.py", "_transport.py", TRANSPORT)]

@@ -6,6 +6,7 @@ import asyncio
 import json
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
+from functools import partial
 from typing import Any, cast
 
 import pytest
@@ -13,6 +14,7 @@ import yaml
 from blocking import blocking, unwrapped
 from pydantic import BaseModel
 from scripted_server import CONFORMANCE, ScriptedServer
+from together import together
 
 import agentstate
 
@@ -229,6 +231,10 @@ def test_async_client(case: Values, server: ScriptedServer) -> None:
     run(case, server, lambda options: blocking(agentstate.AsyncClient(**options)))
 
 
+def start(call: Values, client: Any) -> Any:
+    return Caller(client).result(call)
+
+
 def run(
     case: Values, server: ScriptedServer, create: Callable[[Values], AbstractContextManager[agentstate.Client]]
 ) -> None:
@@ -237,7 +243,13 @@ def run(
         with create(client_options(case, script.urls)) as client:
             caller = Caller(client)
             for call in case["calls"]:
-                check(call, *caller.execute(call), script.report())
+                if call["call"] == "together":
+                    parts = call["calls"]
+                    outcomes = together(client, NAMESPACE, [partial(start, part) for part in parts])
+                else:
+                    parts, outcomes = [call], [caller.execute(call)]
+                for part, outcome in zip(parts, outcomes, strict=True):
+                    check(part, *outcome, script.report())
     finally:
         report = script.close()
     assert report["problems"] == []

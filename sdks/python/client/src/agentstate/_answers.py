@@ -12,6 +12,7 @@ from urllib.parse import urljoin, urlsplit
 
 from .errors import (
     AgentStateError,
+    ApiError,
     CertificateError,
     ConnectionError,
     ProtocolError,
@@ -32,6 +33,32 @@ _OLDER_UNKNOWN_ROUTES = (
 _TRUST = "set SSL_CERT_FILE to the PEM file of its authority"
 
 
+class Delivery:
+    """Tracks whether a shared request may have been applied. If so, its writes must never get other keys."""
+
+    def __init__(self, is_read: bool) -> None:
+        self.is_read = is_read
+        self.unknown_attempts = 0
+        """The attempts that were started, and not rejected without an effect."""
+        self.is_refused = False
+        """Whether the last response refused the route, so that the calls can use their ordinary routes."""
+
+    def start(self) -> None:
+        """Records the start of an attempt."""
+        self.unknown_attempts += 1
+        self.is_refused = False
+
+    def failed(self, endpoint: str, status: int, error: AgentStateError) -> AgentStateError:
+        """Records an error response, and returns the error that decides about the next attempt."""
+        is_refusal = status in (501, 507) or (status < 500 and status not in (408, 429, 451))
+        if is_refusal or status in (429, 451) or (status == 503 and isinstance(error, ApiError) and error.code):
+            self.unknown_attempts -= 1
+        self.is_refused = is_refusal and (self.is_read or self.unknown_attempts == 0)
+        if is_refusal and not self.is_refused:
+            return ConnectionError(f"the outcome of a shared request is unknown, and {endpoint} refuses it ({error})")
+        return error
+
+
 class Request(NamedTuple):
     """A request without its endpoint."""
 
@@ -42,6 +69,10 @@ class Request(NamedTuple):
     content: bytes | None = None
     wait: float = 0.0
     """Seconds that the server may wait before it responds, in addition to the timeout."""
+    op: str | None = None
+    """The name of the call in a shared request; ``None`` if it needs a request of its own."""
+    delivery: Delivery | None = None
+    """Only a shared request has one."""
 
 
 class Answer(NamedTuple):

@@ -132,7 +132,7 @@ class Appends:
         headers["producer-epoch"] = str(self.epoch)
         headers["producer-seq"] = str(self._seq)
         content = b"[" + b",".join(parts) + b"]" if self._kind == "json" else b"".join(parts)
-        return Request("POST", self._path, headers, content)
+        return Request("POST", self._path, headers, content, op="append")
 
     def succeeded(self) -> None:
         """Records that the current request has succeeded."""

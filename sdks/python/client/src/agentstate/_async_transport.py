@@ -20,19 +20,23 @@ from ._answers import (
 )
 from ._attempts import Attempts
 from ._calls import Call, Positions
-from ._concurrency import AsyncProbes
+from ._concurrency import AsyncProbes, AsyncWaiter
 from ._endpoint_pool import EndpointPool, PooledEndpoint
+from ._gathering import Gathering, Group, Member, Support
 from ._http import AsyncConnections, AsyncHttpOption
 from ._leaders import LEADER_TIMEOUT, Leader, Leaders
 from ._open_streams import AsyncOpenStream
 from ._outage import Outage
-from ._per_loop import within
+from ._per_loop import PerLoop, within
+from ._shared_request import Outcome, failures, outcomes_of, part_of
 from ._tilde_paths import Spelling
 from ._wire import ResponseReader
-from .errors import AgentStateError
+from .errors import AgentStateError, ApiError, ProtocolError, ServerError
 from .options import Retry, Settings
 
 Result = TypeVar("Result")
+# The limit for a response applies to each call. This is the room for the other calls of a shared request.
+_SHARED_RESPONSE_BYTES = 64 * 1024 * 1024
 
 
 class AsyncTransport:
@@ -46,6 +50,8 @@ class AsyncTransport:
         self._outage = Outage()
         self._connections = AsyncConnections(http)
         self._probes = AsyncProbes(self._probe)
+        self._support = Support()
+        self._gatherings = PerLoop(Gathering)
 
     async def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
@@ -60,16 +66,21 @@ class AsyncTransport:
         return call.parse(response)
 
     async def send(self, request: Request) -> Answer:
-        """Sends a request, with retries where they are safe."""
-        attempts = Attempts(self._pool, self.settings.retry)
-        while True:
-            endpoint = attempts.endpoint()
-            try:
-                return await self._attempt_leader_first(endpoint, request)
-            except AgentStateError as error:
-                pauses = attempts.pauses(endpoint, error, self._outage)
-            for pause in pauses:
-                await asyncio.sleep(pause)
+        """Sends a request, with retries where they are safe. Concurrent calls can share a request."""
+        if request.op is None or not self.settings.share_requests or not self._support.allows(request):
+            return await self._send(request)
+        gathering, member = self._gatherings.get(), Member(request)
+        try:
+            if gathering.start_alone(member):
+                return await self._send(request)
+            outcome = await self._share(gathering, member, request)
+        finally:
+            gathering.leave(member)
+        if isinstance(outcome, Answer):
+            return outcome
+        if outcome is not None and not member.may_repeat:
+            raise outcome
+        return await self._send(request, outcome)
 
     async def once(self, request: Request, timeout: float) -> Answer:
         """Sends a request to one node, once, with a timeout in seconds."""
@@ -92,6 +103,54 @@ class AsyncTransport:
                 pauses = attempts.pauses(endpoint, error, self._outage)
             for pause in pauses:
                 await asyncio.sleep(pause)
+
+    async def _share(self, gathering: Gathering, member: Member, request: Request) -> Outcome:
+        # An instrumentation adds the trace of the caller to its request, so each call needs its own.
+        part = None if self._connections.is_instrumented() else part_of(request)
+        if part is None:
+            return None
+        waiter = AsyncWaiter()
+        member.part, member.wake = part, waiter.wake
+        group = gathering.join(member, self.settings.token(), self._support.max_calls)
+        while not member.is_done:
+            if group.members[0] is not member:
+                await waiter.wait()
+            elif (remaining := group.due - time.monotonic()) > 0:
+                await waiter.wait(remaining)
+            elif (shared := gathering.depart(member, group)) is None:
+                return await self._send(request)
+            elif not member.is_done:
+                await self._send_group(gathering, group, shared)
+        return member.outcome
+
+    async def _send_group(self, gathering: Gathering, group: Group, request: Request) -> None:
+        assert request.delivery is not None
+        delivery, count = request.delivery, len(group.sent)
+        try:
+            outcomes = outcomes_of(await self._send(request), count, self.settings.max_response_bytes)
+        except AgentStateError as error:
+            if delivery.is_refused or isinstance(error, ProtocolError):
+                self._support.pause()
+            is_repeated = delivery.is_refused or (delivery.is_read and isinstance(error, (ProtocolError, ServerError)))
+            gathering.finish(group, [None] * count if is_repeated else failures(error, count))
+            return
+        for member, outcome in zip(group.sent, outcomes, strict=True):
+            # A write that gets another key must have had no effect.
+            member.may_repeat = isinstance(outcome, ApiError) and (delivery.is_read or outcome.status in (429, 503))
+        gathering.finish(group, outcomes)
+
+    async def _send(self, request: Request, failure: AgentStateError | None = None) -> Answer:
+        """``failure`` is the result of the call in a shared request, which counts as its first attempt."""
+        attempts = Attempts(self._pool, self.settings.retry)
+        pauses = () if failure is None else attempts.pauses(attempts.endpoint(), failure, self._outage)
+        while True:
+            for pause in pauses:
+                await asyncio.sleep(pause)
+            endpoint = attempts.endpoint()
+            try:
+                return await self._attempt_leader_first(endpoint, request)
+            except AgentStateError as error:
+                pauses = attempts.pauses(endpoint, error, self._outage)
 
     async def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request) -> Answer:
         """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
@@ -134,11 +193,11 @@ class AsyncTransport:
 
     def _accept(self, endpoint: PooledEndpoint, request: Request, response: Answer) -> Answer:
         """Returns a successful response, and raises the error of any other."""
-        status, headers, content = response
-        if 300 <= status < 400:
-            raise redirect_error(endpoint.url, headers)
+        status, headers, _ = response
+        self._support.learn(headers)
         if not 200 <= status < 300:
-            raise response_error(status, headers, content)
+            error = redirect_error(endpoint.url, headers) if 300 <= status < 400 else response_error(*response)
+            raise error if request.delivery is None else request.delivery.failed(endpoint.url, status, error)
         self._pool.succeeded(endpoint, headers.get("x-agentstate-region"))
         self._outage.end()
         self._leaders.learn(request, endpoint, headers)
@@ -156,6 +215,9 @@ class AsyncTransport:
     async def _exchange(self, endpoint: PooledEndpoint, path: str, request: Request, timeout: float) -> Answer:
         """Returns the response, with any status. Uses a direct connection unless the request needs httpx2."""
         url, headers, limit = endpoint.url, self._headers(request), self.settings.max_response_bytes
+        if request.delivery is not None:
+            request.delivery.start()
+            limit += _SHARED_RESPONSE_BYTES
         direct = await self._connections.direct()
         origin = None if direct is None else direct.origin(url)
         message = None if origin is None else origin.encode(request.method, path, headers, request.content)
@@ -169,6 +231,8 @@ class AsyncTransport:
         except TimeoutError:
             raise timeout_error(url, timeout) from None
         except OSError as error:
+            if request.delivery is not None and isinstance(error, ConnectionRefusedError):
+                request.delivery.unknown_attempts -= 1
             raise connection_error(url, error) from error
 
     async def _exchange_by_httpx(

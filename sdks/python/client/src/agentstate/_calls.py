@@ -54,6 +54,7 @@ _CLAIMS: TypeAdapter[list[ClaimRecord]] = TypeAdapter(list[ClaimRecord])
 _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
 # Additional time for the response to a fork or merge, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
+_REQUEST_OPTIONS = frozenset({"at", "at_seq", "idempotency_key", "min_seq", "request_id"})
 _UNRESERVED = re.compile(r"[\w.~-]+", re.ASCII)
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
@@ -99,12 +100,13 @@ def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -
     content = {name: value for name, value in object.items() if name != "id"}
     id_ = object.get("id")
     method, path = ("POST", "/objects") if id_ is None else ("PUT", _object_path(str(id_)))
-    return _write(ns, method, path, content, options, _model(StoredObject))
+    return _write(ns, method, path, content, options, _model(StoredObject), op="put")
 
 
 def get(ns: str, id: str, options: GetOptions, session: Positions | None) -> Call[StoredObject]:
     """Reads the current version of an object, or an earlier one."""
-    return _read(ns, "GET", _object_path(id), _at(options), options, session, _model(StoredObject))
+    op = _shared("get", options)
+    return _read(ns, "GET", _object_path(id), _at(options), options, session, _model(StoredObject), op=op)
 
 
 def id_parts(ids: Sequence[str], size: int = _IDS_PER_REQUEST) -> list[Sequence[str]]:
@@ -138,12 +140,12 @@ def patch(ns: str, id: str, patch: Patch, options: WriteOptions) -> Call[StoredO
     """Sends a mapping as a merge patch and a list as a JSON patch."""
     kind = "merge-patch" if isinstance(patch, (Mapping, BaseModel)) else "json-patch"
     content_type = f"application/{kind}+json"
-    return _write(ns, "PATCH", _object_path(id), patch, options, _model(StoredObject), content_type)
+    return _write(ns, "PATCH", _object_path(id), patch, options, _model(StoredObject), content_type, op="patch")
 
 
 def delete(ns: str, id: str, options: WriteOptions) -> Call[Deleted]:
     """Deletes an object. The response has no body, only the commit position in a header."""
-    request = Request("DELETE", ns_path(ns) + _object_path(id), _write_headers(options))
+    request = Request("DELETE", ns_path(ns) + _object_path(id), _write_headers(options), op=_shared("delete", options))
     return Call(ns, request, lambda response: Deleted(commit_seq=response.position or 0))
 
 
@@ -180,7 +182,8 @@ def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOption
             if operation.get("op") in ("delete", "check"):
                 check_version(operation, f"ops[{number}].")
             check_characters(operation.get("id"))
-    return _write(ns, "POST", "/batch", {"ops": operations}, cast(WriteOptions, options), _model(BatchResult))
+    content = {"ops": operations}
+    return _write(ns, "POST", "/batch", content, cast(WriteOptions, options), _model(BatchResult), op="batch")
 
 
 def list_page(
@@ -371,9 +374,10 @@ def _write(
     options: WriteOptions,
     parse: Callable[[Answer], Result],
     content_type: str = "application/json",
+    op: str | None = None,
 ) -> Call[Result]:
     headers = {**_write_headers(options), "content-type": content_type}
-    return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content)), parse)
+    return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content), op=_shared(op, options)), parse)
 
 
 def _read(
@@ -385,6 +389,7 @@ def _read(
     session: Positions | None,
     parse: Callable[[Answer], Result],
     content: Any = None,
+    op: str | None = None,
 ) -> Call[Result]:
     search = {**search, **_consistency(ns, options, session)}
     query = urlencode(search, quote_via=quote) if search else ""
@@ -392,7 +397,15 @@ def _read(
     if content is not None:
         headers["content-type"] = "application/json"
     full_path = f"{ns_path(ns)}{path}{'?' if query else ''}{query}"
-    return Call(ns, Request(method, full_path, headers, None if content is None else json_of(content)), parse)
+    return Call(ns, Request(method, full_path, headers, None if content is None else json_of(content), op=op), parse)
+
+
+def _shared(op: str | None, options: Mapping[str, Any]) -> str | None:
+    """Returns the name of a call unless one of its options applies to a whole request."""
+    for name in options:
+        if name in _REQUEST_OPTIONS and options[name] is not None:
+            return None
+    return op
 
 
 def json_of(content: Any) -> bytes:

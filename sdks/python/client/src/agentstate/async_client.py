@@ -305,6 +305,7 @@ class AsyncClient:
         timeout: float = 15.0,
         retry: Retry | None = None,
         follow_leader: bool = True,
+        share_requests: bool | None = None,
         max_response_bytes: int = 256 * 1024 * 1024,
         http: httpx2.AsyncClient | Callable[[], httpx2.AsyncClient] | None = None,
     ) -> None:
@@ -321,6 +322,8 @@ class AsyncClient:
         - ``timeout``: the timeout of one attempt, in seconds.
         - ``retry``: retry limits and delays.
         - ``follow_leader``: sends writes directly to the leader of their namespace, if it is reachable.
+        - ``share_requests``: sends concurrent calls of a namespace in one request. Each keeps its own result. Default:
+          on, unless ``http`` is set, whose hooks may add headers for each call.
         - ``max_response_bytes``: the maximum size of a response.
         - ``http``: an httpx2 client with its own proxies, certificates or transport. The caller closes it. It serves one
           event loop at a time; for more, pass a function that creates one for each.
@@ -333,6 +336,7 @@ class AsyncClient:
             timeout=timeout,
             retry=retry,
             follow_leader=follow_leader,
+            share_requests=http is None if share_requests is None else share_requests,
             max_response_bytes=max_response_bytes,
         )
         self._http = http

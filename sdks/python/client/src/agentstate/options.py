@@ -285,6 +285,7 @@ class Settings:
     retry: Retry
     follow_leader: bool
     max_response_bytes: int
+    share_requests: bool
 
 
 def settings_of(
@@ -297,6 +298,7 @@ def settings_of(
     follow_leader: bool,
     max_response_bytes: int,
     actor: str | None = None,
+    share_requests: bool = True,
 ) -> Settings:
     """Validates the options and adds the defaults."""
     given = endpoints or os.environ.get("AGENTSTATE_ENDPOINT") or _DEFAULT_ENDPOINT
@@ -309,6 +311,7 @@ def settings_of(
         retry=retry or Retry(),
         follow_leader=follow_leader,
         max_response_bytes=max_response_bytes,
+        share_requests=share_requests,
     )
 
 
