@@ -2,7 +2,7 @@ import type { ChangeBatch, GroupId, MemberId, SnapshotCommand } from '#contracts
 import type { Stage } from '../group/proposals';
 import type { Replica } from '../group/replica';
 import type { NodeStatus } from '../protocol/node-status';
-import { PeerKind } from '../protocol/peer-kinds';
+import type { PeerKind } from '../protocol/peer-kinds';
 
 export interface ReadinessCheck {
   readonly name: string;

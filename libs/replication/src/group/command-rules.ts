@@ -45,7 +45,7 @@ export interface CommandRule<Kind extends Command = Command> {
     | 'readyLeader'
     | 'leader';
   /**
-   * - `client`: any node may forward it. It is traced, and limited to `LIMITS.writeBytes`.
+   * - `client`: any node within the regions of the group may forward it. It is traced, and limited to `LIMITS.writeBytes`.
    * - `node`: any node may forward it.
    * - `leader`: only the leader creates it.
    */

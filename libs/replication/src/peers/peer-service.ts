@@ -1,4 +1,4 @@
-import { CodecError, commandNamespace, decodeCommand, decodeOutcome, encodeOutcome } from '#codec';
+import { CodecError, decodeCommand, decodeOutcome, encodeOutcome } from '#codec';
 import {
   type ClientCommand,
   type Command,
@@ -143,17 +143,18 @@ export class PeerService implements Forwarding {
 
   /** Requests for a pinned group only travel between nodes in its regions, even if a stale route has led here. */
   refuseBeyond(group: GroupId, other: MemberId): void {
-    const { regionPolicy, member } = this.options;
-    if (!regionPolicy.allows(group, member) || !regionPolicy.allows(group, other)) throw moved();
+    if (!this.isWithinRegions(group, other)) throw moved();
   }
 
-  /**
-   * Commands that change a namespace's state in a group may come from other regions: they only contain what the
-   * documents do.
-   */
+  private isWithinRegions(group: GroupId, other: MemberId): boolean {
+    const { regionPolicy, member } = this.options;
+    return regionPolicy.allows(group, member) && regionPolicy.allows(group, other);
+  }
+
+  /** Commands of nodes, such as a freeze, may come from other regions: they contain no data of clients. */
   private refuseCommandBeyond(group: GroupId, other: MemberId, command: Uint8Array): void {
-    if (!this.options.regionPolicy.isPinned(group)) return;
-    if (commandNamespace(command)?.isWrite === true) this.refuseBeyond(group, other);
+    if (!this.options.regionPolicy.isPinned(group) || this.isWithinRegions(group, other)) return;
+    if (ruleOf(readForwarded(command)).sender !== 'node') throw moved();
   }
 
   private nearestHolder(group: GroupId): MemberId | undefined {
