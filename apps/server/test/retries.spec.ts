@@ -1,4 +1,5 @@
 import { memberId } from '#contracts';
+import { CALLS_TYPE, framed } from './shared-requests';
 import { type SendOptions, startTestServer, type TestResponse, type TestServer } from './test-server';
 
 /**
@@ -15,6 +16,18 @@ const text = (method: string, id: string, body: string): Request => [
   method,
   `/streams/${id}`,
   { body, headers: TEXT },
+];
+
+const calls = (id: string): Request => [
+  'POST',
+  '/calls',
+  {
+    headers: CALLS_TYPE,
+    body: framed([
+      { op: 'put', id, body: '{}' },
+      { op: 'delete', id: 'a' },
+    ]),
+  },
 ];
 
 /** For each route: a request, and another one that must not share its key. */
@@ -41,6 +54,7 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     }),
     post('/batch', { ops: [{ op: 'put', id: 'c' }] }),
   ],
+  'POST /calls': () => [calls('c'), calls('d')],
   'POST /lease/acquire': () => [
     post('/lease/acquire', { ...LEASE, ttl: 60 }),
     post('/lease/acquire', { ...LEASE, ttl: 61 }),

@@ -323,7 +323,7 @@ describe('commands', () => {
   it('expose their namespace without being decoded', () => {
     fc.assert(
       fc.property(command, (made) => {
-        const isWrite = ['write', 'lease', 'remove', 'claim', 'streams'].includes(made.kind);
+        const isWrite = ['write', 'calls', 'lease', 'remove', 'claim', 'streams'].includes(made.kind);
         const expected = 'ns' in made ? { ns: made.ns, isWrite } : undefined;
         expect(codec.commandNamespace(codec.encodeCommand(made, 1))).toEqual(expected);
       }),
