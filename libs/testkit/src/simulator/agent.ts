@@ -1,4 +1,4 @@
-import type { CommandOutcome, CommitSeq, LeaseCommand, Operation } from '#contracts';
+import type { CommandOutcome, CommitSeq, LeaseCommand, Operation, WriteCommand } from '#contracts';
 import type { HistoryRecorder } from '../linearizability/history';
 import type { LeaseInput, LeaseOutput } from '../linearizability/models/lease-model';
 import type { ObjectInput, ObjectOutput } from '../linearizability/models/object-model';
@@ -71,10 +71,11 @@ export class Agent {
     const token = this.someToken(key);
     const holds = token !== undefined && !this.endedLeases.has(key);
     const dice = random.below(100);
-    if (dice < 20) this.write(this.someOperations());
+    if (dice < 10) this.send(this.write(this.someOperations()));
+    else if (dice < 20) this.share(token === undefined ? undefined : { key, token });
     else if (dice < 27) this.readLease(key);
     else if (token !== undefined && (holds ? dice < 75 : dice < 40))
-      this.write(this.someOperations(), { key, token });
+      this.send(this.write(this.someOperations(), { key, token }));
     else if (holds && dice < 85) this.lease({ action: 'renew', key, token, ttlMs: this.someTtlMs() });
     else if (holds && dice < 93) this.lease({ action: 'release', key, token });
     else this.lease({ action: 'acquire', key, ttlMs: this.someTtlMs() });
@@ -108,7 +109,31 @@ export class Agent {
     });
   }
 
-  private write(operations: readonly Operation[], fence?: Guard): void {
+  /** Sends independent writes in one request. Some of them may have the fence. */
+  private share(fence: Guard | undefined): void {
+    const { random } = this.options;
+    const writes = Array.from({ length: 2 + random.below(2) }, () =>
+      this.write(this.someOperations(), random.chance(0.3) ? fence : undefined),
+    );
+    this.send({
+      command: { kind: 'calls', ns: OBJECTS, calls: writes.map(({ command }) => command) },
+      what: `share ${writes.map(({ what }) => what).join('; ')}`,
+      onResponse: (outcome) =>
+        writes.forEach((write, at) => {
+          const result = outcome.kind === 'done' ? outcome.results[at] : undefined;
+          if (result?.kind !== 'call' || result.outcome.kind === 'skipped')
+            throw new SimulationFailure(`${write.what} has no outcome in its shared request`);
+          write.onResponse(result.outcome);
+        }),
+      onRejected: () => writes.forEach((write) => write.onRejected()),
+    });
+  }
+
+  /** Records the start of a write, and returns the request for it. */
+  private write(
+    operations: readonly Operation[],
+    fence?: Guard,
+  ): CommandRequest & { readonly command: WriteCommand } {
     const { world, objects, leases, tally, name } = this.options;
     const batch = ++this.commandCount;
     const guard = fence && leases.call(name, { op: 'guard', ...fence });
@@ -124,7 +149,7 @@ export class Agent {
         if (found !== undefined) throw new SimulationFailure(`write ${batch} of ${name}: ${found}`);
       });
     tally.writes++;
-    this.send({
+    return {
       command: { kind: 'write', ns: OBJECTS, operations, ...(fence && { fence }) },
       what: `write ${batch}: ${operations.map(describeOperation).join(', ')}${fence ? ` under ${fence.key} ${fence.token}` : ''}`,
       onResponse: (outcome) => {
@@ -146,7 +171,7 @@ export class Agent {
         check(() => faultOfRefusal(world.decided, request, outcome));
       },
       onRejected: withoutEffect,
-    });
+    };
   }
 
   private onWritten(operations: readonly Operation[], { commitSeq }: Done): void {
