@@ -51,7 +51,7 @@ def test_3_the_owner_stores_writes(saver: AgentStateSaver, owners: Takeover) -> 
 def test_4_5_a_stale_checkpoint_is_refused_and_not_stored(owners: Takeover, client: Client, ns: str) -> None:
     with refused():
         put(owners.old, owners.first, a=1)
-    assert client.count(ns) == 1
+    assert client.count(ns, {"type": "langgraph.checkpoint"}) == 1
 
 
 def test_6_a_stale_owner_cannot_fork(saver: AgentStateSaver, owners: Takeover) -> None:

@@ -2,11 +2,10 @@
 
 import asyncio
 import operator
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from random import Random
 from typing import Annotated, Any, TypedDict
 
-import httpx2
 import pytest
 from agentstate import AsyncClient, Client, IntegrityError, NotFoundError
 from agentstate_langgraph import AgentStateSaver
@@ -16,7 +15,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver, empty_checkpoint
 from langgraph.checkpoint.memory import InMemorySaver
 from langgraph.graph import START, StateGraph
 from langgraph.types import Command, interrupt
-from threads import history, put, thread, values, written
+from threads import history, interleaved, put, thread, values, written
 
 LINES = [Random(line).randbytes(1_000) for line in range(100)]
 
@@ -33,9 +32,10 @@ def test_a_growing_list_is_not_stored_again(saver: AgentStateSaver, client: Clie
     for count in range(81, 101):
         config = put(AgentStateSaver(client, ns), config, lines=LINES[:count])
     # Full copies would take 5 MB.
-    assert client.namespaces(prefix=ns).all()[0].bytes < 700_000
+    assert client.namespaces(prefix=ns).all()[0].bytes < 900_000
     saver.prune(["t"])
     assert client.count(ns) < 16
+    client.delete_matching(ns, {"type": "langgraph.bundle"})
     assert values(saver, thread()) == {"lines": LINES}
 
 
@@ -45,7 +45,7 @@ def test_random_edits_on_branches(saver: AgentStateSaver) -> None:
     for _ in range(120):
         parent, data = versions[-1] if random.random() < 0.9 else random.choice(versions)
         at = len(data) if random.random() < 0.8 else random.randint(0, len(data))
-        data = data[:at] + random.randbytes(random.choice([0, 1, 300])) + data[at + random.choice([0, 1, 900]) :]
+        data = data[:at] + random.randbytes(random.choice([0, 1, 300, 5_000])) + data[at + random.choice([0, 1, 900]) :]
         versions.append((put(saver, parent, data=data), data))
     assert [one.checkpoint["channel_values"]["data"] for one in saver.list(thread())][::-1] == [
         data for _, data in versions
@@ -130,22 +130,19 @@ def test_a_child_of_a_deleted_checkpoint_is_complete(saver: AgentStateSaver) -> 
 
 
 def test_a_missing_part_is_reported(saver: AgentStateSaver, client: Client, ns: str) -> None:
-    grow(saver, 1)
-    client.delete_matching(ns, {"type": "langgraph.value"})
+    grow(saver, 9)
+    for type in ("langgraph.value", "langgraph.bundle"):
+        client.delete_matching(ns, {"type": type})
     with pytest.raises(IntegrityError, match="is missing"):
         saver.get_tuple(thread())
 
 
-def interleaved(ns: str, other: Callable[[httpx2.Request], object]) -> AgentStateSaver:
-    """Returns a saver that calls a function before each of its requests."""
-    return AgentStateSaver(Client(http=httpx2.Client(event_hooks={"request": [other]})), ns)
-
-
-def test_puts_during_a_prune(saver: AgentStateSaver, ns: str) -> None:
-    configs = [grow(saver, 9)]
-    interleaved(ns, lambda _: configs.append(put(saver, configs[-1], lines=LINES[: 9 + len(configs)]))).prune(["t"])
-    assert len(history(saver)) < len(configs)
-    assert values(saver, thread()) == {"lines": LINES[: 8 + len(configs)]}
+def test_puts_during_a_prune(saver: AgentStateSaver, client: Client, ns: str) -> None:
+    configs = [grow(saver, 39)]
+    interleaved(ns, lambda _: configs.append(put(saver, configs[-1], lines=LINES[: 39 + len(configs)]))).prune(["t"])
+    client.delete_matching(ns, {"type": "langgraph.bundle"})
+    assert len(history(saver)) <= len(configs)
+    assert values(saver, thread()) == {"lines": LINES[: 38 + len(configs)]}
 
 
 def test_prunes_during_a_put_of_several_requests(saver: AgentStateSaver, ns: str) -> None:
@@ -155,7 +152,7 @@ def test_prunes_during_a_put_of_several_requests(saver: AgentStateSaver, ns: str
 
 
 def test_a_deletion_during_a_read(saver: AgentStateSaver, ns: str) -> None:
-    grow(saver, 1)
+    put(saver, thread(), too_large_for_bundles=Random(1).randbytes(200_000))
     reader = interleaved(ns, lambda request: saver.delete_thread("t") if request.url.path.endswith("/get") else None)
     assert reader.get_tuple(thread()) is None
 

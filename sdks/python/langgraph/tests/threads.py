@@ -1,7 +1,12 @@
 """Writes and reads checkpoints without a graph."""
 
+from collections.abc import Callable
+from json import loads
 from typing import Any
+from urllib.parse import quote
 
+import httpx2
+from agentstate import Client
 from agentstate_langgraph import AgentStateSaver
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import empty_checkpoint
@@ -28,6 +33,15 @@ def written(saver: AgentStateSaver, config: RunnableConfig) -> list[object]:
     found = saver.get_tuple(config)
     assert found
     return [value for _, _, value in found.pending_writes or []]
+
+
+def interleaved(ns: str, other: Callable[[httpx2.Request], object], **options: Any) -> AgentStateSaver:
+    """Returns a saver that calls a function before each of its requests."""
+    return AgentStateSaver(Client(http=httpx2.Client(event_hooks={"request": [other]})), ns, **options)
+
+
+def streams_in(client: Client, ns: str) -> list[str]:
+    return [one["id"] for one in loads(client.request("GET", f"/v1/{quote(ns, safe='')}/streams").content)]
 
 
 def history(saver: AgentStateSaver) -> list[RunnableConfig]:

@@ -1,17 +1,32 @@
 // Stores and finds checkpoints, their values and their writes as bytes; see FORMAT.md.
-import type { BatchOperation, Filter, StoredObject } from '@agentstate/client';
-import { checkpointObjectId, checkpointPrefix, digest, type Scope, segment, valuePrefix } from './ids.js';
-import { hasCode, LATEST } from './responses.js';
-import type { Content, ThreadObjects } from './thread-objects.js';
-import { join, type Layout, split, type Value } from './values.js';
+import type { BatchOperation, StoredObject } from '@agentstate/client';
+import {
+  BUNDLE,
+  type BundleBody,
+  type BundledPart,
+  bundleId,
+  type Bundles,
+  fitIntoBundles,
+  rebundled,
+} from './bundles.js';
+import { Changes } from './changes.js';
+import { DELETION } from './deletion.js';
+import { rankOf, WRITES } from './expiry.js';
+import { checkFormat, FORMAT, type Heads, THREAD } from './heads.js';
+import { checkpointObjectId, checkpointPrefix, digest, type Scope, valuePrefix } from './ids.js';
+import { ignoreChanged, LATEST } from './responses.js';
+import { addedText, type News, newsOfWrites, type Seen } from './summaries.js';
+import { type Content, pack, type Streams, type ThreadObjects } from './thread-objects.js';
+import { isSettled, join, type Layout, split, tailOf, type Value } from './values.js';
 
-const FORMAT = 1;
 export const CHECKPOINT = 'langgraph.checkpoint';
+/** An attempt fails if another client deletes, prunes or renews the thread at the same time. */
+const ATTEMPTS = 8;
 /** Memory for the values of recent checkpoints, and the estimated overhead of each value and checkpoint. */
 const CACHE_BYTES = 64 * 1024 * 1024;
 const CACHE_ENTRY_BYTES = 2_048;
-/** Most reads need one checkpoint with few writes. Later pages are larger. */
-const FIRST_PAGE_OBJECTS = 3;
+/** Most reads need the head, two bundles, and one checkpoint with few writes. Later pages are larger. */
+const FIRST_PAGE_OBJECTS = 6;
 const PAGE_OBJECTS = 200;
 
 export type Serialized = readonly [type: string, bytes: Uint8Array];
@@ -20,12 +35,13 @@ export interface Address extends Scope {
   readonly checkpoint_id: string;
 }
 
-type CheckpointBody = Address &
+export type CheckpointBody = Address &
   Content & {
     readonly format: number;
     readonly parent?: string;
     readonly type: string;
     readonly values: readonly Layout[];
+    readonly seen?: Seen;
   };
 
 type WritesBody = Content & {
@@ -37,6 +53,8 @@ type WritesBody = Content & {
 /** A checkpoint's object, and the objects of its writes. */
 export interface Found extends StoredObject<CheckpointBody> {
   readonly writes: readonly StoredObject<WritesBody>[];
+  /** The bundles that the same scan has returned. */
+  readonly bundles: ReadonlyMap<string, BundleBody>;
 }
 
 export interface Write {
@@ -64,6 +82,9 @@ export interface Draft {
   readonly parent: string | undefined;
   readonly state: Serialized;
   readonly channels: readonly Channel[];
+  readonly news: News;
+  /** The messages, if they may be stored as readable text. */
+  readonly messages: readonly unknown[] | undefined;
 }
 
 /** A stored checkpoint whose values a child can share. */
@@ -71,6 +92,10 @@ interface Base {
   readonly id: string;
   readonly commit_seq: number;
   readonly values: readonly Value[];
+  /** Empty if its parts don't fit into bundles. */
+  readonly parts: readonly BundledPart[];
+  readonly bundles: Bundles;
+  readonly seen: Seen | undefined;
 }
 
 /** The last used checkpoint of each scope. It saves a read before each write; reads never use it. */
@@ -87,7 +112,7 @@ class RecentCheckpoints {
     this.drop(key);
     const bytes = base.values.reduce(
       (sum, one) => sum + one.bytes.length + CACHE_ENTRY_BYTES,
-      CACHE_ENTRY_BYTES,
+      base.parts.reduce((sum, [, data]) => sum + data.length, CACHE_ENTRY_BYTES),
     );
     this.bytes += bytes;
     for (const oldest of this.entries.keys()) {
@@ -103,94 +128,171 @@ class RecentCheckpoints {
   }
 }
 
-export class Checkpoints {
-  constructor(
-    readonly objects: ThreadObjects,
-    readonly recent: RecentCheckpoints = new RecentCheckpoints(),
-  ) {}
+/** Returns the ids of the objects with the values of a checkpoint. */
+export const partIds = (scope: Scope, layouts: readonly Layout[]): string[] =>
+  layouts.flatMap(({ channel, parts }) => parts.map(([key]) => valuePrefix(scope, channel) + key));
 
-  async put(draft: Draft): Promise<void> {
+/** Returns the parts of a checkpoint, if bundles can hold all of them. */
+function bundled(scope: Scope, layouts: readonly Layout[], known: Map<string, Content>): BundledPart[] {
+  const parts: BundledPart[] = [];
+  for (const id of scope.checkpoint_ns ? [] : partIds(scope, layouts)) {
+    const content = known.get(id);
+    if (!content || !('data' in content)) return [];
+    parts.push([id, content.data]);
+  }
+  return fitIntoBundles(parts) ? parts : [];
+}
+
+/** Repeats a write after a conflict. */
+async function repeated(attempt: (isFirst: boolean) => Promise<unknown>): Promise<void> {
+  for (let number = 1; ; number++) {
     try {
-      await this.putOn(await this.baseOf(draft), draft);
+      await attempt(number === 1);
+      return;
     } catch (error) {
-      if (!hasCode(error, 'precondition_failed')) throw error;
-      // The parent was deleted, and its values may be gone too.
-      await this.putOn(undefined, draft);
+      if (number === ATTEMPTS) throw error;
+      ignoreChanged(error);
     }
   }
+}
 
-  private async baseOf({ address, parent }: Draft): Promise<Base | undefined> {
+/** Returns the values of a new checkpoint, and their new parts. */
+async function valuesOf(
+  base: Base | undefined,
+  { address, channels }: Draft,
+  streams: Streams,
+): Promise<[Value[], Map<string, Content>]> {
+  const before = new Map(base?.values.map((value) => [value.layout.channel, value]));
+  const values: Value[] = [];
+  const parts = new Map<string, Content>();
+  for (const { channel, version, isChanged, serialize } of channels) {
+    const previous = before.get(channel);
+    const same = !isChanged && previous?.layout.version === version ? previous : undefined;
+    if (same && isSettled(same)) {
+      values.push(same);
+      continue;
+    }
+    const serialized = same ? ([same.layout.type, same.bytes] as const) : await serialize();
+    if (!serialized) continue;
+    const bytes = Buffer.from(serialized[1]);
+    const { layout, part } = split({ channel, version, type: serialized[0] }, bytes, previous, !!same);
+    if (part) parts.set(valuePrefix(address, channel) + part.key, pack(part.added, streams));
+    values.push({ layout, bytes });
+  }
+  return [values, parts];
+}
+
+export class Checkpoints {
+  readonly objects: ThreadObjects;
+  private readonly changes: Changes;
+
+  constructor(
+    readonly heads: Heads,
+    readonly recent: RecentCheckpoints = new RecentCheckpoints(),
+  ) {
+    this.objects = heads.objects;
+    this.changes = new Changes(heads);
+  }
+
+  put(draft: Draft): Promise<void> {
+    return repeated(async (isFirst) =>
+      this.putOn(await this.baseOf(draft, isFirst ? this.recent.get(draft.address) : undefined), draft),
+    );
+  }
+
+  private async baseOf({ address, parent }: Draft, cached: Base | undefined): Promise<Base | undefined> {
     if (parent === undefined || parent === address.checkpoint_id) return undefined;
-    const cached = this.recent.get(address);
     if (cached?.id === checkpointObjectId(address, parent)) return cached;
-    const found = await this.find(address, parent);
+    // The parent is usually the latest checkpoint, which comes with the head and the bundles.
+    const latest = await this.find(address);
+    const found = latest && latest.body.checkpoint_id !== parent ? await this.find(address, parent) : latest;
     return found && this.unlessDeleted(found, () => this.load(found));
   }
 
-  private async putOn(base: Base | undefined, { address, parent, state, channels }: Draft): Promise<void> {
-    const before = new Map(base?.values.map((value) => [value.layout.channel, value]));
-    const values: Value[] = [];
-    const parts: BatchOperation[] = [];
-    for (const { channel, version, isChanged, serialize } of channels) {
-      const previous = before.get(channel);
-      if (!isChanged && previous?.layout.version === version) {
-        values.push(previous);
-        continue;
-      }
-      const serialized = await serialize();
-      if (!serialized) continue;
-      const bytes = Buffer.from(serialized[1]);
-      const { layout, key, added } = split({ channel, version, type: serialized[0] }, bytes, previous);
-      const body = await this.objects.pack(address.thread_id, added);
-      parts.push({ op: 'put', id: valuePrefix(address, channel) + key, type: 'langgraph.value', body });
-      values.push({ layout, bytes });
-    }
-    const id = checkpointObjectId(address, address.checkpoint_id);
-    const content = await this.objects.pack(address.thread_id, state[1]);
+  private async putOn(base: Base | undefined, draft: Draft): Promise<void> {
+    const { address, parent, state, messages } = draft;
+    const streams: Streams = new Map();
+    const [values, added] = await valuesOf(base, draft, streams);
     const layouts = values.map(({ layout }) => layout);
-    const body = { format: FORMAT, parent, type: state[0], values: layouts, ...address, ...content };
-    const last: BatchOperation[] = [{ op: 'put', id, type: CHECKPOINT, body }];
+    const content = pack(Buffer.concat([...values.map(tailOf), state[1]]), streams);
+    const text = messages && addedText(messages, base?.seen);
+    const body = { format: FORMAT, ...address, parent, type: state[0], values: layouts, ...content, ...text };
+    const inherited = (base?.parts ?? []).map(([id, data]): [string, Content] => [id, { data }]);
+    const parts = bundled(address, layouts, new Map([...inherited, ...added]));
+    const [bundles, puts] = rebundled(address.thread_id, base?.bundles ?? [[], []], parts);
+    const id = checkpointObjectId(address, address.checkpoint_id);
+    const last: BatchOperation[] = [{ op: 'put', id, type: CHECKPOINT, body }, ...puts];
     if (base) last.push({ op: 'check', id: base.id, if_match: base.commit_seq });
-    const commit_seq = await this.objects.commit(address.thread_id, last, parts);
-    this.recent.set(address, { id, commit_seq, values });
+    const first = [...added].map(([partId, part]): BatchOperation => ({
+      op: 'put',
+      id: partId,
+      type: 'langgraph.value',
+      body: part,
+    }));
+    const size = values.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    const news = address.checkpoint_ns ? {} : { ...draft.news, checkpoint_id: address.checkpoint_id, size };
+    const commit_seq = await this.changes.store({ scope: address, last, first, streams, news });
+    this.recent.set(address, { id, commit_seq, values, parts, bundles, seen: text?.seen });
   }
 
   /** Stores the writes of one call as one object. Its checkpoint need not exist yet. */
-  async putWrites(address: Address, task: Task, list: readonly Write[]): Promise<void> {
+  putWrites(address: Address, task: Task, list: readonly Write[]): Promise<void> {
     const writes = list.map(({ channel, index, value }) => [channel, index, value[0], value[1].length]);
     const bytes = Buffer.concat(list.map(({ value }) => value[1]));
-    const id =
-      checkpointObjectId(address, address.checkpoint_id) + digest(JSON.stringify([task, writes]), bytes);
-    const body = { writes, ...task, ...(await this.objects.pack(address.thread_id, bytes)) };
-    await this.objects.commit(address.thread_id, [{ op: 'put', id, type: 'langgraph.writes', body }]);
+    const prefix = checkpointObjectId(address, address.checkpoint_id);
+    const id = prefix + digest(JSON.stringify([task, writes]), bytes);
+    const channels = list.map(({ channel }) => channel);
+    const news = address.checkpoint_ns ? {} : newsOfWrites(address.checkpoint_id, task.task_id, channels);
+    return repeated(() => {
+      const streams: Streams = new Map();
+      const body = { ...task, writes, ...pack(bytes, streams) };
+      const last = [{ op: 'put', id, type: WRITES, body } as const];
+      const key = `${prefix} ${task.task_id}`;
+      return this.changes.store({ scope: address, last, first: [], streams, news, task: key });
+    });
   }
 
   async hasVersion(scope: Scope, channel: string, version: string): Promise<boolean> {
-    const prefix = `${valuePrefix(scope, channel)}${segment(version)}/`;
-    return (await this.objects.namespace.count({ prefix }, LATEST)) > 0;
+    for await (const { body } of this.scan(scope))
+      if (body.values.some((one) => one.channel === channel && one.version === version)) return true;
+    return false;
   }
 
   /** Returns a checkpoint; without an id, the latest one. */
   async find(scope: Scope, checkpointId?: string): Promise<Found | undefined> {
-    const prefix = checkpointId ? checkpointObjectId(scope, checkpointId) : checkpointPrefix(scope);
-    return (await this.scan({ prefix }).next()).value;
+    return (await this.scan(scope, checkpointId).next()).value;
   }
 
-  /** Yields checkpoints of one scope, newest first. In this order, writes come directly before their checkpoint. */
-  async *scan({ prefix, id }: Filter & { prefix: string }): AsyncGenerator<Found, undefined> {
+  /** Yields checkpoints of a scope, newest first. In this order, writes come directly before their checkpoint. */
+  async *scan(scope: Scope, only?: string, below?: string): AsyncGenerator<Found, undefined> {
+    const bundles = new Map<string, BundleBody>();
     let writes: StoredObject<WritesBody>[] = [];
-    for (let limit = FIRST_PAGE_OBJECTS; ; limit = Math.min(limit * 4, PAGE_OBJECTS)) {
-      const query = { prefix, order: '-id', ...(id && { id }) } as const;
-      const page = await this.objects.namespace.query(query, { limit, pageSize: limit, ...LATEST }).all();
-      for (const object of page) {
-        id = { lt: object.id };
-        if (object.type !== CHECKPOINT) writes.push(object as StoredObject<WritesBody>);
-        else {
-          yield { writes: writes.filter((one) => one.id.startsWith(object.id)), ...supported(object) };
-          writes = [];
-        }
+    let isLive = false;
+    for await (const object of this.descending(scope, only, below)) {
+      if (object.type === DELETION) return;
+      if (object.type === THREAD) {
+        this.heads.saw(scope.thread_id, object);
+        isLive = true;
+      } else if (object.type === BUNDLE) bundles.set(object.id, object.body as BundleBody);
+      else if (object.type !== CHECKPOINT) writes.push(object as StoredObject<WritesBody>);
+      else {
+        checkFormat(object);
+        // The objects of an expired thread outlive its head.
+        if (object.expires_at && !(isLive ||= await this.heads.isLive(scope.thread_id))) return;
+        const own = writes.filter((one) => one.id.startsWith(object.id));
+        yield { ...(object as StoredObject<CheckpointBody>), writes: own, bundles };
+        writes = [];
       }
+    }
+  }
+
+  private async *descending(scope: Scope, only?: string, below?: string): AsyncGenerator<StoredObject> {
+    const prefix = only ? checkpointObjectId(scope, only) : checkpointPrefix(scope);
+    for (let limit = FIRST_PAGE_OBJECTS, lt = below; ; limit = Math.min(limit * 4, PAGE_OBJECTS)) {
+      const page = await this.objects.query({ prefix, order: '-id', ...(lt && { id: { lt } }) }, limit);
+      yield* page;
       if (page.length < limit) return;
+      lt = page.at(-1)?.id;
     }
   }
 
@@ -206,18 +308,33 @@ export class Checkpoints {
     }
   }
 
+  /** Returns the checkpoint with its metadata, and the tail of each value. */
+  async open({ body }: Found): Promise<[Serialized, Buffer[]]> {
+    const content = await this.objects.unpack(body);
+    let end = 0;
+    const tails = body.values.map(({ tail = 0 }) => content.subarray(end, (end += tail)));
+    return [[body.type, content.subarray(end)], tails];
+  }
+
   /** Reads the values of a checkpoint. */
-  async load({ id, commit_seq, body }: Found): Promise<Base> {
-    const ids = body.values.flatMap(({ channel, parts }) =>
-      parts.map(([key]) => valuePrefix(body, channel) + key),
-    );
-    const contents: Buffer[] = [];
-    for (const part of ids.length > 0 ? await this.objects.namespace.getMany(ids, LATEST) : []) {
+  async load(found: Found, knownTails?: readonly Buffer[]): Promise<Base> {
+    const { id, commit_seq, body } = found;
+    const tails = knownTails ?? (await this.open(found))[1];
+    const known = new Map<string, Content>();
+    for (const { ids, data } of found.bundles.values())
+      ids.forEach((partId, at) => known.set(partId, { data: data[at]! }));
+    const ids = partIds(body, body.values);
+    for (const part of await this.objects.get(ids.filter((partId) => !known.has(partId)))) {
       if (!part) throw new Error(`a value of checkpoint ${id} is missing; restore or delete the thread`);
-      contents.push(await this.objects.unpack(part.body as Content));
+      known.set(part.id, part.body as Content);
     }
-    const values = body.values.map((layout) => join(layout, contents.splice(0, layout.parts.length)));
-    const base = { id, commit_seq, values };
+    const contents: Buffer[] = [];
+    for (const partId of ids) contents.push(await this.objects.unpack(known.get(partId)!));
+    const values = body.values.map((one, at) => join(one, contents.splice(0, one.parts.length), tails[at]!));
+    const idsIn = (number: 0 | 1): readonly string[] =>
+      found.bundles.get(bundleId(body.thread_id, number))?.ids ?? [];
+    const parts = bundled(body, body.values, known);
+    const base: Base = { id, commit_seq, values, parts, bundles: [idsIn(0), idsIn(1)], seen: body.seen };
     this.recent.set(body, base);
     return base;
   }
@@ -225,12 +342,13 @@ export class Checkpoints {
   /** Of a task's writes with the same index, the first counts; for errors, interrupts and the like, the last. */
   async writesOf(found: Found): Promise<(Write & Task)[]> {
     const winners = new Map<string, Write & Task & { rank: number }>();
-    for (const { body, created_seq, commit_seq } of found.writes) {
+    for (const object of found.writes) {
+      const { body, created_seq } = object;
       const { task_id, task_path } = body;
       let rest = await this.objects.unpack(body);
       for (const [channel, index, type, size] of body.writes) {
         const key = `${index} ${task_id}`;
-        const rank = index < 0 ? commit_seq : -created_seq;
+        const rank = index < 0 ? rankOf(object) : -created_seq;
         if (rank >= (winners.get(key)?.rank ?? rank))
           winners.set(key, {
             task_id,
@@ -256,10 +374,4 @@ export class Checkpoints {
       return undefined;
     }
   }
-}
-
-function supported(object: StoredObject): StoredObject<CheckpointBody> {
-  const { format } = object.body as CheckpointBody;
-  if (format === FORMAT) return object as StoredObject<CheckpointBody>;
-  throw new Error(`checkpoint ${object.id} has format ${format}; upgrade @agentstate/langgraph`);
 }

@@ -37,7 +37,7 @@ function agentState(saver: AgentStateSaver): Listing {
         const found = await namespace.query({ ...query, prefix: 'thread/', id: { gt } }, LATEST).first();
         if (!found) return;
         const { thread_id } = found.body as Address;
-        yield thread_id;
+        if (!found.expires_at || (await checkpoints.heads.isLive(thread_id))) yield thread_id;
         gt = `${threadPrefix(thread_id)}~`;
       }
     },

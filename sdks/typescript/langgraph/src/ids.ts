@@ -79,7 +79,15 @@ export const checkpointPrefix = (scope: Scope): string =>
 export const checkpointObjectId = (scope: Scope, checkpointId: string): string =>
   `${checkpointPrefix(scope)}${segment(checkpointId)}!`;
 
+export const valuesPrefix = (scope: Scope): string =>
+  `${threadPrefix(scope.thread_id)}v/${segment(scope.checkpoint_ns)}/`;
+
 export const valuePrefix = (scope: Scope, channel: string): string =>
-  `${threadPrefix(scope.thread_id)}v/${segment(scope.checkpoint_ns)}/${segment(channel)}/`;
+  `${valuesPrefix(scope)}${segment(channel)}/`;
+
+/** Sorts after the checkpoints of the root graph, so a query for the newest one also returns the head. */
+export const headId = (threadId: string): string => `${threadPrefix(threadId)}c//~`;
+
+export const renewalId = (threadId: string): string => `${threadPrefix(threadId)}r`;
 
 export const streamPrefix = (threadId: string): string => `${threadPrefix(threadId)}x/`;

@@ -4,3 +4,5 @@ export { type CopiedThreads, copyThreads, type CopyThreadsOptions } from './copy
 export { StaleWriteOwnerError } from './ownership.js';
 export { AgentStateSaver, type SaverOptions } from './saver.js';
 export { AgentStateStore, type StoreOptions, type TtlOptions } from './store.js';
+export type { MessagePreview, ThreadMetadata, ThreadStatus } from './summaries.js';
+export type { ListThreadsOptions, ThreadMatch, ThreadSummary } from './thread-list.js';

@@ -36,6 +36,11 @@ export class Ownership {
     private readonly renew?: () => Promise<void>,
   ) {}
 
+  /** The owner of the lease. */
+  get name(): string {
+    return (this.fence as Fence & { owner?: string }).owner ?? this.fence.key;
+  }
+
   /** All claims use the same owner name: the server then issues a new token at once, and rejects the old one. */
   static async claim(client: Client, namespace: string, threadId: string): Promise<Ownership> {
     const send = async (action: string, token?: number): Promise<Fence> => {

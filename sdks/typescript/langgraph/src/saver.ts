@@ -18,10 +18,23 @@ import {
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
 import { type Address, type Channel, Checkpoints, type Found, type Serialized } from './checkpoints.js';
+import { deleteThread } from './deletion.js';
+import { Expiry } from './expiry.js';
 import { contains, refuseUndefined } from './filters.js';
-import { checkpointObjectId, checkpointPrefix, type Scope, threadPrefix } from './ids.js';
+import { Heads } from './heads.js';
+import { checkpointObjectId, type Scope, threadPrefix } from './ids.js';
 import { keepingNumbers } from './numbers.js';
 import { Ownership } from './ownership.js';
+import { Pruning } from './pruning.js';
+import { readableNews } from './summaries.js';
+import {
+  checkCount,
+  listThreads,
+  type ListThreadsOptions,
+  searchThreads,
+  type ThreadMatch,
+  type ThreadSummary,
+} from './thread-list.js';
 import { ThreadObjects } from './thread-objects.js';
 
 const SPECIAL_INDEXES = new Map(Object.entries(WRITES_IDX_MAP));
@@ -32,19 +45,31 @@ export interface SaverOptions {
   readonly namespace?: string;
   /** Converts values to bytes. Default: LangGraph's serializer, extended by `bigint`, NaN and Infinity. */
   readonly serde?: SerializerProtocol;
+  /** A thread expires as a whole after this time without a write. Default: never. */
+  readonly ttlMinutes?: number;
+  /** Each put deletes all but this many checkpoints of its graph. Default: all are kept. */
+  readonly keepLast?: number;
 }
 
 /** A LangGraph checkpointer. Each write is durable on a quorum when it resolves. */
 export class AgentStateSaver extends BaseCheckpointSaver {
   private readonly client: Client;
+  private readonly options: SaverOptions;
   private checkpoints: Checkpoints;
+  /** The default serializer. Any other one may encrypt. */
+  private plainSerde: SerializerProtocol;
 
   /** Creates a checkpointer from a client, or from the URL of a node. It needs no setup. */
-  constructor(client: Client | string, { namespace = 'langgraph', serde }: SaverOptions = {}) {
-    super(serde);
+  constructor(client: Client | string, options: SaverOptions = {}) {
+    super();
+    const { namespace = 'langgraph', serde, ttlMinutes, keepLast } = options;
+    if (keepLast !== undefined) checkCount('keepLast', keepLast);
+    this.options = { ...options };
     this.client = typeof client === 'string' ? new Client(client) : client;
-    this.serde = serde ?? keepingNumbers(this.serde);
-    this.checkpoints = new Checkpoints(new ThreadObjects(this.client.namespace(namespace)));
+    this.plainSerde = keepingNumbers(this.serde);
+    this.serde = serde ?? this.plainSerde;
+    const objects = new ThreadObjects(this.client, this.client.namespace(namespace));
+    this.checkpoints = new Checkpoints(new Heads(objects, new Expiry(ttlMinutes)));
   }
 
   /** Creates a checkpointer from the URL of a node. */
@@ -83,7 +108,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     if (!objects.ownership)
       throw new Error('this saver owns no thread; use the result of claimWriteOwnership');
     const { threadId } = objects.ownership;
-    await objects.commit(threadId, [{ op: 'check', id: threadPrefix(threadId), if_none_match: '*' }]);
+    await objects.write(threadId, [{ op: 'check', id: threadPrefix(threadId), if_none_match: '*' }]);
   }
 
   /** Returns the checkpoint with the `checkpoint_id` of the config, or else the latest one of the thread. */
@@ -114,6 +139,16 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     }
   }
 
+  /** Returns the threads that match all conditions, the one with the latest write first. */
+  listThreads(options: ListThreadsOptions = {}): Promise<ThreadSummary[]> {
+    return listThreads(this.checkpoints.objects, options);
+  }
+
+  /** Returns the threads with one of the words in their channel `messages`, the best match first. Default: 10. */
+  searchThreads(words: string, { limit = 10 }: { readonly limit?: number } = {}): Promise<ThreadMatch[]> {
+    return searchThreads(this.checkpoints.objects, words, limit);
+  }
+
   /** Stores a checkpoint, and the parts of its values that its parent doesn't have. */
   async put(
     config: RunnableConfig,
@@ -139,8 +174,19 @@ export class AgentStateSaver extends BaseCheckpointSaver {
       const serialized = await serialize();
       return { channel, version, isChanged, serialize: () => Promise.resolve(serialized) };
     });
+    const opaque = this.serde !== this.plainSerde;
+    const list: unknown = values['messages'];
+    const messages =
+      !opaque && !address.checkpoint_ns && Array.isArray(list) ? [...(list as unknown[])] : undefined;
+    const steps = Number.isInteger(metadata.step) ? Math.max(metadata.step, 0) : 0;
+    const news = {
+      steps,
+      opaque,
+      ...(!opaque && readableNews(messages, { ...config.metadata, ...metadata })),
+    };
     const [state, ...ready] = await Promise.all([this.serde.dumpsTyped([rest, metadata]), ...channels]);
-    await this.checkpoints.put({ address, parent, state, channels: ready });
+    await this.checkpoints.put({ address, parent, state, channels: ready, news, messages });
+    if (this.options.keepLast) await this.pruning().keepLast(address, this.options.keepLast);
     return { configurable: address };
   }
 
@@ -166,7 +212,46 @@ export class AgentStateSaver extends BaseCheckpointSaver {
 
   /** Deletes all checkpoints, values and writes of a thread. After a failure, call it again. */
   deleteThread(threadId: string): Promise<void> {
-    return this.checkpoints.objects.deleteThread(threadId);
+    return deleteThread(this.checkpoints.objects, threadId);
+  }
+
+  /**
+   * Deletes old checkpoints of threads or, with the strategy `delete`, all of them. `keep_latest` keeps the latest one of
+   * each graph and subgraph, and the ancestors that its delta channels need. After a failure, call it again.
+   */
+  async prune(
+    threadIds: readonly string[],
+    { strategy = 'keep_latest' }: { readonly strategy?: 'keep_latest' | 'delete' } = {},
+  ): Promise<void> {
+    if (!['keep_latest', 'delete'].includes(strategy))
+      throw new RangeError(`unknown strategy ${strategy}; use 'keep_latest' or 'delete'`);
+    if (typeof threadIds === 'string')
+      throw new TypeError('threadIds must be a list of ids, but is a string');
+    // Checks all ids before the first deletion.
+    threadIds.forEach(threadPrefix);
+    for (const id of threadIds)
+      await (strategy === 'delete' ? this.deleteThread(id) : this.pruning().prune(id));
+  }
+
+  private pruning(): Pruning {
+    return new Pruning(this.checkpoints.objects, async (scope, checkpointId) => {
+      const child = await this.checkpoints.find(scope, checkpointId);
+      if (!child) return [];
+      const state = await this.deserialize((await this.checkpoints.open(child))[0]);
+      const [, metadata] = state as [Checkpoint, { counters_since_delta_snapshot?: object }];
+      const open = new Set(Object.keys(metadata.counters_since_delta_snapshot ?? {}));
+      const isSeeded = ({ body }: Found): boolean => {
+        for (const { channel } of body.values) open.delete(channel);
+        return open.size === 0;
+      };
+      const needed: string[] = [];
+      if (isSeeded(child)) return needed;
+      for await (const found of this.ancestors(child)) {
+        needed.push(found.body.checkpoint_id);
+        if (isSeeded(found)) break;
+      }
+      return needed;
+    });
   }
 
   /** Returns the last stored value and the later writes of delta channels. Reads many ancestors per request. */
@@ -179,7 +264,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     );
     const histories = Object.fromEntries(open);
     if (open.size === 0) return histories;
-    for await (const found of this.ancestors(options.config)) {
+    const child = await this.checkpoints.find(scopeOf(options.config), getCheckpointId(options.config));
+    for await (const found of child ? this.ancestors(child) : []) {
       for (const write of (await this.writesOf(found)).reverse()) open.get(write[1])?.writes.push(write);
       const hasSeed = found.body.values.some(({ channel }) => open.has(channel));
       for (const [channel, seed] of hasSeed ? await this.valuesOf(found) : []) {
@@ -193,15 +279,14 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     return histories;
   }
 
-  private async *ancestors(config: RunnableConfig): AsyncGenerator<Found> {
-    const scope = scopeOf(config);
+  private async *ancestors({ body: scope }: Found): AsyncGenerator<Found> {
     const seen = new Set<string>();
-    let wanted = (await this.checkpoints.find(scope, getCheckpointId(config)))?.body.parent;
+    let wanted = scope.parent;
     // One scan follows the parents until it meets another branch.
     while (wanted && !seen.has(wanted)) {
       seen.add(wanted);
-      const id = { lt: `${checkpointObjectId(scope, wanted)}~` };
-      for await (const found of this.checkpoints.scan({ prefix: checkpointPrefix(scope), id })) {
+      const below = `${checkpointObjectId(scope, wanted)}~`;
+      for await (const found of this.checkpoints.scan(scope, undefined, below)) {
         if (found.body.checkpoint_id !== wanted) break;
         seen.add(found.body.checkpoint_id);
         yield found;
@@ -211,9 +296,11 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   }
 
   private ownedBy(ownership: Ownership): AgentStateSaver {
-    const { objects, recent } = this.checkpoints;
-    const saver = new AgentStateSaver(this.client, { serde: this.serde });
-    saver.checkpoints = new Checkpoints(new ThreadObjects(objects.namespace, ownership), recent);
+    const { objects, heads, recent } = this.checkpoints;
+    const saver = new AgentStateSaver(this.client, { ...this.options, serde: this.serde });
+    const owned = new ThreadObjects(this.client, objects.namespace, ownership);
+    saver.checkpoints = new Checkpoints(new Heads(owned, heads.expiry), recent);
+    saver.plainSerde = this.plainSerde;
     return saver;
   }
 
@@ -221,11 +308,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const { thread_id, checkpoint_ns, checkpoint_id } = (config.configurable ?? {}) as Partial<Address>;
     if (thread_id !== undefined && checkpoint_ns !== undefined) {
       const scope = scopeOf(config);
-      const prefix = checkpoint_id ? checkpointObjectId(scope, checkpoint_id) : checkpointPrefix(scope);
-      return this.checkpoints.scan({
-        prefix,
-        ...(before && { id: { lt: checkpointObjectId(scope, before) } }),
-      });
+      return this.checkpoints.scan(scope, checkpoint_id, before && checkpointObjectId(scope, before));
     }
     return this.checkpoints.scanScopes(
       thread_id === undefined ? 'thread/' : `${threadPrefix(thread_id)}c/`,
@@ -237,11 +320,12 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   }
 
   private async tupleOf(found: Found, filter: object = {}): Promise<CheckpointTuple | undefined> {
-    const { thread_id, checkpoint_ns, checkpoint_id, parent, type } = found.body;
-    const state = await this.deserialize([type, await this.checkpoints.objects.unpack(found.body)]);
+    const { thread_id, checkpoint_ns, checkpoint_id, parent } = found.body;
+    const [serialized, tails] = await this.checkpoints.open(found);
+    const state = await this.deserialize(serialized);
     const [checkpoint, metadata] = state as [Checkpoint, CheckpointMetadata<Record<string, unknown>>];
     if (!contains({ ...metadata }, filter)) return undefined;
-    checkpoint.channel_values = Object.fromEntries(await this.valuesOf(found));
+    checkpoint.channel_values = Object.fromEntries(await this.valuesOf(found, tails));
     if (checkpoint.v < 4 && parent)
       await this.addSends(checkpoint, await this.checkpoints.find(found.body, parent));
     return {
@@ -261,8 +345,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     checkpoint.channel_versions[TASKS] = versions.length > 0 ? maxChannelVersion(...versions) : 1;
   }
 
-  private async valuesOf(found: Found): Promise<[string, unknown][]> {
-    const { values } = await this.checkpoints.load(found);
+  private async valuesOf(found: Found, tails?: readonly Buffer[]): Promise<[string, unknown][]> {
+    const { values } = await this.checkpoints.load(found, tails);
     return Promise.all(
       values.map(async ({ layout, bytes }) => [layout.channel, await this.deserialize([layout.type, bytes])]),
     );

@@ -1,34 +1,51 @@
-// Writes and deletes the objects of threads. Their content is compressed; large content goes to a stream.
+// Writes the objects of threads. Their content is compressed; large content goes to a stream.
 import { randomUUID } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { deflateSync, inflateSync } from 'node:zlib';
-import type { BatchOperation, Namespace } from '@agentstate/client';
-import { streamPrefix, threadPrefix } from './ids.js';
+import type { BatchOperation, Client, Fence, Namespace, Query, StoredObject } from '@agentstate/client';
+import { streamPrefix } from './ids.js';
 import type { Ownership } from './ownership.js';
 import { ignoreChanged, LATEST } from './responses.js';
 
-/** Both leave room below the server's default request limit of 1 MiB. */
+/** Leaves room below the server's default request limit of 1 MiB. */
 const INLINE_BYTES = 256 * 1024;
-const BATCH_BYTES = 768 * 1024;
-const BATCH_OPERATIONS = 128;
+const PAGE_OBJECTS = 1_000;
+/** The server accepts 128. The rest is for the head and for checks. */
+export const BATCH_OPERATIONS = 124;
+export const STREAM = 'langgraph.stream';
 
 export type Content = { readonly data: string } | { readonly stream: string };
+export type Streams = Map<string, Uint8Array>;
+
+/** Returns the fields of a body for this content. Adds large content to `streams`. */
+export function pack(bytes: Uint8Array, streams: Streams): Content {
+  const packed = deflateSync(bytes, { level: 1 });
+  if (packed.length <= INLINE_BYTES) return { data: packed.toString('base64') };
+  const stream = randomUUID();
+  streams.set(stream, packed);
+  return { stream };
+}
+
+/** With these objects, deleting the thread also finds the streams of an interrupted upload. */
+export const streamMarkers = (threadId: string, streams: Streams): BatchOperation[] =>
+  [...streams.keys()].map((id) => ({ op: 'put', id: streamPrefix(threadId) + id, type: STREAM }));
+
+export const streamOf = ({ body }: StoredObject): string | undefined =>
+  (body as { stream?: string } | null)?.stream;
 
 export class ThreadObjects {
   constructor(
+    readonly client: Client,
     readonly namespace: Namespace,
     readonly ownership?: Ownership,
   ) {}
 
-  async pack(threadId: string, bytes: Uint8Array): Promise<Content> {
-    const packed = deflateSync(bytes, { level: 1 });
-    if (packed.length <= INLINE_BYTES) return { data: packed.toString('base64') };
-    const id = randomUUID();
-    // Streams can't be listed. With this marker, deleting the thread also removes an interrupted upload.
-    await this.commit(threadId, [{ op: 'put', id: streamPrefix(threadId) + id, type: 'langgraph.stream' }]);
-    const stream = await this.namespace.stream(id).create({ contentType: 'application/octet-stream' });
-    await stream.appendAll([packed]);
-    return { stream: id };
+  async get(ids: readonly string[]): Promise<readonly (StoredObject | null | undefined)[]> {
+    return ids.length > 0 ? this.namespace.getMany(ids, LATEST) : [];
+  }
+
+  query(query: Query, limit?: number): Promise<StoredObject[]> {
+    return this.namespace.query(query, { ...(limit && { limit }), pageSize: PAGE_OBJECTS, ...LATEST }).all();
   }
 
   async unpack(content: Content): Promise<Buffer> {
@@ -36,44 +53,42 @@ export class ThreadObjects {
     return inflateSync(await buffer(this.namespace.stream<Uint8Array>(content.stream).read({ live: false })));
   }
 
-  /** Applies `last` atomically, with or after all of `first`. Returns its commit position. */
-  async commit(
-    threadId: string,
-    last: readonly BatchOperation[],
-    first: readonly BatchOperation[] = [],
-  ): Promise<number> {
-    let batch: BatchOperation[] = [];
-    let batchBytes = 0;
-    const send = () => this.write(threadId, (view) => view.batch(batch));
-    for (const group of [...first.map((operation) => [operation]), last]) {
-      const bytes = Buffer.byteLength(JSON.stringify(group));
-      const isFull = batchBytes + bytes > BATCH_BYTES || batch.length + group.length > BATCH_OPERATIONS;
-      if (isFull && batch.length > 0) {
-        await send();
-        [batch, batchBytes] = [[], 0];
-      }
-      batch.push(...group);
-      batchBytes += bytes;
-    }
-    return (await send()).commit_seq;
+  /** Applies a batch, and returns its commit position. A plain request, because `batch` cannot name a default author. */
+  write(threadId: string, ops: readonly BatchOperation[]): Promise<number> {
+    const send = async (fence?: Fence): Promise<number> => {
+      const headers = {
+        'idempotency-key': randomUUID(),
+        'x-actor': 'langgraph',
+        ...(fence && fenceHeaders(fence)),
+      };
+      const path = `/v1/${encodeURIComponent(this.namespace.name)}/batch`;
+      const { json } = await this.client.request('POST', path, { body: { ops }, headers });
+      return (json as { commit_seq: number }).commit_seq;
+    };
+    return this.ownership ? this.ownership.write(threadId, send) : send();
   }
 
-  /** Deletes in the order of the ids, so an interruption leaves no checkpoint without its values. */
-  async deleteThread(threadId: string): Promise<void> {
-    const prefix = streamPrefix(threadId);
-    const markers = await this.namespace.list({ prefix, ...LATEST }).all();
-    const filter = { prefix: threadPrefix(threadId), id: { lt: prefix } };
-    while ((await this.write(threadId, (view) => view.deleteMatching(filter))).more);
-    for (const { id } of markers) {
-      await this.namespace.stream(id.slice(prefix.length)).delete().catch(ignoreChanged);
-      await this.namespace.delete(id).catch(ignoreChanged);
-    }
+  async upload(streams: Streams, ttlSeconds: number | undefined): Promise<void> {
+    const options = { contentType: 'application/octet-stream', ...(ttlSeconds && { ttlSeconds }) };
+    for (const [id, bytes] of streams)
+      await (await this.namespace.stream(id).create(options)).appendAll([bytes]);
   }
 
-  private write<Result>(threadId: string, send: (view: Namespace) => Promise<Result>): Promise<Result> {
-    const { namespace, ownership } = this;
-    return ownership
-      ? ownership.write(threadId, (lease) => send(namespace.fencedBy(lease)))
-      : send(namespace);
+  /** Appends a byte, which zlib ignores. A read would also restart the time to live, but not durably. */
+  async renewStream(id: string): Promise<void> {
+    await this.namespace.stream<Uint8Array>(id).append(Uint8Array.of(0));
   }
+
+  async deleteStream(threadId: string, id: string): Promise<void> {
+    await this.namespace.stream(id).delete().catch(ignoreChanged);
+    await this.write(threadId, [{ op: 'delete', id: streamPrefix(threadId) + id }]).catch(ignoreChanged);
+  }
+}
+
+function fenceHeaders({ key, token }: Fence): Record<string, string> {
+  // HTTP removes spaces at the ends of a header, and sends each of its characters as one byte.
+  const resource: Record<string, string> = /^ | $/.test(key)
+    ? { 'if-resource-encoded': encodeURIComponent(key) }
+    : { 'if-resource': Buffer.from(key).toString('latin1') };
+  return { ...resource, 'if-fence': String(token) };
 }

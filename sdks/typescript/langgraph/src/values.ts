@@ -7,6 +7,8 @@ const HEAD_BYTES = 8;
 const MIN_SHARED_BYTES = 256;
 /** This many parts of one level are merged, so a value has a logarithmic number of parts. */
 const PARTS_PER_LEVEL = 8;
+/** The end of a value stays in its checkpoint up to this size, so most steps store no part. */
+const TAIL_BYTES = 4_096;
 
 /** The first `used` bytes of a stored object that has `size` bytes, and how often they were merged. */
 type Part = readonly [key: string, used: number, size: number, level: number];
@@ -18,6 +20,8 @@ export interface Layout {
   readonly type: string;
   readonly head: string;
   readonly parts: readonly Part[];
+  /** The number of bytes after the parts, which the checkpoint itself holds. Format 1 has none. */
+  readonly tail?: number;
 }
 
 export interface Value {
@@ -25,29 +29,39 @@ export interface Value {
   readonly bytes: Buffer;
 }
 
-/** Returns the layout of a new version, and the one part that must be stored for it. */
+export const tailOf = ({ layout, bytes }: Value): Buffer => bytes.subarray(bytes.length - (layout.tail ?? 0));
+
+/** Whether its tail is short enough to be repeated in every checkpoint while the value doesn't change. */
+export const isSettled = ({ layout }: Value): boolean => (layout.tail ?? 0) <= MIN_SHARED_BYTES;
+
+/** Returns the layout of a new version, and the part that must be stored for it, if any. */
 export function split(
-  name: Pick<Layout, 'channel' | 'version' | 'type'>,
+  { channel, version, type }: Pick<Layout, 'channel' | 'version' | 'type'>,
   bytes: Buffer,
   previous: Value | undefined,
-): { layout: Layout; key: string; added: Buffer } {
-  const parts = previous ? sharedParts(previous, bytes) : [];
+  settles = false,
+): { layout: Layout; part?: { key: string; added: Buffer } } {
+  const parts = previous?.layout.parts.length ? sharedParts(previous, bytes) : [];
+  const rest = (): Buffer => bytes.subarray(parts.reduce((end, [, used]) => end + used, HEAD_BYTES));
+  const head = bytes.toString('base64', 0, HEAD_BYTES);
+  const layout = { channel, version, type, head, parts, tail: rest().length };
+  if (layout.tail <= TAIL_BYTES && !settles) return { layout };
   let level = 0;
   while (parts.at(1 - PARTS_PER_LEVEL)?.[3] === level) {
     parts.splice(1 - PARTS_PER_LEVEL);
     level++;
   }
-  const added = bytes.subarray(parts.reduce((end, [, used]) => end + used, HEAD_BYTES));
+  const added = rest();
   // Two branches of a thread can have different values with the same version.
-  const key = `${segment(name.version)}/${digest(added)}`;
+  const key = `${segment(version)}/${digest(added)}`;
   parts.push([key, added.length, added.length, level]);
-  return { layout: { head: bytes.toString('base64', 0, HEAD_BYTES), parts, ...name }, key, added };
+  return { layout: { ...layout, tail: 0 }, part: { key, added } };
 }
 
 /** Rebuilds a value from the content of its parts. */
-export function join(layout: Layout, contents: readonly Buffer[]): Value {
+export function join(layout: Layout, contents: readonly Buffer[], tail: Buffer): Value {
   const used = contents.map((content, at) => content.subarray(0, layout.parts[at]?.[1]));
-  return { layout, bytes: Buffer.concat([Buffer.from(layout.head, 'base64'), ...used]) };
+  return { layout, bytes: Buffer.concat([Buffer.from(layout.head, 'base64'), ...used, tail]) };
 }
 
 function sharedParts(previous: Value, bytes: Buffer): Part[] {

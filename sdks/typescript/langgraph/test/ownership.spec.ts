@@ -34,7 +34,7 @@ describe('write ownership', () => {
     await refused(put(stale, first, { a: 1 }));
     await refused(stale.putWrites(first, [['a', 1]], 'task'));
     await refused(stale.deleteThread('t'));
-    expect(await client.count(namespace)).toBe(1);
+    expect(await client.count(namespace, { type: 'langgraph.checkpoint' })).toBe(1);
   });
 
   it('6: a stale owner cannot fork the thread', async () => {

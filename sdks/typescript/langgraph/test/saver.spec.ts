@@ -1,14 +1,9 @@
 // Goal: shared parts, streams and deletions never change a stored value.
-import { createHash } from 'node:crypto';
 import { AgentStateSaver } from '@agentstate/langgraph';
 import { AIMessage } from '@langchain/core/messages';
 import { Annotation, Command, interrupt, START, StateGraph } from '@langchain/langgraph';
 import { type BaseCheckpointSaver, emptyCheckpoint, MemorySaver } from '@langchain/langgraph-checkpoint';
-import { client, emptySaver, history, METADATA, put, THREAD, values, written } from './threads.js';
-
-/** Reproducible text that hardly compresses. */
-const noise = (seed: number, bytes: number): string =>
-  createHash('shake128', { outputLength: bytes }).update(`${seed}`).digest('base64');
+import { client, emptySaver, history, METADATA, noise, put, THREAD, values, written } from './threads.js';
 
 it('does not store a growing list again, even from a new saver', async () => {
   const { saver, namespace } = emptySaver();
@@ -20,7 +15,7 @@ it('does not store a growing list again, even from a new saver', async () => {
     });
   expect(await values(saver)).toEqual({ lines });
   // Full copies would take 5 MB.
-  expect((await client.namespaces({ prefix: namespace }).first())?.bytes).toBeLessThan(700_000);
+  expect((await client.namespaces({ prefix: namespace }).first())?.bytes).toBeLessThan(900_000);
 });
 
 it('keeps all versions after random edits on branches (seed 1)', async () => {
@@ -32,7 +27,7 @@ it('keeps all versions after random edits on branches (seed 1)', async () => {
     const parent = versions.at(random(10) ? -1 : random(versions.length))!;
     const at = random(5) ? parent.text.length : random(parent.text.length + 1);
     const text =
-      parent.text.slice(0, at) + noise(seed, 1 + random(2) * 300) + parent.text.slice(at + random(900));
+      parent.text.slice(0, at) + noise(seed, 1 + random(2) * 3_000) + parent.text.slice(at + random(900));
     versions.push({ config: await put(saver, parent.config, { text }), text });
   }
   for (const { config, text } of versions) expect(await values(saver, config)).toEqual({ text });
@@ -101,11 +96,12 @@ it('accepts writes before their checkpoint, and repeated writes', async () => {
 
 it('stores a child of a deleted checkpoint completely, and reports a missing part', async () => {
   const { saver, namespace } = emptySaver();
-  const parent = await put(saver, THREAD, { text: noise(0, 900) });
+  const parent = await put(saver, THREAD, { text: noise(0, 9_000) });
   await saver.deleteThread('t');
-  await put(saver, parent, { text: noise(0, 999) });
-  expect(await values(saver)).toEqual({ text: noise(0, 999) });
-  await client.deleteMatching(namespace, { type: 'langgraph.value' });
+  await put(saver, parent, { text: noise(0, 9_999) });
+  expect(await values(saver)).toEqual({ text: noise(0, 9_999) });
+  for (const type of ['langgraph.value', 'langgraph.bundle'])
+    await client.deleteMatching(namespace, { type });
   await expect(values(saver)).rejects.toThrow('is missing');
 });
 

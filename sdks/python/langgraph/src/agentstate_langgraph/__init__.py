@@ -4,6 +4,7 @@ from ._copy_items import CopiedItems, acopy_items, copy_items
 from ._copy_report import CopyError
 from ._copy_threads import CopiedThreads, acopy_threads, copy_threads
 from ._ownership import StaleWriteOwnerError
+from ._thread_list import MessagePreview, ThreadMatch, ThreadSummary
 from .saver import AgentStateSaver
 from .store import AgentStateStore
 
@@ -13,7 +14,10 @@ __all__ = [
     "CopiedItems",
     "CopiedThreads",
     "CopyError",
+    "MessagePreview",
     "StaleWriteOwnerError",
+    "ThreadMatch",
+    "ThreadSummary",
     "acopy_items",
     "acopy_threads",
     "copy_items",

@@ -3,23 +3,31 @@
 import json
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 
-from agentstate import IntegrityError, NotFoundError, PreconditionFailedError, StoredObject
+from agentstate import IntegrityError, NotFoundError, StoredObject
 from agentstate._per_process import PerProcess
 
+from ._bundles import BUNDLE, NO_BUNDLES, Bundles, bundle_ids, fit_into_bundles, rebundled
+from ._changes import Change, Changes
 from ._connection import T
+from ._deletion import DELETION
+from ._heads import FORMAT, THREAD, check_format
 from ._ids import Scope, digest
-from ._thread_objects import Operation, ThreadObjects
+from ._summaries import added_text, news_of_writes
+from ._thread_objects import CONFLICTS, Operation, Streams, pack
 from ._values import Serialized, Value, join, split
 
 CHECKPOINT = "langgraph.checkpoint"
-_FORMAT = 1
+WRITES = "langgraph.writes"
+# An attempt fails if another client deletes, prunes or renews the thread at the same time.
+_ATTEMPTS = 8
 # Memory for the values of recent checkpoints, and the estimated overhead of each value and checkpoint.
 _CACHE_BYTES = 64 * 1024 * 1024
 _CACHE_ENTRY_BYTES = 2_048
-# Most reads need one checkpoint with few writes. Later pages are larger.
-_FIRST_PAGE_OBJECTS = 3
+# Most reads need the head, two bundles, and one checkpoint with few writes. Later pages are larger.
+_FIRST_PAGE_OBJECTS = 6
 _PAGE_OBJECTS = 200
 
 
@@ -30,6 +38,8 @@ class Found(NamedTuple):
     commit_seq: int
     body: dict[str, Any]
     writes: list[StoredObject]
+    bundles: dict[str, dict[str, str]]
+    """The ``data`` of the parts in each bundle that the same scan has returned."""
 
 
 class Draft(NamedTuple):
@@ -44,6 +54,10 @@ class Draft(NamedTuple):
     changed: Mapping[str, Serialized | None]
     serialize: Callable[[str], Serialized | None]
     """Returns the value of an unchanged channel, in case the parent doesn't have it."""
+    news: Mapping[str, Any]
+    """Fields for the thread's summary."""
+    messages: Sequence[object] | None
+    """The messages, if they may be stored as readable text."""
 
 
 class Base(NamedTuple):
@@ -52,10 +66,15 @@ class Base(NamedTuple):
     id: str
     commit_seq: int
     values: dict[str, Value]
+    parts: dict[str, str]
+    """The ``data`` of its parts; empty if they don't fit into bundles."""
+    bundles: Bundles
+    seen: Sequence[Any] | None
 
     @property
     def size(self) -> int:
-        return sum((len(value.content) + _CACHE_ENTRY_BYTES for value in self.values.values()), _CACHE_ENTRY_BYTES)
+        values = sum(len(value.content) + _CACHE_ENTRY_BYTES for value in self.values.values())
+        return values + sum(map(len, self.parts.values())) + _CACHE_ENTRY_BYTES
 
 
 class RecentCheckpoints:
@@ -95,54 +114,93 @@ def part_ids(scope: Scope, body: Mapping[str, Any]) -> list[str]:
     return ids
 
 
+def rank_of(writes: StoredObject) -> int:
+    """Returns the commit position at which a client last stored these writes."""
+    return int(writes.body.get("rank", writes.commit_seq))
+
+
+def _bundled(scope: Scope, body: Mapping[str, Any], known: Mapping[str, str | None]) -> dict[str, str]:
+    """Returns the ``data`` of a checkpoint's parts, if bundles can hold all of them."""
+    ids = [] if scope.checkpoint_ns else part_ids(scope, body)
+    parts = {id: data for id in ids if (data := known.get(id))}
+    return parts if len(parts) == len(ids) and fit_into_bundles(parts) else {}
+
+
+async def _repeated(attempt: Callable[[bool], Awaitable[None]]) -> None:
+    """Repeats a write after a conflict. The argument is true for the first attempt."""
+    for number in range(_ATTEMPTS - 1):
+        with suppress(*CONFLICTS):
+            return await attempt(number == 0)
+    await attempt(False)
+
+
 class Checkpoints:
-    def __init__(self, objects: ThreadObjects, recent: RecentCheckpoints) -> None:
-        self.objects = objects
+    def __init__(self, changes: Changes, recent: RecentCheckpoints) -> None:
+        self.changes = changes
+        self.objects = changes.objects
         self.recent = recent
-        self._connection = objects.connection
+        self._connection = changes.objects.connection
 
     async def put(self, draft: Draft) -> None:
-        try:
-            await self._put_on(await self._base_of(draft), draft)
-        except PreconditionFailedError:
-            # The parent was deleted, and its values may be gone too.
-            await self._put_on(None, draft)
+        async def attempt(is_first: bool) -> None:
+            await self._put_on(await self._base_of(draft, self.recent.get(draft.scope) if is_first else None), draft)
 
-    async def _base_of(self, draft: Draft) -> Base | None:
+        await _repeated(attempt)
+
+    async def _base_of(self, draft: Draft, cached: Base | None) -> Base | None:
         if not draft.parent or draft.parent == draft.checkpoint_id:
             return None
-        cached = self.recent.get(draft.scope)
         if cached and cached.id == draft.scope.checkpoints(draft.parent):
             return cached
-        found = await self.find(draft.scope, draft.parent)
+        # The parent is usually the latest checkpoint, which comes with the head and the bundles.
+        found = await self.find(draft.scope)
+        if found and found.body["checkpoint_id"] != draft.parent:
+            found = await self.find(draft.scope, draft.parent)
         return await self.unless_deleted(found, self.load(found)) if found else None
 
     async def _put_on(self, base: Base | None, draft: Draft) -> None:
         scope = draft.scope
-        values: dict[str, Value] = {}
-        parts: list[Operation] = []
-        for channel, version in draft.versions.items():
-            previous = base.values.get(channel) if base else None
-            if channel not in draft.changed and previous and version and previous.layout["version"] == version:
-                values[channel] = previous
-            elif serialized := draft.changed.get(channel) or draft.serialize(channel):
-                values[channel], key, added = split(channel, version, serialized, previous)
-                part = await self.objects.pack(scope.thread_id, added)
-                parts.append({"op": "put", "id": scope.values(channel) + key, "type": "langgraph.value", "body": part})
+        streams: Streams = {}
+        values, first = self._values_of(base, draft, streams)
         body = {
-            "format": _FORMAT,
+            "format": FORMAT,
             **scope._asdict(),
             "checkpoint_id": draft.checkpoint_id,
             **({"parent": draft.parent} if draft.parent else {}),
             "type": draft.state[0],
             "values": [value.layout for value in values.values()],
-            **await self.objects.pack(scope.thread_id, draft.state[1]),
+            **pack(b"".join([*(value.tail for value in values.values()), draft.state[1]]), streams),
+            **(added_text(draft.messages, base.seen if base else None) if draft.messages is not None else {}),
         }
+        known = {**(base.parts if base else {}), **{one["id"]: one["body"].get("data") for one in first}}
+        parts = _bundled(scope, body, known)
+        bundles, puts = rebundled(scope.thread_id, base.bundles if base else NO_BUNDLES, parts)
         id = scope.checkpoints(draft.checkpoint_id)
-        last: list[Operation] = [{"op": "put", "id": id, "type": CHECKPOINT, "tags": draft.tags, "body": body}]
+        last: list[Operation] = [{"op": "put", "id": id, "type": CHECKPOINT, "tags": draft.tags, "body": body}, *puts]
         if base:
             last.append({"op": "check", "id": base.id, "if_match": base.commit_seq})
-        self.recent.set(scope, Base(id, await self.objects.commit(scope.thread_id, last, parts), values))
+        size = sum(len(value.content) for value in values.values())
+        news = {} if scope.checkpoint_ns else {**draft.news, "checkpoint_id": draft.checkpoint_id, "size": size}
+        commit_seq = await self.changes.store(Change(scope, last, first, streams, news))
+        self.recent.set(scope, Base(id, commit_seq, values, parts, bundles, body.get("seen")))
+
+    def _values_of(self, base: Base | None, draft: Draft, streams: Streams) -> tuple[dict[str, Value], list[Operation]]:
+        """Returns the values of a new checkpoint, and the puts of their new parts."""
+        values: dict[str, Value] = {}
+        puts: list[Operation] = []
+        for channel, version in draft.versions.items():
+            previous, part = base.values.get(channel) if base else None, None
+            if channel not in draft.changed and previous and version and previous.layout["version"] == version:
+                values[channel] = previous
+                if not previous.is_settled:
+                    same = (previous.layout["type"], previous.content)
+                    values[channel], part = split(channel, version, same, previous, settle=True)
+            elif serialized := draft.changed.get(channel) or draft.serialize(channel):
+                values[channel], part = split(channel, version, serialized, previous)
+            if part:
+                id = draft.scope.values(channel) + part[0]
+                puts.append({"op": "put", "id": id, "type": "langgraph.value", "body": pack(part[1], streams)})
+        return values, puts
 
     async def put_writes(
         self, scope: Scope, checkpoint_id: str, task: Mapping[str, str], writes: Sequence[tuple[str, int, Serialized]]
@@ -150,29 +208,53 @@ class Checkpoints:
         """Stores the writes of one call as one object. Its checkpoint need not exist yet."""
         content = b"".join(value[1] for _, _, value in writes)
         body = {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
-        id = scope.checkpoints(checkpoint_id) + digest(json.dumps(body).encode() + content)
-        body.update(await self.objects.pack(scope.thread_id, content))
-        await self.objects.commit(scope.thread_id, [{"op": "put", "id": id, "type": "langgraph.writes", "body": body}])
+        prefix = scope.checkpoints(checkpoint_id)
+        id = prefix + digest(json.dumps(body).encode() + content)
+        channels = [channel for channel, _, _ in writes]
+        news = {} if scope.checkpoint_ns else news_of_writes(checkpoint_id, task["task_id"], channels)
+        # No checkpoint follows an error or an interrupt.
+        expects_put = "__error__" not in channels and "__interrupt__" not in channels
+
+        async def attempt(_: bool) -> None:
+            streams: Streams = {}
+            put = {"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}
+            await self.changes.store(
+                Change(scope, [put], (), streams, news, f"{prefix} {task['task_id']}", expects_put)
+            )
+
+        await _repeated(attempt)
 
     async def find(self, scope: Scope, checkpoint_id: str | None = None) -> Found | None:
         """Returns a checkpoint; without an id, the latest one."""
-        return await anext(self.scan(scope.checkpoints(checkpoint_id)), None)
+        return await anext(self.scan(scope, checkpoint_id), None)
 
-    async def scan(self, prefix: str, below: str | None = None) -> AsyncIterator[Found]:
-        """Yields checkpoints of one scope, newest first. In this order, writes come directly before their checkpoint."""
+    async def scan(self, scope: Scope, only: str | None = None, below: str | None = None) -> AsyncIterator[Found]:
+        """Yields checkpoints of a scope, newest first. In this order, writes come directly before their checkpoint."""
+        heads, is_live = self.changes.heads, False
         writes: list[StoredObject] = []
+        bundles: dict[str, dict[str, str]] = {}
         limit = _FIRST_PAGE_OBJECTS
         while True:
-            query = {"prefix": prefix, "order": "-id", **({"id": {"lt": below}} if below else {})}
+            query = {"prefix": scope.checkpoints(only), "order": "-id", **({"id": {"lt": below}} if below else {})}
             page = await self._connection.query(query, limit)
             for one in page:
-                if one.type != CHECKPOINT:
+                if one.type == DELETION:
+                    return
+                if one.type == THREAD:
+                    heads.saw(scope.thread_id, one)
+                    is_live = True
+                elif one.type == BUNDLE:
+                    bundles[one.id] = dict(zip(one.body["ids"], one.body["data"], strict=True))
+                elif one.type != CHECKPOINT:
                     writes.append(one)
-                    continue
-                if (format := one.body["format"]) != _FORMAT:
-                    raise ValueError(f"checkpoint {one.id} has format {format}; upgrade agentstate-langgraph")
-                yield Found(one.id, one.commit_seq, one.body, [each for each in writes if each.id.startswith(one.id)])
-                writes = []
+                else:
+                    check_format(one)
+                    # The objects of an expired thread outlive its head.
+                    if one.expires_at and not (is_live := is_live or await heads.is_live(scope.thread_id)):
+                        return
+                    own = [each for each in writes if each.id.startswith(one.id)]
+                    yield Found(one.id, one.commit_seq, one.body, own, bundles)
+                    writes = []
             if len(page) < limit:
                 return
             below, limit = page[-1].id, min(limit * 4, _PAGE_OBJECTS)
@@ -189,23 +271,37 @@ class Checkpoints:
         seen = set()
         while wanted and wanted not in seen:
             seen.add(wanted)
-            async for found in self.scan(scope.checkpoints(), scope.checkpoints(wanted) + "~"):
+            async for found in self.scan(scope, below=scope.checkpoints(wanted) + "~"):
                 if found.body["checkpoint_id"] != wanted:
                     break
                 seen.add(wanted)
                 yield found
                 wanted = found.body.get("parent")
 
-    async def load(self, found: Found) -> Base:
+    async def open(self, found: Found) -> tuple[Serialized, list[bytes]]:
+        """Returns the checkpoint with its metadata, and the tail of each value."""
+        content, start, tails = await self.objects.unpack(found.body), 0, []
+        for layout in found.body["values"]:
+            tails.append(content[start : (start := start + layout.get("tail", 0))])
+        return (found.body["type"], content[start:]), tails
+
+    async def load(self, found: Found, tails: Sequence[bytes] | None = None) -> Base:
         """Reads the values of a checkpoint."""
         scope = scope_of(found.body)
-        contents = []
-        for part in await self._connection.get(part_ids(scope, found.body)):
+        if tails is None:
+            _, tails = await self.open(found)
+        ids = part_ids(scope, found.body)
+        bodies = {id: {"data": data} for bundle in found.bundles.values() for id, data in bundle.items()}
+        for part in await self._connection.get([id for id in ids if id not in bodies]):
             if part is None:
                 raise IntegrityError(f"a value of checkpoint {found.id} is missing; restore or delete the thread")
-            contents.append(await self.objects.unpack(part.body))
-        remaining = iter(contents)
-        base = Base(found.id, found.commit_seq, {one["channel"]: join(one, remaining) for one in found.body["values"]})
+            bodies[part.id] = part.body
+        contents = iter([await self.objects.unpack(bodies[id]) for id in ids])
+        layouts = zip(found.body["values"], tails, strict=True)
+        values = {layout["channel"]: join(layout, contents, tail) for layout, tail in layouts}
+        parts = _bundled(scope, found.body, {id: body.get("data") for id, body in bodies.items()})
+        small, large = (frozenset(found.bundles.get(id, ())) for id in bundle_ids(scope.thread_id))
+        base = Base(found.id, found.commit_seq, values, parts, (small, large), found.body.get("seen"))
         self.recent.set(scope, base)
         return base
 
@@ -225,7 +321,7 @@ class Checkpoints:
                     channel,
                     (type, content[start : start + size]),
                 )
-                ranked.append((one.commit_seq if index < 0 else -one.created_seq, write))
+                ranked.append((rank_of(one) if index < 0 else -one.created_seq, write))
                 start += size
         winners = {write[1:3]: write for _, write in sorted(ranked, key=lambda pair: pair[0])}
         return [(task_id, channel, value) for _, task_id, _, channel, value in sorted(winners.values())]

@@ -9,11 +9,14 @@ from agentstate import StoredObject
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple
 
+from ._changes import Change, Changes
 from ._checkpoints import CHECKPOINT, Checkpoints, RecentCheckpoints, part_ids, scope_of
 from ._connection import Connection
 from ._copy_sql import Row, Sql, is_a
+from ._heads import Heads
 from ._ids import Scope, thread_prefix
-from ._thread_objects import Operation, ThreadObjects
+from ._summaries import updated
+from ._thread_objects import Operation, Streams, ThreadObjects
 from .saver import AgentStateSaver
 
 _PAGE_THREADS = 500
@@ -100,35 +103,37 @@ class _SqlThreads(Threads):
         return self._sql.run(f"SELECT {columns} FROM {table} WHERE {where}", *scope, *self._loaded)
 
 
-class _BufferedObjects(ThreadObjects):
-    """Joins many commits into few requests, in their order.
+class _BufferedChanges(Changes):
+    """Joins many changes into few requests, in their order.
 
     It omits the check that a parent still exists. The copy reads each checkpoint back, which finds a missing part.
     """
 
-    def __init__(self, direct: ThreadObjects) -> None:
-        super().__init__(direct.connection, direct.ownership)
-        self._direct = direct
+    def __init__(self, direct: Changes) -> None:
+        super().__init__(direct.heads)
         self._puts: dict[str, Operation] = {}
+        self._streams: Streams = {}
+        self._news: dict[str, Any] = {}
         self._bytes = 0
-        self._thread_id = ""
+        self._scope = Scope("", "")
 
-    async def pack(self, thread_id: str, content: bytes) -> dict[str, str]:
-        return await self._direct.pack(thread_id, content)
-
-    async def commit(self, thread_id: str, last: Sequence[Operation], first: Sequence[Operation] = ()) -> int:
-        puts = {one["id"]: one for one in [*first, *last] if one["op"] == "put"}
+    async def store(self, change: Change) -> int:
+        puts = {one["id"]: one for one in [*change.first, *change.last] if one["op"] == "put"}
         self._puts.update(puts)
-        self._bytes += len(json.dumps(puts))
-        self._thread_id = thread_id
+        self._streams.update(change.streams)
+        updated(self._news, [change.news])
+        self._bytes += len(json.dumps(puts)) + sum(map(len, change.streams.values()))
+        self._scope = change.scope
         if self._bytes > _BUFFER_BYTES:
             await self.flush()
         return 0
 
     async def flush(self) -> None:
-        puts, self._puts, self._bytes = list(self._puts.values()), {}, 0
+        puts = list(self._puts.values())
+        change = Change(self._scope, puts[-1:], puts[:-1], self._streams, self._news)
+        self._puts, self._streams, self._news, self._bytes = {}, {}, {}, 0
         if puts:
-            await self._direct.commit(self._thread_id, puts[-1:], puts[:-1])
+            await super().store(change)
 
 
 class _Prefetched(Connection):
@@ -146,19 +151,21 @@ class _AgentStateThreads(Threads):
     def __init__(self, saver: AgentStateSaver) -> None:
         self._original = saver
         self._connection = saver._connection
-        self._buffer = _BufferedObjects(saver._checkpoints.objects)
+        self._buffer = _BufferedChanges(saver._checkpoints.changes)
         self._paths: dict[str, dict[str, str]] = {}
         super().__init__(self._view(self._buffer))
 
-    def _view(self, objects: ThreadObjects) -> AgentStateSaver:
+    def _view(self, changes: Changes) -> AgentStateSaver:
         saver = copy.copy(self._original)
-        saver._checkpoints = Checkpoints(objects, RecentCheckpoints())
+        saver._checkpoints = Checkpoints(changes, RecentCheckpoints())
+        saver._keep_last = None
         return saver
 
     def thread_ids(self) -> Iterator[str]:
         query: dict[str, object] = {"prefix": "thread/", "type": CHECKPOINT, "fields": ["thread_id"], "order": "id"}
         while found := self._connection.run(self._connection.query(query, 1)):
-            yield found[0].body["thread_id"]
+            if not found[0].expires_at or self._connection.run(self._buffer.heads.is_live(found[0].body["thread_id"])):
+                yield found[0].body["thread_id"]
             query["id"] = {"gt": f"{thread_prefix(found[0].body['thread_id'])}~"}
 
     def addresses(self, thread_id: str) -> list[tuple[str, str]]:
@@ -171,7 +178,7 @@ class _AgentStateThreads(Threads):
     async def _load(self, scope: Scope, ids: Sequence[str]) -> dict[str, CheckpointTuple]:
         wanted = {scope.checkpoints(id) for id in ids}
         lowest, found = min(wanted), []
-        async for one in self._original._checkpoints.scan(scope.checkpoints(), f"{max(wanted)}~"):
+        async for one in self._original._checkpoints.scan(scope, below=f"{max(wanted)}~"):
             if one.id in wanted:
                 found.append(one)
             if one.id <= lowest:
@@ -181,7 +188,8 @@ class _AgentStateThreads(Threads):
         for start in range(0, len(needed), _PARTS_PER_REQUEST):
             some = needed[start : start + _PARTS_PER_REQUEST]
             parts.update(zip(some, await self._connection.get(some), strict=True))
-        reader = self._view(ThreadObjects(_Prefetched(self._connection, parts)))
+        prefetched = ThreadObjects(_Prefetched(self._connection, parts))
+        reader = self._view(Changes(Heads(prefetched, self._buffer.heads.expiry)))
         self._paths = {
             one.body["checkpoint_id"]: {write.body["task_id"]: write.body["task_path"] for write in one.writes}
             for one in found

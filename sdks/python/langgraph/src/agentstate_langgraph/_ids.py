@@ -3,6 +3,7 @@
 import hashlib
 from base64 import urlsafe_b64encode
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -21,6 +22,7 @@ def digest(content: bytes) -> str:
     return urlsafe_b64encode(hashlib.sha256(content).digest())[:22].decode()
 
 
+@lru_cache(maxsize=256, typed=True)
 def segment(name: object) -> str:
     """Returns the part of an id for a name in a thread. Bodies repeat these names, so they must be well-formed."""
     if not is_well_formed(str(name)):
@@ -62,6 +64,15 @@ def part_prefix(labels: Sequence[str], key: str) -> str:
 
 def thread_prefix(thread_id: str) -> str:
     return f"thread/{segment(thread_id)}/"
+
+
+def head_id(thread_id: str) -> str:
+    """Sorts after the checkpoints of the root graph, so a query for the newest one also returns the head."""
+    return f"{thread_prefix(thread_id)}c//~"
+
+
+def renewal_id(thread_id: str) -> str:
+    return f"{thread_prefix(thread_id)}r"
 
 
 def stream_prefix(thread_id: str) -> str:

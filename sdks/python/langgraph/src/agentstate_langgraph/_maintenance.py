@@ -1,43 +1,63 @@
 """Copies threads and deletes some of their checkpoints, while other clients may use them."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 
-from agentstate import IntegrityError, NotFoundError, PreconditionFailedError, StoredObject
+from agentstate import IntegrityError, StoredObject
 
-from ._checkpoints import CHECKPOINT, part_ids, scope_of
+from ._bundles import BUNDLE
+from ._changes import Changes, Upload
+from ._checkpoints import CHECKPOINT, WRITES, part_ids, rank_of, scope_of
+from ._deletion import DELETION
+from ._expiry import UPLOAD
+from ._heads import THREAD, check_format
 from ._ids import Scope, thread_prefix
-from ._thread_objects import BATCH_OPERATIONS, Operation, ThreadObjects
+from ._summaries import SUMMARY_FIELDS
+from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, Operation, Streams, ThreadObjects, pack
 
 
-async def copy_thread(objects: ThreadObjects, source: str, target: str) -> None:
+async def copy_thread(changes: Changes, source: str, target: str) -> None:
     """Copies values, then writes, then checkpoints from the oldest on, so each copied checkpoint is complete."""
-    old, new = thread_prefix(source), thread_prefix(target)
-    if old == new:
-        return
-    fields = ["thread_id", "checkpoint_ns", "values", "task_id"]
+    objects, old, new = changes.objects, thread_prefix(source), thread_prefix(target)
+    fields = ["format", "thread_id", "checkpoint_ns", "values", "task_id", "rank", *SUMMARY_FIELDS]
     found = await objects.connection.query({"prefix": f"{old}c/", "fields": fields})
     checkpoints = [one for one in found if one.type == CHECKPOINT]
+    head = next((one for one in found if one.type in (THREAD, DELETION)), None)
+    is_gone = head.type == DELETION if head else any(one.expires_at for one in found)
+    if old == new or is_gone or not found:
+        return
+    for one in checkpoints:
+        check_format(one)
     values = {id for one in checkpoints for id in part_ids(scope_of(one.body), one.body)}
-    writes = _write_rounds([one for one in found if one.type != CHECKPOINT])
-    for ids in [sorted(values), *writes, [one.id for one in checkpoints]]:
+    writes = _write_rounds([one for one in found if one.type == WRITES])
+    bundles = [one.id for one in found if one.type == BUNDLE]
+    upload = Upload(changes, Scope(str(target), ""))
+    for ids in [sorted(values), *writes, [one.id for one in checkpoints], bundles]:
         for start in range(0, len(ids), BATCH_OPERATIONS):
             puts: list[Operation] = []
-            for one in await objects.connection.get(ids[start : start + BATCH_OPERATIONS]):
-                if one is None:
+            streams: Streams = {}
+            for original in await objects.connection.get(ids[start : start + BATCH_OPERATIONS]):
+                if original is None:
                     raise IntegrityError(f"thread {source!r} was pruned or deleted during the copy; copy it again")
-                body = {**one.body, "thread_id": str(target)} if one.type == CHECKPOINT else one.body
+                body = {name: value for name, value in original.body.items() if name != "rank"}
+                if original.type == CHECKPOINT:
+                    body["thread_id"] = str(target)
+                if original.type == BUNDLE:
+                    body["ids"] = [new + id.removeprefix(old) for id in body["ids"]]
                 if "stream" in body:
-                    body.update(await objects.pack(target, await objects.unpack({"stream": body.pop("stream")})))
-                id = new + one.id.removeprefix(old)
-                puts.append({"op": "put", "id": id, "type": one.type, "tags": one.tags, "body": body})
-            await objects.commit(target, puts[-1:], puts[:-1])
+                    body.update(pack(await objects.unpack({"stream": body.pop("stream")}), streams))
+                    await upload.add((), streams)
+                    streams.clear()
+                id = new + original.id.removeprefix(old)
+                puts.append({"op": "put", "id": id, "type": original.type, "tags": original.tags, "body": body})
+            await upload.add(puts, {})
+    await upload.complete((), {name: head.body[name] for name in SUMMARY_FIELDS if head and name in head.body})
 
 
 def _write_rounds(writes: Sequence[StoredObject]) -> list[list[str]]:
     """Commit positions decide between the writes of one task, so each round repeats one commit of each task."""
     rounds: dict[int, list[str]] = {}
     counts: dict[tuple[str, str], int] = {}
-    commits = {(seq, one.id, one.body["task_id"]) for one in writes for seq in (one.created_seq, one.commit_seq)}
+    commits = {(seq, one.id, one.body["task_id"]) for one in writes for seq in (one.created_seq, rank_of(one))}
     for _, id, task_id in sorted(commits):
         task = (_checkpoint_of(id), task_id)
         counts[task] = counts.get(task, 0) + 1
@@ -46,20 +66,56 @@ def _write_rounds(writes: Sequence[StoredObject]) -> list[list[str]]:
 
 
 async def delete_checkpoints(objects: ThreadObjects, scope: Scope, checkpoint_ids: Collection[str]) -> None:
-    """Deletes checkpoints with their writes, then the values that no remaining checkpoint uses.
-
-    A concurrent put shares only values of its parent, and commits only if that parent still exists.
-    """
-    query = objects.connection.query
+    """Deletes checkpoints with their writes, then the values that no remaining checkpoint uses."""
     ids = {scope.checkpoints(id) for id in checkpoint_ids}
-    found = await query({"prefix": scope.checkpoints(), "fields": ["stream"]})
+    found = await objects.connection.query({"prefix": scope.checkpoints(), "fields": ["stream", "ids"]})
+    await _delete(objects, scope, [one for one in found if _checkpoint_of(one.id) in ids])
+    await _delete_unused_values(objects, scope, found)
+
+
+async def keep_last(
+    objects: ThreadObjects, scope: Scope, count: int, needed_by: Callable[[Scope, str], Awaitable[set[str]]]
+) -> None:
+    """Deletes all but the newest checkpoints of a scope and their needed ancestors, and the subgraphs that they ran."""
+    prefix = scope.checkpoints() if scope.checkpoint_ns else f"{thread_prefix(scope.thread_id)}c/"
+    fields = ["thread_id", "checkpoint_ns", "checkpoint_id", "parent", "values", "stream", "ids"]
+    everything = await objects.connection.query({"prefix": prefix, "fields": fields})
+    found = [one for one in everything if one.id.startswith(scope.checkpoints())]
+    checkpoints = [one for one in found if one.type == CHECKPOINT]
+    if len(checkpoints) <= count:
+        return
+    newest = {one.body["checkpoint_id"]: one.body.get("parent") for one in checkpoints[-count:]}
+    needed = {id for start, parent in newest.items() if parent not in newest for id in await needed_by(scope, start)}
+    kept = {scope.checkpoints(id) for id in {*needed, *newest}}
+    oldest = checkpoints[-count].id
+    await _delete(objects, scope, [one for one in found if one.id < oldest and _checkpoint_of(one.id) not in kept])
+    used = {id for one in checkpoints if one.id in kept for id in part_ids(scope, one.body)}
+    if any(not used.issuperset(part_ids(scope, one.body)) for one in checkpoints):
+        await _delete_unused_values(objects, scope, found)
+    subgraphs: dict[Scope, list[str]] = {}
+    for one in everything:
+        # The name of a subgraph that keeps its state between runs has no task id.
+        if one.type == CHECKPOINT and not scope.checkpoint_ns and ":" in one.body["checkpoint_ns"]:
+            subgraphs.setdefault(scope_of(one.body), []).append(one.body["checkpoint_id"])
+    for subgraph, ids in subgraphs.items():
+        if max(ids) < min(newest):
+            await delete_checkpoints(objects, subgraph, ids)
+
+
+async def _delete_unused_values(objects: ThreadObjects, scope: Scope, found: Sequence[StoredObject]) -> None:
+    """A concurrent put shares only values of its parent, and commits only if that parent still exists."""
+    query = objects.connection.query
     # Later values can belong to a large put whose checkpoint is not stored yet.
     newest = max((one.commit_seq for one in found if one.type == CHECKPOINT), default=0)
-    await _delete(objects, scope, [one for one in found if _checkpoint_of(one.id) in ids])
+    values = await query({"prefix": scope.values(), "fields": ["stream"]})
+    old = [one for one in values if one.commit_seq <= newest]
+    # The upload of such a marker may own some of the old values. Without the marker, it starts again.
+    await _delete(objects, scope, [one for one in values if one.type == UPLOAD and one.created_seq <= newest])
     remaining = await query({"prefix": scope.checkpoints(), "type": CHECKPOINT, "fields": ["values"]})
     used = {id for one in remaining for id in part_ids(scope, one.body)}
-    values = await query({"prefix": scope.values(), "fields": ["stream"]})
-    await _delete(objects, scope, [one for one in values if one.id not in used and one.commit_seq <= newest])
+    unused = {one.id: one for one in old if one.id not in used and one.type != UPLOAD}
+    bundles = [one for one in found if one.type == BUNDLE and not unused.keys().isdisjoint(one.body["ids"])]
+    await _delete(objects, scope, [*bundles, *unused.values()])
 
 
 async def _delete(objects: ThreadObjects, scope: Scope, unused: Sequence[StoredObject]) -> None:
@@ -67,17 +123,20 @@ async def _delete(objects: ThreadObjects, scope: Scope, unused: Sequence[StoredO
     for start in range(0, len(unused), BATCH_OPERATIONS):
         batch = unused[start : start + BATCH_OPERATIONS]
         try:
-            deletes = [{"op": "delete", "id": one.id, "if_match": one.commit_seq} for one in batch]
-            await objects.commit(scope.thread_id, deletes)
-        except (NotFoundError, PreconditionFailedError):
+            await objects.write(scope.thread_id, [_deletion_of(one) for one in batch])
+        except CONFLICTS:
             if half := len(batch) // 2:
                 await _delete(objects, scope, batch[:half])
                 await _delete(objects, scope, batch[half:])
             continue
         for one in batch:
-            if "stream" in one.body:
+            if "stream" in (one.body or ()):
                 await objects.delete_stream(scope.thread_id, one.body["stream"])
 
 
+def _deletion_of(one: StoredObject) -> Operation:
+    return {"op": "delete", "id": one.id, **({} if one.type == UPLOAD else {"if_match": one.commit_seq})}
+
+
 def _checkpoint_of(id: str) -> str:
-    return id[: id.index("!") + 1]
+    return id[: id.find("!") + 1]

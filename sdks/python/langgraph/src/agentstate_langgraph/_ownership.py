@@ -38,18 +38,22 @@ class Ownership:
 
     def __init__(self, thread_id: str, lease: Fence, connection: Connection | None = None) -> None:
         self.thread_id = str(thread_id)
+        self.name: str = getattr(lease, "owner", lease.key)
         self._lease = lease
         self._connection = connection
         self._renewed = time.time()
 
-    async def fence(self, thread_id: str) -> Fence:
+    async def headers(self, thread_id: str) -> dict[str, str]:
         """Returns the fencing token for a write, which the server checks in the same commit."""
         if str(thread_id) != self.thread_id:
             raise ValueError(f"this saver writes only thread {self.thread_id!r}; claim thread {thread_id!r} separately")
         if self._connection and time.time() - self._renewed >= _RENEW_AFTER_SECONDS:
             await _send(self._connection, "renew", thread_id, token=self._lease.token)
             self._renewed = time.time()
-        return self._lease
+        key, token = self._lease.key, str(self._lease.token)
+        # HTTP removes spaces at the ends of a header.
+        name, value = ("if-resource", key) if key == key.strip(" ") else ("if-resource-encoded", quote(key, safe=""))
+        return {name: value, "if-fence": token}
 
 
 async def claim(connection: Connection, thread_id: str) -> Ownership:

@@ -12,6 +12,8 @@ _HEAD_BYTES = 8
 _MIN_SHARED_BYTES = 256
 # This many parts of one level are merged, so a value has a logarithmic number of parts.
 _PARTS_PER_LEVEL = 8
+# The end of a value stays in its checkpoint up to this size, so most steps store no part.
+_TAIL_BYTES = 4_096
 
 Serialized = tuple[str, bytes]
 Part = tuple[str, int, int, int]
@@ -26,17 +28,35 @@ class Layout(TypedDict):
     type: str
     head: str
     parts: list[Part]
+    tail: int
+    """The number of bytes after the parts, which the checkpoint itself holds."""
 
 
 class Value(NamedTuple):
     layout: Layout
     content: bytes
 
+    @property
+    def tail(self) -> bytes:
+        return self.content[len(self.content) - self.layout["tail"] :]
 
-def split(channel: str, version: str, serialized: Serialized, previous: Value | None) -> tuple[Value, str, bytes]:
-    """Returns a new version, and the key and content of the one part that must be stored for it."""
+    @property
+    def is_settled(self) -> bool:
+        """Whether its tail is short enough to be repeated in every checkpoint while the value doesn't change."""
+        return self.layout["tail"] <= _MIN_SHARED_BYTES
+
+
+def split(
+    channel: str, version: str, serialized: Serialized, previous: Value | None, *, settle: bool = False
+) -> tuple[Value, tuple[str, bytes] | None]:
+    """Returns a new version, and the key and content of the part that must be stored for it, if any."""
     content = serialized[1]
-    parts = _shared_parts(previous, content) if previous else []
+    parts = _shared_parts(previous, content) if previous and previous.layout["parts"] else []
+    tail = max(0, len(content) - _HEAD_BYTES - sum(part[1] for part in parts))
+    head = b64encode(content[:_HEAD_BYTES]).decode()
+    layout = Layout(channel=channel, version=version, type=serialized[0], head=head, parts=parts, tail=tail)
+    if tail <= _TAIL_BYTES and not settle:
+        return Value(layout, content), None
     level = 0
     while len(parts) >= _PARTS_PER_LEVEL - 1 and parts[1 - _PARTS_PER_LEVEL][3] == level:
         del parts[1 - _PARTS_PER_LEVEL :]
@@ -45,15 +65,13 @@ def split(channel: str, version: str, serialized: Serialized, previous: Value | 
     # Two branches of a thread can have different values with the same version.
     key = f"{segment(version)}/{digest(added)}"
     parts.append((key, len(added), len(added), level))
-    head = b64encode(content[:_HEAD_BYTES]).decode()
-    layout = Layout(channel=channel, version=version, type=serialized[0], head=head, parts=parts)
-    return Value(layout, content), key, added
+    return Value({**layout, "tail": 0}, content), (key, added)
 
 
-def join(layout: Layout, contents: Iterator[bytes]) -> Value:
+def join(layout: Layout, contents: Iterator[bytes], tail: bytes) -> Value:
     """Rebuilds a value from the next contents, one for each of its parts."""
     used = [next(contents)[: part[1]] for part in layout["parts"]]
-    return Value(layout, b"".join([b64decode(layout["head"]), *used]))
+    return Value({**layout, "tail": len(tail)}, b"".join([b64decode(layout["head"]), *used, tail]))
 
 
 def _shared_parts(previous: Value, content: bytes) -> list[Part]:

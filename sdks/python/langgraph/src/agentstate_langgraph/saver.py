@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import copy
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from typing import Any
 
 from agentstate import AsyncClient, Client, Fence
@@ -22,14 +23,21 @@ from langgraph.checkpoint.base import (
     get_checkpoint_metadata,
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
+from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 
+from ._changes import Changes
 from ._checkpoints import Checkpoints, Draft, Found, RecentCheckpoints, scope_of
 from ._connection import Connection
+from ._deletion import delete_thread
+from ._expiry import Expiry
 from ._filters import contains
+from ._heads import Heads
 from ._ids import Scope, segment, thread_prefix
-from ._maintenance import copy_thread, delete_checkpoints
+from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
+from ._summaries import readable_news
+from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list_threads, search_threads
 from ._thread_objects import ThreadObjects
 from ._values import Serialized
 from ._versions import next_version, storable
@@ -48,11 +56,21 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         namespace: str = "langgraph",
         *,
         serde: SerializerProtocol | None = None,
+        ttl_minutes: float | None = None,
+        keep_last: int | None = None,
     ) -> None:
-        """Creates a checkpointer that keeps all threads in one AgentState namespace. ``client`` can be a URL."""
+        """Creates a checkpointer that keeps all threads in one AgentState namespace. ``client`` can be a URL.
+
+        - ``ttl_minutes``: a thread expires as a whole after this time without a write. Default: never.
+        - ``keep_last``: each put deletes all but this many checkpoints of its graph. Default: all are kept.
+        """
+        if keep_last is not None and (type(keep_last) is not int or keep_last < 1):
+            raise ValueError(f"keep_last must be an integer of at least 1, but is {keep_last!r}")
+        self._keep_last = keep_last
         super().__init__(serde=serde)
         self._connection = Connection(client, namespace)
-        self._checkpoints = Checkpoints(ThreadObjects(self._connection), RecentCheckpoints())
+        heads = Heads(ThreadObjects(self._connection), Expiry(ttl_minutes))
+        self._checkpoints = Checkpoints(Changes(heads), RecentCheckpoints())
 
     def setup(self) -> Done:
         """Does nothing, because there are no tables to create. Code for the PostgreSQL checkpointer calls it."""
@@ -80,7 +98,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     def _owned_by(self, ownership: Ownership) -> AgentStateSaver:
         saver = copy.copy(self)
-        saver._checkpoints = Checkpoints(ThreadObjects(self._connection, ownership), self._checkpoints.recent)
+        heads = Heads(ThreadObjects(self._connection, ownership), self._checkpoints.changes.heads.expiry)
+        saver._checkpoints = Checkpoints(Changes(heads), self._checkpoints.recent)
         return saver
 
     def check_write_ownership(self) -> None:
@@ -96,7 +115,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         if objects.ownership is None:
             raise ValueError("this saver owns no thread; use the result of claim_write_ownership")
         thread_id = objects.ownership.thread_id
-        await objects.commit(thread_id, [{"op": "check", "id": thread_prefix(thread_id), "if_none_match": "*"}])
+        await objects.write(thread_id, [{"op": "check", "id": thread_prefix(thread_id), "if_none_match": "*"}])
 
     def get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         """Returns the checkpoint with the ``checkpoint_id`` of the config, or else the latest one of the thread."""
@@ -152,7 +171,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         end = get_checkpoint_id(before) if before else None
         if thread_id is not None and ns is not None:
             scope = scope_of(fields)
-            async for one in self._checkpoints.scan(scope.checkpoints(wanted), end and scope.checkpoints(end)):
+            async for one in self._checkpoints.scan(scope, wanted, end and scope.checkpoints(end)):
                 yield one
             return
         prefix = "thread/" if thread_id is None else f"{thread_prefix(thread_id)}c/"
@@ -166,6 +185,40 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             if loaded := await self._checkpoints.unless_deleted(found, self._tuple_of(found, filter)):
                 return loaded
         return None
+
+    def list_threads(
+        self,
+        *,
+        status: ThreadStatus | None = None,
+        metadata: Mapping[str, Scalar] | None = None,
+        active_after: datetime | None = None,
+        active_before: datetime | None = None,
+        limit: int = 100,
+    ) -> builtins.list[ThreadSummary]:
+        """Returns the threads that match all conditions, the one with the latest write first."""
+        active = (active_after, active_before)
+        return self._connection.run(list_threads(self._connection, status, metadata, active, limit))
+
+    async def alist_threads(
+        self,
+        *,
+        status: ThreadStatus | None = None,
+        metadata: Mapping[str, Scalar] | None = None,
+        active_after: datetime | None = None,
+        active_before: datetime | None = None,
+        limit: int = 100,
+    ) -> builtins.list[ThreadSummary]:
+        """Like ``list_threads``."""
+        active = (active_after, active_before)
+        return await self._connection.arun(list_threads(self._connection, status, metadata, active, limit))
+
+    def search_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
+        """Returns the threads with one of the words in their channel ``messages``, the best match first."""
+        return self._connection.run(search_threads(self._connection, words, limit))
+
+    async def asearch_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
+        """Like ``search_threads``."""
+        return await self._connection.arun(search_threads(self._connection, words, limit))
 
     def put(
         self,
@@ -206,8 +259,13 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
         metadata = get_checkpoint_metadata(config, metadata)
         versions = {**dict.fromkeys(values, ""), **new_versions, **checkpoint["channel_versions"]}
+        scope, step, messages = _scope(config), metadata.get("step"), values.get("messages")
+        # Any other serializer may encrypt.
+        is_opaque = type(self.serde) is not JsonPlusSerializer
+        is_readable = not is_opaque and not scope.checkpoint_ns
+        news = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": is_opaque}
         draft = Draft(
-            scope=_scope(config),
+            scope=scope,
             checkpoint_id=checkpoint["id"],
             parent=get_checkpoint_id(config),
             tags={"run_id": segment(metadata["run_id"])} if metadata.get("run_id") else {},
@@ -215,8 +273,12 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             versions={channel: str(version) for channel, version in versions.items()},
             changed={channel: serialize(channel) for channel in new_versions},
             serialize=serialize,
+            news={**news, **readable_news(messages, metadata)} if is_readable else news,
+            messages=messages if is_readable and isinstance(messages, list) else None,
         )
         await self._checkpoints.put(draft)
+        if self._keep_last:
+            await keep_last(self._checkpoints.objects, scope, self._keep_last, self._needed_by)
         return _config(draft.scope, draft.checkpoint_id)
 
     def put_writes(
@@ -243,19 +305,19 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     def delete_thread(self, thread_id: str) -> None:
         """Deletes all checkpoints, values and writes of a thread. After a failure, call it again."""
-        self._connection.run(self._checkpoints.objects.delete_thread(thread_id))
+        self._connection.run(delete_thread(self._checkpoints.objects, thread_id))
 
     async def adelete_thread(self, thread_id: str) -> None:
         """Like ``delete_thread``."""
-        await self._connection.arun(self._checkpoints.objects.delete_thread(thread_id))
+        await self._connection.arun(delete_thread(self._checkpoints.objects, thread_id))
 
     def copy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
         """Copies all checkpoints and writes to another thread. After a failure, call it again."""
-        self._connection.run(copy_thread(self._checkpoints.objects, source_thread_id, target_thread_id))
+        self._connection.run(copy_thread(self._checkpoints.changes, source_thread_id, target_thread_id))
 
     async def acopy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
         """Like ``copy_thread``."""
-        await self._connection.arun(copy_thread(self._checkpoints.objects, source_thread_id, target_thread_id))
+        await self._connection.arun(copy_thread(self._checkpoints.changes, source_thread_id, target_thread_id))
 
     def delete_for_runs(self, run_ids: Sequence[str]) -> None:
         """Deletes the checkpoints and writes of runs, even if a delta channel of a later run depends on them."""
@@ -287,14 +349,17 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         objects = self._checkpoints.objects
         for thread_id in _checked(thread_ids, "thread_ids"):
             if strategy == "delete":
-                await objects.delete_thread(thread_id)
+                await delete_thread(objects, thread_id)
                 continue
             for scope, ids in (await self._ids_by_scope(prefix=f"{thread_prefix(thread_id)}c/")).items():
-                if latest := await self._checkpoints.find(scope):
-                    await delete_checkpoints(objects, scope, ids - await self._needed_by(latest))
+                await delete_checkpoints(objects, scope, ids - await self._needed_by(scope, max(ids)))
 
-    async def _needed_by(self, latest: Found) -> set[str]:
-        _, metadata = await self._state_of(latest)
+    async def _needed_by(self, scope: Scope, checkpoint_id: str) -> set[str]:
+        """Returns a checkpoint, and the ancestors that its delta channels need."""
+        latest = await self._checkpoints.find(scope, checkpoint_id)
+        if latest is None:
+            return {checkpoint_id}
+        _, metadata = self.serde.loads_typed((await self._checkpoints.open(latest))[0])
         channels = set(metadata.get("counters_since_delta_snapshot") or ()) - _channels_of(latest)
         needed = {latest.body["checkpoint_id"]}
         ancestors = self._checkpoints.ancestors(latest)
@@ -341,23 +406,19 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         return histories
 
     async def _tuple_of(self, found: Found, filter: Mapping[str, Any]) -> CheckpointTuple | None:
-        checkpoint, metadata = await self._state_of(found)
+        state, tails = await self._checkpoints.open(found)
+        checkpoint, metadata = self.serde.loads_typed(state)
         if not contains(metadata, filter):
             return None
-        checkpoint["channel_values"] = await self._values_of(found)
+        checkpoint["channel_values"] = await self._values_of(found, tails)
         scope = scope_of(found.body)
         parent = _config(scope, found.body["parent"]) if "parent" in found.body else None
         return CheckpointTuple(
             _config(scope, checkpoint["id"]), checkpoint, metadata, parent, await self._writes_of(found)
         )
 
-    async def _state_of(self, found: Found) -> tuple[Checkpoint, CheckpointMetadata]:
-        content = await self._checkpoints.objects.unpack(found.body)
-        checkpoint, metadata = self.serde.loads_typed((found.body["type"], content))
-        return checkpoint, metadata
-
-    async def _values_of(self, found: Found) -> dict[str, Any]:
-        values = (await self._checkpoints.load(found)).values
+    async def _values_of(self, found: Found, tails: Sequence[bytes] | None = None) -> dict[str, Any]:
+        values = (await self._checkpoints.load(found, tails)).values
         return {name: self.serde.loads_typed((one.layout["type"], one.content)) for name, one in values.items()}
 
     async def _writes_of(self, found: Found) -> builtins.list[PendingWrite]:

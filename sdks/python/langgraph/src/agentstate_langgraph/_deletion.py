@@ -1,0 +1,37 @@
+"""Deletes a whole thread. A mark replaces its head, so no write succeeds until the last object is gone."""
+
+from ._ids import head_id, stream_prefix, thread_prefix
+from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, STREAM, Operation, ThreadObjects
+
+DELETION = "langgraph.deletion"
+
+
+async def delete_thread(objects: ThreadObjects, thread_id: str, **condition: object) -> None:
+    mark = {"op": "put", "id": head_id(thread_id), "type": DELETION, **condition}
+    await finish_deletion(objects, thread_id, await objects.write(thread_id, [mark]))
+
+
+async def finish_deletion(objects: ThreadObjects, thread_id: str, mark_seq: int) -> None:
+    """Any client may do this, also at the same time as others."""
+    while True:
+        try:
+            if await _delete_page(objects, thread_id, mark_seq):
+                return
+        except CONFLICTS:
+            [mark] = await objects.connection.get([head_id(thread_id)])
+            if mark is None or mark.type != DELETION:
+                return
+            mark_seq = mark.commit_seq
+
+
+async def _delete_page(objects: ThreadObjects, thread_id: str, mark_seq: int) -> bool:
+    """Deletes in the order of the ids, so an interruption leaves no checkpoint without its values."""
+    mark: Operation = {"op": "check", "id": head_id(thread_id), "if_match": mark_seq}
+    page = await objects.connection.query({"prefix": thread_prefix(thread_id), "fields": []}, BATCH_OPERATIONS)
+    deletes = [{"op": "delete", "id": one.id} for one in page if one.type not in (STREAM, DELETION)]
+    streams = [one.id.removeprefix(stream_prefix(thread_id)) for one in page if one.type == STREAM]
+    is_last = len(page) < BATCH_OPERATIONS and not streams
+    await objects.write(thread_id, [{**mark, "op": "delete"} if is_last else mark, *deletes])
+    for id in streams:
+        await objects.delete_stream(thread_id, id)
+    return is_last

@@ -1,0 +1,125 @@
+"""Keeps every object of a thread alive for at least as long as its head; see FORMAT.md of the TypeScript package."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+
+from agentstate import NotFoundError, PayloadTooLargeError, StoredObject
+
+from ._ids import head_id, renewal_id, stream_prefix, thread_prefix
+from ._thread_objects import BATCH_OPERATIONS, STREAM, Operation, Streams, ThreadObjects, pack, stream_markers
+
+UPLOAD = "langgraph.upload"
+_RENEWAL = "langgraph.renewal"
+_MIN_PERIOD_SECONDS = 2
+_REMOVAL_SECONDS = 3_600
+# The server accepts 100 years, and objects live longer than their thread.
+_MAX_MINUTES = 50 * 365 * 24 * 60
+
+
+class Expiry:
+    """The times to live of a saver, in seconds. They are ``None`` if its threads don't expire."""
+
+    def __init__(self, minutes: float | None) -> None:
+        if minutes is not None and (isinstance(minutes, bool) or not 0 < minutes <= _MAX_MINUTES):
+            raise ValueError(f"ttl_minutes must be above 0 and at most 50 years, but is {minutes!r}")
+        self.head = None if minutes is None else max(1, round(minutes * 60))
+        self.period = max(self.head // 2, _MIN_PERIOD_SECONDS) if self.head else _REMOVAL_SECONDS
+        self.objects = self.head and self.head + self.period
+
+    def marker(self, thread_id: str) -> Operation:
+        """Returns the put that starts a period. Writes may extend the life of the head until this object expires."""
+        body = {"ttl_seconds": self.head}
+        return {"op": "put", "id": renewal_id(thread_id), "type": _RENEWAL, "body": body, "ttl_seconds": self.period}
+
+    def applied_to(self, operations: Sequence[Operation]) -> list[Operation]:
+        ttl = self.objects
+        return [{**one, "ttl_seconds": ttl} if ttl and one["op"] == "put" else one for one in operations]
+
+
+class Renewal:
+    """Gives the objects of a thread a new time to live, or removes it."""
+
+    def __init__(self, objects: ThreadObjects, expiry: Expiry, head: StoredObject) -> None:
+        self._objects = objects
+        self._expiry = expiry
+        self._head = head
+        self._thread_id: str = head.body["thread_id"]
+
+    async def advance(self, marker: StoredObject | None) -> None:
+        """Takes the next step. The caller reads the head and the marker again, until the head names the marker."""
+        expiry, head, write = self._expiry, self._head, self._objects.write
+        unchanged = {"id": head.id, "if_match": head.commit_seq}
+        if marker is None or marker.body["ttl_seconds"] != expiry.head:
+            condition = {"if_match": marker.commit_seq} if marker else {"if_none_match": True}
+            await write(
+                self._thread_id, [{"op": "check", **unchanged}, {**expiry.marker(self._thread_id), **condition}]
+            )
+            return
+        check = {"op": "check", "id": marker.id, "if_match": marker.commit_seq}
+        renewed = None
+        if not self._outlives_objects(marker):
+            await self._renew_objects(marker, check)
+            renewed, check = (marker.commit_seq, check) if expiry.head else (None, {**check, "op": "delete"})
+        patch = {"ttl_seconds": expiry.head, "body": {"renewed": renewed}}
+        await write(self._thread_id, [check, {"op": "patch", **unchanged, "patch": patch}])
+
+    def _outlives_objects(self, marker: StoredObject) -> bool:
+        """Whether the life of the head must be shortened first."""
+        ttl, end = self._expiry.objects, self._head.expires_at
+        return ttl is not None and (end is None or (time_of(end) - time_of(marker.ts)).total_seconds() > ttl)
+
+    async def _renew_objects(self, marker: StoredObject, check: Operation) -> None:
+        objects, thread_id, ttl = self._objects, self._thread_id, self._expiry.objects
+        # After an interruption, a checkpoint that doesn't expire has no part that does.
+        query = {"prefix": thread_prefix(thread_id), "fields": ["stream", "rank"], "order": "id" if ttl else "-id"}
+        operations, replaced = [], []
+        for one in await objects.connection.query(query):
+            has_ttl = one.ttl_seconds == ttl
+            if one.id in (head_id(thread_id), marker.id) or (has_ttl and one.commit_seq > marker.commit_seq):
+                continue
+            if one.type == STREAM and not has_ttl:
+                replaced.append(one.id.removeprefix(stream_prefix(thread_id)))
+            else:
+                operations.append(await self._operation_for(one, check))
+        for start in range(0, len(operations), BATCH_OPERATIONS):
+            await self._apply(operations[start : start + BATCH_OPERATIONS], check)
+        for stream in replaced:
+            await objects.delete_stream(thread_id, stream)
+
+    async def _operation_for(self, one: StoredObject, check: Operation) -> Operation:
+        ttl = self._expiry.objects
+        unchanged = {"id": one.id, "if_match": one.commit_seq}
+        if one.type == UPLOAD:
+            return {"op": "delete", **unchanged}
+        # The patch changes the commit position, which orders the writes of a task.
+        body = {"rank": one.body.get("rank", one.commit_seq)} if one.type == "langgraph.writes" else {}
+        if "stream" in (one.body or ()):
+            with suppress(NotFoundError):
+                body.update(await self._renew_stream(one, check))
+        return {"op": "patch", **unchanged, "patch": {"ttl_seconds": ttl, **({"body": body} if body else {})}}
+
+    async def _renew_stream(self, one: StoredObject, check: Operation) -> dict[str, str | None]:
+        """Returns a patch for the body. The time to live of a stream cannot be changed, so it may need a copy."""
+        if one.ttl_seconds == self._expiry.objects:
+            await self._objects.renew_stream(one.body["stream"])
+            return {}
+        streams: Streams = {}
+        content = pack(await self._objects.unpack(one.body), streams)
+        markers = self._expiry.applied_to(stream_markers(self._thread_id, streams))
+        await self._objects.write(self._thread_id, [check, *markers])
+        await self._objects.upload(streams, self._expiry.objects)
+        return {"stream": None, **content}
+
+    async def _apply(self, operations: Sequence[Operation], check: Operation) -> None:
+        try:
+            await self._objects.write(self._thread_id, [check, *operations])
+        except PayloadTooLargeError:
+            if not (half := len(operations) // 2):
+                raise
+            await self._apply(operations[:half], check)
+            await self._apply(operations[half:], check)
+
+
+def time_of(text: str) -> datetime:
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))

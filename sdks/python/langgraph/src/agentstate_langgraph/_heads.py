@@ -1,0 +1,124 @@
+"""The head of a thread: its summary, which every commit replaces on condition that it is unchanged."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from agentstate import StoredObject
+
+from ._deletion import DELETION, delete_thread, finish_deletion
+from ._expiry import Expiry, Renewal
+from ._ids import head_id, renewal_id, thread_prefix
+from ._summaries import status_of, updated
+from ._thread_objects import CONFLICTS, Operation, ThreadObjects
+
+FORMAT = 2
+THREAD = "langgraph.thread"
+_KNOWN_HEADS = 4_096
+
+
+class Head(NamedTuple):
+    commit_seq: int
+    """0 if the thread has no head."""
+    body: dict[str, Any]
+
+    @staticmethod
+    def stored(commit_seq: int, body: dict[str, Any]) -> "Head":
+        """A marker that was written together with its head is recorded as position 0."""
+        return Head(commit_seq, {**body, "renewed": commit_seq} if body.get("renewed") == 0 else body)
+
+
+def check_format(one: StoredObject) -> None:
+    if (format := one.body["format"]) not in (1, FORMAT):
+        raise ValueError(f"{one.id} has format {format}; upgrade agentstate-langgraph")
+
+
+class Heads:
+    def __init__(self, objects: ThreadObjects, expiry: Expiry) -> None:
+        self.objects = objects
+        self.expiry = expiry
+        # Saves a read before each commit. An outdated entry fails the commit's condition.
+        self._known: dict[str, Head] = {}
+
+    def saw(self, thread_id: str, head: StoredObject) -> None:
+        check_format(head)
+        if head.ttl_seconds == self.expiry.head and (head.ttl_seconds is None or "renewed" in head.body):
+            self._remember(thread_id, Head.stored(head.commit_seq, head.body))
+
+    def _remember(self, thread_id: str, head: Head) -> None:
+        if len(self._known) >= _KNOWN_HEADS and thread_id not in self._known:
+            self._known.clear()
+        self._known[thread_id] = head
+
+    async def is_live(self, thread_id: str) -> bool:
+        [head] = await self.objects.connection.get([head_id(thread_id)])
+        return head is not None and head.type == THREAD
+
+    async def commit(self, thread_id: str, operations: Sequence[Operation], news: Sequence[Mapping[str, Any]]) -> int:
+        """Applies operations together with the updated head, and returns their commit position."""
+        head = self._known.get(thread_id) or await self._open_unknown(thread_id)
+        while True:
+            try:
+                return await self._commit_on(head, thread_id, operations, news)
+            except CONFLICTS:
+                self._known.pop(thread_id, None)
+                current = await self._open(thread_id)
+                if current.commit_seq == head.commit_seq:
+                    raise
+                head = current
+
+    async def _commit_on(
+        self, head: Head, thread_id: str, operations: Sequence[Operation], news: Sequence[Mapping[str, Any]]
+    ) -> int:
+        body = updated({**head.body, "format": FORMAT, "thread_id": thread_id}, news)
+        body["owner"] = self.objects.ownership and self.objects.ownership.name
+        put = {"op": "put", "id": head_id(thread_id), "type": THREAD, "tags": {"status": status_of(body)}, "body": body}
+        put.update({"if_match": head.commit_seq} if head.commit_seq else {"if_none_match": True})
+        batch = [*self.expiry.applied_to(operations), put]
+        if self.expiry.head:
+            put["ttl_seconds"] = self.expiry.head
+            renewed = body.setdefault("renewed", 0)
+            check = {"op": "check", "id": renewal_id(thread_id), "if_match": renewed}
+            batch.append(check if renewed else self.expiry.marker(thread_id))
+        commit_seq = await self.objects.write(thread_id, batch)
+        self._remember(thread_id, Head.stored(commit_seq, body))
+        return commit_seq
+
+    async def _open_unknown(self, thread_id: str) -> Head:
+        """Most threads that a saver writes without having read their head are new."""
+        return await self._open(thread_id) if await self._first_object(thread_id) else Head(0, {})
+
+    async def _open(self, thread_id: str) -> Head:
+        while True:
+            with suppress(*CONFLICTS):
+                if head := await self._prepare(thread_id):
+                    return head
+
+    async def _prepare(self, thread_id: str) -> Head | None:
+        """Returns the head if a commit can follow it. Otherwise takes one step towards that state."""
+        objects, ttl = self.objects, self.expiry.head
+        stored, marker = await objects.connection.get([head_id(thread_id), renewal_id(thread_id)])
+        if stored is None:
+            first = await self._first_object(thread_id)
+            if first and first.expires_at:
+                await delete_thread(objects, thread_id, if_none_match=True)
+            elif first and ttl:
+                # A thread of format 1 needs a head before it can get a time to live.
+                body = {"format": FORMAT, "thread_id": thread_id}
+                put = {"op": "put", "id": head_id(thread_id), "type": THREAD, "body": body, "if_none_match": True}
+                await objects.write(thread_id, [put])
+            else:
+                return Head(0, {})
+        elif stored.type == DELETION:
+            await finish_deletion(objects, thread_id, stored.commit_seq)
+        else:
+            check_format(stored)
+            head = Head.stored(stored.commit_seq, stored.body)
+            if stored.ttl_seconds == ttl and (not ttl or (marker and marker.commit_seq == head.body.get("renewed"))):
+                return head
+            await Renewal(objects, self.expiry, stored).advance(marker)
+        return None
+
+    async def _first_object(self, thread_id: str) -> StoredObject | None:
+        found = await self.objects.connection.query({"prefix": thread_prefix(thread_id), "fields": []}, 1)
+        return found[0] if found else None

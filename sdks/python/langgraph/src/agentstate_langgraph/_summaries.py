@@ -1,0 +1,112 @@
+"""The readable fields of a thread: its summary for lists, and the text of its messages for searches."""
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ._json import is_well_formed, well_formed
+
+_PREVIEW_CHARACTERS = 200
+_TEXT_CHARACTERS = 32_768
+_NAME_CHARACTERS = 128
+_METADATA_CHARACTERS = 2_048
+_OWN_METADATA = frozenset(("source", "step", "thread_id", "checkpoint_id", "checkpoint_ns"))
+_ROLES = {"user": "human", "assistant": "ai"}
+_NULL_TASK = "00000000-0000-0000-0000-000000000000"
+SUMMARY_FIELDS = ("checkpoint_id", "steps", "size", "opaque", "message", "metadata", "pause")
+
+
+def updated(body: dict[str, Any], news: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Adds news to a summary. They can arrive in any order, so those of an earlier checkpoint are ignored."""
+    for fields in news:
+        if "pause" in fields and fields["pause"][0] >= body.get("pause", [""])[0]:
+            body["pause"] = fields["pause"]
+        if "checkpoint_id" in fields and fields["checkpoint_id"] >= body.get("checkpoint_id", ""):
+            metadata = _merged(body.get("metadata", {}), fields.get("metadata", {}))
+            body.update({name: value for name, value in fields.items() if name != "pause"}, metadata=metadata)
+            if body.get("opaque"):
+                body.update(message=None, metadata={})
+    return body
+
+
+def status_of(body: Mapping[str, Any]) -> str:
+    checkpoint_id, status = body.get("pause", ("", "idle"))
+    return str(status) if checkpoint_id >= body.get("checkpoint_id", "") else "idle"
+
+
+def news_of_writes(checkpoint_id: str, task_id: str, channels: Sequence[str]) -> dict[str, Any]:
+    if "__error__" in channels:
+        return {"pause": [checkpoint_id, "failed"]}
+    if "__interrupt__" in channels:
+        return {"pause": [checkpoint_id, "waiting"]}
+    return {"pause": [checkpoint_id, "idle"]} if "__resume__" in channels and task_id == _NULL_TASK else {}
+
+
+def readable_news(messages: object, metadata: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the last message, and the user's metadata that JSON can hold."""
+    news: dict[str, Any] = {
+        "metadata": {name: value for name, value in metadata.items() if _is_listed(name, value)},
+    }
+    if isinstance(messages, list):
+        news["message"] = _preview(messages[-1]) if messages else None
+    return news
+
+
+def added_text(messages: Sequence[object], seen: Sequence[Any] | None) -> dict[str, Any]:
+    """Returns the text of the messages after those that the parent checkpoint has ``seen``, and the new position."""
+    count, last_id = seen or (0, None)
+    texts: list[str] = []
+    room = _TEXT_CHARACTERS
+    for at in reversed(range(len(messages))):
+        if room <= 0 or (_id_of(messages[at]) == last_id if last_id else at < count):
+            break
+        if text := _text_of(messages[at])[:room]:
+            texts.append(text)
+            room -= len(text) + 1
+    position = {"seen": [len(messages), _id_of(messages[-1]) if messages else None]}
+    return {**position, "text": well_formed("\n".join(reversed(texts)))} if texts else position
+
+
+def _is_listed(name: object, value: object) -> bool:
+    if not isinstance(name, str) or name in _OWN_METADATA or name.startswith(("langgraph_", "ls_", "__")):
+        return False
+    if isinstance(value, float):
+        return math.isfinite(value) and is_well_formed(name)
+    return isinstance(value, (str, int)) and is_well_formed(f"{name}{value}")
+
+
+def _merged(old: dict[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
+    """Keeps the keys of earlier runs while there is room."""
+    merged, room = {}, _METADATA_CHARACTERS
+    for name, value in {**new, **old, **new}.items():
+        if (size := len(name) + len(str(value))) <= room:
+            merged[name] = value
+            room -= size
+    return merged
+
+
+def _preview(message: object) -> dict[str, str]:
+    role = _field(message, "role") or _field(message, "type")
+    role = well_formed(role[:_NAME_CHARACTERS]) if isinstance(role, str) else "human"
+    return {"role": _ROLES.get(role, role), "text": well_formed(_text_of(message)[:_PREVIEW_CHARACTERS])}
+
+
+def _id_of(message: object) -> str | None:
+    id = _field(message, "id")
+    return well_formed(id[-_NAME_CHARACTERS:]) if isinstance(id, str) else None
+
+
+def _text_of(message: object) -> str:
+    content = message if isinstance(message, str) else _field(message, "content")
+    if not isinstance(content, list):
+        return content if isinstance(content, str) else ""
+    texts = (block if isinstance(block, str) else _field(block, "text") for block in content)
+    return "\n".join(text for text in texts if isinstance(text, str))
+
+
+def _field(message: object, name: str) -> object:
+    """A message is an object, a dictionary, or a pair of role and content."""
+    if isinstance(message, (tuple, list)):
+        message = dict(zip(("role", "content"), message, strict=False))
+    # Unlike getattr, this is quick for a field that a pydantic model lacks.
+    return (message if isinstance(message, dict) else getattr(message, "__dict__", {})).get(name)

@@ -1,0 +1,142 @@
+"""Lists and searches the threads of a namespace."""
+
+import html
+import json
+import re
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import Any, Literal, NamedTuple
+
+from agentstate import StoredObject
+
+from ._checkpoints import CHECKPOINT
+from ._connection import Connection, result
+from ._expiry import time_of
+from ._heads import THREAD, check_format
+from ._ids import head_id
+
+ThreadStatus = Literal["idle", "waiting", "failed"]
+Scalar = str | int | float | bool
+_FIRST_PAGE_THREADS = 100
+# The most results that the server returns. One thread can have many of them.
+_MAX_HITS = 1_000
+_HITS_PER_THREAD = 5
+_MARK = re.compile("</?mark>")
+
+
+class MessagePreview(NamedTuple):
+    """The role of a message, such as ``human``, ``ai`` or ``tool``, and the first 200 characters of its text."""
+
+    role: str
+    text: str
+
+
+class ThreadSummary(NamedTuple):
+    """The state of a thread after its last write."""
+
+    thread_id: str
+    status: ThreadStatus
+    """``waiting``: a node has called ``interrupt``. ``failed``: a node has raised an error. ``idle``: all others."""
+    updated_at: datetime
+    expires_at: datetime | None
+    steps: int
+    size: int
+    """The bytes of its latest state."""
+    owner: str | None
+    """The owner of the lease that fenced the last write."""
+    last_message: MessagePreview | None
+    metadata: dict[str, Scalar]
+    """The strings, numbers and booleans in the metadata of its runs."""
+
+
+class ThreadMatch(NamedTuple):
+    """A thread, and a passage of its messages that has one of the words."""
+
+    thread: ThreadSummary
+    text: str
+
+
+async def list_threads(
+    connection: Connection,
+    status: ThreadStatus | None,
+    metadata: Mapping[str, Scalar] | None,
+    active: tuple[datetime | None, datetime | None],
+    limit: int,
+) -> list[ThreadSummary]:
+    query, (after, before) = _query_for(status, metadata or {}), active
+    _check_limit(limit)
+    if any(time and time.tzinfo is None for time in active):
+        raise ValueError("the time has no time zone; use datetime.now(timezone.utc), for example")
+    threads: list[ThreadSummary] = []
+
+    async def take(heads: Sequence[StoredObject]) -> bool:
+        for head in heads:
+            if after and time_of(head.ts) <= after:
+                return False
+            if "checkpoint_id" in head.body and not (before and time_of(head.ts) >= before):
+                threads.append(_summary_of(head))
+        return len(threads) < limit
+
+    await connection.scan(query, min(limit, _FIRST_PAGE_THREADS), take)
+    return threads[:limit]
+
+
+def _query_for(status: ThreadStatus | None, metadata: Mapping[str, Scalar]) -> dict[str, Any]:
+    if status not in (None, "idle", "waiting", "failed"):
+        raise ValueError(f"unknown status {status!r}; use 'idle', 'waiting' or 'failed'")
+    for name, value in metadata.items():
+        if not isinstance(value, (str, int, float)):
+            raise ValueError(f"metadata[{name!r}] must be a string, number or boolean, but is {value!r}")
+    where = {f"$.metadata[{json.dumps(name)}]": value for name, value in metadata.items()}
+    return {
+        "type": THREAD,
+        "order": "-commit_seq",
+        **({"tags": {"status": status}} if status else {}),
+        **({"where": where, "allow_scan": True} if where else {}),
+    }
+
+
+async def search_threads(connection: Connection, words: str, limit: int) -> list[ThreadMatch]:
+    _check_limit(limit)
+    wanted = min(limit * _HITS_PER_THREAD, _MAX_HITS)
+    while True:
+        passages, hits = await _passages(connection, words, wanted)
+        heads = zip(await connection.get([head_id(id) for id in passages]), passages.values(), strict=True)
+        matches = [ThreadMatch(_summary_of(head), text) for head, text in heads if head and head.type == THREAD]
+        if len(matches) >= limit or hits < wanted or wanted == _MAX_HITS:
+            return matches[:limit]
+        wanted = min(wanted * _HITS_PER_THREAD, _MAX_HITS)
+
+
+async def _passages(connection: Connection, words: str, limit: int) -> tuple[dict[str, str], int]:
+    """Returns the best passage of each thread, and the number of hits."""
+    options: Any = {"filter": {"type": CHECKPOINT}, "fields": ["thread_id", "text"], "highlight": True, "limit": limit}
+    hits = await result(connection.namespace.search(words, consistency="linearizable", **options))
+    passages: dict[str, str] = {}
+    for hit in hits:
+        # Without search settings, the server also matches names and encoded data.
+        for fragment in hit.highlights or ():
+            if (passage := html.unescape(_MARK.sub("", fragment)).strip("… ")) in hit.object.body.get("text", ""):
+                passages.setdefault(hit.object.body["thread_id"], passage)
+    return passages, len(hits)
+
+
+def _check_limit(limit: int) -> None:
+    if not isinstance(limit, int) or limit < 1:
+        raise ValueError(f"limit must be an integer of at least 1, but is {limit!r}")
+
+
+def _summary_of(head: StoredObject) -> ThreadSummary:
+    check_format(head)
+    body, status = head.body, head.tags.get("status")
+    return ThreadSummary(
+        thread_id=body["thread_id"],
+        status="waiting" if status == "waiting" else "failed" if status == "failed" else "idle",
+        updated_at=time_of(head.ts),
+        expires_at=time_of(head.expires_at) if head.expires_at else None,
+        steps=body.get("steps", 0),
+        size=body.get("size", 0),
+        owner=body.get("owner"),
+        last_message=MessagePreview(**body["message"]) if body.get("message") else None,
+        metadata=body.get("metadata", {}),
+    )

@@ -1,0 +1,128 @@
+// The readable fields of a thread: its summary for lists, and the text of its messages for searches.
+import { isRecord, isWellFormed, wellFormed } from './json.js';
+
+const PREVIEW_CHARACTERS = 200;
+const TEXT_CHARACTERS = 32_768;
+const NAME_CHARACTERS = 128;
+const METADATA_CHARACTERS = 2_048;
+const OWN_METADATA = /^(?:(?:source|step|thread_id|checkpoint_id|checkpoint_ns)$|langgraph_|ls_|__)/;
+const ROLES = new Map([
+  ['user', 'human'],
+  ['assistant', 'ai'],
+]);
+const NULL_TASK = '00000000-0000-0000-0000-000000000000';
+
+/** `waiting`: a node has called `interrupt`. `failed`: a node has thrown an error. `idle`: all other threads. */
+export type ThreadStatus = 'idle' | 'waiting' | 'failed';
+export type ThreadMetadata = Readonly<Record<string, string | number | boolean>>;
+
+/** The role of a message, such as `human`, `ai` or `tool`, and the first 200 characters of its text. */
+export interface MessagePreview {
+  readonly role: string;
+  readonly text: string;
+}
+
+/** Fields of a thread's summary. */
+export interface News {
+  readonly checkpoint_id?: string;
+  readonly steps?: number;
+  readonly size?: number;
+  readonly opaque?: boolean;
+  readonly message?: MessagePreview | null;
+  readonly metadata?: ThreadMetadata;
+  readonly pause?: readonly [checkpointId: string, status: ThreadStatus];
+}
+
+/** The number of messages in a checkpoint, and the id of the last one. */
+export type Seen = readonly [count: number, id: string | null];
+
+/** Adds news to a summary. They can arrive in any order, so those of an earlier checkpoint are ignored. */
+export function updated(summary: News, news: readonly News[]): News {
+  let body = summary;
+  for (const { pause, ...fields } of news) {
+    if (pause && pause[0] >= (body.pause?.[0] ?? '')) body = { ...body, pause };
+    if (fields.checkpoint_id === undefined || fields.checkpoint_id < (body.checkpoint_id ?? '')) continue;
+    const readable = fields.opaque
+      ? { message: null, metadata: {} }
+      : { metadata: merged(body.metadata, fields.metadata) };
+    body = { ...body, ...fields, ...readable };
+  }
+  return body;
+}
+
+export const statusOf = ({ pause, checkpoint_id = '' }: News): ThreadStatus =>
+  pause && pause[0] >= checkpoint_id ? pause[1] : 'idle';
+
+export function newsOfWrites(checkpointId: string, taskId: string, channels: readonly string[]): News {
+  if (channels.includes('__error__')) return { pause: [checkpointId, 'failed'] };
+  if (channels.includes('__interrupt__')) return { pause: [checkpointId, 'waiting'] };
+  return channels.includes('__resume__') && taskId === NULL_TASK ? { pause: [checkpointId, 'idle'] } : {};
+}
+
+/** Returns the last message, and the user's metadata that JSON can hold. */
+export function readableNews(messages: readonly unknown[] | undefined, metadata: object): News {
+  return {
+    metadata: Object.fromEntries(Object.entries(metadata).filter(isListed)),
+    ...(messages && { message: messages.length > 0 ? preview(messages.at(-1)) : null }),
+  };
+}
+
+/** Returns the text of the messages after those that the parent checkpoint has `seen`, and the new position. */
+export function addedText(
+  messages: readonly unknown[],
+  [count, lastId]: Seen = [0, null],
+): { seen: Seen; text?: string } {
+  const texts: string[] = [];
+  for (let at = messages.length - 1, room = TEXT_CHARACTERS; at >= 0 && room > 0; at--) {
+    if (lastId ? idOf(messages[at]) === lastId : at < count) break;
+    const text = textOf(messages[at]).slice(0, room);
+    if (!text) continue;
+    texts.push(text);
+    room -= text.length + 1;
+  }
+  const seen = [messages.length, idOf(messages.at(-1))] as const;
+  return texts.length > 0 ? { seen, text: wellFormed(texts.reverse().join('\n')) } : { seen };
+}
+
+function isListed([name, value]: [string, unknown]): boolean {
+  const isScalar = typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
+  return isScalar && !OWN_METADATA.test(name) && isWellFormed(`${name} ${String(value)}`);
+}
+
+/** Keeps the keys of earlier runs while there is room. */
+function merged(old: ThreadMetadata | undefined, added: ThreadMetadata | undefined): ThreadMetadata {
+  let room = METADATA_CHARACTERS;
+  const kept = Object.entries({ ...added, ...old, ...added }).filter(([name, value]) => {
+    const size = name.length + String(value).length;
+    if (size > room) return false;
+    room -= size;
+    return true;
+  });
+  return Object.fromEntries(kept);
+}
+
+function preview(message: unknown): MessagePreview {
+  const { role, type } = fieldsOf(message);
+  const name = role ?? type;
+  const short = typeof name === 'string' ? wellFormed(name.slice(0, NAME_CHARACTERS)) : 'human';
+  return { role: ROLES.get(short) ?? short, text: wellFormed(textOf(message).slice(0, PREVIEW_CHARACTERS)) };
+}
+
+function idOf(message: unknown): string | null {
+  const { id } = fieldsOf(message);
+  return typeof id === 'string' ? wellFormed(id.slice(-NAME_CHARACTERS)) : null;
+}
+
+function textOf(message: unknown): string {
+  const content = typeof message === 'string' ? message : fieldsOf(message)['content'];
+  const blocks: unknown[] = Array.isArray(content) ? content : [typeof content === 'string' && content];
+  const texts = blocks.map((block) => (isRecord(block) ? block['text'] : block));
+  return texts.filter((text) => typeof text === 'string').join('\n');
+}
+
+/** A message is an object, or a pair of role and content. */
+function fieldsOf(message: unknown): Record<string, unknown> {
+  if (!Array.isArray(message)) return isRecord(message) ? message : {};
+  const [role, content] = message as unknown[];
+  return { role, content };
+}

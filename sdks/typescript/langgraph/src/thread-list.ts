@@ -1,0 +1,144 @@
+// Lists and searches the threads of a namespace.
+import type { Query, StoredObject } from '@agentstate/client';
+import { CHECKPOINT } from './checkpoints.js';
+import { checkFormat, type HeadBody, THREAD } from './heads.js';
+import { headId } from './ids.js';
+import { LATEST } from './responses.js';
+import { type MessagePreview, statusOf, type ThreadMetadata, type ThreadStatus } from './summaries.js';
+import type { ThreadObjects } from './thread-objects.js';
+
+/** The most results that the server returns. One thread can have many hits. */
+const MAX_RESULTS = 1_000;
+const HITS_PER_THREAD = 5;
+
+/** The state of a thread after its last write. */
+export interface ThreadSummary {
+  readonly threadId: string;
+  readonly status: ThreadStatus;
+  readonly updatedAt: Date;
+  readonly expiresAt: Date | undefined;
+  readonly steps: number;
+  /** The bytes of its latest state. */
+  readonly size: number;
+  /** The owner of the lease that fenced the last write. */
+  readonly owner: string | undefined;
+  readonly lastMessage: MessagePreview | undefined;
+  /** The strings, numbers and booleans in the metadata of its runs. */
+  readonly metadata: ThreadMetadata;
+}
+
+/** A thread, and a passage of its messages that has one of the words. */
+export interface ThreadMatch {
+  readonly thread: ThreadSummary;
+  readonly text: string;
+}
+
+/** Options of `listThreads`. A thread must match all conditions. */
+export interface ListThreadsOptions {
+  readonly status?: ThreadStatus;
+  readonly metadata?: ThreadMetadata;
+  readonly activeAfter?: Date;
+  readonly activeBefore?: Date;
+  /** Default 100. */
+  readonly limit?: number;
+}
+
+export function checkCount(name: string, count: number): void {
+  if (!Number.isInteger(count) || count < 1)
+    throw new RangeError(`${name} must be an integer of at least 1, but is ${count}`);
+}
+
+export async function listThreads(
+  { namespace }: ThreadObjects,
+  options: ListThreadsOptions,
+): Promise<ThreadSummary[]> {
+  const { activeAfter, activeBefore, limit = 100 } = options;
+  checkCount('limit', limit);
+  for (const time of [activeAfter, activeBefore])
+    if (time !== undefined && !(time instanceof Date && Number.isFinite(time.getTime())))
+      throw new TypeError(`activeAfter and activeBefore must be valid dates, but one is ${String(time)}`);
+  const pageSize = activeBefore ? MAX_RESULTS : Math.min(limit, MAX_RESULTS);
+  const threads: ThreadSummary[] = [];
+  for await (const head of namespace.query(queryFor(options), { pageSize, ...LATEST })) {
+    const thread = summaryOf(head);
+    if (activeAfter && thread.updatedAt <= activeAfter) break;
+    if (!(head.body as HeadBody).checkpoint_id || (activeBefore && thread.updatedAt >= activeBefore))
+      continue;
+    if (threads.push(thread) === limit) break;
+  }
+  return threads;
+}
+
+function queryFor({ status, metadata = {} }: ListThreadsOptions): Query {
+  if (![undefined, 'idle', 'waiting', 'failed'].includes(status))
+    throw new RangeError(`unknown status ${status}; use 'idle', 'waiting' or 'failed'`);
+  const where = Object.entries(metadata).map(([name, value]) => {
+    if (!['string', 'number', 'boolean'].includes(typeof value))
+      throw new TypeError(`metadata.${name} must be a string, number or boolean, but is ${String(value)}`);
+    return [`$.metadata[${JSON.stringify(name)}]`, value] as const;
+  });
+  return {
+    type: THREAD,
+    order: '-commit_seq',
+    ...(status && { tags: { status } }),
+    ...(where.length > 0 && { where: Object.fromEntries(where), allow_scan: true }),
+  };
+}
+
+export async function searchThreads(
+  objects: ThreadObjects,
+  words: string,
+  limit: number,
+): Promise<ThreadMatch[]> {
+  checkCount('limit', limit);
+  for (let wanted = limit; ;) {
+    wanted = Math.min(wanted * HITS_PER_THREAD, MAX_RESULTS);
+    const [passages, hits] = await passagesOf(objects, words, wanted);
+    const heads = await objects.get([...passages.keys()].map(headId));
+    const matches = [...passages.values()].flatMap((text, at) =>
+      heads[at]?.type === THREAD ? [{ thread: summaryOf(heads[at]), text }] : [],
+    );
+    if (matches.length >= limit || hits < wanted || wanted === MAX_RESULTS) return matches.slice(0, limit);
+  }
+}
+
+/** Returns the best passage of each thread, and the number of hits. */
+async function passagesOf(
+  { namespace }: ThreadObjects,
+  words: string,
+  limit: number,
+): Promise<[Map<string, string>, number]> {
+  const query = { text: words, filter: { type: CHECKPOINT }, fields: ['thread_id', 'text'], highlight: true };
+  const hits = await namespace.search({ ...query, limit }, LATEST);
+  const passages = new Map<string, string>();
+  for (const { object, highlights = [] } of hits) {
+    const { thread_id, text } = object.body as { thread_id: string; text?: string };
+    // Without search settings, the server also matches names and encoded data.
+    const passage = highlights.map(plainText).find((one) => text?.includes(one));
+    if (passage && !passages.has(thread_id)) passages.set(thread_id, passage);
+  }
+  return [passages, hits.length];
+}
+
+const plainText = (fragment: string): string =>
+  fragment
+    .replace(/<\/?mark>|^[… ]+|[… ]+$/g, '')
+    .replaceAll('&lt;', '<')
+    .replaceAll('&gt;', '>')
+    .replaceAll('&amp;', '&');
+
+function summaryOf(head: StoredObject): ThreadSummary {
+  checkFormat(head);
+  const body = head.body as HeadBody & { thread_id: string };
+  return {
+    threadId: body.thread_id,
+    status: statusOf(body),
+    updatedAt: new Date(head.ts),
+    expiresAt: head.expires_at ? new Date(head.expires_at) : undefined,
+    steps: body.steps ?? 0,
+    size: body.size ?? 0,
+    owner: body.owner ?? undefined,
+    lastMessage: body.message ?? undefined,
+    metadata: body.metadata ?? {},
+  };
+}

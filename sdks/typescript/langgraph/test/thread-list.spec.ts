@@ -1,0 +1,67 @@
+// Goal: lists and searches show what real runs did, and nothing if the serializer may encrypt.
+import type { AgentStateSaver, ListThreadsOptions } from '@agentstate/langgraph';
+import { Command, interrupt, MessagesAnnotation, START, StateGraph } from '@langchain/langgraph';
+import { MemorySaver } from '@langchain/langgraph-checkpoint';
+import { client, emptySaver } from './threads.js';
+
+const builder = new StateGraph(MessagesAnnotation)
+  .addNode('model', ({ messages }) => {
+    const last = messages.at(-1)?.text;
+    if (last === 'fail') throw new Error('failed');
+    const text = last === 'ask' ? interrupt<string, string>('sure?') : 'noted';
+    return { messages: [{ role: 'ai', content: [{ type: 'text', text }] }] };
+  })
+  .addEdge(START, 'model');
+
+function run(checkpointer: AgentStateSaver, thread_id: string, text: string, options = {}): Promise<unknown> {
+  const input = text === 'yes' ? new Command({ resume: text }) : { messages: [text] };
+  return builder
+    .compile({ checkpointer })
+    .invoke(input as never, { configurable: { thread_id }, ...options });
+}
+
+it.each(['sync', 'async', 'exit'])('lists the runs, with durability %s', async (durability) => {
+  const { saver } = emptySaver();
+  const ids = async (options?: ListThreadsOptions): Promise<string> =>
+    (await saver.listThreads(options)).map(({ threadId }) => threadId).join('');
+  const metadata = { 'user\'s "id"': 7 };
+  await run(saver, 'a', 'ask', { durability, metadata: { ...metadata, nan: NaN } });
+  await expect(run(saver, 'b', 'fail', { durability })).rejects.toThrow('failed');
+  await run(await saver.claimWriteOwnership('c'), 'c', 'hello', { durability });
+  const [c, b, a] = await saver.listThreads();
+  expect([a, b, c]).toMatchObject([
+    { status: 'waiting', owner: undefined, steps: 0, lastMessage: { role: 'human', text: 'ask' }, metadata },
+    { status: 'failed', owner: undefined, steps: 0, lastMessage: { role: 'human', text: 'fail' } },
+    { status: 'idle', owner: 'langgraph', steps: 1, lastMessage: { role: 'ai', text: 'noted' } },
+  ]);
+  expect([await ids({ status: 'waiting' }), await ids({ limit: 2 })]).toEqual(['a', 'cb']);
+  expect(await ids({ activeAfter: a!.updatedAt, activeBefore: c!.updatedAt })).toBe('b');
+  await run(saver, 'a', 'yes', { durability });
+  await saver.deleteThread('b');
+  expect([await ids(), await ids({ status: 'waiting' }), await ids({ metadata })]).toEqual(['ac', '', 'a']);
+});
+
+it('finds each thread once', async () => {
+  const { saver } = emptySaver();
+  for (let turn = 0; turn < 12; turn++) await run(saver, 'a', 'peanuts, peanuts');
+  await run(saver, 'b', 'Is <b> & co. allergic to a peanut or not?');
+  await run(saver, 'b', 'something else');
+  await run(saver, 'peanut', 'hello');
+  expect(await saver.searchThreads('peanut', { limit: 2 })).toMatchObject([
+    { thread: { threadId: 'a' }, text: 'peanuts, peanuts' },
+    { thread: { threadId: 'b' }, text: 'Is <b> & co. allergic to a peanut or not?' },
+  ]);
+  expect(await saver.searchThreads('json')).toEqual([]);
+});
+
+it('stores nothing readable with another serializer, also for an owner', async () => {
+  const { saver, namespace } = emptySaver({ serde: new MemorySaver().serde });
+  await run(await saver.claimWriteOwnership('a'), 'a', 'my secret', { metadata: { user: 'secretive' } });
+  expect(JSON.stringify(await client.list(namespace).all())).not.toContain('secret');
+  expect(await saver.listThreads()).toMatchObject([{ status: 'idle', lastMessage: undefined }]);
+});
+
+it.each([{ status: 'busy' }, { metadata: { user: undefined } }, { limit: 0 }, { activeAfter: 'today' }])(
+  'refuses the condition %j',
+  (options) => expect(emptySaver().saver.listThreads(options as never)).rejects.toThrow(/must be|unknown/),
+);
