@@ -50,6 +50,7 @@ export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './store/recorded-rows';
 export { RowsOfNamespace } from './snapshots/rows-of-namespace';
 export { refuseDiscarded } from './rows/restores';
+export { draftNumbers } from './rows/fork-rows';
 export { STEP_BYTES, type Steps } from './store/steps';
 export { markRestored, skipPositions } from './snapshots/skip-positions';
 export { type ObjectScan, openScan } from './query/object-scan';

@@ -2,6 +2,7 @@ import type { QueryRequest, WhereCondition } from '#contracts';
 import type { StateStore } from '#replication';
 import {
   allFieldIndexes,
+  draftNumbers,
   evaluateRead,
   nextExpiryMs,
   readApplied,
@@ -36,7 +37,8 @@ export function checkIndexes(who: string, store: StateStore, sights: IndexSights
   const isWhole = (ns: string): boolean => (ownerships.get(ns)?.state ?? 'owned') === 'owned';
   const indexed = [...allFieldIndexes(store)].filter(([ns]) => isWhole(ns));
   const objects = new Map(indexed.map(([ns]) => [ns, liveObjects(store, ns)]));
-  const areAllWhole = [...ownerships.keys()].every(isWhole);
+  // The draft of a fork has index rows, but no name yet.
+  const areAllWhole = [...ownerships.keys()].every(isWhole) && draftNumbers(store).length === 0;
   const fault = compareFieldRows(store, objects, { others: areAllWhole ? 'none' : 'any' });
   if (fault !== undefined) throw new SimulationFailure(`indexes on ${who}: ${fault}`);
   for (const [ns, indexes] of indexed) {

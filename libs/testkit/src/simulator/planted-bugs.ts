@@ -101,6 +101,30 @@ const PRODUCT_BUGS = {
   tendFrozen: [
     ['replication/src/group/proposals.js', 'ownership.hasUnserved(store) || this.leaving.size > 0', 'false'],
   ],
+  /** The later pieces of a fork are copied from the present, not from its position. */
+  forkFromPresent: [
+    [
+      'replication/src/features/forks/fork-builder.js',
+      'cursor, ...source }',
+      'cursor, ...source, seq: cursor ? 2 ** 40 : source.seq }',
+    ],
+  ],
+  /** A merge replaces an object that was written after its comparison. */
+  mergeUnconditionally: [
+    [
+      'replication/src/features/forks/merge-plan.js',
+      'undefined : replaced.commit_seq',
+      'undefined : undefined',
+    ],
+  ],
+  /** A merge has no idempotency record. */
+  mergeWithoutRecord: [
+    [
+      'replication/src/features/forks/merge.js',
+      'ns, idempotency, fence, provenance, ...plan',
+      'ns, fence, provenance, ...plan',
+    ],
+  ],
 } as const satisfies Record<string, readonly Patch[]>;
 
 type ProductBug = keyof typeof PRODUCT_BUGS;
@@ -109,6 +133,13 @@ export const SIMULATED_BUGS = [...(Object.keys(PRODUCT_BUGS) as ProductBug[]), .
 
 /** Bugs in region pins and moves. Runs with these bugs have several regions. */
 export const PLACEMENT_BUGS: readonly SimulatedBug[] = ['ignorePin', 'skipLastRows', 'tendFrozen'];
+
+/** Bugs in forks and merges. Runs with other bugs have no forks. */
+export const FORK_BUGS: readonly SimulatedBug[] = [
+  'forkFromPresent',
+  'mergeUnconditionally',
+  'mergeWithoutRecord',
+];
 
 const LIBS = path.join(__dirname, '../../..');
 

@@ -17,13 +17,13 @@ function failureOf(outcome: SimulationOutcome): string | undefined {
 describe('the simulator', () => {
   it(`finds no violation in seeds ${FIRST_SEED} to ${FIRST_SEED + SEEDS - 1}`, async () => {
     const leases = { leases: 0, ranOut: 0, guarded: 0, fenced: 0, claims: 0, reclaims: 0 };
-    const met = { ...leases, retries: 0, queries: 0, halfBuilt: 0 };
+    const met = { ...leases, retries: 0, queries: 0, halfBuilt: 0, forks: 0, merges: 0 };
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const outcome = await simulate({ seed, steps: STEPS });
       expect(failureOf(outcome)).toBeUndefined();
       if (!outcome.passed) continue;
-      const { agents, indexes } = outcome.report;
-      const seen = { ...agents, ...indexes };
+      const { agents, indexes, forks } = outcome.report;
+      const seen = { ...agents, ...indexes, forks: 0, merges: 0, ...forks };
       for (const what of Object.keys(met) as (keyof typeof met)[]) met[what] += seen[what];
     }
     // Runs that never reach the tested situations would find no violation either.

@@ -14,10 +14,13 @@ import { Clients } from './clients';
 import { DecidedHistory, PROBE_ID } from './decided-history';
 import { SimulationFailure, isDiskFailure } from './failure';
 import { compareStates } from './final-judgement';
+import { TRUNK } from './fork-rules';
+import { Forking } from './forking';
+import type { ForkSights } from './forking-client';
 import { FreezeRule } from './freeze-rule';
 import { FAULTS, Faults, GOOD_LINKS, SLOW_LINKS, type Fault } from './faults';
 import { Moves, ROAMING } from './moves';
-import { PLACEMENT_BUGS, type SimulatedBug } from './planted-bugs';
+import { FORK_BUGS, PLACEMENT_BUGS, type SimulatedBug } from './planted-bugs';
 import { SeededStream } from './random';
 import { describeHosts } from './host-description';
 import { IndexOperator } from './index-operator';
@@ -84,6 +87,8 @@ export interface SimulationReport {
     readonly reclaims: number;
   };
   readonly indexes: IndexSights;
+  /** Absent in runs without forks. */
+  readonly forks: ForkSights | undefined;
   readonly streams: number;
   /** `unknown` if the history exceeded the limit of the linearizability checker. */
   readonly history: 'linearizable' | 'unknown';
@@ -110,12 +115,13 @@ export class Simulation implements World {
   readonly scheduler = new Scheduler(this.trace);
   readonly quality = { ...GOOD_LINKS };
   readonly random: SeededStream;
-  readonly decided = new DecidedHistory([OBJECTS, BATCHES, ...ROAMING]);
+  readonly decided = new DecidedHistory([OBJECTS, BATCHES, TRUNK, ...ROAMING]);
   readonly hosts = new Map<MemberId, SimHost>();
   readonly network: SimNetwork;
   private readonly bus: SimBus | undefined;
   readonly bug: SimulatedBug | undefined;
   readonly forgets: boolean;
+  readonly homeGroups: number;
   readonly traits: ReadonlySet<Trait>;
   private readonly rules = new SafetyRules(this.hosts);
   private readonly clients: Clients;
@@ -125,11 +131,11 @@ export class Simulation implements World {
   private readonly membership: Membership;
   private readonly regionRule = new RegionRule(this.hosts);
   private readonly freeze = new FreezeRule();
-  private readonly homeGroups: number;
   private readonly regions: readonly string[];
   private readonly moves: Moves | undefined;
   private readonly indexing: IndexOperator;
   private readonly workers: TaskWorkers | undefined;
+  private readonly forking: Forking | undefined;
   private checks: (() => void)[] = [];
   private failure: Error | undefined;
   private steps = 0;
@@ -180,6 +186,9 @@ export class Simulation implements World {
     });
     const about = { world: this, regionRule: this.regionRule, regions: this.regions };
     this.moves = isRegional ? new Moves({ ...about, random: this.random.fork('moves') }) : undefined;
+    // Forks would only slow down the search for a planted bug elsewhere.
+    const hasForks = bug === undefined ? this.traits.has('forks') : FORK_BUGS.includes(bug);
+    this.forking = hasForks ? new Forking({ ...about, random: this.random.fork('forks') }) : undefined;
     const { tally } = this.clients;
     const atWork = { name: 'the workers', world: this, random: this.random.fork('workers'), tally };
     this.workers = this.traits.has('tasks') ? new TaskWorkers(atWork) : undefined;
@@ -200,6 +209,7 @@ export class Simulation implements World {
     for (const watcher of this.watchers) watcher.start();
     this.moves?.start();
     this.workers?.start();
+    this.forking?.start();
     this.indexing.start();
     this.faults.start();
     while (this.steps < this.options.steps) await this.step();
@@ -209,6 +219,7 @@ export class Simulation implements World {
     this.indexing.check(this.living());
     this.workers?.areDone(this.living());
     this.moves?.judge(this.living());
+    this.forking?.judge();
     const history = this.clients.judge();
     const { seed } = this.options;
     const { writes, reads, staleReads, unknown, ...tally } = this.clients.tally;
@@ -226,6 +237,7 @@ export class Simulation implements World {
       unknown,
       agents: { retries, leases, ranOut, guarded, fenced, claims, reclaims },
       indexes: this.indexing.sights,
+      forks: this.forking?.sights,
       streams: this.watchers.reduce((sum, { streams }) => sum + streams, 0),
       history,
       moves: this.moves?.completed ?? 0,
@@ -304,6 +316,7 @@ export class Simulation implements World {
     this.note('the faults end');
     this.faults.end();
     this.moves?.end();
+    this.forking?.end();
     this.indexing.end();
     for (const host of this.hosts.values()) host.boot();
     const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
@@ -321,7 +334,10 @@ export class Simulation implements World {
     const haveWorked = (): boolean =>
       this.workers === undefined || isTimeStanding() || this.workers.areDone(this.living());
     const hasProgressed = (): boolean =>
-      haveWritten(this.living()) && haveAppliedThrough(decided, this.rules, this.hosts) && haveWorked();
+      haveWritten(this.living()) &&
+      (this.forking?.isDone ?? true) &&
+      haveAppliedThrough(decided, this.rules, this.hosts) &&
+      haveWorked();
     await this.until(hasProgressed, deadlineMs);
     if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
     if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
@@ -483,7 +499,11 @@ export class Simulation implements World {
         ...this.options.tuning,
       },
       regionRule: this.regionRule,
-      ...{ scheduler: this.scheduler, network: this.network, bus: this.bus, rules: this.rules, random },
+      scheduler: this.scheduler,
+      network: this.network,
+      bus: this.bus,
+      rules: this.rules,
+      random,
       forgets: this.forgets,
       clockError: {
         wallOffsetMs: START_OF_TIME_MS + random.between(-2_000, 2_000),

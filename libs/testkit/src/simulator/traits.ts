@@ -14,6 +14,8 @@ const SHARES = {
   lostRegion: 0.4,
   /** Workers claim tasks. */
   tasks: 0.4,
+  /** Clients fork a namespace and merge their forks. */
+  forks: 0.5,
 } as const;
 
 export type Trait = keyof typeof SHARES;

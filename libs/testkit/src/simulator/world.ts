@@ -19,6 +19,7 @@ export interface World {
   /** Whether nodes compact old history, so that a watcher may resume too late. */
   readonly forgets: boolean;
   readonly traits: ReadonlySet<Trait>;
+  readonly homeGroups: number;
   /** Returns the group of a namespace that never moves. */
   homeOf(ns: string): GroupId;
   note(what: string): void;
