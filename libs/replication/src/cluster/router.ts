@@ -64,9 +64,6 @@ export class Router {
   async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
     this.refuseWhenDraining();
     const { routing, driver, clock, forwarding } = this.options;
-    // Until every node supports these records, only its target recognizes the retry of a fork.
-    if (command.kind === 'fork' && command.step.action === 'key' && this.commandLevel < FORK_RECORDS_LEVEL)
-      return { kind: 'done', commitSeq: 0 as CommitSeq, results: [] };
     routing.refuseOutside(command.ns);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const replica = driver.get(routing.groupOf(command.ns));

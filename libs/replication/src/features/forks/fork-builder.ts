@@ -8,6 +8,7 @@ import {
 } from '#contracts';
 import { type Digest, NO_USAGE } from '#state-machine';
 import type { Random } from '../../ports';
+import { FORK_RECORDS_LEVEL } from '../../protocol/levels';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import { exceededResource, quotaExceeded } from '../quotas/quota';
 import { type ForkKeys, forkKeys, randomId } from './fork-keys';
@@ -18,7 +19,7 @@ import { refuseLeavingPin } from './pinned-data';
 import type { Router } from '../../cluster/router';
 
 export interface ForksOptions extends DefaultSettings {
-  readonly router: Pick<Router, 'read' | 'write'>;
+  readonly router: Pick<Router, 'commandLevel' | 'read' | 'write'>;
   readonly namespaces: NamespaceOperations;
   readonly random: Random;
   readonly digest: Digest;
@@ -71,7 +72,9 @@ export class ForkBuilder {
     { idempotency }: ForkKeys,
     stores?: 'key' | NamespaceOrigin,
   ): Promise<NamespaceOrigin | undefined> {
-    const [result] = idempotency ? await this.step(ns, { action: 'key', stores, ...idempotency }) : [];
+    // Until every node supports these records, only its target recognizes the retry of a fork.
+    if (!idempotency || this.options.router.commandLevel < FORK_RECORDS_LEVEL) return undefined;
+    const [result] = await this.step(ns, { action: 'key', stores, ...idempotency });
     return result?.kind === 'forked' ? result.origin : undefined;
   }
 
