@@ -25,10 +25,14 @@ class SortedRows {
     for (const [key, value] of puts) {
       const text = keyText(key);
       const at = this.lowerBound(text);
-      const replaced = this.keys[at] === text ? 1 : 0;
-      this.keys.splice(at, replaced, text);
       // A view would keep its whole buffer in memory.
-      this.rows.splice(at, replaced, [key.slice(), value.slice()]);
+      const row = [key.slice(), value.slice()] as const;
+      if (this.keys[at] === text) {
+        this.rows[at] = row;
+        continue;
+      }
+      this.keys.splice(at, 0, text);
+      this.rows.splice(at, 0, row);
     }
     for (const key of deletes) {
       const text = keyText(key);
@@ -237,5 +241,6 @@ export class MemoryStateStores implements StateStores {
 }
 
 function keyText(key: Uint8Array): string {
-  return String.fromCharCode(...key);
+  // A spread would iterate over the bytes, which takes several times as long.
+  return Reflect.apply(String.fromCharCode, undefined, key) as string;
 }

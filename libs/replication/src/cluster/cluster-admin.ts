@@ -49,7 +49,7 @@ export class ClusterAdmin implements ClusterOperations {
   /** This node's replicas. */
   status(request = NO_BODY): NodeStatus {
     const { member, region, driver, log, clock, reports } = this.options;
-    const replicas = [...driver.all()].map(statusOf);
+    const replicas = this.replicas();
     const space = driver.isDiskHung ? 'low' : log.space();
     const chosen = [...this.chosenUntilMs].flatMap(([group, ms]) =>
       clock.monotonicMs() < ms ? [group] : [],
@@ -67,6 +67,10 @@ export class ClusterAdmin implements ClusterOperations {
       ...others,
       chosen,
     };
+  }
+
+  replicas(): ReplicaStatus[] {
+    return [...this.options.driver.all()].map(statusOf);
   }
 
   async view(): Promise<ClusterView> {

@@ -78,7 +78,7 @@ export class Node {
   }
 
   replicas(): readonly ReplicaStatus[] {
-    return this.admin.status().replicas;
+    return this.admin.replicas();
   }
 
   /** Responds to a node that is not a member, or may no longer be one: {@link Admission}, {@link Standing}. */

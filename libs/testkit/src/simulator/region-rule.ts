@@ -1,5 +1,12 @@
 import { META_GROUP, type GroupId, type MemberId } from '#contracts';
-import { DEFAULT_GROUP, PeerKind, nodeOf, readRaftFrame, type LogWrite } from '#replication';
+import {
+  DEFAULT_GROUP,
+  PeerKind,
+  nodeOf,
+  readRaftFrame,
+  type LogWrite,
+  type ReplicaStatus,
+} from '#replication';
 import { SimulationFailure } from './failure';
 import type { SimHost } from './sim-host';
 
@@ -15,6 +22,7 @@ export class RegionRule {
   /** The regions of each group, as its document lists them; `undefined` for any region. They never change. */
   private readonly regions = new Map<GroupId, readonly string[] | undefined>();
   private readonly marks = new Map<string, { readonly bytes: Buffer; readonly regions: readonly string[] }>();
+  private readonly checked = new WeakSet<object>();
 
   constructor(private readonly hosts: ReadonlyMap<MemberId, SimHost>) {}
 
@@ -54,13 +62,16 @@ export class RegionRule {
   }
 
   /** Called after each event on a node. */
-  afterEvent(host: SimHost): void {
-    for (const { group, regions, voters } of host.node?.directory.groups.values() ?? []) {
+  afterEvent(host: SimHost, statuses: readonly ReplicaStatus[]): void {
+    for (const document of host.node?.directory.groups.values() ?? []) {
+      if (this.checked.has(document)) continue;
+      this.checked.add(document);
+      const { group, regions, voters } = document;
       if (!this.regions.has(group)) this.regions.set(group, regions);
       const nodes = voters.map((member) => nodeOf(host.node?.directory.nodes.get(member)?.name ?? ''));
       if (new Set(nodes).size < nodes.length) fail(`group ${group} is planned with two voters on one node`);
     }
-    for (const { group, applied } of host.statuses()) {
+    for (const { group, applied } of statuses) {
       if (applied > 0 && !this.mayHold(group, host.member))
         fail(`node ${host.member} has state of the pinned group ${group}, outside its regions`);
     }

@@ -5,6 +5,8 @@ import { parseRunArguments, USAGE, type RunArguments } from './run-arguments';
 import type { SeedResult, SeedTask } from './worker';
 
 const MOST_WORKERS = 2;
+/** Almost all objects of a run die young, so a large young generation saves most of the garbage collection. */
+const WORKER_FLAGS = ['--min-semi-space-size=64', '--max-semi-space-size=64'];
 const PROGRESS_EVERY_MS = 10_000;
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
@@ -72,7 +74,9 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug }: RunArguments
     });
 
   const workers = Array.from({ length: count }, () =>
-    serve(fork(path.join(__dirname, 'worker.js'), bug === undefined ? [] : [bug])),
+    serve(
+      fork(path.join(__dirname, 'worker.js'), bug === undefined ? [] : [bug], { execArgv: WORKER_FLAGS }),
+    ),
   );
   return Promise.all(workers).then(() => {
     clearInterval(progress);

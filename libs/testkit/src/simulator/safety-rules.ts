@@ -11,6 +11,7 @@ import { hashText } from './random';
 export interface RuledHost {
   readonly member: MemberId;
   readonly image: LogImage;
+  readonly isUp: boolean;
   statuses(): readonly ReplicaStatus[];
 }
 
@@ -91,7 +92,7 @@ export class SafetyRules {
         this.checkAcknowledgement(host, group, message);
       if (type === MessageType.append) this.onLeader(group, term, from);
       const isLeading = type === MessageType.append || type === MessageType.heartbeat;
-      if (isLeading && host.statuses().length === 0) this.onOpeningLeader(host, group, message);
+      if (isLeading && !host.isUp) this.onOpeningLeader(host, group, message);
     }
   }
 
@@ -121,9 +122,9 @@ export class SafetyRules {
   }
 
   /** Called after each event on a node. Returns whether the status of one of its replicas has changed. */
-  afterEvent(host: RuledHost): boolean {
+  afterEvent(host: RuledHost, statuses: readonly ReplicaStatus[]): boolean {
     let isMoved = false;
-    for (const status of host.statuses()) isMoved = this.checkStatus(host, status) || isMoved;
+    for (const status of statuses) isMoved = this.checkStatus(host, status) || isMoved;
     return isMoved;
   }
 

@@ -104,6 +104,8 @@ const REPAIRS = { nodeLostMs: 1_500, balanceMs: 400 };
 /** Erasing waits up to a minute for reads that a lost node has left open. A move and its repairs take up to 20 s. */
 const SETTLE_LIMIT_MS = 90_000;
 const PROBE_EVERY_MS = 100;
+/** A look at all nodes for progress costs more than a step. Safety is still checked after every step. */
+const STEPS_PER_LOOK = 16;
 const START_OF_TIME_MS = 1_700_000_000_000;
 
 /**
@@ -297,9 +299,10 @@ export class Simulation implements World {
 
   private inspect(host: SimHost): void {
     if (!host.isUp) return;
-    this.regionRule.afterEvent(host);
+    const statuses = host.statuses();
+    this.regionRule.afterEvent(host, statuses);
     this.moves?.afterEvent(host);
-    const isMoved = this.rules.afterEvent(host);
+    const isMoved = this.rules.afterEvent(host, statuses);
     if (!isMoved) return;
     this.freeze.afterEvent(host);
     for (const store of host.openStores.values()) {
@@ -427,7 +430,7 @@ export class Simulation implements World {
           `no progress after the faults ended:\n${describeHosts(this.hosts.values())}`,
         );
       }
-      await this.step();
+      for (let step = 0; step < STEPS_PER_LOOK; step++) await this.step();
     }
   }
 
