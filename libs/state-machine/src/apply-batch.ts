@@ -40,14 +40,15 @@ export class ApplyBatch {
 
   /**
    * Throws `UnknownStateFormat` if a newer program wrote the state. With `defersLabels`, the result may have
-   * {@link WriteSet.labels}, and the host must end the batch once {@link workBytes} has reached `STEP_BYTES`.
+   * {@link WriteSet.labels}, and the host must end the batch once {@link workBytes} has reached `stepBytes`.
    */
   constructor(
     reader: StateReader,
     digest: Digest,
     private readonly defersLabels = false,
+    stepBytes = STEP_BYTES,
   ) {
-    this.state = new BatchState(reader, digest);
+    this.state = new BatchState(reader, digest, stepBytes);
     this.builder = new ObjectRowBuilder(digest);
   }
 
@@ -91,7 +92,7 @@ export class ApplyBatch {
     const view = readCommand(data);
     const tsMs = Math.max(view.tsMs, counters.lastTsMs);
     counters.lastTsMs = tsMs;
-    if (data.length >= STEP_BYTES) yield;
+    if (data.length >= state.stepBytes) yield;
     const started = this.start(view, tsMs);
     const applied = 'outcome' in started ? started : yield* started;
     this.deferredLabels = yield* state.updateIndexes(this.defersLabels);

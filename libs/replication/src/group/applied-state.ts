@@ -41,6 +41,7 @@ export interface AppliedStateOptions {
   readonly group: GroupId;
   readonly digest: Digest;
   readonly rowCacheBytes: number;
+  readonly stepBytes?: number | undefined;
   /** Called with the group's namespaces and their states whenever one of them changes. */
   readonly onOwnerships: (ownerships: ReadonlyMap<string, Ownership>) => void;
   /** Applies a configuration change to the Raft core and returns the resulting configuration. */
@@ -91,6 +92,7 @@ export interface AppliedRun {
 export class AppliedState {
   private current: StateStore;
   private readonly cache: RowCache;
+  private readonly stepBytes: number;
   private at: LogIndex;
   private atTerm: Term;
   private seq: CommitSeq;
@@ -104,6 +106,7 @@ export class AppliedState {
     const { appliedIndex, appliedTerm, commitSeq } = readApplied(store);
     this.current = store;
     this.cache = new RowCache(store, options.rowCacheBytes);
+    this.stepBytes = options.stepBytes ?? STEP_BYTES;
     this.at = appliedIndex;
     this.atTerm = appliedTerm;
     this.seq = commitSeq;
@@ -161,7 +164,7 @@ export class AppliedState {
     let confRow: Uint8Array | undefined;
     let snapshot: SnapshotCommand | undefined;
     for (const entry of entries) {
-      if (batch.workBytes >= STEP_BYTES) break;
+      if (batch.workBytes >= this.stepBytes) break;
       if (entry.index <= at.index) {
         // A snapshot that was installed in the meantime contains this entry, but the core still needs its
         // configuration.
@@ -198,7 +201,7 @@ export class AppliedState {
       snapshot = undefined;
     }
     const isWritten = yield* this.write(batch, confRow, at);
-    return { outcomes, changes: isWritten ? changes : [], isFull: batch.workBytes >= STEP_BYTES };
+    return { outcomes, changes: isWritten ? changes : [], isFull: batch.workBytes >= this.stepBytes };
   }
 
   private get position(): Position {
@@ -226,7 +229,12 @@ export class AppliedState {
   }
 
   private newBatch(): ApplyBatch {
-    return new ApplyBatch(this.cache, this.options.digest, this.current.writeInSteps !== undefined);
+    return new ApplyBatch(
+      this.cache,
+      this.options.digest,
+      this.current.writeInSteps !== undefined,
+      this.stepBytes,
+    );
   }
 
   /** Replaces the state by a newer, installed snapshot. Returns the previous store for the caller to close. */

@@ -40,6 +40,8 @@ export interface ReplicaLimits {
   readonly maxPendingReads: number;
   /** Rows kept in memory for point reads, in bytes. */
   readonly rowCacheBytes: number;
+  /** Work between two pauses of applying. The simulator lowers it, so that its small entries pause too. */
+  readonly stepBytes?: number | undefined;
 }
 
 export interface ReplicaOptions {
@@ -135,6 +137,7 @@ export class Replica {
       },
       digest: options.digest,
       rowCacheBytes: options.limits.rowCacheBytes,
+      stepBytes: options.limits.stepBytes,
       applyConfChange: (data, index) => {
         this.configured.changedBy(index);
         return this.raft.applyConfChange(data);

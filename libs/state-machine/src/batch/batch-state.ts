@@ -84,6 +84,7 @@ export class BatchState {
   constructor(
     reader: StateReader,
     readonly digest: Digest,
+    readonly stepBytes = STEP_BYTES,
   ) {
     this.rows = new Overlay(reader);
     this.counters = { ...readApplied(reader) };
@@ -92,7 +93,7 @@ export class BatchState {
   /** Whether a step's work was done since the last pause. If so, the caller must pause. */
   takePause(): boolean {
     const workBytes = this.workBytes + this.rows.workBytes;
-    if (workBytes - this.pausedAtBytes < STEP_BYTES) return false;
+    if (workBytes - this.pausedAtBytes < this.stepBytes) return false;
     this.pausedAtBytes = workBytes;
     return true;
   }
@@ -237,7 +238,7 @@ export class BatchState {
       if (change.indexes.length > 0) this.updateFieldIndexes(change);
     }
     const workBytes = ROW_BYTES * labels.reduce((rows, change) => rows + countLabelRows(change), 0);
-    if (mayDefer && workBytes >= STEP_BYTES) {
+    if (mayDefer && workBytes >= this.stepBytes) {
       this.workBytes += workBytes;
       return labels;
     }

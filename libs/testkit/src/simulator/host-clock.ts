@@ -15,6 +15,7 @@ export class HostClock implements Clock {
     private readonly scheduler: Scheduler,
     private readonly life: Life,
     private readonly error: ClockError,
+    private readonly turnMs = 0,
   ) {}
 
   wallMs(): number {
@@ -30,6 +31,6 @@ export class HostClock implements Clock {
   }
 
   soon(task: () => void): void {
-    this.scheduler.after(0, 'turn', task, this.life, 'soon');
+    this.scheduler.after(this.turnMs, 'turn', task, this.life, 'soon');
   }
 }

@@ -45,6 +45,9 @@ export const SHORT_HISTORY = { historyRetentionCommits: 100 } as const;
 /** Small enough that sending a state takes longer than the log keeps its entries while clients write. */
 export const SMALL_CHUNKS = { snapshotChunkBytes: 256 } as const;
 
+/** Batches, merges and pieces of forks pause several times, and for long enough that messages and faults come between. */
+export const SHORT_STEPS = { stepBytes: 1_024, turnMs: 0.1 } as const;
+
 export function raftSettings(random: SeededStream): Omit<RaftConfig, 'id' | 'random'> {
   return {
     electionTimeoutTicks: ELECTION_TICKS,

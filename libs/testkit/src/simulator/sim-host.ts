@@ -49,6 +49,8 @@ export interface SimHostOptions {
   readonly clockError: ClockError;
   readonly bug: SimulatedBug | undefined;
   readonly forgets: boolean;
+  /** The work between two pauses of applying, and the time until the next turn of the event loop. */
+  readonly steps: { readonly stepBytes: number; readonly turnMs: number } | undefined;
   readonly note: (what: string) => void;
   readonly peer: (member: MemberId) => SimHost | undefined;
   /** {@link Membership.introductions}. */
@@ -270,7 +272,7 @@ export class SimHost {
   private async open(life: Life): Promise<void> {
     const { scheduler, network, rules, random, onBroken } = this.options;
     const { member } = this;
-    const clock = new HostClock(scheduler, life, this.options.clockError);
+    const clock = new HostClock(scheduler, life, this.options.clockError, this.options.steps?.turnMs);
     // The log returns when the process ends, which it may do before its log is open.
     const isLogHidden = this.hiddenDisk !== undefined;
     const onFatal = (error: Error): void => {
@@ -296,6 +298,7 @@ export class SimHost {
       ...LIMITS_OF_A_RUN.node,
       ...(this.options.forgets ? SHORT_HISTORY : {}),
       tuning: { ...LIMITS_OF_A_RUN.node.tuning, ...this.options.tuning },
+      replicaLimits: { ...LIMITS_OF_A_RUN.node.replicaLimits, stepBytes: this.options.steps?.stepBytes },
       scratch: new MemoryStateStores(),
       identity: this.identity,
       identities: {

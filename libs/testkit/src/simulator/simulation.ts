@@ -27,7 +27,7 @@ import { IndexOperator } from './index-operator';
 import { LostRegion } from './lost-region';
 import { Membership } from './membership';
 import { haveAppliedAll, haveAppliedThrough } from './applied-all';
-import { SMALL_CHUNKS } from './node-settings';
+import { SHORT_STEPS, SMALL_CHUNKS } from './node-settings';
 import { SafetyRules } from './safety-rules';
 import type { IndexSights } from './index-rule';
 import { Scheduler, drained, type Occurrence } from './scheduler';
@@ -508,6 +508,7 @@ export class Simulation implements World {
       rules: this.rules,
       random,
       forgets: this.forgets,
+      steps: this.bug === undefined && this.traits.has('pauses') ? SHORT_STEPS : undefined,
       clockError: {
         wallOffsetMs: START_OF_TIME_MS + random.between(-2_000, 2_000),
         secondLength: random.between(0.97, 1.03),

@@ -16,6 +16,8 @@ const SHARES = {
   tasks: 0.4,
   /** Clients fork a namespace and merge their forks. */
   forks: 0.5,
+  /** Applying pauses within small entries, as it does within large ones. */
+  pauses: 0.3,
 } as const;
 
 export type Trait = keyof typeof SHARES;
