@@ -326,6 +326,19 @@ export class Simulation implements World {
     const groups = this.regionRule.groups();
     const decided = new Map(groups.map((group) => [group, this.rules.decidedIndex(group)]));
     const haveWritten = this.probes();
+    const hasProgressed = (): boolean =>
+      haveWritten(this.living()) &&
+      (this.forking?.isDone ?? true) &&
+      haveAppliedThrough(decided, this.rules, this.hosts);
+    await this.until(hasProgressed, deadlineMs);
+    if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
+    if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
+    if (this.traits.has('lostRegion') && this.homeGroups === 1) await this.loseRegion();
+  }
+
+  /** Waits until all tasks are completed. That can take long, so only a few writes keep the time of the log running. */
+  private async finishTasks(workers: TaskWorkers): Promise<void> {
+    const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
     // No lease expires while the time of the log stands still, because a leader's clock was minutes ahead. That node may
     // still lead for a moment after the faults.
     let [logTimeMs, standsSinceMs] = [this.logTimeMs(), -Infinity];
@@ -334,17 +347,12 @@ export class Simulation implements World {
       if (timeMs !== logTimeMs) [logTimeMs, standsSinceMs] = [timeMs, this.scheduler.nowMs];
       return this.scheduler.nowMs - standsSinceMs > 0.9 * SETTLE_LIMIT_MS;
     };
-    const haveWorked = (): boolean =>
-      this.workers === undefined || isTimeStanding() || this.workers.areDone(this.living());
-    const hasProgressed = (): boolean =>
-      haveWritten(this.living()) &&
-      (this.forking?.isDone ?? true) &&
-      haveAppliedThrough(decided, this.rules, this.hosts) &&
-      haveWorked();
-    await this.until(hasProgressed, deadlineMs);
-    if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
-    if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
-    if (this.traits.has('lostRegion') && this.homeGroups === 1) await this.loseRegion();
+    while (!isTimeStanding() && !workers.areDone(this.living())) {
+      const haveWritten = this.probes();
+      const nextMs = this.scheduler.nowMs + PROBE_EVERY_MS;
+      await this.until(() => this.scheduler.nowMs > nextMs && haveWritten(this.living()), deadlineMs);
+    }
+    workers.stop();
   }
 
   private logTimeMs(): number {
@@ -391,9 +399,9 @@ export class Simulation implements World {
   private async settle(): Promise<void> {
     this.note('the clients stop');
     this.clients.stop();
-    this.workers?.stop();
     this.moves?.stop();
     for (const host of this.hosts.values()) host.boot();
+    if (this.workers !== undefined) await this.finishTasks(this.workers);
     const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
     const haveWritten = this.probes();
     await this.until(
