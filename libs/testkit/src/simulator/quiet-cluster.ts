@@ -24,6 +24,7 @@ export class QuietCluster {
       seed,
       steps: 1,
       regional: false,
+      pauses: false,
       sharded: shards !== undefined,
       shards,
       tuning,

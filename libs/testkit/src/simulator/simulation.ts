@@ -54,6 +54,8 @@ export interface SimulationOptions {
   readonly sharded?: boolean;
   /** The number of shards of every node; by default it may change at each start. */
   readonly shards?: number | undefined;
+  /** Whether applying pauses within small entries; by default a trait of runs without a planted bug. */
+  readonly pauses?: boolean;
   readonly tuning?: Partial<NodeTuning>;
   /** Overrides the traits that the seed selects. */
   readonly traits?: readonly Trait[];
@@ -500,6 +502,7 @@ export class Simulation implements World {
   private addHost(identity: NodeIdentity, region: string): SimHost {
     const { member } = identity;
     const random = this.random.fork(`host ${member}`);
+    const pauses = this.options.pauses ?? (this.bug === undefined && this.traits.has('pauses'));
     const host = new SimHost({
       identity,
       region,
@@ -516,7 +519,7 @@ export class Simulation implements World {
       rules: this.rules,
       random,
       forgets: this.forgets,
-      steps: this.bug === undefined && this.traits.has('pauses') ? SHORT_STEPS : undefined,
+      steps: pauses ? SHORT_STEPS : undefined,
       clockError: {
         wallOffsetMs: START_OF_TIME_MS + random.between(-2_000, 2_000),
         secondLength: random.between(0.97, 1.03),

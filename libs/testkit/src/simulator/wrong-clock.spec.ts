@@ -11,7 +11,7 @@ const ENOUGH_MS = 20_000;
 
 /** A cluster of three real nodes without clients or faults. */
 class Cluster {
-  private readonly simulation = new Simulation({ seed: SEED, steps: 0, regional: false });
+  private readonly simulation = new Simulation({ seed: SEED, steps: 0, regional: false, pauses: false });
   readonly hosts = [...this.simulation.hosts.values()];
 
   constructor(wrong?: number) {
