@@ -13,23 +13,16 @@ import { readFieldIndexes } from './rows/field-indexes';
 import { readCopy } from './forks/copy';
 import { readLinks } from './rows/fork-rows';
 import { HeadRow, readLabelBytes } from './rows/head-row';
-import { ExpiryKind } from './store/format';
-import { expiryRange, headKey, readExpiryKey } from './store/keys';
+import { headKey } from './store/keys';
 import { readLease } from './rows/lease-row';
 import { readNamedRows } from './listings/named-rows';
 import { readCommits } from './listings/commits';
 import { readNamespace } from './rows/namespaces';
 import { readTimeline } from './history/moments';
 import { readDifferences } from './forks/read-differences';
+import { countMatches } from './query/count';
 import { bodyProjection } from './query/project-body';
-import {
-  mayScan,
-  PAGE_SCAN_ROWS,
-  readVersion,
-  searchOf,
-  type SearchRequest,
-  visitMatches,
-} from './query/matches';
+import { mayScan, readVersion, searchOf, type SearchRequest, visitMatches } from './query/matches';
 import { chooseAccessPath, countObjects, residualFilters } from './planner/query-planner';
 import { readHistory, readPast } from './history/read-history';
 import { readNamespaces } from './listings/read-namespaces';
@@ -155,41 +148,6 @@ function readPage(reader: StateReader, request: SearchRequest): { outcome: ReadO
   return { outcome: { kind: 'page', objects, ...(nextCursor === undefined ? {} : { nextCursor }) }, rows };
 }
 
-/** Counts the objects that match a query: as many as one page may read. */
-function countMatches(reader: StateReader, request: QueryRequest): ReadOutcome {
-  const query: QueryRequest = { ...request, order: 'id', fields: undefined };
-  if (isUnfiltered(query) && query.cursor === undefined && query.at === undefined) {
-    const { number, objects } = readNamespace(reader, query.ns) ?? NO_NAMESPACE;
-    // Expired objects are part of the stored number until a command removes them.
-    const expired = countExpired(reader, number);
-    if (expired !== undefined) return { kind: 'count', count: objects - expired };
-  }
-  let count = 0;
-  const visited = visitMatches(reader, query, {
-    readsVersions: false,
-    isFull: () => false,
-    take: () => void count++,
-  });
-  if (visited.kind === 'rejected') return visited;
-  const { nextCursor } = visited;
-  return { kind: 'count', count, ...(nextCursor === undefined ? {} : { nextCursor }) };
-}
-
-const NO_NAMESPACE = { number: 0, objects: 0 };
-
-/** Counts objects that have expired but are not removed yet; `undefined` if too many rows of the group have expired. */
-function countExpired(reader: StateReader, ns: number): number | undefined {
-  const { expiryFromMs, lastTsMs } = readApplied(reader);
-  let count = 0;
-  let rows = 0;
-  for (const [key] of reader.scan(expiryRange(expiryFromMs, lastTsMs))) {
-    const row = readExpiryKey(key);
-    if (row.kind === ExpiryKind.object && row.ns === ns) count++;
-    if (++rows >= PAGE_SCAN_ROWS) return undefined;
-  }
-  return count;
-}
-
 /** Returns the ids and versions of matching objects: as many as one page may read. */
 function findMatches(
   reader: StateReader,
@@ -215,12 +173,6 @@ function findMatches(
   if (visited.kind === 'rejected') return visited;
   const { nextCursor } = visited;
   return { kind: 'matches', matches, bytes, ...(nextCursor === undefined ? {} : { nextCursor }) };
-}
-
-/** Whether a query has no condition that an object could fail. */
-export function isUnfiltered({ tags = {}, type, prefix = '', ids = {}, where = [] }: QueryRequest): boolean {
-  const conditions = [...Object.keys(tags), ...Object.keys(ids), ...where];
-  return conditions.length === 0 && type === undefined && prefix === '';
 }
 
 /** Returns the plan of a query, and the cost of its first page. */

@@ -2,7 +2,8 @@ export * from './store/state-reader';
 export { ApplyBatch } from './apply-batch';
 export { type Counters, readApplied } from './rows/counters';
 export { firstRowFrom } from './moves/apply-drop-namespace';
-export { evaluateRead, isUnfiltered } from './evaluate-read';
+export { evaluateRead } from './evaluate-read';
+export { isUnfiltered } from './query/count';
 export { claimSignals, type FreeObject, FreeObjects, type FreePage } from './leases/free-objects';
 export {
   awaitsSnapshots,

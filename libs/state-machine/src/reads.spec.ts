@@ -5,6 +5,7 @@ import { applyNext, MemoryStateStore } from '#testkit';
 import { encodeCursor } from './planner/cursor';
 import { evaluateRead } from './evaluate-read';
 import { openScan } from './query/object-scan';
+import { Table } from './store/format';
 import { openDump } from './snapshots/open-dump';
 
 const NS = 'agent://demo';
@@ -188,6 +189,33 @@ describe('a count', () => {
     expect(count()).toEqual({ kind: 'count', count: 2 });
     writeAt(NOW_MS + 10_000, { op: 'delete', id: 'none' });
     expect(count()).toEqual({ kind: 'count', count: 1 });
+  });
+
+  it('reads only the index for one tag or type, page by page, and leaves out expired objects', () => {
+    const ids = Array.from({ length: 21_000 }, (_, at) => at);
+    const [isTagged, expires] = [(at: number) => at % 30 !== 0, (at: number) => at % 25 === 0];
+    const idOf = (at: number): string => String(at).padStart(5, '0');
+    const puts = ids.map((at) => ({
+      ...put(idOf(at), 'null', { k: isTagged(at) ? 'v' : 'w' }),
+      ttlSeconds: expires(at) ? 10 : undefined,
+    }));
+    write(...puts);
+    writeAt(NOW_MS + 10_000, { op: 'delete', id: 'none' });
+    const reads = jest.spyOn(store, 'get');
+    const pages = (more: Partial<QueryRequest>): number[] => {
+      const { count: found, nextCursor } = count(more) as { count: number; nextCursor?: string };
+      return [found, ...(nextCursor === undefined ? [] : pages({ ...more, cursor: nextCursor }))];
+    };
+    const live = ids.filter((at) => !expires(at));
+    const [first = 0, second = 0] = pages({ tags: { k: 'v' } });
+    expect([first + second, second > 0]).toEqual([live.filter(isTagged).length, true]);
+    expect(pages({ type: 'object' })).toEqual([19_200, 960]);
+    expect(pages({ type: 'object', ids: { gt: '00025', lte: '00075' } })).toEqual([48]);
+    expect(pages({ type: 'object', ids: { gt: 'b', lt: 'a' } })).toEqual([0]);
+    expect(pages({ tags: { k: 'none' } })).toEqual([0]);
+    expect(reads.mock.calls.filter(([key]) => key[0] === Table.heads)).toEqual([]);
+    expect(pages({ type: 'other', tags: { k: 'w' } })).toEqual([0]);
+    expect(count({ type: 'object', cursor: 'wrong' })).toMatchObject({ kind: 'rejected' });
   });
 });
 
