@@ -21,16 +21,21 @@ export const NO_SNAPSHOT = { disableSnapshot: true };
 
 /** An instance with less memory performs badly. */
 const MIN_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
-/** Tables in memory of one instance: one that is written to, and others that wait for the disk. */
-const MEMORY_TABLES = 4;
+/**
+ * Tables in memory of one instance: one that is written to, and one that waits for the disk. Each has rows from the whole
+ * range of keys, so every fourth makes RocksDB rewrite the first level. Two large tables halve that work, compared to four.
+ */
+const MEMORY_TABLES = 2;
 
 /** Options of one replica's instance; docs/adr/0080-rocksdb-on-all-platforms.md gives the reasons. */
 export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDatabaseOptions {
   const share = Math.max(MIN_WRITE_BUFFER_BYTES, Math.floor(writeBufferBytes / shares));
   return {
     encoding: 'binary',
+    // With a decoder, scans pass values in one reused buffer. The binding would otherwise allocate native memory for each.
+    decoder: { decode: (source) => copyOf(source, 0, source.end ?? source.length) },
     keyEncoder: {
-      readKey: (source, start, end) => Uint8Array.prototype.slice.call(source, start, end),
+      readKey: (source, start, end = source.length) => copyOf(source, start, end),
       writeKey: (key, target, start) => {
         const bytes = key as Uint8Array;
         target.set(bytes, start);
@@ -44,4 +49,20 @@ export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDat
     maxWriteBufferSizeToMaintain: 1,
     compression: 'lz4',
   };
+}
+
+/** V8 stores arrays of up to this size on its own heap. */
+const SMALL_BYTES = 64;
+
+/** Copies bytes out of a buffer that the binding reuses. */
+export function copyOf(
+  source: Uint8Array,
+  start: number,
+  end: number,
+  target: Uint8Array = new Uint8Array(end - start),
+): Uint8Array {
+  if (target.length > SMALL_BYTES)
+    target.set(new Uint8Array(source.buffer, source.byteOffset + start, target.length));
+  else for (let at = 0; at < target.length; at++) target[at] = source[start + at] as number;
+  return target;
 }

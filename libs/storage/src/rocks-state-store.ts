@@ -3,12 +3,13 @@ import { readdir } from 'node:fs/promises';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
 import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
+import { allocate } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 import { storeLargeWrite } from './large-write-thread';
 import { hasEndlessManifest } from './manifest-check';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
-import { NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
+import { copyOf, NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
 
 /** Folder in which Linux lists the threads of this process with their names. */
 const THREADS = '/proc/self/task';
@@ -52,6 +53,9 @@ const openFolders = new Set<string>();
  * path again until the process ends or they are destroyed.
  */
 const unclosed = new Map<string, RocksDatabase>();
+
+/** A value with `end` is at the start of a buffer that the next read overwrites. Values above 64 KiB have their own. */
+type FastValue = Uint8Array & { readonly end?: number };
 
 interface OpenOptions {
   readonly memory: StateMemory;
@@ -119,9 +123,10 @@ export class RocksStateStore implements StateStore {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.guard(
-      () => (this.commit?.before.rows ?? this.database).getBinarySync(key) as Uint8Array | undefined,
+    const found = this.guard(
+      () => (this.commit?.before.rows ?? this.database).getBinaryFastSync(key) as FastValue | undefined,
     );
+    return found?.end === undefined ? found : copyOf(found, 0, found.end, allocate(found.end));
   }
 
   scan({
