@@ -125,6 +125,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
       idempotency,
       fence,
       budgetBytes: fc.maxSafeNat(),
+      withShortRecord: fc.constant(true as const),
     },
     { requiredKeys: ['kind', 'ns', 'operations'] },
   ),

@@ -67,16 +67,18 @@ export type CommandView =
   | (IndexesCommand & { readonly tsMs: number })
   | (BuildCommand & { readonly tsMs: number });
 
+const WRITE_FLAGS =
+  CommandFlag.idempotency |
+  CommandFlag.fence |
+  CommandFlag.budget |
+  CommandFlag.createdAt |
+  CommandFlag.countsHistory |
+  CommandFlag.provenance;
+
 /** Flags that each kind of command supports. */
 const KNOWN_FLAGS: Readonly<Record<number, number>> = {
-  [CommandKind.write]:
-    CommandFlag.idempotency |
-    CommandFlag.fence |
-    CommandFlag.budget |
-    CommandFlag.merge |
-    CommandFlag.createdAt |
-    CommandFlag.countsHistory |
-    CommandFlag.provenance,
+  [CommandKind.write]: WRITE_FLAGS | CommandFlag.merge,
+  [CommandKind.writeWithShortRecord]: WRITE_FLAGS,
   [CommandKind.erasure]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.erasureOfKeys]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.calls]: CommandFlag.idempotency,
@@ -98,9 +100,17 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   refuseExtensions(flags, flags & CommandFlag.extensions, flags & ~known, reader);
   const guards = readGuards(flags, reader);
   let view: CommandView;
-  if (kind === CommandKind.write) {
+  if (kind === CommandKind.write || kind === CommandKind.writeWithShortRecord) {
     const ns = reader.string();
-    view = { kind: 'write', tsMs, ns, bytes, operations: viewOperations(reader), ...guards };
+    const write: WriteView = {
+      kind: 'write',
+      tsMs,
+      ns,
+      bytes,
+      operations: viewOperations(reader),
+      ...guards,
+    };
+    view = kind === CommandKind.write ? write : { ...write, withShortRecord: true };
   } else if (kind === CommandKind.calls) {
     view = viewCalls(reader, tsMs, guards);
   } else if (kind === CommandKind.lease) {
@@ -159,6 +169,7 @@ function scopeOf(servedOnly = false): { readonly servedOnly?: true } {
 
 const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.write,
+  CommandKind.writeWithShortRecord,
   CommandKind.calls,
   CommandKind.lease,
   CommandKind.remove,
@@ -206,7 +217,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
   switch (view.kind) {
     case 'write': {
       const operations = view.operations.map((operation) => decodeOperation(bytes, operation));
-      return { command: { kind: 'write', ns: view.ns, operations, ...presentGuards(view) }, tsMs };
+      const command = { kind: 'write', ns: view.ns, operations, ...presentGuards(view) } as const;
+      return { command: view.withShortRecord ? { ...command, withShortRecord: true } : command, tsMs };
     }
     case 'calls':
       return { command: decodeCalls(view), tsMs };

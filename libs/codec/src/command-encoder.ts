@@ -229,7 +229,8 @@ function encodeClaim(command: ClaimCommand, tsMs: number): Uint8Array {
 function encodeWrite(command: WriteCommand, tsMs: number): Uint8Array {
   const { ns } = command;
   const operations = sizeOperations(command.operations);
-  const writer = begin(CommandKind.write, tsMs, 1 + sizedLength(ns.length) + operations.bytes, command);
+  const kind = command.withShortRecord ? CommandKind.writeWithShortRecord : CommandKind.write;
+  const writer = begin(kind, tsMs, 1 + sizedLength(ns.length) + operations.bytes, command);
   writer.string(ns);
   writeOperations(writer, operations);
   return writer.finish();

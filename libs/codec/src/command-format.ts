@@ -24,6 +24,7 @@ export const CommandKind = {
   streams: 9,
   removeStreams: 11,
   calls: 12,
+  writeWithShortRecord: 13,
   fork: 48,
   snapshot: 16,
   ownership: 24,

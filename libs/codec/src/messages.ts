@@ -26,11 +26,15 @@ export function encodeOutcome(outcome: CommandOutcome): Uint8Array {
   return pack(MessageKind.outcome, headOf(outcome, blobs), blobs);
 }
 
-/** Replaces objects with `{"kind":"object"}`, and adds them to `blobs`. */
+/** Moves objects and the tails of stored results from the head to `blobs`. */
 function headOf(outcome: CallOutcome, blobs: Uint8Array[]): object {
   if (outcome.kind !== 'done') return outcome;
   const results = outcome.results.map((result) => {
-    if (result.kind === 'call') return { kind: 'call', outcome: headOf(result.outcome, blobs) };
+    if (result.kind === 'call') return headOfCall(result.outcome, blobs);
+    if (result.kind === 'stored') {
+      blobs.push(result.tail);
+      return { kind: 'stored', id: result.id };
+    }
     if (result.kind !== 'object') return result;
     blobs.push(result.json);
     return OBJECT;
@@ -38,17 +42,40 @@ function headOf(outcome: CallOutcome, blobs: Uint8Array[]): object {
   return { ...outcome, results };
 }
 
+/** Most calls are one put, and every replica writes their records, so these have a short form. */
+function headOfCall(outcome: CallOutcome, blobs: Uint8Array[]): object {
+  const only = outcome.kind === 'done' && outcome.results.length === 1 ? outcome.results[0] : undefined;
+  if (outcome.kind !== 'done' || only?.kind !== 'stored')
+    return { kind: 'call', outcome: headOf(outcome, blobs) };
+  blobs.push(only.tail);
+  return [outcome.commitSeq, only.id];
+}
+
 /** Objects in the result are views of `bytes`. Throws {@link CodecError} on malformed input. */
 export function decodeOutcome(bytes: Uint8Array): CommandOutcome {
   const { head, blobs } = unpack(MessageKind.outcome, bytes);
   let next = 0;
+  const stored = (id: unknown): OperationResult => {
+    if (typeof id !== 'string') throw new CodecError('malformed outcome');
+    return { kind: 'stored', id, tail: blobAt(blobs, next++) };
+  };
   const outcomeOf = (part: unknown, isCall: boolean): CommandOutcome => {
     const kind = kindOf(part);
     const outcome = part as CommandOutcome;
     if (outcome.kind === 'rejected' || (isCall && kind === 'skipped')) return outcome;
-    if (kind !== 'done' || !isListOfObjects(outcome.results)) throw new CodecError('malformed outcome');
+    if (kind !== 'done' || !Array.isArray(outcome.results)) throw new CodecError('malformed outcome');
     positionOf(outcome.commitSeq);
-    const results = outcome.results.map((result): OperationResult => {
+    const results = outcome.results.map((item: unknown): OperationResult => {
+      if (Array.isArray(item) && !isCall) {
+        const [commitSeq, id] = item as readonly unknown[];
+        return {
+          kind: 'call',
+          outcome: { kind: 'done', commitSeq: positionOf(commitSeq), results: [stored(id)] },
+        };
+      }
+      if (!isObject(item)) throw new CodecError('malformed outcome');
+      const result = item as unknown as OperationResult;
+      if (result.kind === 'stored') return stored(result.id);
       if (result.kind === 'call' && !isCall)
         return { kind: 'call', outcome: outcomeOf(result.outcome, true) };
       return result.kind === 'object' ? { kind: 'object', json: blobAt(blobs, next++) } : result;

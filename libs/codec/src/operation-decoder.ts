@@ -63,6 +63,7 @@ export interface WriteView extends Guards {
   readonly ns: string;
   readonly bytes: Uint8Array;
   readonly operations: readonly OperationView[];
+  readonly withShortRecord?: true;
 }
 
 /** Reads a tags section. The result has no prototype, because a key may be `__proto__`. */

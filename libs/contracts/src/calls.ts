@@ -44,5 +44,5 @@ export interface StoredResult {
   readonly kind: 'stored';
   readonly id: string;
   /** The end of the object's JSON, from the value of `commit_seq` on. */
-  readonly tail: string;
+  readonly tail: Uint8Array;
 }

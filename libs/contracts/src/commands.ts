@@ -106,6 +106,8 @@ export interface WriteCommand {
   readonly withCreatedAt?: true;
   /** From this write on, the namespace counts the bytes of its history. Set only once every node supports it. */
   readonly countsHistory?: true;
+  /** The idempotency record omits the content of puts, which a retry has, too. Set only once every node supports it. */
+  readonly withShortRecord?: true;
 }
 
 /** Acquires, renews or releases a lease of a namespace. */

@@ -1,4 +1,4 @@
-import { CodecError, type CommandView, viewCommand } from '#codec';
+import { CodecError, type CommandView, viewCommand, type WriteView } from '#codec';
 import type { Applied, CommitSeq, LogIndex, Term } from '#contracts';
 import { applyCompact, applyTrim } from './retention/apply-compact';
 import { applyDropNamespace } from './moves/apply-drop-namespace';
@@ -8,6 +8,7 @@ import { applyLease } from './leases/apply-lease';
 import { applyOwnership } from './moves/apply-ownership';
 import { applyRemove } from './objects/apply-remove';
 import { applyWrite } from './objects/apply-write';
+import { rebuiltResults, storedResults } from './objects/stored-result';
 import { BatchState } from './batch/batch-state';
 import { applyClaim } from './leases/apply-claim';
 import { applyCalls } from './calls/apply-calls';
@@ -107,7 +108,7 @@ export class ApplyBatch {
       case 'write': {
         const write = applyWrite(state, view, tsMs, this.builder);
         const steps = view.merge ? applyMerge(state, view, view.merge, write) : write;
-        return view.idempotency ? onceInSteps(state, view, tsMs, steps) : steps;
+        return view.idempotency ? this.writeOnce(view, tsMs, steps) : steps;
       }
       case 'calls':
         return applyCalls(view, { state, builder: this.builder, tsMs, lastSeq: this.lastSeq });
@@ -153,6 +154,19 @@ export class ApplyBatch {
     }
   }
 
+  /** A retry completes a short record with its own puts, even if it was proposed without that option. */
+  private *writeOnce(view: WriteView, tsMs: number, steps: Steps<Applied>): Steps<Applied> {
+    const shorten: Shorten = view.withShortRecord && ((results) => storedResults(view, results));
+    const applied = yield* onceInSteps(this.state, view, tsMs, steps, shorten);
+    const { outcome } = applied;
+    if (outcome.kind !== 'done' || !outcome.replayed) return applied;
+    this.state.workBytes += view.bytes.length;
+    return {
+      ...applied,
+      outcome: { ...outcome, results: rebuiltResults(view, outcome.results, this.builder) },
+    };
+  }
+
   /** Skips an entry that doesn't concern the state, such as a configuration change. */
   skip(index: LogIndex, term: Term): void {
     const { counters } = this.state;
@@ -170,14 +184,17 @@ export class ApplyBatch {
   }
 }
 
+type Shorten = Parameters<typeof recordOutcome>[4];
+
 /** Like {@link applyOnce}, for a command that pauses. */
 function* onceInSteps(
   state: BatchState,
   command: Parameters<typeof applyOnce>[1],
   tsMs: number,
   steps: Steps<Applied>,
+  shorten?: Shorten,
 ): Steps<Applied> {
-  return recordedOutcome(state, command, tsMs) ?? recordOutcome(state, command, tsMs, yield* steps);
+  return recordedOutcome(state, command, tsMs) ?? recordOutcome(state, command, tsMs, yield* steps, shorten);
 }
 
 /**

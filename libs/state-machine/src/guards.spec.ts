@@ -92,6 +92,40 @@ describe('idempotency records', () => {
     expect([rowsOf(Table.idempotencyRecords), nextExpiryMs(store)]).toEqual([1, START_MS + 2 * DAY_MS]);
   });
 
+  it('can omit the content of puts, and still replay the response after its versions are gone', () => {
+    const large = (id: string): Operation => ({
+      op: 'put',
+      id,
+      type: 't',
+      bodyJson: JSON.stringify('é'.repeat(5_000)),
+      tags: { a: '"' },
+      parents: ['p'],
+      ttlSeconds: 9_000,
+    });
+    const keyed = {
+      kind: 'write',
+      ns: NS,
+      idempotency: { key: 'k', fingerprint: 'f' },
+      withCreatedAt: true,
+    } as const;
+    write('a', undefined, START_MS - 1);
+    const operations = [
+      large('a'),
+      { op: 'check', id: 'none', ifNoneMatch: true } as const,
+      large('generated'),
+    ];
+    const first = run({ ...keyed, operations, withShortRecord: true, provenance: { by: 'ada' } });
+    expect(first.outcome.kind).toBe('done');
+    expect([...store.scan(tableRange(Table.idempotencyRecords))][0]?.[1].length).toBeLessThan(600);
+    run({ kind: 'write', ns: NS, operations: [put('a'), { op: 'delete', id: 'generated' }] });
+    run({ kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 100 }, START_MS + 1);
+    const retry = run(
+      { ...keyed, operations: [...operations.slice(0, 2), large('generated again')] },
+      START_MS + 2,
+    );
+    expect(retry).toEqual({ outcome: { ...first.outcome, replayed: true }, changes: [] });
+  });
+
   it('are limited in number and in bytes: the oldest are removed first', () => {
     const state = new BatchState(store, sha256);
     const ns = state.createNamespace(NS);

@@ -171,7 +171,18 @@ function fitWrite(command: WriteCommand, level: number): WriteCommand {
     budgetBytes: LIMITS.writeBytes,
     withCreatedAt: level < CREATED_AT_LEVEL ? undefined : true,
     countsHistory: level < HISTORY_LEVEL ? undefined : true,
+    withShortRecord: level >= CALLS_LEVEL && wantsShortRecord(command) ? true : undefined,
   };
+}
+
+/** Smaller bodies cost little in a record, where they let an erasure tell whether the put matches its filter. */
+const SHORT_RECORD_CHARACTERS = 2_048;
+
+/** The retry of a merge has other operations. */
+function wantsShortRecord({ idempotency, merge, operations }: WriteCommand): boolean {
+  if (idempotency === undefined || merge !== undefined) return false;
+  const characters = operations.reduce((sum, one) => sum + (one.op === 'put' ? one.bodyJson.length : 0), 0);
+  return characters >= SHORT_RECORD_CHARACTERS;
 }
 
 function fitFork(command: ForkCommand, level: number): ForkCommand {

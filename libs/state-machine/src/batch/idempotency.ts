@@ -15,6 +15,7 @@ import {
   type CommitSeq,
   type IdempotencyKey,
   LIMITS,
+  type OperationResult,
 } from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
 import { readApplied } from '../rows/counters';
@@ -98,17 +99,19 @@ function isErased(outcome: CallOutcome): boolean {
   return outcome.results.some((result) => result.kind === 'call' && isErased(result.outcome));
 }
 
-/** Stores the outcome of a command that has run, if it has a key. Returns `applied`. */
+/** Stores the outcome of a command that has run, if it has a key, with the results that `shorten` returns. Returns `applied`. */
 export function recordOutcome(
   state: BatchState,
   { ns, idempotency }: KeyedCommand,
   tsMs: number,
   applied: Applied,
+  shorten?: (results: readonly OperationResult[]) => readonly OperationResult[],
 ): Applied {
-  const { outcome } = applied;
+  let { outcome } = applied;
   // A claim that found no free object, or a merge that another write has overtaken: a retry may succeed.
   if (!idempotency || (outcome.kind === 'done' && outcome.results.length === 0)) return applied;
   const namespace = state.namespace(ns) ?? state.createNamespace(ns);
+  if (shorten && outcome.kind === 'done') outcome = { ...outcome, results: shorten(outcome.results) };
   storeRecord(state, namespace, idempotency, outcome, { tsMs, limits: NAMESPACE_LIMITS });
   return applied;
 }

@@ -7,6 +7,8 @@ import { parseTime } from './object-rules';
 /** Quotes in later values are escaped, so the last occurrence is the field itself. */
 const BEFORE_TAIL = encodeUtf8('","commit_seq":');
 
+const SHORTEST_TAIL = '1,"created_seq":1,"ts":"1970-01-01T00:00:00.000Z"}'.length;
+
 interface Tail {
   readonly commit_seq: number;
   readonly created_seq: number;
@@ -26,13 +28,13 @@ export function storedResults(
     const operation = operations[at];
     if (result.kind !== 'object' || operation?.op !== 'put') return result;
     const id = decodeUtf8(bytes, operation.id.start, operation.id.end);
-    return { kind: 'stored', id, tail: decodeUtf8(result.json, startOfTail(result.json)) };
+    return { kind: 'stored', id, tail: result.json.subarray(startOfTail(result.json)) };
   });
 }
 
 function startOfTail(json: Uint8Array): number {
   const { length } = BEFORE_TAIL;
-  for (let at = json.length - length; at >= 0; at--) {
+  for (let at = json.length - SHORTEST_TAIL - length; at >= 0; at--) {
     let equal = 0;
     while (equal < length && json[at + equal] === BEFORE_TAIL[equal]) equal++;
     if (equal === length) return at + length;
@@ -66,7 +68,7 @@ function rebuilt(
   );
   const [put] = (viewCommand(command) as WriteView).operations;
   if (put?.op !== 'put') throw new Error('a put was not encoded as a put');
-  const fields = JSON.parse(`{"commit_seq":${tail}`) as Tail;
+  const fields = JSON.parse(`{"commit_seq":${decodeUtf8(tail)}`) as Tail;
   const tsMs = parseTime(fields.ts) ?? 0;
   const row = builder.build(command, ns, put, {
     commitSeq: fields.commit_seq,
