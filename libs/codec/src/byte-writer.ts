@@ -1,6 +1,8 @@
 import { utf8Length, writeUtf8 } from './utf8';
 
 const TWO_32 = 0x1_0000_0000;
+/** Up to this length, a loop copies bytes faster than a call of `set`. */
+const SHORT_BYTES = 16;
 
 /** Length of `value` as a {@link ByteWriter.varint}. */
 export function varintLength(value: number): number {
@@ -69,6 +71,7 @@ export class ByteWriter {
    * last.
    */
   varint(value: number): void {
+    if ((value & 0x7f) === value) return this.u8(value);
     checkRange(value, Number.MAX_SAFE_INTEGER);
     this.reserve(varintLength(value));
     let rest = value;
@@ -80,6 +83,7 @@ export class ByteWriter {
   }
 
   raw(bytes: Uint8Array): void {
+    if (bytes.length <= SHORT_BYTES) return this.copy(bytes, 0, bytes.length);
     this.reserve(bytes.length);
     this.buffer.set(bytes, this.end);
     this.end += bytes.length;
@@ -89,12 +93,9 @@ export class ByteWriter {
   copy(source: Uint8Array, start: number, end: number): void {
     const length = end - start;
     this.reserve(length);
-    if (length > 64) {
-      this.buffer.set(source.subarray(start, end), this.end);
-    } else {
-      for (let index = 0; index < length; index++)
-        this.buffer[this.end + index] = source[start + index] as number;
-    }
+    const { buffer, end: at } = this;
+    if (length > 64) buffer.set(source.subarray(start, end), at);
+    else for (let index = 0; index < length; index++) buffer[at + index] = source[start + index] as number;
     this.end += length;
   }
 
@@ -117,6 +118,28 @@ export class ByteWriter {
     this.reserve(byteLength);
     writeUtf8(this.buffer, this.end, text, byteLength);
     this.end += byteLength;
+  }
+
+  /** Writes a short string that has only ASCII characters, without a length. */
+  ascii(text: string): void {
+    const { length } = text;
+    this.reserve(length);
+    const { buffer, end } = this;
+    for (let index = 0; index < length; index++) buffer[end + index] = text.charCodeAt(index);
+    this.end = end + length;
+  }
+
+  /** Writes an integer below 2^53 as decimal text, with leading zeros up to `minDigits`. */
+  decimal(value: number, minDigits = 1): void {
+    checkRange(value, Number.MAX_SAFE_INTEGER);
+    if (value > 0x7fff_ffff) return this.ascii(String(value).padStart(minDigits, '0'));
+    let digits = 1;
+    for (let power = 10; power <= value || digits < minDigits; power *= 10) digits++;
+    this.reserve(digits);
+    const { buffer, end } = this;
+    for (let at = end + digits - 1, rest = value | 0; at >= end; at--, rest = (rest / 10) | 0)
+      buffer[at] = 0x30 + (rest % 10);
+    this.end = end + digits;
   }
 
   /** Overwrites four bytes that are already written, with a number that was not known before. */
@@ -143,15 +166,19 @@ export class ByteWriter {
   }
 
   private putU32(value: number): void {
-    this.buffer[this.end++] = value >>> 24;
-    this.buffer[this.end++] = value >>> 16;
-    this.buffer[this.end++] = value >>> 8;
-    this.buffer[this.end++] = value;
+    const { buffer, end } = this;
+    buffer[end] = value >>> 24;
+    buffer[end + 1] = value >>> 16;
+    buffer[end + 2] = value >>> 8;
+    buffer[end + 3] = value;
+    this.end = end + 4;
   }
 
   private reserve(length: number): void {
-    const needed = this.end + length;
-    if (needed <= this.buffer.length) return;
+    if (this.end + length > this.buffer.length) this.grow(this.end + length);
+  }
+
+  private grow(needed: number): void {
     const larger = new Uint8Array(Math.max(needed, this.buffer.length * 2));
     larger.set(this.buffer.subarray(0, this.end));
     this.buffer = larger;

@@ -9,7 +9,8 @@ import type { ByteWriter } from './byte-writer';
  */
 export function writeOrdered(writer: ByteWriter, source: Uint8Array, start = 0, end = source.length): void {
   let from = start;
-  for (let zero = source.indexOf(0, from); zero !== -1 && zero < end; zero = source.indexOf(0, from)) {
+  for (let zero = start; zero < end; zero++) {
+    if (source[zero] !== 0) continue;
     writer.copy(source, from, zero + 1);
     writer.u8(0xff);
     from = zero + 1;

@@ -46,7 +46,9 @@ export { fieldsOf, hasSameContent, idOfObject, NO_OBJECT } from './history/objec
 export { parseJsonPatch } from './json/json-patch';
 export type { ObjectConditions } from './planner/object-filter';
 export { type Digest, formatTime, readProvenance } from './rows/object-row';
-export { Overlay, keyString, type PendingWrite, RowCache } from './store/overlay';
+export { keyString } from './store/key-map';
+export { Overlay, type PendingWrite } from './store/overlay';
+export { RowCache } from './store/row-cache';
 export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './store/recorded-rows';
 export { RowsOfNamespace } from './snapshots/rows-of-namespace';

@@ -1,13 +1,6 @@
 import { encodeUtf8 } from '#codec';
 import type { ChangeEvent, CommitSeq, Provenance } from '#contracts';
-import {
-  ChangeRow,
-  decodeCommit,
-  encodeDeletion,
-  encodeCommit,
-  CommittedChange,
-  equalBytes,
-} from '../rows/change-row';
+import { ChangeRow, decodeCommit, encodeDeletion, encodeCommit, CommittedChange } from '../rows/change-row';
 import { type Counters, readApplied } from '../rows/counters';
 import { ChangeKind, ExpiryKind, NO_VALUE } from '../store/format';
 import { encodeFieldIndexes, type FieldIndex, readFieldIndexes } from '../rows/field-indexes';
@@ -24,6 +17,7 @@ import {
 } from '../store/keys';
 import { countLabelRows, type LabelChange, labelKeys } from '../rows/label-rows';
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from '../rows/namespaces';
+import { equalBytes } from '../store/key-map';
 import { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
 import { ROW_BYTES, STEP_BYTES, type Steps } from '../store/steps';
@@ -177,11 +171,15 @@ export class BatchState {
     if (expiresAtMs !== 0) this.rows.put(expiryKey(expiresAtMs, ExpiryKind.object, ns.number, id), NO_VALUE);
     if (notBeforeMs > tsMs)
       this.rows.put(expiryKey(notBeforeMs, ExpiryKind.notBefore, ns.number, id), NO_VALUE);
-    this.unindexed.push({ ns: ns.number, id, indexes: this.fieldIndexes(ns), previous, version });
+    const indexes = this.fieldIndexes(ns);
+    const previousLabels = previous?.labels;
+    const keepsLabels = previousLabels !== undefined && equalBytes(previousLabels, labels);
+    if (!keepsLabels || indexes.length > 0)
+      this.unindexed.push({ ns: ns.number, id, indexes, previous, version });
     ns.objects += 1;
     ns.bytes += jsonBytes;
     this.workBytes += jsonBytes;
-    return new CommittedChange(id, labels, json, previous?.labels ?? null);
+    return new CommittedChange(id, labels, json, previousLabels ?? null);
   }
 
   deleteObject(
@@ -230,6 +228,7 @@ export class BatchState {
    */
   *updateIndexes(mayDefer = false): Steps<readonly LabelChange[] | undefined> {
     const changes = this.unindexed;
+    if (changes.length === 0) return undefined;
     this.unindexed = [];
     const labels: LabelChange[] = [];
     for (const change of changes) {

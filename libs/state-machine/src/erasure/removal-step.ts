@@ -25,7 +25,7 @@ import {
   versionKey,
 } from '../store/keys';
 import { ObjectFilter } from '../planner/object-filter';
-import { keyString } from '../store/overlay';
+import { keyString } from '../store/key-map';
 import { PREFIX_BYTES } from '../moves/portable-rows';
 import { readVersion } from '../query/matches';
 import { costOf, meets } from '../where/where';

@@ -1,5 +1,5 @@
 import { decodeUtf8 } from '#codec';
-import { equalBytes } from '../rows/change-row';
+import { equalBytes } from '../store/key-map';
 import { members } from '../json/json-spans';
 
 /** The fields that a client can write. The others describe the version: its position, time and author. */

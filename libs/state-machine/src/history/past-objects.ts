@@ -3,7 +3,7 @@
 // id with a retained version.
 import { ByteReader, compareBytes, readOrdered } from '#codec';
 import { type CommitSeq, LIMITS } from '#contracts';
-import { ChangeRow, equalBytes } from '../rows/change-row';
+import { ChangeRow } from '../rows/change-row';
 import { Table } from '../store/format';
 import { encodeHead, HeadRow } from '../rows/head-row';
 import { headSource, idsOf, merged } from '../planner/id-sources';
@@ -18,7 +18,7 @@ import {
   versionKey,
 } from '../store/keys';
 import type { ObjectFilter } from '../planner/object-filter';
-import { keyString } from '../store/overlay';
+import { equalBytes, keyString } from '../store/key-map';
 import { type Candidate, isById, type Search } from '../planner/query-planner';
 import { type Version, versionAt, versionOf } from './read-history';
 import type { StateReader } from '../store/state-reader';

@@ -3,7 +3,7 @@ import type { RowPlace } from '#contracts';
 import { NAMESPACE_TABLES, NO_VALUE, Table } from '../store/format';
 import { withLabelRows } from '../rows/label-rows';
 import { readNamespace } from '../rows/namespaces';
-import { keyString } from '../store/overlay';
+import { keyString } from '../store/key-map';
 import {
   COMMIT_SEQ_BYTES,
   EXPIRY_BYTES,

@@ -56,17 +56,19 @@ export function* applyWrite(
   const stale = checkFence(state, view, number, tsMs);
   if (stale) return stale;
   const targets: Target[] = [];
-  for (const operation of view.operations) {
+  // Loops with indexes, because V8 doesn't optimize iterators away in a generator.
+  for (let at = 0; at < view.operations.length; at++) {
     if (state.takePause()) yield;
-    targets.push(findTarget(state, view.bytes, number, operation, tsMs));
+    targets.push(findTarget(state, view.bytes, number, view.operations[at] as OperationView, tsMs));
   }
   const budget = new WriteBudget(view);
   const isIndexed = existing !== undefined && state.fieldIndexes(existing).length > 0;
   const readBytes = bytesToRead(targets, isIndexed);
   const overBudget = budget.read(readBytes, targets.length);
   if (overBudget) return overBudget;
-  for (const [at, target] of targets.entries()) {
+  for (let at = 0; at < targets.length; at++) {
     if (state.takePause()) yield;
+    const target = targets[at] as Target;
     const rejection =
       checkPreconditions(target) ??
       (target.operation.op === 'patch'
@@ -88,8 +90,9 @@ export function* applyWrite(
   const { provenance } = view;
   const results: OperationResult[] = [];
   const events: ChangeEvent[] = [];
-  for (const [operation, target] of targets.entries()) {
+  for (let operation = 0; operation < targets.length; operation++) {
     if (state.takePause()) yield;
+    const target = targets[operation] as Target;
     if (target.operation.op === 'check') {
       results.push(checked(target));
       continue;

@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter, decodeUtf8, utf8Length, varintLength } from '#codec';
 import type { ChangeEvent, CommitSeq, Provenance, ReplacedVersion, Tags } from '#contracts';
 import { ChangeKind } from '../store/format';
+import { equalBytes } from '../store/key-map';
 import { readLabels } from './head-row';
 
 /** Lengths of the fixed part of every change row, and of a put's; see FORMAT.md, "Change rows". */
@@ -248,10 +249,4 @@ export class CommittedChange implements ChangeEvent {
       ? { type: this.type, tags: this.tags, object }
       : { ...readLabels(replacedLabels), object });
   }
-}
-
-export function equalBytes(left: Uint8Array, right: Uint8Array): boolean {
-  if (left.length !== right.length) return false;
-  for (let index = 0; index < left.length; index++) if (left[index] !== right[index]) return false;
-  return true;
 }

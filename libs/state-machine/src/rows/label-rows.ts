@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '#codec';
 import { NO_VALUE } from '../store/format';
 import { readLabelBytes } from './head-row';
 import { tagKey, typeKey } from '../store/keys';
-import { keyString } from '../store/overlay';
+import { keyString } from '../store/key-map';
 import type { WriteSet } from '../store/state-reader';
 
 /** Adds or removes the index rows of one version. */

@@ -25,6 +25,8 @@ export interface VersionFields {
 }
 
 const QUOTE = 0x22;
+const POINT = 0x2e;
+const UTC = 0x5a;
 const BACKSLASH = 0x5c;
 const HEX = encodeUtf8('0123456789abcdef');
 /** The letter after the backslash for control characters with a short escape, as written by `JSON.stringify`. */
@@ -108,14 +110,14 @@ export class ObjectRowBuilder {
       row.raw(PIECES.parents);
     } else {
       row.raw(PIECES.ttl);
-      row.text(String(put.ttlSeconds));
+      row.decimal(put.ttlSeconds);
       row.raw(PIECES.expires);
-      row.text(formatTime(fields.expiresAtMs));
+      writeTime(row, fields.expiresAtMs);
       row.raw(PIECES.quotedParents);
     }
     writeJsonList(row, command, put.parents);
     row.raw(PIECES.commit);
-    row.text(this.contentDigest(command, ns, put));
+    row.ascii(this.contentDigest(command, ns, put));
     return this.finish(fields);
   }
 
@@ -143,19 +145,19 @@ export class ObjectRowBuilder {
   private finish(fields: VersionFields): Uint8Array {
     const { row } = this;
     row.raw(PIECES.commitSeq);
-    row.text(String(fields.commitSeq));
+    row.decimal(fields.commitSeq);
     row.raw(PIECES.createdSeq);
-    row.text(String(fields.createdSeq));
-    if (fields.createdMs !== 0) this.writeTime(PIECES.createdAt, fields.createdMs);
-    if (fields.notBeforeMs !== 0) this.writeTime(PIECES.notBefore, fields.notBeforeMs);
+    row.decimal(fields.createdSeq);
+    if (fields.createdMs !== 0) this.writeTimeField(PIECES.createdAt, fields.createdMs);
+    if (fields.notBeforeMs !== 0) this.writeTimeField(PIECES.notBefore, fields.notBeforeMs);
     if (fields.attempts !== 0) {
       row.raw(PIECES.attempts);
-      row.text(String(fields.attempts));
+      row.decimal(fields.attempts);
     }
     if (fields.provenance?.by) this.writeText(PIECES.by, fields.provenance.by);
     if (fields.provenance?.trace) this.writeText(PIECES.trace, fields.provenance.trace);
     row.raw(PIECES.ts);
-    row.text(formatTime(fields.tsMs));
+    writeTime(row, fields.tsMs);
     row.raw(PIECES.end);
     const built = row.view();
     const bytes = allocate(built.length);
@@ -168,9 +170,9 @@ export class ObjectRowBuilder {
     this.row.text(JSON.stringify(text));
   }
 
-  private writeTime(piece: Uint8Array, ms: number): void {
+  private writeTimeField(piece: Uint8Array, ms: number): void {
     this.row.raw(piece);
-    this.row.text(formatTime(ms));
+    writeTime(this.row, ms);
     this.row.u8(QUOTE);
   }
 
@@ -212,17 +214,32 @@ const MAX_MINUTES = 4_096;
 /** The text before the seconds, by minute. `toISOString` takes about a microsecond, and a put formats several times. */
 const minutes = new Map<number, string>();
 
+function minuteText(minute: number): string {
+  let text = minutes.get(minute);
+  if (text === undefined) {
+    if (minutes.size >= MAX_MINUTES) minutes.clear();
+    text = new Date(minute * MINUTE_MS).toISOString().slice(0, -'00.000Z'.length);
+    minutes.set(minute, text);
+  }
+  return text;
+}
+
 /** Formats a time as RFC 3339 in UTC with milliseconds. */
 export function formatTime(ms: number): string {
   const minute = Math.floor(ms / MINUTE_MS);
-  let start = minutes.get(minute);
-  if (start === undefined) {
-    if (minutes.size >= MAX_MINUTES) minutes.clear();
-    start = new Date(ms).toISOString().slice(0, -'00.000Z'.length);
-    minutes.set(minute, start);
-  }
   const rest = String(Math.floor(ms) - minute * MINUTE_MS).padStart(5, '0');
-  return `${start}${rest.slice(0, 2)}.${rest.slice(2)}Z`;
+  return `${minuteText(minute)}${rest.slice(0, 2)}.${rest.slice(2)}Z`;
+}
+
+/** Writes the text of {@link formatTime} without creating a string. */
+export function writeTime(writer: ByteWriter, ms: number): void {
+  const minute = Math.floor(ms / MINUTE_MS);
+  const rest = (Math.floor(ms) - minute * MINUTE_MS) | 0;
+  writer.ascii(minuteText(minute));
+  writer.decimal((rest / 1_000) | 0, 2);
+  writer.u8(POINT);
+  writer.decimal(rest % 1_000, 3);
+  writer.u8(UTC);
 }
 
 function lengthPrefixBytes(span: Span): number {

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { Table } from './format';
-import { RowCache } from './overlay';
+import { RowCache } from './row-cache';
 import type { StateReader } from './state-reader';
 
 /** A store that counts its reads. */
