@@ -125,8 +125,10 @@ export class Appends {
     while (this.queue.length > 0) {
       const batch = this.nextBatch();
       try {
-        await this.send(this.requestOf(batch));
-        this.seq++;
+        const request = this.requestOf(batch);
+        await this.send(request);
+        // A request that only closes the stream has no sequence number.
+        if (request.body.length > 0) this.seq++;
         for (const { resolve } of this.dequeue(batch.length)) resolve();
       } catch (error) {
         const limit = error instanceof PayloadTooLargeError ? error.problem.limit_bytes : undefined;
