@@ -2,8 +2,8 @@ import { type Call, Group, type Outcome } from './group.js';
 
 /** A character has at most three bytes of UTF-8, so a request stays below the server's limit of 1 MiB. */
 const MAX_GROUP_LENGTH = 256 * 1024;
-/** Two requests of this size are faster than one of twice the size, because the client and the nodes work in parallel. */
-const FULL_GROUP_SIZE = 32;
+/** Smaller requests cost the nodes more for each call. Larger ones only delay the first results. */
+const FULL_GROUP_SIZE = 64;
 const MAX_WAIT_MS = 20;
 /** Callers that got their results together make their next calls within this many turns of the microtask queue. */
 const TURNS_PER_MOMENT = 24;
