@@ -95,9 +95,10 @@ export class MemoryEngine implements Engine {
     const index = (batch.appliedIndex + 1) as LogIndex;
     const { outcome, changes } = batch.apply(index, 1 as Term, encodeCommand(command, this.nowMs()));
     this.store.write(batch.finish());
-    for (const { streams = [undefined], commitSeq } of changes)
+    for (const { streams = [undefined], appends, commitSeq } of changes)
       for (const { stream, reader } of this.followers)
-        if ((streams as readonly (string | undefined)[]).includes(stream)) reader.changed(commitSeq);
+        if ((streams as readonly (string | undefined)[]).includes(stream))
+          reader.changed(commitSeq, appends?.get(stream ?? ''));
     return outcome;
   }
 

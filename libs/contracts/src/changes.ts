@@ -53,4 +53,16 @@ export interface ChangeBatch {
   readonly provenance?: Provenance | undefined;
   /** Ids of the streams that the command created, changed or deleted. Such a batch has no events. */
   readonly streams?: readonly string[] | undefined;
+  /**
+   * For each of these streams whose only change is an append that leaves it open: that append. Only the replica that
+   * applies the command has it; it is neither stored nor sent to peers.
+   */
+  readonly appends?: ReadonlyMap<string, StreamAppend | undefined> | undefined;
+}
+
+/** The data of an append, which ends at the position `tail` of its stream. */
+export interface StreamAppend {
+  readonly data: Uint8Array;
+  readonly tail: number;
+  readonly epoch: number;
 }

@@ -1,10 +1,10 @@
-import type { ChangeBatch, CommitSeq } from '#contracts';
+import type { ChangeBatch, CommitSeq, StreamAppend } from '#contracts';
 import type { WatchEndReason } from './types';
 
-/** A client that waits for a stream. It holds no data: it reads the stream again when it is woken. */
+/** A client that waits for a stream. It can read the stream again when it is woken. */
 export interface StreamReader {
-  /** The stream may have changed at this commit position. */
-  changed(seq: CommitSeq): void;
+  /** The stream may have changed at this commit position. If there is an `append`, that is the whole change. */
+  changed(seq: CommitSeq, append?: StreamAppend): void;
   /** The node no longer follows the namespace. */
   end(reason: WatchEndReason): void;
 }
@@ -28,10 +28,12 @@ export class StreamReaders {
     if (readers?.size === 0) this.readers.delete(stream);
   }
 
-  wake({ streams, commitSeq }: ChangeBatch): void {
+  wake({ streams, appends, commitSeq }: ChangeBatch): void {
     if (this.isEmpty) return;
-    for (const stream of streams ?? [undefined])
-      for (const reader of this.readers.get(stream) ?? []) reader.changed(commitSeq);
+    for (const stream of streams ?? [undefined]) {
+      const append = stream === undefined ? undefined : appends?.get(stream);
+      for (const reader of this.readers.get(stream) ?? []) reader.changed(commitSeq, append);
+    }
   }
 
   /** Changes up to a position are unknown: every reader must look. */

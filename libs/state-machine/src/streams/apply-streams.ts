@@ -2,6 +2,7 @@ import type {
   Applied,
   CommitSeq,
   RemoveCommand,
+  StreamAppend,
   StreamOperation,
   StreamResult,
   StreamsCommand,
@@ -26,23 +27,32 @@ export function applyStreams(state: BatchState, { ns, operations }: StreamsComma
   const { counters } = state;
   const seq = (counters.commitSeq + 1) as CommitSeq;
   const prevCommitSeq = state.namespace(ns)?.commitSeq ?? (0 as CommitSeq);
-  const changed = new Set<string>();
+  const changed = new Map<string, StreamAppend | undefined>();
   const results = operations.map((operation, index) => {
     const result = applyOperationOnce({ state, ns, seq, tsMs }, operation, index);
     if (result.kind === 'stream' && result.effect !== 'repeated' && !result.replayed)
-      changed.add(operation.id);
+      changed.set(operation.id, changed.has(operation.id) ? undefined : appendOf(operation, result));
     return result;
   });
   const namespace = state.namespace(ns);
   if (namespace === undefined || changed.size === 0)
     return unchanged({ kind: 'done', commitSeq: counters.commitSeq, results });
-  const streams = [...changed];
+  const streams = [...changed.keys()];
   state.rows.put(changeKey(namespace.number, seq, 0), encodeStreamsChange({ tsMs, prevCommitSeq }, streams));
   state.commit(namespace, seq, tsMs, 1);
   return {
     outcome: { kind: 'done', commitSeq: seq, results },
-    changes: [{ ns, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams }],
+    changes: [{ ns, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams, appends: changed }],
   };
+}
+
+/** Without an epoch, a position could also belong to an earlier stream with the same id. */
+function appendOf(
+  operation: StreamOperation,
+  { tail, epoch, isClosed }: Extract<StreamResult, { kind: 'stream' }>,
+): StreamAppend | undefined {
+  if (operation.op !== 'append' || isClosed || epoch === undefined) return undefined;
+  return { data: operation.data, tail, epoch };
 }
 
 /** Deletes the streams of a removal, and counts those that existed. */

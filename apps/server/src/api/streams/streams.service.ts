@@ -2,6 +2,7 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeCommand } from '#codec';
 import {
+  isPlainText,
   LIMITS,
   RETRIES_LEVEL,
   StateError,
@@ -182,8 +183,8 @@ export class StreamsService {
   }
 
   /**
-   * Sends pages as events while the client reads them. Between them it only has a position, so a slow client needs no
-   * more memory than one page.
+   * Sends pages as events while the client reads them. Between them it only has a position and a few small appends,
+   * so a slow client needs little more memory than one page.
    */
   private async sendEvents(
     name: Readable,
@@ -203,8 +204,9 @@ export class StreamsService {
         const isFlushed = stream.write(eventsOf(page, nextCursor(cursor, Date.now()), encoding));
         if (page.isLast) return;
         if (!isFlushed) await drained(stream, reply);
-        const seq = page.isAtEnd ? await changes.next() : undefined;
-        page = await this.nextPage(name, page.next, changes, seq);
+        page = await (page.isAtEnd
+          ? this.livePage(name, page, changes)
+          : this.nextPage(name, page.next, changes));
       }
     };
     stream.open();
@@ -215,6 +217,21 @@ export class StreamsService {
         stop();
         stream.end();
       });
+  }
+
+  /** Like `nextPage`, after a page that has reached the end of the stream. */
+  private async livePage(
+    name: Readable,
+    last: StreamPage,
+    changes: StreamChanges,
+  ): Promise<StreamPage | undefined> {
+    const isText = name.wholeCharacters === true && isPlainText(last.contentType);
+    for (await changes.next(); !changes.isOver; await changes.next()) {
+      const page = changes.pageAfter(last, isText);
+      if (page === undefined) return this.nextPage(name, last.next, changes, changes.newest);
+      if (page.data.length > 0) return page;
+    }
+    return undefined;
   }
 
   /**
