@@ -11,6 +11,7 @@ import { startRedis } from '../redis';
 import { CONNECTIONS } from '../workload';
 import { HttpStreams } from './http-streams';
 import { RedisStreams } from './redis-streams';
+import { SdkStreams } from './sdk-streams';
 import type { StreamServer } from './stream-server';
 
 const STREAMS = 1_000;
@@ -137,7 +138,7 @@ async function startNode(folder: string): Promise<StreamServer> {
     dataDir: folder,
     environment: { MAX_WATCHERS: String(2 * STREAMS) },
   });
-  return new HttpStreams('AgentState', process, '/v1/bench/streams');
+  return new SdkStreams(process);
 }
 
 async function startReference(folder: string): Promise<StreamServer> {
