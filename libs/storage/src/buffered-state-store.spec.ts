@@ -120,6 +120,17 @@ describe('with a simulated thread and disk', () => {
     expect(textOf(disk.scan(ALL))).toBe(textOf(store.scan(ALL)));
   });
 
+  it('stores a small write at once, unless it closely follows another', () => {
+    const write = (byte: number): void =>
+      store.write({ puts: [[Uint8Array.of(byte), Uint8Array.of(1)]], deletes: [] });
+    write(1);
+    jest.advanceTimersByTime(50);
+    write(2);
+    write(3);
+    expect(textOf(disk.scan(ALL))).toBe('01,01 02,01');
+    expect(textOf(store.scan(ALL))).toBe('01,01 02,01 03,01');
+  });
+
   it('does not buffer a write with thousands of deletions', () => {
     disk.write(ONE_BATCH);
     store.write({ puts: [], deletes: Array.from({ length: 5_000 }, (_, at) => Uint8Array.of(at)) });

@@ -12,8 +12,12 @@ import type { BackgroundWriter } from './write-thread';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
-/** A smaller write contains a single command, so the store isn't busy. It is only buffered behind other rows. */
+/**
+ * A state is busy if a write has this many rows, or follows the previous one within this time. The transaction for a
+ * single put takes a quarter of its time in the server.
+ */
 const BUSY_ROWS = 16;
+const BUSY_MS = 10;
 /** Fewer rows aren't worth waking another thread. */
 const BACKGROUND_ROWS = 64;
 /** Limits of one batch. Each scan visits the buffered rows of its table. */
@@ -39,6 +43,7 @@ export class BufferedStateStore implements StateStore {
   /** Set while the other thread has the batch. If a batch remains without it, storing it has failed. */
   private isInBackground = false;
   private timer: NodeJS.Timeout | undefined;
+  private writtenMs = -Infinity;
   private isClosed = false;
 
   constructor(
@@ -75,7 +80,9 @@ export class BufferedStateStore implements StateStore {
     const rows = writes.puts.length + writes.deletes.length;
     let bytes = 0;
     for (const row of writes.puts) bytes += row[1].length;
-    const isQuiet = rows < BUSY_ROWS && !this.collected && !this.batch;
+    const nowMs = performance.now();
+    const isQuiet = rows < BUSY_ROWS && nowMs - this.writtenMs >= BUSY_MS && !this.collected && !this.batch;
+    this.writtenMs = nowMs;
     const hasFailed = this.batch !== undefined && !this.isInBackground;
     const isLarge = rows > LARGE_ROWS || bytes > BATCH_BYTES;
     if (isQuiet || hasFailed || isLarge || this.isClosed) {
