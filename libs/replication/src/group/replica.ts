@@ -123,6 +123,8 @@ export class Replica {
   private leaderlessTicks = 0;
   private isHeld = false;
   private caughtUp = false;
+  /** Whether a linearizable read has arrived since the last turn. */
+  private hasReadInTurn = false;
 
   constructor(private readonly options: ReplicaOptions) {
     this.group = options.group;
@@ -292,7 +294,9 @@ export class Replica {
           reject(error instanceof Error ? error : new Error(String(error)));
         }
       };
-      this.reads.add(deadlineMs, run, reject);
+      if (this.hasReadInTurn || !this.decidesAlone()) this.reads.add(deadlineMs, run, reject);
+      else run();
+      this.hasReadInTurn = true;
       this.options.onWork(this);
     });
   }
@@ -352,6 +356,7 @@ export class Replica {
 
   /** Returns the core's next work for the driver; queues the entries to apply and completes reads itself. */
   takeReady(nowMs: number): Ready | undefined {
+    this.hasReadInTurn = false;
     if (this.reads.waiting) this.confirmReads(this.reads.beginRound(nowMs));
     if (!this.raft.hasReady()) return undefined;
     const ready = this.raft.ready();
@@ -456,7 +461,10 @@ export class Replica {
     this.positions.rejectAll(error);
   }
 
-  /** Even the reads of an only voter wait for its turn: responses take far less CPU time when they are sent together. */
+  /**
+   * An only voter serves the first read since its last turn at once. Further reads wait for this call, because responses
+   * take far less CPU time when they are sent together.
+   */
   private confirmReads(round: number): void {
     if (this.decidesAlone()) this.reads.confirmed(round, this.state.index, this.state.index);
     else this.raft.readIndex(round);
