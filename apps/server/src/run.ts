@@ -42,6 +42,7 @@ export async function run(
     const server = await serve({ ...environment, SHARDS: shards });
     // bin/load-program.cjs stores the code that the start has compiled.
     channel('agentstate:serving').publish({});
+    optimizeSooner();
     setTimeout(dropStartGarbage, START_GARBAGE_DELAY_MS).unref();
     leave = () => {
       server.logger.info('received SIGUSR2; transferring leadership and reporting not ready');
@@ -89,6 +90,16 @@ function dropStartGarbage(): void {
   const collect = runInNewContext('gc') as () => void;
   setFlagsFromString('--no-expose-gc');
   collect();
+}
+
+/**
+ * Makes V8 optimize a function after a seventh of the usual work. Most functions run once per request, so the default
+ * leaves them unoptimized for many thousand requests, and each of those takes a fifth longer.
+ *
+ * The flag is set after the start, whose stored code is valid only for the usual flags. Later versions of Node lack it.
+ */
+function optimizeSooner(): void {
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=10000');
 }
 
 const keptTicks: object[] = [];
