@@ -2,7 +2,6 @@ export * from './identifiers';
 export * from './limits';
 export * from './errors';
 export type * from './forks';
-export * from './calls';
 export * from './changes';
 export * from './commands';
 export * from './reads';

@@ -24,7 +24,7 @@ import { refuseParameters } from '../requests/validation';
 import { rejection } from '../responses/responses';
 import { WRITE_TIMEOUT } from '../writes/engine-writes';
 import { joinResponses, splitCalls } from './call-frames';
-import { ALONE, endOfWrite, succeeded } from './call-responses';
+import { ALONE, type CallEnd, endOfWrite, succeeded } from './call-responses';
 import { idOf, type ReadWrite, readWrite, type WriteSource } from './read-call';
 import { type OpenCall, SharedRequest } from './shared-request';
 
@@ -95,7 +95,7 @@ export class CallsService {
       options,
     );
     if (outcome.kind === 'rejected' && outcome.code !== 'payload_too_large') throw rejection(outcome);
-    let missing;
+    let missing: CallEnd | undefined;
     for (const [at, call] of calls.entries()) {
       const json = outcome.kind === 'page' ? outcome.objects[at] : undefined;
       if (json === undefined) call.end = ALONE;
