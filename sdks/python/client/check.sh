@@ -11,6 +11,9 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
+# The tests wait for half of their time. The tests of one file share a node, so they stay in one process.
+pytest_options=(--quiet --numprocesses 3 --dist loadfile)
+
 installed=.venv/.installed
 if ! cmp -s pyproject.toml "$installed"; then
   rm -rf .venv
@@ -37,9 +40,10 @@ test_package() {
   trap "rm -rf '$folder'" EXIT
   .venv/bin/python -m build --quiet --wheel --no-isolation --outdir "$folder" .
   "$python" -m venv "$folder/venv"
-  "$folder/venv/bin/pip" install --quiet --disable-pip-version-check "$folder"/*.whl 'pytest>=9,<10' 'pyyaml>=6,<7'
+  "$folder/venv/bin/pip" install --quiet --disable-pip-version-check "$folder"/*.whl \
+    'pytest>=9,<10' 'pytest-xdist>=3.6,<4' 'pyyaml>=6,<7'
   "$folder/venv/bin/python" --version
-  "$folder/venv/bin/pytest" --quiet -o pythonpath=tests -o cache_dir="$folder/cache" "${@:2}"
+  "$folder/venv/bin/pytest" "${pytest_options[@]}" -o pythonpath=tests -o cache_dir="$folder/cache" "${@:2}"
 }
 
 case "${1:-all}" in
@@ -51,7 +55,7 @@ case "${1:-all}" in
     .venv/bin/mypy --config-file ../server/pyproject.toml ../server/src
     ;;
   reference) .venv/bin/pdoc --output-directory ../../../dist/reference/python agentstate ;;
-  test) .venv/bin/pytest --quiet "${@:2}" ;;
+  test) .venv/bin/pytest "${pytest_options[@]}" "${@:2}" ;;
   package) test_package python3 "${@:2}" ;;
   on)
     version=${2:?missing version, for example 3.12}
@@ -62,7 +66,7 @@ case "${1:-all}" in
       if [ -n "${AGENTSTATE_TEST_SUMMARY:-}" ]; then echo '0 0' >"$AGENTSTATE_TEST_SUMMARY"; fi
     fi
     ;;
-  all) .venv/bin/python generate_sync.py --check && .venv/bin/mypy && .venv/bin/pytest --quiet ;;
+  all) .venv/bin/python generate_sync.py --check && .venv/bin/mypy && .venv/bin/pytest "${pytest_options[@]}" ;;
   *)
     echo "usage: $0 [install | generate | types | reference | test | package | on VERSION] [pytest arguments]" >&2
     exit 2

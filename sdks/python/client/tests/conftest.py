@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from nodes import _build_if_missing
 from scripted_server import ScriptedServer, scripted_server
 
 
@@ -21,10 +22,16 @@ def clean_environment(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name, raising=False)
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_setupnodes() -> None:
+    """Builds the server before the processes of pytest-xdist start, which would otherwise build it at the same time."""
+    _build_if_missing()
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """Writes the numbers of passed and failed tests to a file, for the project's summary."""
     file = os.environ.get("AGENTSTATE_TEST_SUMMARY")
-    if file is not None:
+    if file is not None and "PYTEST_XDIST_WORKER" not in os.environ:
         stats = terminalreporter.stats
         failed = len(stats.get("failed", [])) + len(stats.get("error", []))
         Path(file).write_text(f"{len(stats.get('passed', []))} {failed}\n")

@@ -23,7 +23,9 @@ Value = TypeVar("Value")
 _DEADLINE_SECONDS = 120.0
 _POLL_SECONDS = 0.05
 # Below the range for outgoing connections, so that the system does not reuse the port of a stopped node.
-_PORTS = range(20_000, 30_000)
+# Each process of pytest-xdist has its own part of them.
+_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+_PORTS = range(20_000 + _WORKER, 30_000, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
 
 
 class Node:
