@@ -24,6 +24,7 @@ from nodes import Node, cluster_of, until
 from together import busy, gathered_tasks, together
 
 import agentstate
+from agentstate._gathering import _REQUESTS_BEFORE_GATHERING
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 PATIENT = agentstate.Retry(max_retries=600, base_delay=0.01, max_delay=0.2)
@@ -269,14 +270,14 @@ def test_ctrl_c_leaves_the_calls_of_other_threads_alone(gateway: Gateway, ns: st
 
 
 def test_slow_requests_hold_up_no_other_call(gateway: Gateway, ns: str) -> None:
-    proceed = threading.Event()
-    with agentstate.Client(gateway.url, timeout=2 * DEADLINE_SECONDS) as client, ThreadPoolExecutor(3) as threads:
+    proceed, slow = threading.Event(), _REQUESTS_BEFORE_GATHERING
+    with agentstate.Client(gateway.url, timeout=2 * DEADLINE_SECONDS) as client, ThreadPoolExecutor(9) as threads:
         client.count(ns)
         gateway.on_response = lambda seen: not seen.path.endswith("/slow") or proceed.wait()
         try:
-            for _ in range(2):
+            for _ in range(slow):
                 threads.submit(client.put, ns, {"id": "slow"})
-            until("two requests", lambda: len(gateway.seen) == 3)
+            until("the slow requests", lambda: len(gateway.seen) == slow + 1)
             assert threads.submit(client.put, ns, {"id": "fast"}).result(DEADLINE_SECONDS).id == "fast"
         finally:
             proceed.set()

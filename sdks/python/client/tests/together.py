@@ -27,7 +27,8 @@ def busy(client: Any, ns: str) -> Iterator[Callable[[], int]]:
     """Makes calls gather as if requests were under way. Yields a function that counts the calls that have joined."""
     gathering = client._transport._gatherings.get()
     path = f"/v1/{quote(ns, safe='')}/objects/a"
-    senders = [_gathering.Member(Request("", path, {}, op=op)) for op in ("get", "get", "put", "put")]
+    ops = ["get", "put"] * _gathering._REQUESTS_BEFORE_GATHERING
+    senders = [_gathering.Member(Request("", path, {}, op=op)) for op in ops]
     joined: list[object] = []
     join = gathering.join
 

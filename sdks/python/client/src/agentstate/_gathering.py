@@ -14,8 +14,8 @@ from collections.abc import Callable, Mapping
 from ._answers import Request
 from ._shared_request import Outcome, Part, shared_request
 
-# With only one, two threads would take turns instead of working in parallel.
-_REQUESTS_BEFORE_GATHERING = 2
+# A few callers are faster with requests in parallel than with small groups that take turns.
+_REQUESTS_BEFORE_GATHERING = 4
 # A slow request or a distant node delays a group by at most this many seconds for each request under way.
 _WAIT_PER_REQUEST = 0.001
 _MAX_WAIT = 0.02
