@@ -29,7 +29,7 @@ export interface ConformanceCase extends Script {
 
 export function conformanceCases(): readonly (readonly [file: string, cases: readonly ConformanceCase[]])[] {
   return readdirSync(FOLDER)
-    .filter((file) => /\.ya?ml$/.test(file))
+    .filter((file) => /\.yaml$/.test(file))
     .map((file) => {
       const text = readFileSync(path.join(FOLDER, file), 'utf8');
       const cases = parse(text, { version: '1.1' }) as readonly ConformanceCase[];
