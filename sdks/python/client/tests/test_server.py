@@ -224,6 +224,12 @@ def test_streams(client: agentstate.Client, request: pytest.FixtureRequest) -> N
     with pytest.raises(agentstate.ConflictError) as closed:
         answer.append("x")
     assert closed.value.problem["closed"]
+    without_data = client.stream(ns, "a/2").create(content_type="text/plain")
+    without_data.append("x")
+    without_data.close()
+    with pytest.raises(agentstate.ConflictError) as closed:
+        without_data.append("x")
+    assert closed.value.problem["closed"]
     answer.delete()
     answer.delete()
     with pytest.raises(agentstate.NotFoundError):

@@ -137,8 +137,10 @@ class Appends:
     def succeeded(self) -> None:
         """Records that the current request has succeeded."""
         with self._lock:
-            self._seq += 1
             done = self._dequeue(self._sent)
+            # A request that only closes the stream has no sequence number.
+            if any(append.data for append in done):
+                self._seq += 1
         for append in done:
             append.done.set_result(None)
 
