@@ -52,6 +52,7 @@ const ANSWER = {
     ['PUT', 'task-2', 'done'],
   ],
   ids: ['made', 'task-1', 'task-2'],
+  shared: ['not_found', true],
   stopped: 1,
   streamed: ['Ü€😀!', 'content'],
   lease: [true, 'by its holder'],

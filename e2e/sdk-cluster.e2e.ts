@@ -1,24 +1,28 @@
 import { type ChangeEvent, Client, type Namespace } from '../sdks/typescript/client/src';
+import { observeSharedRequests } from '../sdks/typescript/client/testing/node-dispatcher';
 import { Cluster } from './launcher/cluster';
 
 const NS = 'agent://sdk';
-const WRITERS = 4;
+const WRITERS = 8;
 const WRITES = 40;
+const LOST_EVERY = 8;
 const KILLED_AT = Math.floor((WRITERS * WRITES) / 3);
 
 /**
  * Goal: a program that uses the SDK is not affected when a node is killed. Method: three nodes; several writers and a
  * watch all use one node, which is killed. If it is the leader, interrupted writes may or may not have happened. If it
- * is not, other writes happen while the watch is disconnected.
+ * is not, other writes happen while the watch is disconnected. The writers share requests, and some responses to
+ * those are lost.
  */
 test.each(['leader', 'follower'])(
-  'writes and a watch continue when the %s that they use is killed',
+  'writes, appends and a watch continue when the %s that they use is killed',
   async (role) => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       await cluster.ready();
       const leader = await cluster.leader();
       const killed = role === 'leader' ? leader : (cluster.others(leader)[0] ?? leader);
       const endpoints = [killed, ...cluster.others(killed)].map(({ url }) => url);
+      const shared = observeSharedRequests(LOST_EVERY);
       const tasks = new Client({ endpoints, token: null, timeoutMs: 5_000 }).namespace<number>(NS);
       const stop = new AbortController();
       cluster.atEnd(() => stop.abort());
@@ -27,9 +31,11 @@ test.each(['leader', 'follower'])(
       let written = 0;
       let killing: Promise<void> | undefined;
       const writer = async (name: number): Promise<void> => {
+        const log = await tasks.stream<number>(`log-${name}`).create({ contentType: 'application/json' });
         for (let n = 0; n < WRITES; n++) {
           // If the SDK sent a write again although it had happened, this condition would fail.
           await tasks.put({ id: `${name}-${n}`, body: n }, { ifNoneMatch: '*' });
+          await log.append(n);
           if (++written === KILLED_AT) killing = killed.kill();
         }
       };
@@ -47,8 +53,14 @@ test.each(['leader', 'follower'])(
       expect(events.map(({ id }) => id).sort()).toEqual([...ids, 'end'].sort());
       for (let name = 0; name < WRITERS; name++) {
         const own = events.filter(({ id }) => id.startsWith(`${name}-`));
-        expect(own.map(({ body }) => body)).toEqual(Array.from({ length: WRITES }, (_, n) => n));
+        const numbers = Array.from({ length: WRITES }, (_, n) => n);
+        expect(own.map(({ body }) => body)).toEqual(numbers);
+        const appended: unknown[] = [];
+        for await (const n of tasks.stream(`log-${name}`).read({ live: false })) appended.push(n);
+        expect(appended).toEqual(numbers);
       }
+      expect(shared.calls).toBeGreaterThan(WRITERS * WRITES);
+      expect(shared.replays).toBeGreaterThan(0);
     });
   },
   180_000,

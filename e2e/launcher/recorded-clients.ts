@@ -1,4 +1,5 @@
-import { DecidedHistory, type ObjectInput, type ObjectOutput } from '#testkit';
+import type { ChangeBatch } from '#contracts';
+import { DecidedHistory, type ObjectInput } from '#testkit';
 import { until } from '../../tools/launcher/until';
 import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
@@ -6,6 +7,7 @@ import { NodeChoice, pick } from './node-choice';
 import { NodeRequests, type NodeRequest, type Reply } from './node-requests';
 import { RecordedAgent } from './recorded-agent';
 import { RecordedHistory } from './recorded-history';
+import { type Outcome, RecordedSdk } from './recorded-sdk';
 import { readHistory, writeLast } from './watch-history';
 
 export interface RecordedClientsOptions {
@@ -20,20 +22,20 @@ export interface RecordedClientsOptions {
   readonly thinkMs?: number;
 }
 
-/** Outcome of one request: its response, `refused` if it had no effect, or `unknown`. */
-type Outcome = { readonly output: ObjectOutput } | 'refused' | 'unknown';
-
+/** Callers of the SDK, in addition to the clients that send their own requests. */
+const SDK_CALLERS = 4;
 /** Pause after a rejected request. */
 const REFUSED_PAUSE_MS = 20;
 
 /**
  * Clients that put, get and delete a few objects through random nodes while the test injects faults. They record every
  * call and response. The recorded history must be linearizable. This also proves that no acknowledged write is lost,
- * because at the end every object is read through every node.
+ * because at the end every object is read through every node. Some of them share requests through the SDK.
  */
 export class RecordedClients {
   private readonly history = new RecordedHistory();
   private readonly requests: NodeRequests;
+  private readonly sdk: RecordedSdk;
   private readonly keys: readonly string[];
   private readonly running: Promise<unknown>;
   private stopping = false;
@@ -46,14 +48,17 @@ export class RecordedClients {
   ) {
     const { clients = 8, agents = 0, keys = 12 } = options;
     this.requests = new NodeRequests(options.ns);
+    this.sdk = new RecordedSdk(options.ns, this.choice(0), this.history);
     this.keys = Array.from({ length: keys }, (_, at) => `key-${at}`);
     this.running = Promise.all([
       ...Array.from({ length: clients }, (_, client) => this.client(client)),
+      ...Array.from({ length: SDK_CALLERS }, (_, caller) => this.sdkCaller(`sdk-${caller}`)),
       ...Array.from({ length: agents }, (_, agent) => this.agent(agent).run()),
     ]);
     cluster.atEnd(() => {
       this.stopping = true;
       this.isClosed = true;
+      this.sdk.stop();
       this.requests.close();
     });
   }
@@ -87,6 +92,7 @@ export class RecordedClients {
 
   async stop(): Promise<void> {
     this.stopping = true;
+    this.sdk.stop();
     await this.running;
   }
 
@@ -94,6 +100,7 @@ export class RecordedClients {
    * Stops the clients, reads every object and every change through every running node, and returns all errors found.
    */
   async check(): Promise<readonly string[]> {
+    await until('the retry of a shared request with a lost response', () => this.sdk.replays > 0);
     await this.stop();
     const readers = this.cluster.up;
     for (const node of readers) {
@@ -107,8 +114,11 @@ export class RecordedClients {
     const decided = new DecidedHistory([this.options.ns], (id) => !this.keys.includes(id));
     const last = await until('the last write', () => writeLast(readers, this.options.ns));
     try {
-      for (const node of readers)
-        decided.compareBatches(node.name, this.options.ns, await readHistory(node, this.options.ns, last));
+      for (const node of readers) {
+        const batches = await readHistory(node, this.options.ns, last);
+        decided.compareBatches(node.name, this.options.ns, batches);
+        checkWrittenOnce(batches);
+      }
     } catch (error) {
       return [String(error)];
     }
@@ -140,9 +150,20 @@ export class RecordedClients {
         (node) => this.perform(client, node, this.operation()),
         (isServed) => isServed,
       );
-      const pauseMs = isDone ? this.options.thinkMs : REFUSED_PAUSE_MS;
-      if (pauseMs !== undefined) await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await this.pause(isDone);
     }
+  }
+
+  private async sdkCaller(name: string): Promise<void> {
+    while (!this.stopping) {
+      const input = this.operation();
+      await this.pause(await this.record(name, input, () => this.sdk.perform(input)));
+    }
+  }
+
+  private async pause(isDone: boolean): Promise<void> {
+    const pauseMs = isDone ? this.options.thinkMs : REFUSED_PAUSE_MS;
+    if (pauseMs !== undefined) await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 
   private operation(): ObjectInput {
@@ -156,19 +177,28 @@ export class RecordedClients {
   }
 
   /** Sends a request and returns whether there was a response. */
-  private async perform(process: string | number, node: ClusterNode, input: ObjectInput): Promise<boolean> {
+  private perform(process: string | number, node: ClusterNode, input: ObjectInput): Promise<boolean> {
+    return this.record(process, input, async () => {
+      try {
+        const reply = await this.requests.send(node, requestOf(input));
+        this.history.count(`${input.op} ${reply.status}`);
+        return outcomeOf(input, reply);
+      } catch (error) {
+        const { code = 'broken' } = error as NodeJS.ErrnoException;
+        this.history.count(`${input.op} ${code}`);
+        return code === 'ECONNREFUSED' ? 'refused' : 'unknown';
+      }
+    });
+  }
+
+  private async record(
+    process: string | number,
+    input: ObjectInput,
+    send: () => Promise<Outcome>,
+  ): Promise<boolean> {
     const { history } = this;
     const handle = history.objects.call(process, input);
-    let outcome: Outcome;
-    try {
-      const reply = await this.requests.send(node, requestOf(input));
-      history.count(`${input.op} ${reply.status}`);
-      outcome = outcomeOf(input, reply);
-    } catch (error) {
-      const { code = 'broken' } = error as NodeJS.ErrnoException;
-      history.count(`${input.op} ${code}`);
-      outcome = code === 'ECONNREFUSED' ? 'refused' : 'unknown';
-    }
+    const outcome = await send();
     if (outcome === 'refused') history.withoutEffect.add(handle);
     if (typeof outcome === 'string') return false;
     const { output } = outcome;
@@ -179,6 +209,17 @@ export class RecordedClients {
     }
     if (output.kind === 'ok') history.acknowledgedAtMs.push(performance.now());
     return true;
+  }
+}
+
+/** Each put of a client has a new value, so a value in two versions means that a retry was applied again. */
+function checkWrittenOnce(batches: readonly ChangeBatch[]): void {
+  const values = new Set<string>();
+  for (const { object } of batches.flatMap(({ events }) => events)) {
+    const [, value] = /"body":"(v\d+)"/.exec(Buffer.from(object ?? []).toString()) ?? [];
+    if (value === undefined) continue;
+    if (values.has(value)) throw new Error(`the put of ${value} was applied twice`);
+    values.add(value);
   }
 }
 
