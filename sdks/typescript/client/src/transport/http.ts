@@ -32,7 +32,7 @@ export interface HttpResponse {
   readonly stream?: ReadableStream<Uint8Array> | null;
 }
 
-/** How the response to a request is received. */
+/** The limits and options for receiving a response. */
 export interface Reception {
   readonly deadline: Deadline;
   /** The limit for the body of a successful response. */
