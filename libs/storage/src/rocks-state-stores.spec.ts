@@ -46,6 +46,20 @@ describeStateStore('RocksDB', {
   },
 });
 
+test('values stay as they were read, at every size at which the binding or the store copies them differently', async () => {
+  const sizes = [0, 1, 64, 65, 4_096, 4_097, 65_535, 65_536, 65_537];
+  const puts = sizes.map((size, at) => [Uint8Array.of(at), new Uint8Array(size).fill(at)] as const);
+  let store = await stores.open(GROUP);
+  store.write({ puts, deletes: [] });
+  await store.close();
+  store = await stores.open(GROUP);
+  const found = puts.map(([key]) => store.get(key));
+  const scanned = Array.from(store.scan({ gte: Uint8Array.of(0), lt: Uint8Array.of(99) }), (row) => row[1]);
+  await store.close();
+  for (const values of [found, scanned])
+    expect(puts.map(([, value], at) => Buffer.compare(value, values[at]!))).toEqual(sizes.map(() => 0));
+});
+
 describe('generations', () => {
   const value = async (): Promise<string | undefined> => {
     const store = await stores.open(GROUP);

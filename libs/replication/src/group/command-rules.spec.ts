@@ -1,8 +1,8 @@
-import type { ClientCommand } from '#contracts';
+import { CALLS_LEVEL, type ClientCommand, type WriteCommand } from '#contracts';
 import { EXACT_NUMBERS_LEVEL } from '../protocol/levels';
 import { fitCommand } from './command-rules';
 
-const write = (json: string): ClientCommand => ({
+const write = (json: string): WriteCommand => ({
   kind: 'write',
   ns: 'a',
   operations: [
@@ -27,4 +27,14 @@ describe('a command for a cluster in which some node reads numbers as doubles', 
       'Finish the upgrade',
     );
   });
+});
+
+test('only a large write with a key gets a short record, once every node supports it', () => {
+  const idempotency = { key: 'k', fingerprint: 'f' };
+  const large = write(`"${'x'.repeat(2_046)}"`);
+  const isShort = (command: WriteCommand, level = CALLS_LEVEL): boolean =>
+    (fitCommand(command, level) as WriteCommand).withShortRecord === true;
+  expect(isShort({ ...large, idempotency })).toBe(true);
+  expect(isShort({ ...large, idempotency, withShortRecord: true }, CALLS_LEVEL - 1)).toBe(false);
+  expect([isShort(large), isShort({ ...write('1'), idempotency })]).toEqual([false, false]);
 });
