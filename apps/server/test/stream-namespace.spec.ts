@@ -1,3 +1,4 @@
+import { CALLS_TYPE } from './shared-requests';
 import { startTestServer, type TestServer } from './test-server';
 
 /**
@@ -21,9 +22,10 @@ afterEach(() => test.server.stop());
 
 it('serves every route of the namespace like that of another one', async () => {
   const respond = async (ns: string, method: string, path: string) => {
+    const headers = path === '/calls' ? CALLS_TYPE : { 'content-type': 'application/json' };
     const response = await fetch(`http://127.0.0.1:${test.server.httpPort}/v1/${ns}${path}`, {
       method,
-      ...(method.startsWith('P') && { body: '{}', headers: { 'content-type': 'application/json' } }),
+      ...(method.startsWith('P') && { body: '{}', headers }),
     });
     if (!response.ok)
       return [method, path, response.status, ((await response.json()) as { detail: string }).detail];

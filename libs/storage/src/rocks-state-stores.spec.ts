@@ -139,7 +139,18 @@ describe('generations', () => {
   });
 });
 
+/** Lets a second pass between two writes, so that the store buffers none of them. */
+function withQuietWrites(): void {
+  beforeEach(() => {
+    let nowMs = 0;
+    jest.spyOn(performance, 'now').mockImplementation(() => (nowMs += 1_000));
+  });
+  afterEach(() => jest.restoreAllMocks());
+}
+
 describe('a crash', () => {
+  withQuietWrites();
+
   /** Simulates the loss of unsynced bytes: copies the files and truncates RocksDB's log. */
   it('leaves a prefix of the writes that includes everything up to the last flush', async () => {
     const store = await stores.open(GROUP);
@@ -177,6 +188,8 @@ describe('a crash', () => {
 });
 
 describe('a failed sync', () => {
+  withQuietWrites();
+
   /** Makes the syncs of an open file fail: its descriptor becomes one of /dev/null, which cannot be synced. */
   function replaceByNull(name: string): void {
     const isOpen = (descriptor: string): boolean =>
