@@ -72,7 +72,8 @@ class Heads:
     ) -> int:
         body = updated({**head.body, "format": FORMAT, "thread_id": thread_id}, news)
         body["owner"] = self.objects.ownership and self.objects.ownership.name
-        put = {"op": "put", "id": head_id(thread_id), "type": THREAD, "tags": {"status": status_of(body)}, "body": body}
+        put: Operation = {"op": "put", "id": head_id(thread_id), "type": THREAD, "body": body}
+        put["tags"] = {"status": status_of(body)}
         put.update({"if_match": head.commit_seq} if head.commit_seq else {"if_none_match": True})
         batch = [*self.expiry.applied_to(operations), put]
         if self.expiry.head:
