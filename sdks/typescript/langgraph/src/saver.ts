@@ -178,12 +178,9 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const list: unknown = values['messages'];
     const messages =
       !opaque && !address.checkpoint_ns && Array.isArray(list) ? [...(list as unknown[])] : undefined;
-    const steps = Number.isInteger(metadata.step) ? Math.max(metadata.step, 0) : 0;
-    const news = {
-      steps,
-      opaque,
-      ...(!opaque && readableNews(messages, { ...config.metadata, ...metadata })),
-    };
+    const fields = { ...config.metadata, ...metadata };
+    const steps = Number.isInteger(fields.step) ? Math.max(fields.step, 0) : 0;
+    const news = { steps, opaque, ...(!opaque && readableNews(messages, fields)) };
     const [state, ...ready] = await Promise.all([this.serde.dumpsTyped([rest, metadata]), ...channels]);
     await this.checkpoints.put({ address, parent, state, channels: ready, news, messages });
     if (this.options.keepLast) await this.pruning().keepLast(address, this.options.keepLast);
