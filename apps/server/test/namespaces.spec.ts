@@ -72,6 +72,7 @@ describe('/admin/namespaces', () => {
     [{ regions: ['eu', 'eu'] }, ['regions']],
     [{ regions: ['e u'] }, ['regions']],
     [{ regions: [1] }, ['regions']],
+    [{ regions: ['eu'], home_region: 'us' }, ['home_region']],
     [{ replicas: 0 }, ['replicas']],
     [{ replicas: 10, max_qps: 0 }, ['max_qps', 'replicas']],
     [{ max_bytes: -1, history_retention_seconds: 1.5 }, ['history_retention_seconds', 'max_bytes']],

@@ -129,6 +129,7 @@ function setCommand(terminal: Terminal): Command {
     .description('replace the settings of a namespace')
     .argument('<namespace>', 'name of the namespace')
     .option('--regions <list>', 'pin the namespace to these regions, comma-separated (default: any region)')
+    .option('--home-region <region>', 'region that leads the namespace (default: follow the callers)')
     .option('--replicas <number>', 'number of voting replicas (default: DEFAULT_REPLICAS of the cluster)')
     .option('--read-replicas <list>', 'additional read-only replicas: region=number, comma-separated')
     .option('--max-qps <number>', 'maximum requests per second and node')
@@ -173,6 +174,7 @@ function pathOf(ns: string): string {
 /** Options of `namespaces set`, unparsed. */
 interface SettingOptions {
   readonly regions?: string;
+  readonly homeRegion?: string;
   readonly replicas?: string;
   readonly readReplicas?: string;
   readonly maxQps?: string;
@@ -196,6 +198,7 @@ interface SettingOptions {
 function settingsOf(options: SettingOptions): object {
   return {
     ...(options.regions !== undefined && { regions: listOf(options.regions) }),
+    home_region: options.homeRegion,
     ...number('replicas', options.replicas),
     ...(options.readReplicas !== undefined && { read_replicas: readReplicasOf(options.readReplicas) }),
     ...number('max_qps', options.maxQps),
@@ -262,6 +265,7 @@ function number(field: string, text: string | undefined): Readonly<Record<string
 interface Namespace {
   readonly ns: string;
   readonly regions: readonly string[] | null;
+  readonly home_region?: string;
   readonly replicas: number;
   readonly read_replicas: Readonly<Record<string, number>>;
   readonly max_qps: number | null;
@@ -286,7 +290,7 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
   if (namespaces.length + withDefaults.length === 0) return 'No namespace has settings or objects.\n';
   const rows = namespaces.map((one) => [
     one.ns,
-    one.regions?.join(',') ?? 'any',
+    `${one.regions?.join(',') ?? 'any'}${one.home_region ? ` (home ${one.home_region})` : ''}`,
     `${one.replicas}${one.under_replicated ? ' (too few nodes)' : ''}`,
     Object.entries(one.read_replicas)
       .map(([region, count]) => `${region}=${count}`)

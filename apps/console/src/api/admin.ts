@@ -30,6 +30,10 @@ export interface Cluster {
   readonly groups: readonly Group[];
   readonly balancer: {
     readonly steps: readonly Readonly<Record<'ts' | 'action' | 'reason', string>>[];
+    /** Absent while older nodes run. */
+    readonly homes?: readonly (Readonly<Record<'ns' | 'region' | 'reason', string>> & {
+      readonly pending: string | null;
+    })[];
   } | null;
 }
 

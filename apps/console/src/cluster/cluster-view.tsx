@@ -8,6 +8,7 @@ import { Command, Empty, ReadState } from '../widgets/notices';
 
 /** Under load, a healthy follower is a few entries behind. */
 const LAGGING_ENTRIES = 1_000;
+const SHOWN_HOMES = 8;
 
 export function ClusterView() {
   const read = useAdmin('cluster', 2_000);
@@ -65,6 +66,7 @@ export function ClusterView() {
       </small>
       <div className="tiles">
         <Moves cluster={cluster} />
+        <Homes cluster={cluster} />
         <Snapshots />
       </div>
       <GroupTable cluster={cluster} />
@@ -189,6 +191,28 @@ function Moves({ cluster }: { cluster: Cluster }) {
           </li>
         ))}
       </ul>
+    </section>
+  );
+}
+
+function Homes({ cluster }: { cluster: Cluster }) {
+  const homes = cluster.balancer?.homes ?? [];
+  if (homes.length === 0) return null;
+  return (
+    <section className="card sheet" aria-label="Home regions">
+      <h2>Home regions</h2>
+      <ul className="list">
+        {homes.slice(0, SHOWN_HOMES).map(({ ns, region, reason, pending }) => (
+          <li key={ns}>
+            <div className="row">
+              <span className="clip grow">{ns}</span>
+              <span className={pending ? 'badge warn' : 'badge good'}>{region}</span>
+            </div>
+            <small>{pending ? `${reason} · ${pending}` : reason}</small>
+          </li>
+        ))}
+      </ul>
+      {homes.length > SHOWN_HOMES && <small>GET /admin/cluster lists more.</small>}
     </section>
   );
 }

@@ -18,6 +18,8 @@ export interface ComparedClockOptions {
 const ASK_INTERVAL_MS = 5_000;
 /** A reading is wrong by half of its round trip at most. */
 const ASK_TIMEOUT_MS = 1_000;
+/** The first readings of a link are slow, because its nodes are still starting. */
+const ROUND_TRIP_READINGS = 3;
 
 /**
  * This node's clock, compared with the clocks of its peers. Commands carry the time of their leader, and the log's time
@@ -31,6 +33,8 @@ const ASK_TIMEOUT_MS = 1_000;
 export class ComparedClock implements Clock {
   /** Wall clocks of connected peers, as offsets from this node's monotonic clock. */
   private readonly peers = new Map<MemberId, number>();
+  /** The shortest round trip of each link since it was connected: load only ever adds to the distance. */
+  private readonly roundTrips = new Map<MemberId, { readonly ms: number; readonly readings: number }>();
   private offsetMs: number;
   private askedMs = -Infinity;
   private isOff = false;
@@ -75,6 +79,11 @@ export class ComparedClock implements Clock {
     return !others.some((offset, at) => (others[at + span] ?? Infinity) - offset <= maxOffsetMs);
   }
 
+  roundTripMs(member: MemberId): number | undefined {
+    const { ms, readings = 0 } = this.roundTrips.get(member) ?? {};
+    return readings >= ROUND_TRIP_READINGS ? ms : undefined;
+  }
+
   /** The response to a peer that requests this node's time. */
   answer(): Uint8Array {
     const writer = new ByteWriter(6);
@@ -83,6 +92,7 @@ export class ComparedClock implements Clock {
   }
 
   peerChanged(member: MemberId, connected: boolean): void {
+    this.roundTrips.delete(member);
     if (connected) void this.ask(member);
     else this.peers.delete(member);
   }
@@ -110,7 +120,11 @@ export class ComparedClock implements Clock {
     try {
       const body = await network.request(member, PeerKind.time, NOTHING, { timeoutMs: ASK_TIMEOUT_MS });
       const wallMs = new ByteReader(body).u48();
-      if (network.connected(member)) this.peers.set(member, wallMs - (sentMs + this.monotonicMs()) / 2);
+      if (!network.connected(member)) return;
+      const nowMs = this.monotonicMs();
+      this.peers.set(member, wallMs - (sentMs + nowMs) / 2);
+      const { ms = Infinity, readings = 0 } = this.roundTrips.get(member) ?? {};
+      this.roundTrips.set(member, { ms: Math.min(ms, nowMs - sentMs), readings: readings + 1 });
     } catch {
       // Nodes of earlier versions refuse the request, and the clock of an unreachable node doesn't count.
       this.peers.delete(member);

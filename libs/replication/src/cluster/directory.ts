@@ -29,6 +29,7 @@ export class Directory {
   private readonly namespacesByName = new Map<string, Versioned<NamespaceDocument>>();
   private readonly unsettledNames = new Set<string>();
   private readonly indexedNames = new Set<string>();
+  private readonly homeRegions = new Map<string, string>();
   private removalsVersion: CommitSeq | undefined;
   private level: number;
   private changes = 0;
@@ -93,6 +94,11 @@ export class Directory {
     return this.indexedNames;
   }
 
+  /** The namespaces whose settings name a home region, with that region. */
+  get homed(): ReadonlyMap<string, string> {
+    return this.homeRegions;
+  }
+
   /** Returns the voters of a group, a shard of this node first. Until it has a document, these are the initial members. */
   holdersOf(group: GroupId, founders: readonly FoundingMember[]): readonly MemberId[] {
     return this.holdersByGroup.get(group) ?? founders.map(({ member }) => member);
@@ -126,6 +132,7 @@ export class Directory {
     this.namespacesByName.clear();
     this.unsettledNames.clear();
     this.indexedNames.clear();
+    this.homeRegions.clear();
     this.removalsVersion = undefined;
     for (const stored of rows(reader, META_NAMESPACES.namespaces)) this.takeNamespace(stored);
   }
@@ -161,6 +168,9 @@ export class Directory {
     else this.unsettledNames.delete(document.ns);
     if (document.settings.indexes.length > 0) this.indexedNames.add(document.ns);
     else this.indexedNames.delete(document.ns);
+    const { homeRegion } = document.settings;
+    if (homeRegion === undefined) this.homeRegions.delete(document.ns);
+    else this.homeRegions.set(document.ns, homeRegion);
     return document;
   }
 

@@ -91,6 +91,8 @@ export interface NamespaceSettings {
   /** Indexed fields of its objects, as singular JSONPaths. */
   readonly indexes: readonly string[];
   readonly search?: SearchSettings | undefined;
+  /** The region that leads it. By default, the leader follows the callers. */
+  readonly homeRegion?: string | undefined;
   /** Set in a fork: the namespace to which an operator gave these settings. */
   readonly inheritedFrom?: string | undefined;
 }

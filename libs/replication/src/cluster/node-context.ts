@@ -37,6 +37,8 @@ export interface NodeContext {
   readonly router: Router;
   readonly admin: ClusterAdmin;
 
+  /** Returns the shortest round trip to a connected node, once it has been measured. */
+  readonly roundTripMs: (member: MemberId) => number | undefined;
   /** Returns the status of this node and of every other node that responds. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
   /** Whether all replicas of this node are open. */

@@ -39,6 +39,7 @@ const ROUTE_WAITERS = 10_000;
 export class Router {
   private draining = false;
   private waitingForRoutes = 0;
+  private readonly callListeners: ((ns: string) => void)[] = [];
 
   constructor(private readonly options: RouterOptions) {}
 
@@ -60,11 +61,22 @@ export class Router {
     if (this.draining) throw drainingError();
   }
 
+  /** Calls `listener` for each request of this node's clients that needs the leader. It must be very quick. */
+  onCall(listener: (ns: string) => void): void {
+    this.callListeners.push(listener);
+  }
+
+  /** Reports such a request. `write` and `read` do that themselves. */
+  noteCall(ns: string): void {
+    for (const listener of this.callListeners) listener(ns);
+  }
+
   /** See `Engine.write`. */
   async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
     this.refuseWhenDraining();
     const { routing, driver, clock, forwarding } = this.options;
     routing.refuseOutside(command.ns);
+    this.noteCall(command.ns);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const replica = driver.get(routing.groupOf(command.ns));
     if (replica?.isLeader === true && routing.knows(command.ns)) {
@@ -94,6 +106,7 @@ export class Router {
       return { outcome: { kind: 'streams', ids: [] }, commitSeq: 0 as CommitSeq };
     if (directory.commandLevel < levelOfRead(request)) throw upgradePending();
     routing.refuseOutside(request.ns);
+    if (consistency.kind === 'linearizable') this.noteCall(request.ns);
     const replica = driver.get(routing.groupOf(request.ns));
     if (replica?.ownership.mayRead(request.ns) === true && routing.knows(request.ns)) {
       try {

@@ -161,6 +161,7 @@ export class NodeCore implements NodePart {
       routing,
       router: new Router({ ...base, routing, forwarding, leaderPatienceMs: patienceMs }),
       admin,
+      roundTripMs: (other) => clock.roundTripMs(other),
       gather: () => admin.gather(),
       isOpened,
       isStopping,

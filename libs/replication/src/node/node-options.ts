@@ -8,6 +8,7 @@ import type { IdentityStore, NodeIdentity } from '../cluster/identity';
 import type { NodeAddress } from '../cluster/peer-book';
 import type { BalancerTuning } from '../features/balance/balancer';
 import type { WatchBus } from '../features/changes/watch-bus';
+import type { RegionTuning } from '../features/regions/regions-part';
 import type { LogTuning } from '../features/retention/log-trimming';
 import type { SnapshotArchive } from '../features/snapshots/archive';
 import type { BackupPort } from '../features/snapshots/backup-port';
@@ -104,7 +105,7 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 }
 
 /** Intervals and limits of a node's background work. */
-export interface NodeTuning extends BalancerTuning, LogTuning {
+export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
   /** Time between two ticks of the parts. */
   readonly housekeepingMs: number;
   /** Maximum number of objects or rows that one step of building or removing indexes processes. */
@@ -130,6 +131,7 @@ export const NODE_TUNING: NodeTuning = {
   nodeLostMs: 120_000,
   balanceMs: 5_000,
   busyWritesPerSecond: 1_000,
+  distantMs: 10,
   snapshotChunkBytes: 262_144,
   snapshotIdleMs: 10_000,
   snapshotChunkTimeoutMs: 5_000,

@@ -12,6 +12,7 @@ import { membershipPart } from '../features/membership/membership-part';
 import { movesPart } from '../features/moves/moves-part';
 import { type NamespacesPart, namespacesPart } from '../features/namespaces/namespaces-part';
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
+import { regionsPart } from '../features/regions/regions-part';
 import { retentionPart } from '../features/retention/retention-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
@@ -42,6 +43,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const moves = movesPart(context);
   const namespaces = namespacesPart(context, moves);
   const forks = forksPart(context, settings, namespaces.operations);
+  const regions = regionsPart(context, settings);
   return {
     parts: [
       access,
@@ -57,7 +59,12 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       namespaces,
       forks,
       membershipPart(context, settings, namespaces.operations),
-      balancePart(context, settings, { namespaces: namespaces.operations, snapshots: snapshots.operations }),
+      regions,
+      balancePart(context, settings, {
+        namespaces: namespaces.operations,
+        snapshots: snapshots.operations,
+        regions: regions.planner,
+      }),
       erasurePart(context, settings, snapshots),
       diskReliefPart(context),
     ],

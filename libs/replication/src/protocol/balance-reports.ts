@@ -1,4 +1,5 @@
 import type { GroupId } from '#contracts';
+import type { HomeReport } from './region-reports';
 
 /** The recent writes of a group. */
 export interface GroupLoad {
@@ -18,6 +19,8 @@ export interface BalancerReport {
   readonly state: string;
   /** Its latest steps, newest first. */
   readonly steps: readonly { readonly timeMs: number; readonly action: string; readonly reason: string }[];
+  /** Namespaces that a certain region should lead. Absent from older nodes. */
+  readonly homes?: readonly HomeReport[];
 }
 
 /** The part of a node's status that concerns the balancer. Nodes of older versions send none of it. */

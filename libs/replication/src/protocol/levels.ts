@@ -39,3 +39,6 @@ export const FORK_RECORDS_LEVEL = 6;
 export const EXACT_NUMBERS_LEVEL = 6;
 /** Nodes rewrite their snapshots for an erasure. Older ones would delete them. */
 export const REWRITING_LEVEL = 6;
+
+/** Nodes report their callers, and namespaces can have a home region. */
+export const REGIONS_LEVEL = 7;

@@ -1,6 +1,7 @@
 import type { CommitSeq, GivenUp, GroupId, LogIndex, MemberId, Term } from '#contracts';
 import type { ConfState, Role } from '#raft';
 import type { BalanceStatus } from './balance-reports';
+import type { RegionStatus } from './region-reports';
 
 export interface ReplicaStatus {
   readonly group: GroupId;
@@ -32,7 +33,7 @@ export interface RoundLoss {
 }
 
 /** A node's own status report (`PeerKind.status`). */
-export interface NodeStatus extends Partial<BalanceStatus> {
+export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus> {
   readonly member: MemberId;
   /** The region that the node was started with. */
   readonly region: string;
@@ -48,3 +49,7 @@ export interface NodeStatus extends Partial<BalanceStatus> {
   /** Whether its disk has room for writes that grow the data. */
   readonly space: 'ok' | 'low';
 }
+
+/** A node whose disk is nearly full, or that is stopping, hands its groups over, so it must not get any. */
+export const acceptsLoad = ({ space, isStopping }: NodeStatus): boolean =>
+  space === 'ok' && isStopping !== true;

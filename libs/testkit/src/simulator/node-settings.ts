@@ -22,6 +22,8 @@ export const LIMITS_OF_A_RUN = {
     },
     tuning: {
       housekeepingMs: 150,
+      // Slow links are a fault here. Only runs with distance let leaders follow their callers.
+      distantMs: Infinity,
       keepEntries: 20,
       trimEveryEntries: 10,
       indexRowsPerStep: 1,
@@ -47,6 +49,9 @@ export const SMALL_CHUNKS = { snapshotChunkBytes: 256 } as const;
 
 /** Batches, merges and pieces of forks pause several times, and for long enough that messages and faults come between. */
 export const SHORT_STEPS = { stepBytes: 1_024, turnMs: 0.1 } as const;
+
+/** Regions with distance: a round trip takes a tenth of the election timeout, as in a real cluster. */
+export const DISTANCE = { oneWayMs: 10, tuning: { distantMs: 10 } } as const;
 
 export function raftSettings(random: SeededStream): Omit<RaftConfig, 'id' | 'random'> {
   return {

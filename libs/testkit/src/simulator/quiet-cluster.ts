@@ -10,6 +10,7 @@ interface Driven {
   readonly hosts: ReadonlyMap<number, SimHost>;
   readonly scheduler: { readonly nowMs: number; after(ms: number, what: string, task: () => void): void };
   readonly quality: { minDelayMs: number; maxDelayMs: number };
+  readonly network: Simulation['network'];
   readonly clients: object;
   readonly membership: { isSound: () => boolean; lose(host: SimHost): void; startShards(): void };
   step(): Promise<unknown>;
@@ -19,7 +20,12 @@ interface Driven {
 export class QuietCluster {
   readonly run: Driven;
 
-  constructor(seed: number, tuning?: SimulationOptions['tuning'], shards?: number) {
+  constructor(
+    seed: number,
+    tuning?: SimulationOptions['tuning'],
+    shards?: number,
+    layout: Pick<SimulationOptions, 'regional' | 'distant'> = {},
+  ) {
     this.run = new Simulation({
       seed,
       steps: 1,
@@ -28,6 +34,7 @@ export class QuietCluster {
       sharded: shards !== undefined,
       shards,
       tuning,
+      ...layout,
     }) as unknown as Driven;
     Object.assign(this.run.clients, { elected: () => undefined, resumed: () => undefined });
     for (const host of this.run.hosts.values()) host.boot();

@@ -17,6 +17,7 @@ export interface LinkQuality {
 interface Direction {
   cut: boolean;
   lastArrivalMs: number;
+  readonly distanceMs: number;
 }
 
 interface Outstanding {
@@ -35,6 +36,8 @@ export interface SimNetworkOptions {
   readonly scheduler: Scheduler;
   readonly random: SeededStream;
   readonly quality: LinkQuality;
+  /** Returns the delay that the distance between two nodes adds to every frame. */
+  readonly distanceMs: (from: MemberId, to: MemberId) => number;
   /** Called for every frame, request and response when its sender sends it. A response has no kind. */
   readonly inspect: (from: MemberId, to: MemberId, kind: number | undefined, body: Uint8Array) => void;
   /** Called when a peer's request fails with an error that no client may see. */
@@ -179,7 +182,7 @@ export class SimNetwork {
   private carryTo(life: Life, direction: Direction, what: string, arrive: () => void): void {
     const { scheduler, random, quality } = this.options;
     if (direction.cut || random.chance(quality.dropShare)) return;
-    let atMs = scheduler.nowMs + this.delayMs();
+    let atMs = scheduler.nowMs + this.delayMs() + direction.distanceMs;
     if (random.chance(quality.reorderShare)) atMs += 3 * quality.maxDelayMs;
     else atMs = direction.lastArrivalMs = Math.max(atMs, direction.lastArrivalMs);
     scheduler.after(atMs - scheduler.nowMs, what, arrive, life);
@@ -194,7 +197,7 @@ export class SimNetwork {
     const key = `${from}>${to}`;
     let direction = this.directions.get(key);
     if (direction === undefined) {
-      direction = { cut: false, lastArrivalMs: 0 };
+      direction = { cut: false, lastArrivalMs: 0, distanceMs: this.options.distanceMs(from, to) };
       this.directions.set(key, direction);
     }
     return direction;

@@ -27,7 +27,7 @@ import { IndexOperator } from './index-operator';
 import { LostRegion } from './lost-region';
 import { Membership } from './membership';
 import { haveAppliedAll, haveAppliedThrough } from './applied-all';
-import { SHORT_STEPS, SMALL_CHUNKS } from './node-settings';
+import { DISTANCE, SHORT_STEPS, SMALL_CHUNKS } from './node-settings';
 import { SafetyRules } from './safety-rules';
 import type { IndexSights } from './index-rule';
 import { Scheduler, drained, type Occurrence } from './scheduler';
@@ -50,6 +50,8 @@ export interface SimulationOptions {
   readonly bug?: SimulatedBug;
   /** Whether the nodes are in several regions and namespaces move between them; by default in every fourth seed. */
   readonly regional?: boolean;
+  /** Whether its regions are far apart, so that leaders follow their callers. Implies `regional`. */
+  readonly distant?: boolean;
   /** Whether the cluster has two home groups, and its nodes one or two shards; by default in every seventh seed. */
   readonly sharded?: boolean;
   /** The number of shards of every node; by default it may change at each start. */
@@ -157,6 +159,10 @@ export class Simulation implements World {
       scheduler: this.scheduler,
       random: this.random.fork('network'),
       quality: this.quality,
+      distanceMs: (from, to) =>
+        options.distant && this.hosts.get(from)?.region !== this.hosts.get(to)?.region
+          ? DISTANCE.oneWayMs
+          : 0,
       inspect: (from, to, kind, body) => this.guard(() => this.inspectBytes(from, to, kind, body)),
       onBroken: (error) => this.broken(error),
     });
@@ -164,7 +170,8 @@ export class Simulation implements World {
     this.bus =
       seed % 5 === 0 || seed % 5 === 4 ? new SimBus(this.scheduler, this.random.fork('bus')) : undefined;
     const shape = this.random.fork('shape');
-    const isRegional = options.regional ?? (seed % 4 === 0 || PLACEMENT_BUGS.some((one) => one === bug));
+    const isRegional =
+      options.distant || (options.regional ?? (seed % 4 === 0 || PLACEMENT_BUGS.some((one) => one === bug)));
     this.regions = isRegional ? REGIONS : ONE_REGION;
     this.makeHosts(shape.chance(0.25) || isRegional ? 5 : 3);
     this.clients = new Clients(this, this.random);
@@ -510,6 +517,7 @@ export class Simulation implements World {
       tuning: {
         ...(this.regions.length > 1 ? REPAIRS : {}),
         ...(this.traits.has('slowSnapshots') ? SMALL_CHUNKS : {}),
+        ...(this.options.distant ? DISTANCE.tuning : {}),
         ...this.options.tuning,
       },
       regionRule: this.regionRule,

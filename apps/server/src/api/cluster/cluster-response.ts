@@ -52,6 +52,11 @@ export function clusterResponse(
               ts: new Date(timeMs).toISOString(),
               ...step,
             })),
+            homes: (view.balancer.homes ?? []).map(({ group, pending, ...home }) => ({
+              ...home,
+              group_id: group,
+              pending: pending ?? null,
+            })),
           },
   };
 }

@@ -33,6 +33,29 @@ export class BalancerStepView {
   reason!: string;
 }
 
+/** The region that should lead a namespace. */
+export class HomeView {
+  @ApiProperty({ example: 'agent://demo' })
+  ns!: string;
+
+  @ApiProperty({ example: 'eu-west-1' })
+  region!: string;
+
+  @ApiProperty({ type: 'integer', example: 1 })
+  group_id!: number;
+
+  @ApiProperty({ example: '96 of 100 requests arrived in eu-west-1' })
+  reason!: string;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'Why the region does not lead the namespace yet; null if it, or a region close to it, does',
+  })
+  pending!: string | null;
+}
+
 /** The state of the balancer. */
 export class BalancerView {
   @ApiProperty({ enum: ['all', 'leaders', 'off'], example: 'all' })
@@ -43,6 +66,12 @@ export class BalancerView {
 
   @ApiProperty({ type: [BalancerStepView], description: 'Its last ten steps, newest first' })
   steps!: readonly BalancerStepView[];
+
+  @ApiProperty({
+    type: [HomeView],
+    description: 'Up to 100 namespaces with a home region, pending ones first',
+  })
+  homes!: readonly HomeView[];
 }
 
 /** A member of a replication group. */

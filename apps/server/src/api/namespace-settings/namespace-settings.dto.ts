@@ -51,6 +51,17 @@ export class NamespaceSettingsDto {
 
   @ApiProperty({
     required: false,
+    type: String,
+    nullable: true,
+    example: 'local',
+    description: 'The region that leads the namespace; null: the leader follows the callers',
+  })
+  @IsOptional()
+  @Valid(nameError)
+  home_region?: string | null;
+
+  @ApiProperty({
+    required: false,
     type: 'integer',
     nullable: true,
     minimum: 1,

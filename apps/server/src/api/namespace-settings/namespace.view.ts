@@ -17,6 +17,9 @@ export class NamespaceView {
   })
   regions!: readonly string[] | null;
 
+  @ApiProperty({ required: false, example: 'local', description: 'The region that leads it, if set' })
+  home_region?: string;
+
   @ApiProperty({ type: 'integer', example: 3, description: 'Configured number of voting replicas' })
   replicas!: number;
 

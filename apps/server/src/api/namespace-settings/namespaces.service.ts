@@ -84,9 +84,13 @@ function settingsOf(fields: NamespaceSettingsDto): NamespaceSettings {
     }));
     throw invalidFields(errors);
   }
+  const homeRegion = fields.home_region ?? undefined;
+  if (homeRegion !== undefined && regions?.includes(homeRegion) === false)
+    throw invalidField('home_region', 'is not in regions; add the region there or choose one of them');
   const limits = Object.entries(fields.quota ?? {}).filter(([, limit]) => limit !== null);
   return {
     regions,
+    homeRegion,
     replicas: fields.replicas ?? undefined,
     readReplicas,
     maxQps: fields.max_qps ?? undefined,
@@ -123,6 +127,7 @@ function viewOf(
   return {
     ns,
     regions: settings.regions ?? null,
+    home_region: settings.homeRegion,
     replicas: settings.replicas ?? replicas.wanted,
     read_replicas: settings.readReplicas,
     max_qps: settings.maxQps ?? null,

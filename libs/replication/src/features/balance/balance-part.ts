@@ -13,7 +13,7 @@ export interface BalanceSettings extends BalancerTuning {
 export function balancePart(
   context: NodeContext,
   { balancer: mode = 'all', balanceMs, busyWritesPerSecond }: BalanceSettings,
-  others: Pick<BalancerOptions, 'namespaces' | 'snapshots'>,
+  others: Pick<BalancerOptions, 'namespaces' | 'snapshots' | 'regions'>,
 ): NodePart {
   const meter = new LoadMeter(context.clock, balanceMs);
   const balancer = new Balancer({

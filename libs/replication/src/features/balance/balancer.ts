@@ -1,6 +1,8 @@
-import { type GroupId, StateError } from '#contracts';
+import { type GroupId, type MemberId, StateError } from '#contracts';
 import type { ClusterAdmin } from '../../cluster/cluster-admin';
+import type { Handover } from '../../cluster/cluster-operations';
 import type { Directory } from '../../cluster/directory';
+import type { GroupDocument } from '../../cluster/documents';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import { allowedNodes } from '../../cluster/placement';
@@ -9,6 +11,8 @@ import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/bal
 import { SCALING_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import type { NamespaceAdmin } from '../namespaces/namespace-admin';
+import type { RegionPlan, RegionStep } from '../regions/region-plan';
+import type { RegionPlanner } from '../regions/region-planner';
 import type { SnapshotOperations } from '../snapshots/snapshot-operations';
 import { ledLoads, ledWrites, nextHandover } from './leader-balance';
 import { nextRelief } from './namespace-balance';
@@ -24,10 +28,11 @@ export interface BalancerOptions extends BalancerTuning {
   readonly mode: BalancerMode;
   readonly clock: Clock;
   readonly directory: Directory;
-  readonly writer: Pick<MetaWriter, 'leads'>;
+  readonly writer: Pick<MetaWriter, 'leads' | 'writeGroup'>;
   readonly admin: Pick<ClusterAdmin, 'gather' | 'askToHandOver'>;
   readonly namespaces: Pick<NamespaceAdmin, 'move' | 'addSibling'>;
   readonly snapshots: Pick<SnapshotOperations, 'take' | 'manifest'>;
+  readonly regions: RegionPlanner;
   readonly onError: (error: Error) => void;
 }
 
@@ -36,9 +41,11 @@ const BUSY_CHECKS = 6;
 /** A namespace that was moved stays for this many checks. */
 const RESTING_CHECKS = 120;
 const REPORTED_STEPS = 10;
+const REPORTED_HOMES = 100;
 
 /**
- * Spreads the load, on the leader of the meta group. Transferring leadership is cheap, so that comes first. Namespaces
+ * Places leaders and namespaces, on the leader of the meta group. It first brings them to their home regions, and then
+ * spreads the load without undoing that. Transferring leadership is cheap, so that comes first. For load, namespaces
  * move one at a time, and only out of a group that stays busy. The balancer stores nothing: a new leader starts over.
  */
 export class Balancer {
@@ -51,19 +58,24 @@ export class Balancer {
   private hasAddedGroup = false;
   private state = 'no check has run';
   private steps: BalancerReport['steps'] = [];
+  private homes: RegionPlan['reports'] = [];
 
   constructor(private readonly options: BalancerOptions) {}
 
   get report(): BalancerReport | undefined {
     const { mode, writer } = this.options;
-    return writer.leads ? { mode, state: this.state, steps: this.steps } : undefined;
+    return writer.leads ? { mode, state: this.state, steps: this.steps, homes: this.homes } : undefined;
   }
 
   /** Starts a check if one is due; called periodically. */
   tick(): void {
-    const { mode, clock, writer, balanceMs, onError } = this.options;
-    if (!writer.leads) return this.busyChecks.clear();
-    if (mode === 'off' || this.isChecking || clock.monotonicMs() - this.checkedMs < balanceMs) return;
+    const { mode, clock, writer, balanceMs, regions, onError } = this.options;
+    if (!writer.leads) {
+      regions.reset();
+      return this.busyChecks.clear();
+    }
+    const isIdle = mode === 'off' && !regions.hasFixedHomes && this.homes.length === 0;
+    if (isIdle || this.isChecking || clock.monotonicMs() - this.checkedMs < balanceMs) return;
     this.isChecking = true;
     this.checkedMs = clock.monotonicMs();
     this.checks += 1;
@@ -82,37 +94,80 @@ export class Balancer {
   private async check(): Promise<string> {
     const { mode, admin, busyWritesPerSecond } = this.options;
     const statuses = await admin.gather();
+    for (const [ns, check] of this.moved) if (check + RESTING_CHECKS <= this.checks) this.moved.delete(ns);
+    const plan = this.planRegions(statuses);
+    for (const step of plan.steps) await this.take(step);
+    if (plan.steps.length > 0) return 'bringing leaders to their home regions';
+    if (mode === 'off') return 'only home regions are applied';
     const busy = statuses
       .flatMap((leader) => ledLoads(leader).map((load) => ({ leader, load })))
       .filter(({ load }) => load.perSecond >= busyWritesPerSecond)
       .sort((left, right) => right.load.perSecond - left.load.perSecond);
     const checksOf = ({ group }: GroupLoad): number => this.busyChecks.get(group) ?? 0;
     this.busyChecks = new Map(busy.map(({ load }) => [load.group, checksOf(load) + 1]));
-    if (await this.spreadLeaders(statuses)) return 'spreading leaders';
+    if (await this.spreadLeaders(statuses, plan)) return 'spreading leaders';
     if (mode === 'leaders') return 'leaders are balanced';
     const due = busy.filter(({ load }) => checksOf(load) >= BUSY_CHECKS);
     // Busy groups take turns, because the busiest may have no namespace that fits.
     const next = due[this.checks % due.length];
     if (next === undefined) return `balanced; no group stays above ${busyWritesPerSecond} writes/s`;
-    return this.obstacle(statuses) ?? this.relieve(next.load, next.leader, statuses);
+    return this.obstacle(statuses) ?? this.relieve(next.load, next.leader, statuses, plan);
+  }
+
+  private planRegions(statuses: readonly NodeStatus[]): RegionPlan {
+    const { mode, regions } = this.options;
+    const obstacle = mode === 'all' ? this.obstacle(statuses) : `BALANCER=${mode} moves no data`;
+    const plan = regions.plan(statuses, { followsCallers: mode !== 'off', obstacle });
+    const isSettled = ({ pending }: RegionPlan['reports'][number]): number => Number(pending === undefined);
+    this.homes = plan.reports
+      .toSorted((left, right) => isSettled(left) - isSettled(right))
+      .slice(0, REPORTED_HOMES);
+    return plan;
+  }
+
+  private async take(step: RegionStep): Promise<void> {
+    const { admin, writer } = this.options;
+    switch (step.kind) {
+      case 'transfer':
+        await admin.askToHandOver(step.handover);
+        return this.recordTransfer(step.handover, step.reason);
+      case 'move':
+        return this.move(step, step.reason);
+      case 'addGroup':
+        return this.addGroup(step.sibling, step.reason);
+      case 'replaceVoter': {
+        const { document, from, to, reason } = step;
+        const voters = document.voters
+          .map((voter) => (voter === from ? to : voter))
+          .sort((left, right) => left - right);
+        await writer.writeGroup({
+          ...document,
+          voters,
+          learners: document.learners.filter((one) => one !== to),
+        });
+        return this.record(
+          `replace ${this.nameOf(from)} by ${this.nameOf(to)} in group ${document.group}`,
+          reason,
+        );
+      }
+    }
   }
 
   /** Each member takes part in at most one transfer for each check. Returns whether there was any. */
-  private async spreadLeaders(statuses: readonly NodeStatus[]): Promise<boolean> {
+  private async spreadLeaders(statuses: readonly NodeStatus[], plan: RegionPlan): Promise<boolean> {
     const { admin, directory } = this.options;
     const fixed = statuses.flatMap(({ chosen }) => chosen ?? []);
-    const nameOf = (member: NodeStatus['member']): string => directory.nodes.get(member)?.name ?? '';
     const active = statuses.filter(({ member }) => directory.nodes.get(member)?.state === 'active');
     for (let rest = active; ;) {
-      const handover = nextHandover(rest, fixed);
+      const handover = nextHandover(rest, fixed, (group, region) => plan.mayLead(group, region));
       if (handover === undefined) return rest !== active;
-      const { group, from, to } = handover;
+      const { from, to } = handover;
       const pair = rest.filter(({ member }) => member === from || member === to);
       await admin.askToHandOver(handover);
       const loads = pair.map(
-        (one) => `${nameOf(one.member)} led ${ledLoads(one).length} with ${ledWrites(one)} writes/s`,
+        (one) => `${this.nameOf(one.member)} led ${ledLoads(one).length} with ${ledWrites(one)} writes/s`,
       );
-      this.record(`transfer group ${group} from ${nameOf(from)} to ${nameOf(to)}`, loads.join(', '));
+      this.recordTransfer(handover, loads.join(', '));
       rest = rest.filter((one) => !pair.includes(one));
     }
   }
@@ -131,12 +186,12 @@ export class Balancer {
     load: GroupLoad,
     leader: NodeStatus,
     statuses: readonly NodeStatus[],
+    plan: RegionPlan,
   ): Promise<string> {
-    const { directory, namespaces } = this.options;
+    const { directory } = this.options;
     const document = directory.groups.get(load.group);
     const siblings = document === undefined ? [] : groupsOfPlacement(document, directory);
     if (document === undefined || siblings.some(({ forming }) => forming)) return 'waiting for a new group';
-    for (const [ns, check] of this.moved) if (check + RESTING_CHECKS <= this.checks) this.moved.delete(ns);
     // These rates were measured while the namespace was still in its old group.
     if (load.busiest.some(({ ns }) => this.groupOf(ns) !== load.group))
       return 'measuring the effect of a move';
@@ -146,18 +201,26 @@ export class Balancer {
       leader,
       siblings: siblings.map(({ group }) => group),
       members: statuses.filter(({ member }) => allowed.includes(member)),
-      mayMove: (ns) => !this.moved.has(ns),
+      mayMove: (ns, { region }) => !this.moved.has(ns) && plan.mayServe(ns, region),
     });
-    if (relief.kind === 'addGroup') {
-      this.record(`add group ${await namespaces.addSibling(document)}`, relief.reason);
-      this.hasAddedGroup = true;
-    } else if (relief.kind === 'move') {
-      await this.coverNewGroups();
-      this.moved.set(relief.ns, this.checks);
-      await namespaces.move(relief.ns, relief.to);
-      this.record(`move ${relief.ns} from group ${load.group} to group ${relief.to}`, relief.reason);
-    }
+    if (relief.kind === 'addGroup') await this.addGroup(document, relief.reason);
+    else if (relief.kind === 'move') await this.move({ ...relief, from: load.group }, relief.reason);
     return relief.reason;
+  }
+
+  private async addGroup(sibling: GroupDocument, reason: string): Promise<void> {
+    this.record(`add group ${await this.options.namespaces.addSibling(sibling)}`, reason);
+    this.hasAddedGroup = true;
+  }
+
+  private async move(
+    { ns, from, to }: { ns: string; from: GroupId; to: GroupId },
+    reason: string,
+  ): Promise<void> {
+    await this.coverNewGroups();
+    this.moved.set(ns, this.checks);
+    await this.options.namespaces.move(ns, to);
+    this.record(`move ${ns} from group ${from} to group ${to}`, reason);
   }
 
   /** A snapshot can't be rolled forward past a move to a group that it lacks, once that group's log is trimmed. */
@@ -170,6 +233,14 @@ export class Balancer {
   private groupOf(ns: string): GroupId {
     const { directory } = this.options;
     return directory.namespaces.get(ns)?.group ?? directory.homeOf(ns);
+  }
+
+  private nameOf(member: MemberId): string {
+    return this.options.directory.nodes.get(member)?.name ?? '';
+  }
+
+  private recordTransfer({ group, from, to }: Handover, reason: string): void {
+    this.record(`transfer group ${group} from ${this.nameOf(from)} to ${this.nameOf(to)}`, reason);
   }
 
   private record(action: string, reason: string): void {

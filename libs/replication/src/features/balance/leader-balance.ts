@@ -1,7 +1,7 @@
 import { type GroupId, type MemberId, META_GROUP } from '#contracts';
 import type { Handover } from '../../cluster/cluster-operations';
 import type { GroupLoad } from '../../protocol/balance-reports';
-import type { NodeStatus, ReplicaStatus } from '../../protocol/node-status';
+import { acceptsLoad, type NodeStatus, type ReplicaStatus } from '../../protocol/node-status';
 
 /** An idle group weighs 1, and so do this many writes per second. */
 const WRITES_PER_WEIGHT = 100;
@@ -19,10 +19,6 @@ export function ledLoads({ replicas, loads }: NodeStatus): readonly GroupLoad[] 
 export const ledWrites = (status: NodeStatus): number =>
   ledLoads(status).reduce((sum, { perSecond }) => sum + perSecond, 0);
 
-/** A node whose disk is nearly full, or that is stopping, hands its groups over, so it must not get any. */
-export const acceptsLoad = ({ space, isStopping }: NodeStatus): boolean =>
-  space === 'ok' && isStopping !== true;
-
 const weightOf = ({ perSecond }: GroupLoad): number => 1 + Math.floor(perSecond / WRITES_PER_WEIGHT);
 
 /**
@@ -33,6 +29,7 @@ const weightOf = ({ perSecond }: GroupLoad): number => 1 + Math.floor(perSecond 
 export function nextHandover(
   statuses: readonly NodeStatus[],
   fixed: readonly GroupId[] = [],
+  mayLead: (group: GroupId, region: string) => boolean = () => true,
 ): Handover | undefined {
   const idlestFirst = statuses
     .map((status) => ({ ...status, weight: ledLoads(status).reduce((sum, load) => sum + weightOf(load), 0) }))
@@ -41,7 +38,9 @@ export function nextHandover(
     for (const load of ledLoads(from)) {
       const replica = from.replicas.find(({ group }) => group === load.group);
       if (replica === undefined || fixed.includes(load.group)) continue;
-      const to = idlestFirst.find((node) => acceptsLoad(node) && keepsUp(replica, node.member));
+      const to = idlestFirst.find(
+        (node) => acceptsLoad(node) && keepsUp(replica, node.member) && mayLead(load.group, node.region),
+      );
       if (to !== undefined && to.weight + weightOf(load) <= from.weight * (1 - MIN_GAIN))
         return { group: load.group, from: from.member, to: to.member };
     }

@@ -1,6 +1,6 @@
 import type { GroupId } from '#contracts';
-import type { NodeStatus } from '../../protocol/node-status';
-import { acceptsLoad, ledLoads, ledWrites } from './leader-balance';
+import { acceptsLoad, type NodeStatus } from '../../protocol/node-status';
+import { ledLoads, ledWrites } from './leader-balance';
 import type { GroupLoad } from '../../protocol/balance-reports';
 
 /** A step that takes load off a busy group. */
@@ -15,7 +15,7 @@ export interface BusyGroup {
   readonly siblings: readonly GroupId[];
   /** The responding members that may hold such groups. */
   readonly members: readonly NodeStatus[];
-  readonly mayMove: (ns: string) => boolean;
+  readonly mayMove: (ns: string, to: NodeStatus) => boolean;
 }
 
 /**
@@ -37,7 +37,8 @@ export function nextRelief({ load, leader, siblings, members, mayMove }: BusyGro
   if (target === undefined) return { kind: 'none', reason: `${busy}, and no node or shard has much less` };
   const gap = writes - ledWrites(target);
   const fitting = load.busiest.find(
-    ({ ns, perSecond }) => perSecond >= gap * SHARE.min && perSecond <= gap * SHARE.max && mayMove(ns),
+    ({ ns, perSecond }) =>
+      perSecond >= gap * SHARE.min && perSecond <= gap * SHARE.max && mayMove(ns, target),
   );
   if (fitting === undefined)
     return { kind: 'none', reason: `${busy}, but moving a namespace would not help` };

@@ -39,6 +39,7 @@ export class ClaimRouter {
   async claim(request: ClaimRequest, { timeoutMs, signal }: ClaimLimits): Promise<CommandOutcome> {
     const { clock, router } = this.options;
     if (router.commandLevel < CLAIM_LEVEL) throw upgradePending();
+    router.noteCall(request.ns);
     const provenance = router.commandLevel < PROVENANCE_LEVEL ? undefined : request.provenance;
     const endMs = clock.monotonicMs() + request.waitMs;
     const controller = new AbortController();

@@ -52,6 +52,8 @@ export function inheritedSettings(
     audit: audit(origin.audit) >= audit(target.audit) ? origin.audit : target.audit,
     historyBytes: lower(origin.historyBytes, target.historyBytes, defaults.historyRetentionBytes),
     search: origin.search,
+    // The leader of a fork follows the fork's own callers.
+    homeRegion: undefined,
     inheritedFrom: origin.inheritedFrom,
   };
 }

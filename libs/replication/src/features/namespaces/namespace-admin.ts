@@ -23,11 +23,11 @@ import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
 import { onePerNode } from '../../cluster/shards';
-import { noLeader } from '../../errors';
+import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
 import type { Driver } from '../../group/driver';
 import type { Clock, Network } from '../../ports';
-import { SCALING_LEVEL } from '../../protocol/levels';
+import { REGIONS_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import type { NamespaceMover } from '../moves/namespace-mover';
 import type { NamespaceOperations, NamespaceView } from './namespace-operations';
@@ -181,7 +181,9 @@ export class NamespaceAdmin implements NamespaceOperations {
       const defaults = await this.defaults();
       const { removals } = this.options.directory;
       const settings = wanted();
-      this.refuseUnknownRegions(settings);
+      this.refuseUnknownRegions(settings, this.settings(ns));
+      if (settings.homeRegion !== undefined && this.options.directory.commandLevel < REGIONS_LEVEL)
+        throw upgradePending();
       try {
         const group = await this.groupFor(ns, settings, defaults);
         if (group !== undefined) {
@@ -275,7 +277,10 @@ export class NamespaceAdmin implements NamespaceOperations {
     return { ...placement, group, voters, learners, founders, forming: true };
   }
 
-  private refuseUnknownRegions({ regions, readReplicas }: NamespaceSettings): void {
+  private refuseUnknownRegions(
+    { regions, readReplicas, homeRegion }: NamespaceSettings,
+    before: NamespaceSettings | undefined,
+  ): void {
     const active = [...this.options.directory.nodes.values()].filter(({ state }) => state === 'active');
     const known = [...new Set(active.map(({ region }) => region))].sort();
     const errors: FieldError[] = [];
@@ -288,6 +293,8 @@ export class NamespaceAdmin implements NamespaceOperations {
     };
     for (const region of regions ?? []) look('regions', region);
     for (const region of Object.keys(readReplicas)) look(`read_replicas.${region}`, region);
+    // A home region whose nodes were removed must not block other changes.
+    if (homeRegion !== undefined && homeRegion !== before?.homeRegion) look('home_region', homeRegion);
     if (errors.length === 0) return;
     const detail = errors.map(({ field, reason }) => `${field}: ${reason}`).join('; ');
     throw new StateError('invalid_request', detail, { errors });

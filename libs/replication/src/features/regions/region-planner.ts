@@ -1,0 +1,95 @@
+import type { GroupId } from '#contracts';
+import type { Directory } from '../../cluster/directory';
+import { REGIONS_LEVEL } from '../../protocol/levels';
+import type { NodeStatus } from '../../protocol/node-status';
+import { CallerHomes } from './caller-homes';
+import type { Home } from './group-regions';
+import { RegionPlan } from './region-plan';
+
+/** A transfer that fails stalls writes for an election timeout, so the wait before a repetition doubles, up to this. */
+const LONGEST_WAIT_CHECKS = 12;
+
+/** Decides which region should lead each namespace. The balancer calls it in every check, and takes the steps. */
+export class RegionPlanner {
+  private readonly callers = new CallerHomes();
+  private readonly transfers = new Map<GroupId, { region: string; check: number; waitChecks: number }>();
+  private checks = 0;
+
+  constructor(
+    private readonly directory: Directory,
+    private readonly distantMs: number,
+  ) {}
+
+  /** Whether an operator has set the home region of any namespace. */
+  get hasFixedHomes(): boolean {
+    return this.directory.homed.size > 0;
+  }
+
+  /** `obstacle` is the reason why no data may be copied now. */
+  plan(
+    statuses: readonly NodeStatus[],
+    { followsCallers, obstacle }: { readonly followsCallers: boolean; readonly obstacle: string | undefined },
+  ): RegionPlan {
+    const { directory, callers } = this;
+    this.checks += 1;
+    // Older nodes don't report their callers.
+    if (followsCallers && directory.commandLevel >= REGIONS_LEVEL) callers.add(statuses);
+    else callers.clear();
+    const fixed = [...directory.homed].map(([ns, region]) => ({
+      ns,
+      region,
+      reason: `home_region is ${region}`,
+    }));
+    const unfixed = ({ ns }: { ns: string }): boolean => !directory.homed.has(ns);
+    const likely = callers.likely.filter(unfixed).map((home) => ({ ...home, reason: '' }));
+    const isNear = this.nearness(statuses);
+    return new RegionPlan({
+      directory,
+      statuses,
+      obstacle,
+      homes: [...this.placed(fixed, true), ...this.placed(callers.decided.filter(unfixed), false)],
+      likely: this.placed(likely, false),
+      suits: (home, region) =>
+        region === home.region || (region !== undefined && !home.isFixed && isNear(home.region, region)),
+      mayTransfer: (group, region) => this.mayTransfer(group, region),
+    });
+  }
+
+  /** Another node plans now. The counts would be outdated by the time this one does again. */
+  reset(): void {
+    this.callers.clear();
+  }
+
+  /** Adds the group of each namespace, and drops the homes that a pin excludes. */
+  private placed(homes: readonly Omit<Home, 'group' | 'isFixed'>[], isFixed: boolean): readonly Home[] {
+    const { directory } = this;
+    return homes.flatMap((home) => {
+      const document = directory.namespaces.get(home.ns);
+      const group = document?.movingTo ?? document?.group ?? directory.homeOf(home.ns);
+      return directory.groups.get(group)?.regions?.includes(home.region) === false
+        ? []
+        : [{ ...home, group, isFixed }];
+    });
+  }
+
+  /** A busy node measures too much, so the shortest report counts. Without any, nothing shows that a change helps. */
+  private nearness(statuses: readonly NodeStatus[]): (one: string, other: string) => boolean {
+    const keyOf = (one: string, other: string): string =>
+      one < other ? `${one} ${other}` : `${other} ${one}`;
+    const shortest = new Map<string, number>();
+    for (const { region, roundTrips = [] } of statuses)
+      for (const [other, ms] of roundTrips)
+        shortest.set(keyOf(region, other), Math.min(ms, shortest.get(keyOf(region, other)) ?? ms));
+    return (one, other) => (shortest.get(keyOf(one, other)) ?? -1) < this.distantMs;
+  }
+
+  /** Records the transfer if it may be tried. */
+  private mayTransfer(group: GroupId, region: string): boolean {
+    const last = this.transfers.get(group);
+    const isRepeated = last?.region === region && this.checks - last.check <= 2 * LONGEST_WAIT_CHECKS;
+    if (isRepeated && this.checks - last.check < last.waitChecks) return false;
+    const waitChecks = isRepeated ? Math.min(2 * last.waitChecks, LONGEST_WAIT_CHECKS) : 1;
+    this.transfers.set(group, { region, check: this.checks, waitChecks });
+    return true;
+  }
+}
