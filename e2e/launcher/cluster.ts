@@ -5,8 +5,8 @@ import path from 'node:path';
 import { freePorts } from '../../tools/launcher/free-ports';
 import { until } from '../../tools/launcher/until';
 import { ClusterNode } from './cluster-node';
-import type { AnnouncedVersions } from './hello-rewriter';
-import { LinkRelay } from './link-relay';
+import type { AnnouncedVersions } from '../../tools/launcher/hello-rewriter';
+import { LinkRelay } from '../../tools/launcher/link-relay';
 
 export interface ClusterOptions {
   readonly nodes: number;

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { NatsServer } from '../../tools/launcher/nats-server';
 import { Cluster } from '../launcher/cluster';
-import { LinkRelay } from '../launcher/link-relay';
+import { LinkRelay } from '../../tools/launcher/link-relay';
 import { RecordedClients } from '../launcher/recorded-clients';
 import { checkResumes, checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
 
