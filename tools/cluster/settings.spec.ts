@@ -31,6 +31,8 @@ describe('the arguments of npm run cluster', () => {
     [['--http-port', '65534']],
     [['--http-port', '0']],
     [['--nats-port', 'x']],
+    [['--round-trip-ms', '301']],
+    [['--round-trip-ms', '8x']],
     [['--wings']],
   ])('%j are invalid', (args) => {
     expect(readSettings(args)).toBeUndefined();

@@ -10,6 +10,7 @@ options (ports are those of node-1; node-2 and node-3 use the next two):
   --admin-port <port>   health, metrics and administration (default 9091)
   --peer-port <port>    traffic between nodes (default 7401)
   --nats-port <port>    NATS server, if one is installed (default 4222)
+  --round-trip-ms <ms>  delay the traffic between regions, up to 300 (default 0); real regions are about 80 apart
 `;
 
 /** A node of the cluster, with the settings in which it differs from the others. */
@@ -20,16 +21,22 @@ export interface ClusterNode {
   readonly httpPort: number;
   readonly adminPort: number;
   readonly peerPort: number;
+  /** The port of a relay through which the other nodes reach it. */
+  readonly relayPort?: number;
 }
 
 export interface ClusterSettings {
   readonly nodes: readonly ClusterNode[];
   readonly natsPort: number;
+  /** The time that a message between two nodes and its response are delayed in total. */
+  readonly roundTripMs: number;
   /** The single node to start; all nodes if absent. */
   readonly only?: ClusterNode;
 }
 
 const REGIONS = ['us-west-2', 'eu-west-1', 'ap-southeast-1'];
+/** An election takes two round trips, and has one second by default. */
+const LONGEST_ROUND_TRIP_MS = 300;
 
 /** Parses the command line; returns `undefined` if it is invalid. */
 export function readSettings(args: readonly string[]): ClusterSettings | undefined {
@@ -40,6 +47,8 @@ export function readSettings(args: readonly string[]): ClusterSettings | undefin
   const natsPort = portOf(values['nats-port']);
   if (http === undefined || admin === undefined || peer === undefined) return undefined;
   if (natsPort === undefined) return undefined;
+  const roundTripMs = Number(values['round-trip-ms']);
+  if (!/^\d+$/.test(values['round-trip-ms']) || roundTripMs > LONGEST_ROUND_TRIP_MS) return undefined;
   const nodes = REGIONS.map((region, at) => ({
     name: `node-${at + 1}`,
     region,
@@ -48,10 +57,10 @@ export function readSettings(args: readonly string[]): ClusterSettings | undefin
     adminPort: admin + at,
     peerPort: peer + at,
   }));
-  if (positionals.length === 0) return { nodes, natsPort };
+  if (positionals.length === 0) return { nodes, natsPort, roundTripMs };
   const only = nodes.find(({ name }) => name === positionals[1]);
   const isStart = positionals[0] === 'start' && positionals.length === 2 && only !== undefined;
-  return isStart ? { nodes, natsPort, only } : undefined;
+  return isStart ? { nodes, natsPort, roundTripMs, only } : undefined;
 }
 
 /** Variables that are not passed on, because the nodes would require tokens or join another cluster. */
@@ -80,12 +89,16 @@ export function environmentOf(
     PEER_HOST: '127.0.0.1',
     PEER_PORT: String(node.peerPort),
     CLUSTER_NODES: nodes
-      .map(({ name, region, peerPort }) => `${name}=127.0.0.1:${peerPort}@${region}`)
+      .map(({ name, region, peerPort, relayPort = peerPort }) => {
+        return `${name}=127.0.0.1:${name === node.name ? peerPort : relayPort}@${region}`;
+      })
       .join(),
   };
 }
 
-type Values = Readonly<Record<'data-dir' | 'http-port' | 'admin-port' | 'peer-port' | 'nats-port', string>>;
+type Values = Readonly<
+  Record<'data-dir' | 'http-port' | 'admin-port' | 'peer-port' | 'nats-port' | 'round-trip-ms', string>
+>;
 
 function parse(
   args: readonly string[],
@@ -101,6 +114,7 @@ function parse(
         'admin-port': option('9091'),
         'peer-port': option('7401'),
         'nats-port': option('4222'),
+        'round-trip-ms': option('0'),
       },
     });
   } catch {

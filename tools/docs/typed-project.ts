@@ -38,7 +38,7 @@ export class TypedProject {
     const [http, admin, peer] = ['8081', '9091', '7401'].map((port) => this.port(port));
     const options = `--http-port ${http} --admin-port ${admin} --peer-port ${peer} --nats-port ${this.natsPort}`;
     return commands
-      .replace(/^npm run cluster$/gm, `exec node dist/tools/cluster/run.js ${options}`)
+      .replace(/^npm run cluster(?: --( .+))?$/gm, `exec node dist/tools/cluster/run.js ${options}$1`)
       .replace(
         /(127\.0\.0\.1:|localhost:|_PORT=)(\d{4})\b/g,
         (_, before: string, port: string) => before + (this.ports.get(port) ?? port),
