@@ -67,6 +67,7 @@ describe('/admin/namespaces', () => {
   });
 
   it.each([
+    [{ reads: 'fast' }, ['reads']],
     [{ regions: [] }, ['regions']],
     [{ regions: 'eu-west-1' }, ['regions']],
     [{ regions: ['eu', 'eu'] }, ['regions']],

@@ -119,10 +119,11 @@ export class RawNode {
   /**
    * Requests the applied index from which on a read is linearizable. The result is a `ReadState` with this context,
    * which must be new for every attempt. The read fails when there is no known leader or the leadership changes. If a
-   * message is lost, it fails within two election timeouts.
+   * message is lost, it fails within two election timeouts. With `acceptsLease`, the leader skips its round of heartbeats
+   * while {@link RaftConfig.hostHoldsLease}.
    */
-  readIndex(context: number): void {
-    readIndex(this.core, context);
+  readIndex(context: number, acceptsLease = false): void {
+    readIndex(this.core, context, acceptsLease);
   }
 
   /** Transfers leadership to a voter, directly or by a request to the leader. `status().transferee` shows progress. */

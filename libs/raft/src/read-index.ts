@@ -4,20 +4,24 @@ import { type PendingRead, MAX_READ_ROUNDS } from './read-queue';
 import { broadcastHeartbeat } from './replication';
 import { type Message, MessageType } from './types';
 
+/** The `index` of a forwarded read that may be served from the host's lease. Older leaders ignore it. */
+const ACCEPTS_LEASE = 1 as LogIndex;
+
 /**
  * Linearizable reads without a log entry (Raft dissertation, section 6.4). The leader records its commit index and
  * confirms with a round of heartbeats that it still leads. The read can be served once the state has applied that
  * index. All reads before the next `ready()` share one round.
  */
-export function readIndex(core: Core, context: number): void {
+export function readIndex(core: Core, context: number, acceptsLease: boolean): void {
   if (core.role === 'leader') {
-    core.reads.waiting.push({ from: core.id, context });
+    admit(core, { from: core.id, context }, acceptsLease);
   } else if (core.leader === NO_MEMBER) {
     core.failReads([context]);
   } else {
     core.reads.forward(context);
     const request = core.draft(MessageType.readIndex, core.leader);
     request.context = context;
+    if (acceptsLease) request.index = ACCEPTS_LEASE;
     core.send(request);
   }
 }
@@ -25,13 +29,23 @@ export function readIndex(core: Core, context: number): void {
 /** Handles a forwarded read. A member that does not lead rejects it at once, so that the sender need not time out. */
 export function handleReadIndex(core: Core, message: Message): void {
   if (core.role === 'leader') {
-    core.reads.waiting.push({ from: message.from, context: message.context });
+    admit(core, { from: message.from, context: message.context }, message.index === ACCEPTS_LEASE);
     return;
   }
   const rejection = core.draft(MessageType.readIndexResponse, message.from);
   rejection.context = message.context;
   rejection.reject = true;
   core.send(rejection);
+}
+
+function admit(core: Core, read: PendingRead, acceptsLease: boolean): void {
+  const isLeased =
+    acceptsLease &&
+    !core.reads.leaseForfeited &&
+    core.hasCommittedInTerm() &&
+    core.config.hostHoldsLease?.() === true;
+  if (isLeased) respond(core, [read], core.log.committed);
+  else core.reads.waiting.push(read);
 }
 
 export function handleReadIndexResponse(core: Core, message: Message): void {

@@ -165,6 +165,11 @@ export interface RaftConfig {
   readonly checkQuorum: boolean;
   /** Serves reads from the leader's lease without a round trip. Enable only if the clocks can be trusted. */
   readonly leaseReads: boolean;
+  /**
+   * Whether the host's clock shows that no other member can have been elected, except by a transfer. Unlike ticks, a
+   * clock continues while the process is paused. Only concerns reads that accept a lease.
+   */
+  readonly hostHoldsLease?: () => boolean;
   /** Returns an integer from 0 to below `bound`, for election timeouts. Injected, so that runs are reproducible. */
   readonly random: (bound: number) => number;
   /** Whether the host allows this member to lead now. The member votes in either case. */

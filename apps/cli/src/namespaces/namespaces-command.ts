@@ -130,6 +130,7 @@ function setCommand(terminal: Terminal): Command {
     .argument('<namespace>', 'name of the namespace')
     .option('--regions <list>', 'pin the namespace to these regions, comma-separated (default: any region)')
     .option('--home-region <region>', 'region that leads the namespace (default: follow the callers)')
+    .option('--reads <mode>', 'quorum (default), or lease: no round trip, but relies on clocks')
     .option('--replicas <number>', 'number of voting replicas (default: DEFAULT_REPLICAS of the cluster)')
     .option('--read-replicas <list>', 'additional read-only replicas: region=number, comma-separated')
     .option('--max-qps <number>', 'maximum requests per second and node')
@@ -175,6 +176,7 @@ function pathOf(ns: string): string {
 interface SettingOptions {
   readonly regions?: string;
   readonly homeRegion?: string;
+  readonly reads?: string;
   readonly replicas?: string;
   readonly readReplicas?: string;
   readonly maxQps?: string;
@@ -199,6 +201,7 @@ function settingsOf(options: SettingOptions): object {
   return {
     ...(options.regions !== undefined && { regions: listOf(options.regions) }),
     home_region: options.homeRegion,
+    reads: options.reads,
     ...number('replicas', options.replicas),
     ...(options.readReplicas !== undefined && { read_replicas: readReplicasOf(options.readReplicas) }),
     ...number('max_qps', options.maxQps),
@@ -266,6 +269,7 @@ interface Namespace {
   readonly ns: string;
   readonly regions: readonly string[] | null;
   readonly home_region?: string;
+  readonly reads?: string;
   readonly replicas: number;
   readonly read_replicas: Readonly<Record<string, number>>;
   readonly max_qps: number | null;
@@ -326,6 +330,7 @@ function limitsOf(one: Namespace): string {
       ([resource, limit]) => [`quota-${resource}`, resource === 'bytes' ? size(limit) : limit] as const,
     ),
     ['audit', one.audit ?? null],
+    ['reads', one.reads ?? null],
     ['history', seconds === null ? null : describeSeconds(seconds).replaceAll(' ', '')],
     ['history-bytes', size(one.history_retention_bytes)],
     ['commits', one.history_retention_commits],

@@ -30,6 +30,7 @@ export class Directory {
   private readonly unsettledNames = new Set<string>();
   private readonly indexedNames = new Set<string>();
   private readonly homeRegions = new Map<string, string>();
+  private readonly leasedNames = new Set<string>();
   private removalsVersion: CommitSeq | undefined;
   private level: number;
   private changes = 0;
@@ -99,6 +100,11 @@ export class Directory {
     return this.homeRegions;
   }
 
+  /** The namespaces whose reads use the leader's lease. */
+  get leased(): ReadonlySet<string> {
+    return this.leasedNames;
+  }
+
   /** Returns the voters of a group, a shard of this node first. Until it has a document, these are the initial members. */
   holdersOf(group: GroupId, founders: readonly FoundingMember[]): readonly MemberId[] {
     return this.holdersByGroup.get(group) ?? founders.map(({ member }) => member);
@@ -133,6 +139,7 @@ export class Directory {
     this.unsettledNames.clear();
     this.indexedNames.clear();
     this.homeRegions.clear();
+    this.leasedNames.clear();
     this.removalsVersion = undefined;
     for (const stored of rows(reader, META_NAMESPACES.namespaces)) this.takeNamespace(stored);
   }
@@ -168,7 +175,9 @@ export class Directory {
     else this.unsettledNames.delete(document.ns);
     if (document.settings.indexes.length > 0) this.indexedNames.add(document.ns);
     else this.indexedNames.delete(document.ns);
-    const { homeRegion } = document.settings;
+    const { homeRegion, reads } = document.settings;
+    if (reads === 'lease') this.leasedNames.add(document.ns);
+    else this.leasedNames.delete(document.ns);
     if (homeRegion === undefined) this.homeRegions.delete(document.ns);
     else this.homeRegions.set(document.ns, homeRegion);
     return document;

@@ -93,6 +93,8 @@ export interface NamespaceSettings {
   readonly search?: SearchSettings | undefined;
   /** The region that leads it. By default, the leader follows the callers. */
   readonly homeRegion?: string | undefined;
+  /** `lease`: linearizable reads rely on the leader's lease, and so on clocks. By default, a quorum confirms them. */
+  readonly reads?: 'lease' | undefined;
   /** Set in a fork: the namespace to which an operator gave these settings. */
   readonly inheritedFrom?: string | undefined;
 }

@@ -156,6 +156,10 @@ export class PendingReads {
     return again;
   }
 
+  has(context: number): boolean {
+    return this.rounds.has(context);
+  }
+
   /** The core has confirmed a round. */
   confirmed(context: number, index: LogIndex, applied: LogIndex): void {
     const round = this.rounds.get(context);

@@ -51,8 +51,8 @@ export async function readFrom(
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const isPaged = PAGED_READS.has(request.kind);
   if (consistency.kind === 'linearizable') {
-    if (!isPaged) return replica.readLinearizable(evaluate, deadlineMs);
-    await replica.readLinearizable(() => undefined, deadlineMs);
+    if (!isPaged) return replica.readLinearizable(evaluate, deadlineMs, request.ns);
+    await replica.readLinearizable(() => undefined, deadlineMs, request.ns);
   } else if (consistency.minSeq !== undefined) {
     await replica.whenReached(consistency.minSeq, deadlineMs);
     // A replica that was removed in the meantime has no state to read.

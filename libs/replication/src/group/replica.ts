@@ -29,6 +29,7 @@ import { diskFull, dropped, noLeader, overloaded, tooLarge } from '../errors';
 import type { Clock, LogStore, Random, StateStore } from '../ports';
 import { type AppliedRun, AppliedState, type Pause, type StateFollower } from './applied-state';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
+import { LeaderLease, type LeaseOptions } from './leader-lease';
 import { NamespaceOwnership } from './namespace-ownership';
 import { outcomeUnknown, PendingPositions, PendingProposals, PendingReads } from './pending-requests';
 import { Proposals, type Stage } from './proposals';
@@ -55,7 +56,10 @@ export interface ReplicaOptions {
   /** Whether a member's clock is close enough to those of the voters for it to lead them. */
   readonly mayLead: (member: MemberId, voters: readonly MemberId[]) => boolean;
   readonly limits: ReplicaLimits;
-  readonly clock: Pick<Clock, 'wallMs'>;
+  readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
+  readonly lease: LeaseOptions;
+  /** Whether the settings of a namespace allow reads under the leader's lease. */
+  readonly acceptsLease: (ns: string) => boolean;
   /** Returns the highest level of commands that every node supports. */
   readonly commandLevel: () => number;
   /** Creates the stages that the replica's proposals pass, in order. */
@@ -86,6 +90,9 @@ const LEADERLESS_ELECTIONS = 10;
  */
 const MOST_ENTRY_BYTES = 13_631_488;
 
+/** Separates the contexts of the two kinds of reads, and keeps them safe integers. */
+const LEASE_CONTEXTS = 2 ** 51;
+
 /**
  * One member of one group on this node: the Raft core, its part of the log, its state, and the clients waiting for it.
  * It is passive: the driver gives it turns.
@@ -101,6 +108,7 @@ export class Replica {
   readonly ownership: NamespaceOwnership;
   /** Whether the current configuration survives a crash. */
   readonly configured: ConfigurationMark;
+  readonly lease: LeaderLease;
   /** No file of this node contains anything that the group had removed by this entry. */
   scrubbedTo = 0 as LogIndex;
   /** The same, except that backups may still contain it. */
@@ -111,6 +119,9 @@ export class Replica {
   private readonly state: AppliedState;
   private readonly pending: PendingProposals;
   private readonly reads: PendingReads;
+  /** Reads that accept the leader's lease have rounds of their own, so that they never wait for a quorum with others. */
+  private readonly leaseReads: PendingReads;
+  private readonly allReads: readonly PendingReads[];
   private readonly positions = new PendingPositions();
   private readonly queue: LogEntry[] = [];
   /** A run of entries that has paused. */
@@ -149,13 +160,18 @@ export class Replica {
     });
     const { hardState } = options.log.state(options.group) ?? {};
     this.configured = new ConfigurationMark(this.state.index, hardState?.commit ?? (0 as LogIndex));
-    this.reads = new PendingReads(options.random.below(0x10_0000) * 0x1_0000_0000);
+    const contextBase = options.random.below(0x10_0000) * 0x1_0000_0000;
+    this.reads = new PendingReads(contextBase);
+    this.leaseReads = new PendingReads(contextBase + LEASE_CONTEXTS);
+    this.allReads = [this.reads, this.leaseReads];
+    this.lease = new LeaderLease(options.clock, this, options.lease);
     this.raft = new RawNode(
       {
         ...options.raft,
         id: options.member,
         random: (bound) => options.random.below(bound),
-        mayLead: () => this.mayLead() || this.isLeaderless,
+        mayLead: () => !this.lease.isPromised && (this.mayLead() || this.isLeaderless),
+        hostHoldsLease: () => this.lease.isHeld,
       },
       new GroupLogView(options.log, options.group, () => this.state.snapshot()),
       {
@@ -239,7 +255,7 @@ export class Replica {
   }
 
   get waitingClients(): number {
-    return this.pending.size + this.reads.size + this.positions.size;
+    return this.pending.size + this.reads.size + this.leaseReads.size + this.positions.size;
   }
 
   status(): Status {
@@ -281,10 +297,14 @@ export class Replica {
     });
   }
 
-  /** Runs `evaluate` on a state that contains every write acknowledged before this call. */
-  readLinearizable<T>(evaluate: () => T, deadlineMs: number): Promise<T> {
+  /**
+   * Runs `evaluate` on a state that contains every write acknowledged before this call. A read of only the
+   * namespace `ns` uses the leader's lease if the namespace's settings allow it.
+   */
+  readLinearizable<T>(evaluate: () => T, deadlineMs: number, ns?: string): Promise<T> {
+    const reads = ns !== undefined && this.options.acceptsLease(ns) ? this.leaseReads : this.reads;
     if (this.leaderNow === NO_MEMBER) return Promise.reject(noLeader());
-    if (this.reads.size >= this.options.limits.maxPendingReads) return Promise.reject(overloaded());
+    if (reads.size >= this.options.limits.maxPendingReads) return Promise.reject(overloaded());
     return new Promise((resolve, reject) => {
       const run = (): void => {
         this.caughtUp = true;
@@ -294,7 +314,7 @@ export class Replica {
           reject(error instanceof Error ? error : new Error(String(error)));
         }
       };
-      if (this.hasReadInTurn || !this.decidesAlone()) this.reads.add(deadlineMs, run, reject);
+      if (this.hasReadInTurn || !this.decidesAlone()) reads.add(deadlineMs, run, reject);
       else run();
       this.hasReadInTurn = true;
       this.options.onWork(this);
@@ -332,6 +352,7 @@ export class Replica {
   }
 
   step(message: Message): void {
+    if (!this.lease.admit(message)) return;
     this.raft.step(message);
     this.options.onWork(this);
   }
@@ -348,23 +369,29 @@ export class Replica {
     if (nowMs - this.pastEnds.sinceMs >= readRetryMs)
       this.pastEnds = { older: this.pastEnds.newer, newer: this.status().lastIndex, sinceMs: nowMs };
     this.pending.expire(nowMs);
-    this.reads.expire(nowMs);
-    this.reads.retry(nowMs, readRetryMs);
+    for (const reads of this.allReads) {
+      reads.expire(nowMs);
+      reads.retry(nowMs, readRetryMs);
+    }
+    const renewed = this.isReadyLeader ? this.lease.beginRenewal() : undefined;
+    if (renewed !== undefined) this.reads.add(nowMs + this.lease.durationMs, renewed, () => undefined);
     this.positions.expire(nowMs, this.state.commitSeq);
-    if (this.raft.hasReady() || this.reads.waiting || this.applying !== undefined) this.options.onWork(this);
+    if (this.raft.hasReady() || this.reads.waiting || this.leaseReads.waiting || this.applying !== undefined)
+      this.options.onWork(this);
   }
 
   /** Returns the core's next work for the driver; queues the entries to apply and completes reads itself. */
   takeReady(nowMs: number): Ready | undefined {
     this.hasReadInTurn = false;
-    if (this.reads.waiting) this.confirmReads(this.reads.beginRound(nowMs));
+    for (const reads of this.allReads) if (reads.waiting) this.confirmReads(reads, reads.beginRound(nowMs));
     if (!this.raft.hasReady()) return undefined;
     const ready = this.raft.ready();
     if (ready.softState !== undefined) this.noteLeader(ready.softState.leader);
     for (const entry of ready.committedEntries) this.queue.push(entry);
     for (const read of ready.readStates) {
-      if (read.failed) this.reads.failed(read.context);
-      else this.reads.confirmed(read.context, read.index, this.state.index);
+      const reads = this.leaseReads.has(read.context) ? this.leaseReads : this.reads;
+      if (read.failed) reads.failed(read.context);
+      else reads.confirmed(read.context, read.index, this.state.index);
     }
     return ready;
   }
@@ -397,7 +424,7 @@ export class Replica {
     this.options.onWork(this);
     if (changes.length > 0) this.options.onChanges(this.group, changes);
     for (const [at, entry] of entries.entries()) this.pending.settle(entry.index, entry.term, outcomes[at]);
-    this.reads.appliedTo(this.state.index);
+    for (const reads of this.allReads) reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
     return isFull;
   }
@@ -434,7 +461,7 @@ export class Replica {
     this.configured.changedBy(this.state.index);
     this.configured.keptTo(this.state.index);
     this.pending.abandonThrough(this.state.index);
-    this.reads.appliedTo(this.state.index);
+    for (const reads of this.allReads) reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
     return before;
   }
@@ -457,7 +484,7 @@ export class Replica {
   /** Rejects all waiting clients because the replica is being removed. Other members may still commit its proposals. */
   rejectWaiting(error: () => StateError): void {
     this.pending.rejectAll(outcomeUnknown);
-    this.reads.rejectAll(error);
+    for (const reads of this.allReads) reads.rejectAll(error);
     this.positions.rejectAll(error);
   }
 
@@ -465,9 +492,9 @@ export class Replica {
    * An only voter serves the first read since its last turn at once. Further reads wait for this call, because responses
    * take far less CPU time when they are sent together.
    */
-  private confirmReads(round: number): void {
-    if (this.decidesAlone()) this.reads.confirmed(round, this.state.index, this.state.index);
-    else this.raft.readIndex(round);
+  private confirmReads(reads: PendingReads, round: number): void {
+    if (this.decidesAlone()) reads.confirmed(round, this.state.index, this.state.index);
+    else this.raft.readIndex(round, reads === this.leaseReads);
   }
 
   /**

@@ -191,6 +191,10 @@ export class NodeCore implements NodePart {
     const { identity, log, stores, clock, digest, random, raft, replicaLimits, tracer, observer } =
       this.settings;
     const { parts, onDocuments } = this.events;
+    // Ends before the shortest election timeout, so that promises never delay a failover.
+    const promiseMs = this.settings.grantsLeases
+      ? electionTimeoutMs(this.settings) - this.settings.tickMs
+      : 0;
     return new ReplicaHost({
       member: identity.member,
       driver,
@@ -204,6 +208,8 @@ export class NodeCore implements NodePart {
         digest,
         limits: replicaLimits,
         homeGroups: directory.homeGroups,
+        lease: { promiseMs, inheritedUntilMs: identity.begun ? clock.monotonicMs() + promiseMs : -Infinity },
+        acceptsLease: (ns) => directory.leased.has(ns),
         commandLevel: () => directory.commandLevel,
         stagesOf: (replica) => parts.flatMap((part) => part.stage?.(replica) ?? []),
         isSkipped: (group, entry) => this.isSkipped(group, entry),

@@ -106,6 +106,8 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 
 /** Intervals and limits of a node's background work. */
 export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
+  /** Whether the node keeps the promises that leases of leaders rely on. Only simulated nodes may not. */
+  readonly grantsLeases: boolean;
   /** Time between two ticks of the parts. */
   readonly housekeepingMs: number;
   /** Maximum number of objects or rows that one step of building or removing indexes processes. */
@@ -132,6 +134,7 @@ export const NODE_TUNING: NodeTuning = {
   balanceMs: 5_000,
   busyWritesPerSecond: 1_000,
   distantMs: 10,
+  grantsLeases: true,
   snapshotChunkBytes: 262_144,
   snapshotIdleMs: 10_000,
   snapshotChunkTimeoutMs: 5_000,

@@ -40,5 +40,5 @@ export const EXACT_NUMBERS_LEVEL = 6;
 /** Nodes rewrite their snapshots for an erasure. Older ones would delete them. */
 export const REWRITING_LEVEL = 6;
 
-/** Nodes report their callers, and namespaces can have a home region. */
+/** Nodes report their callers, and keep the promises that leases of leaders rely on. Namespaces can have a home region. */
 export const REGIONS_LEVEL = 7;

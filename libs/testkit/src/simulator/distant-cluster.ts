@@ -1,5 +1,6 @@
 import type { GroupId } from '#contracts';
 import { type NamespaceSettings, NO_SETTINGS } from '#replication';
+import { DISTANCE } from './node-settings';
 import { QuietCluster } from './quiet-cluster';
 import type { SimHost } from './sim-host';
 
@@ -11,8 +12,8 @@ export class DistantCluster extends QuietCluster {
   /** The errors that clients have received. */
   readonly failures: unknown[] = [];
 
-  static async start(seed: number, { distant = true, distantMs = 10 } = {}): Promise<DistantCluster> {
-    const tuning = { balanceMs: CHECK_MS, distantMs, nodeLostMs: 60_000 };
+  static async start(seed: number, { distant = true } = {}): Promise<DistantCluster> {
+    const tuning = { balanceMs: CHECK_MS, ...DISTANCE.tuning, nodeLostMs: 60_000 };
     const cluster = new DistantCluster(seed, tuning, undefined, { regional: true, distant });
     await cluster.until(
       'three voters',
@@ -56,6 +57,14 @@ export class DistantCluster extends QuietCluster {
 
   async configure(ns: string, settings: Partial<NamespaceSettings>): Promise<void> {
     await this.response(this.up[0]!.node!.engine.namespaces.set(ns, { ...NO_SETTINGS, ...settings }));
+  }
+
+  /** Drops all traffic to and from a node. */
+  cutOff({ member }: SimHost): void {
+    for (const other of this.up) {
+      this.run.network.cut(other.member, member);
+      this.run.network.cut(member, other.member);
+    }
   }
 
   /** Returns the simulated time until the region leads the namespace. */

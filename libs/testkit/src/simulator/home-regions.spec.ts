@@ -67,10 +67,7 @@ test(
     await cluster.wait(6 * CHECK_MS);
     const home = cluster.hostIn('ap');
     expect(cluster.leaderOf('fixed')?.member).toBe(home.member);
-    for (const { member } of cluster.up) {
-      cluster.run.network.cut(member, home.member);
-      cluster.run.network.cut(home.member, member);
-    }
+    cluster.cutOff(home);
     await cluster.until('another leader', () => ![undefined, home].includes(cluster.leaderOf('fixed')));
     await cluster.until(
       'explanation',

@@ -6,7 +6,15 @@ export interface ClockError {
   /** Added to the monotonic clock to get the wall clock. Jumps simulate operators and time servers. */
   wallOffsetMs: number;
   /** Length of one second of this machine, in simulated seconds. */
-  readonly secondLength: number;
+  secondLength: number;
+  /** Keeps the clocks continuous when their rate changes. */
+  shiftMs?: number;
+}
+
+/** Changes the rate of a machine's clocks from now on. */
+export function changeRate(error: ClockError, nowMs: number, secondLength: number): void {
+  error.shiftMs = (error.shiftMs ?? 0) + nowMs / error.secondLength - nowMs / secondLength;
+  error.secondLength = secondLength;
 }
 
 /** The clock of one process of a node. */
@@ -23,7 +31,7 @@ export class HostClock implements Clock {
   }
 
   monotonicMs(): number {
-    return this.scheduler.nowMs / this.error.secondLength;
+    return this.scheduler.nowMs / this.error.secondLength + (this.error.shiftMs ?? 0);
   }
 
   after(delayMs: number, task: () => void): () => void {

@@ -1,5 +1,5 @@
 import { StateError } from '#contracts';
-import { NO_SETTINGS } from '#replication';
+import { type NamespaceSettings, NO_SETTINGS } from '#replication';
 import { allFieldIndexes } from '#state-machine';
 import { checkIndexes, type IndexSights } from './index-rule';
 import type { SeededStream } from './random';
@@ -25,6 +25,8 @@ export class IndexOperator {
   constructor(
     private readonly world: World,
     private readonly random: SeededStream,
+    /** Returns the other settings of each change. */
+    private readonly others: (ns: string) => Partial<NamespaceSettings> = () => ({}),
   ) {}
 
   start(): void {
@@ -85,8 +87,10 @@ export class IndexOperator {
       `operator sets the indexes of ${ns} through node ${host.member}: ${indexes.join(' ') || 'none'}`,
     );
     const { life } = host;
-    host.node!.engine.namespaces.set(ns, { ...NO_SETTINGS, indexes }).catch((error: unknown) => {
-      if (!(error instanceof StateError) && life?.alive === true) world.broken(error);
-    });
+    host
+      .node!.engine.namespaces.set(ns, { ...NO_SETTINGS, ...this.others(ns), indexes })
+      .catch((error: unknown) => {
+        if (!(error instanceof StateError) && life?.alive === true) world.broken(error);
+      });
   }
 }

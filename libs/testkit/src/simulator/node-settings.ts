@@ -24,6 +24,7 @@ export const LIMITS_OF_A_RUN = {
       housekeepingMs: 150,
       // Slow links are a fault here. Only runs with distance let leaders follow their callers.
       distantMs: Infinity,
+      grantsLeases: false,
       keepEntries: 20,
       trimEveryEntries: 10,
       indexRowsPerStep: 1,
@@ -51,7 +52,7 @@ export const SMALL_CHUNKS = { snapshotChunkBytes: 256 } as const;
 export const SHORT_STEPS = { stepBytes: 1_024, turnMs: 0.1 } as const;
 
 /** Regions with distance: a round trip takes a tenth of the election timeout, as in a real cluster. */
-export const DISTANCE = { oneWayMs: 10, tuning: { distantMs: 10 } } as const;
+export const DISTANCE = { oneWayMs: 10, tuning: { distantMs: 10, grantsLeases: true } } as const;
 
 export function raftSettings(random: SeededStream): Omit<RaftConfig, 'id' | 'random'> {
   return {

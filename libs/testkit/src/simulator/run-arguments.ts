@@ -7,21 +7,24 @@ export interface RunArguments {
   /** No seed starts after this many seconds. */
   readonly seconds: number;
   readonly bug: SimulatedBug | undefined;
+  readonly distant: boolean;
 }
 
 const STEPS_DEFAULT = 20_000;
 
-export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [--seconds T] [--bug NAME]
+export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [--seconds T] [--distant] [--bug NAME]
 
   --seeds N    number of seeds to run (default 1)
   --seed S     first seed (default 1)
   --steps K    events with faults in each run (default ${STEPS_DEFAULT})
   --seconds T  start no seed after T seconds
+  --distant    regions are far apart: leaders follow their callers and serve reads under leases
   --bug NAME   plant a bug, to check that the simulator finds it: ${SIMULATED_BUGS.join(', ')}
 `;
 
 /** Returns `undefined` if the arguments are invalid. */
-export function parseRunArguments(args: readonly string[]): RunArguments | undefined {
+export function parseRunArguments(all: readonly string[]): RunArguments | undefined {
+  const args = all.filter((arg) => arg !== '--distant');
   const values = new Map<string, string>();
   for (let at = 0; at < args.length; at += 2) {
     const [name, value] = [args[at], args[at + 1]];
@@ -41,5 +44,5 @@ export function parseRunArguments(args: readonly string[]): RunArguments | undef
     (value) => Number.isSafeInteger(value) && value >= 1,
   );
   if (!isSound || (values.has('--bug') && bug === undefined)) return undefined;
-  return { seeds, firstSeed, steps, seconds, bug };
+  return { seeds, firstSeed, steps, seconds, bug, distant: args.length < all.length };
 }

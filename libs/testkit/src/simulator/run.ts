@@ -12,7 +12,7 @@ const PROGRESS_EVERY_MS = 10_000;
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /** Runs seeds in worker processes. Resolves with the exit code: 0 if all passed, otherwise 1. */
-function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug }: RunArguments): Promise<number> {
+function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: RunArguments): Promise<number> {
   const startedMs = Date.now();
   const count = Math.min(MOST_WORKERS, availableParallelism(), seeds);
   let nextSeed = firstSeed;
@@ -36,8 +36,8 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug }: RunArguments
     failed.push(result.seed);
     print(`seed ${result.seed} failed: ${result.failure}`);
     print(`last events:\n${result.trace}`);
-    const planted = bug === undefined ? '' : ` --bug ${bug}`;
-    print(`replay: npm run sim -- --seeds 1 --seed ${result.seed} --steps ${steps}${planted}\n`);
+    const flags = (bug === undefined ? '' : ` --bug ${bug}`) + (distant ? ' --distant' : '');
+    print(`replay: npm run sim -- --seeds 1 --seed ${result.seed} --steps ${steps}${flags}\n`);
   };
 
   const serve = (worker: ChildProcess): Promise<void> =>
@@ -52,7 +52,7 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug }: RunArguments
           return;
         }
         current = nextSeed++;
-        worker.send({ seed: current, steps } satisfies SeedTask);
+        worker.send({ seed: current, steps, distant } satisfies SeedTask);
       };
       worker.on('message', (result: SeedResult) => {
         report(result);

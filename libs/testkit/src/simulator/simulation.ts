@@ -37,6 +37,7 @@ import { SimNetwork } from './sim-network';
 import { TASKS, TaskWorkers } from './task-workers';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
+import { Traveler } from './traveler';
 import { WatchingClient } from './watching-client';
 import { BATCHES, OBJECTS, type World } from './world';
 
@@ -139,6 +140,7 @@ export class Simulation implements World {
   private readonly freeze = new FreezeRule();
   private readonly regions: readonly string[];
   private readonly moves: Moves | undefined;
+  private readonly traveler: Traveler | undefined;
   private readonly indexing: IndexOperator;
   private readonly workers: TaskWorkers | undefined;
   private readonly forking: Forking | undefined;
@@ -203,7 +205,10 @@ export class Simulation implements World {
     const { tally } = this.clients;
     const atWork = { name: 'the workers', world: this, random: this.random.fork('workers'), tally };
     this.workers = this.traits.has('tasks') ? new TaskWorkers(atWork) : undefined;
-    this.indexing = new IndexOperator(this, this.random.fork('indexes'));
+    this.traveler = options.distant
+      ? new Traveler(this, this.random.fork('traveler'), this.regions)
+      : undefined;
+    this.indexing = new IndexOperator(this, this.random.fork('indexes'), this.traveler?.settingsOf);
     this.faults = new Faults(
       this,
       this.membership,
@@ -222,6 +227,7 @@ export class Simulation implements World {
     this.workers?.start();
     this.forking?.start();
     this.indexing.start();
+    this.traveler?.start();
     this.faults.start();
     while (this.steps < this.options.steps) await this.step();
     await this.endTrouble();
@@ -330,6 +336,7 @@ export class Simulation implements World {
     this.moves?.end();
     this.forking?.end();
     this.indexing.end();
+    this.traveler?.end();
     for (const host of this.hosts.values()) host.boot();
     const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
     const groups = this.regionRule.groups();

@@ -4,6 +4,7 @@ import { plantBug, SIMULATED_BUGS } from './planted-bugs';
 export interface SeedTask {
   readonly seed: number;
   readonly steps: number;
+  readonly distant: boolean;
 }
 
 export interface SeedResult {
@@ -20,9 +21,9 @@ if (bug !== undefined) plantBug(bug);
 // This loads the product, so it must come after the patches.
 const simulator = import('./simulate.js');
 
-process.on('message', ({ seed, steps }: SeedTask) => {
+process.on('message', ({ seed, steps, distant }: SeedTask) => {
   void simulator.then(async ({ simulate }) => {
-    const outcome = await simulate({ seed, steps, bug });
+    const outcome = await simulate({ seed, steps, bug, distant });
     const result: SeedResult = outcome.passed
       ? {
           seed,

@@ -62,6 +62,19 @@ export class NamespaceSettingsDto {
 
   @ApiProperty({
     required: false,
+    type: String,
+    enum: ['quorum', 'lease'],
+    nullable: true,
+    example: 'quorum',
+    description:
+      'lease: the leader serves reads without a round trip, and relies on bounded clock drift; null: quorum',
+  })
+  @IsOptional()
+  @Valid((value) => (value === 'quorum' || value === 'lease' ? undefined : 'must be quorum or lease'))
+  reads?: 'quorum' | 'lease' | null;
+
+  @ApiProperty({
+    required: false,
     type: 'integer',
     nullable: true,
     minimum: 1,

@@ -20,6 +20,14 @@ export class NamespaceView {
   @ApiProperty({ required: false, example: 'local', description: 'The region that leads it, if set' })
   home_region?: string;
 
+  @ApiProperty({
+    required: false,
+    enum: ['lease'],
+    example: 'lease',
+    description: 'Absent if a quorum confirms reads',
+  })
+  reads?: string;
+
   @ApiProperty({ type: 'integer', example: 3, description: 'Configured number of voting replicas' })
   replicas!: number;
 

@@ -91,6 +91,7 @@ function settingsOf(fields: NamespaceSettingsDto): NamespaceSettings {
   return {
     regions,
     homeRegion,
+    reads: fields.reads === 'lease' ? 'lease' : undefined,
     replicas: fields.replicas ?? undefined,
     readReplicas,
     maxQps: fields.max_qps ?? undefined,
@@ -128,6 +129,7 @@ function viewOf(
     ns,
     regions: settings.regions ?? null,
     home_region: settings.homeRegion,
+    reads: settings.reads,
     replicas: settings.replicas ?? replicas.wanted,
     read_replicas: settings.readReplicas,
     max_qps: settings.maxQps ?? null,

@@ -54,6 +54,8 @@ export function inheritedSettings(
     search: origin.search,
     // The leader of a fork follows the fork's own callers.
     homeRegion: undefined,
+    // Only an operator may decide to rely on clocks.
+    reads: undefined,
     inheritedFrom: origin.inheritedFrom,
   };
 }

@@ -182,7 +182,10 @@ export class NamespaceAdmin implements NamespaceOperations {
       const { removals } = this.options.directory;
       const settings = wanted();
       this.refuseUnknownRegions(settings, this.settings(ns));
-      if (settings.homeRegion !== undefined && this.options.directory.commandLevel < REGIONS_LEVEL)
+      if (
+        (settings.homeRegion ?? settings.reads) !== undefined &&
+        this.options.directory.commandLevel < REGIONS_LEVEL
+      )
         throw upgradePending();
       try {
         const group = await this.groupFor(ns, settings, defaults);

@@ -13,7 +13,7 @@ export interface RegionsPart extends NodePart {
   readonly planner: RegionPlanner;
 }
 
-/** Measures the callers and the distances of this node, and plans which region leads each namespace. */
+/** Measures the callers and the distances of this node, plans which region leads each namespace, and keeps leases. */
 export function regionsPart(
   context: NodeContext,
   { distantMs, balanceMs }: RegionTuning & { readonly balanceMs: number },
@@ -30,9 +30,16 @@ export function regionsPart(
       roundTrips = roundTripsByRegion(context);
       hasDistantRegion = roundTrips.some(([, ms]) => ms >= distantMs);
       meter.tick();
+      keepLeases(context);
     },
     status: () => (roundTrips.length === 0 ? {} : { roundTrips, callers: meter.callers }),
   };
+}
+
+/** A lease costs heartbeats, so only groups that serve a namespace with `"reads": "lease"` keep one. */
+function keepLeases({ directory, driver, isStopping }: NodeContext): void {
+  const groups = new Set([...directory.leased].map((ns) => directory.namespaces.get(ns)?.group));
+  for (const { group, lease } of driver.all()) lease.isWanted = groups.has(group) && !isStopping();
 }
 
 function roundTripsByRegion({ directory, region, roundTripMs }: NodeContext): RegionStatus['roundTrips'] {
