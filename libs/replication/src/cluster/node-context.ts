@@ -37,6 +37,10 @@ export interface NodeContext {
   readonly router: Router;
   readonly admin: ClusterAdmin;
 
+  /** Returns the nodes to ask for the data of a group, nearest first. */
+  readonly holders: (group: GroupId) => readonly MemberId[];
+  /** Whether a node is measured to be far from this one. */
+  readonly isDistant: (member: MemberId) => boolean;
   /** Returns the shortest round trip to a connected node, once it has been measured. */
   readonly roundTripMs: (member: MemberId) => number | undefined;
   /** Returns the status of this node and of every other node that responds. */

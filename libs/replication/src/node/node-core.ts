@@ -13,6 +13,7 @@ import { ClusterAdmin } from '../cluster/cluster-admin';
 import type { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
+import { nearestHolders } from '../cluster/holders';
 import { MetaWriter } from '../cluster/meta-writer';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart, PeerRequests } from '../cluster/node-part';
@@ -131,11 +132,15 @@ export class NodeCore implements NodePart {
       areFollowed: () => (driver.get(META_GROUP)?.leader ?? NO_MEMBER) !== NO_MEMBER,
     });
     const base = { identity, member, region, clock, random, digest, log, stores, network, driver, directory };
+    const isDistant = (other: MemberId): boolean =>
+      (clock.roundTripMs(other) ?? -1) >= this.settings.distantMs;
+    const holders = (group: GroupId) => nearestHolders(group, { directory, founders }, isDistant);
     const forwarding = new PeerService({
       ...base,
       regionPolicy,
       tracer: this.settings.tracer,
-      holders: (group) => directory.holdersOf(group, founders),
+      holders,
+      isDistant,
       ask: (other) => this.context.admin.ask(other),
       onPeer: (other, isConnected) => parts.forEach((part) => part.peerChanged?.(other, isConnected)),
       onMissingReplica: (group) => this.hostIfWanted(group),
@@ -161,6 +166,8 @@ export class NodeCore implements NodePart {
       routing,
       router: new Router({ ...base, routing, forwarding, leaderPatienceMs: patienceMs }),
       admin,
+      holders,
+      isDistant,
       roundTripMs: (other) => clock.roundTripMs(other),
       gather: () => admin.gather(),
       isOpened,

@@ -28,6 +28,7 @@ function submitOutside(command: Command): { readonly outcome: Promise<CommandOut
     driver: new Map() as unknown as Driver,
     clock: new SimClock(),
     holders: () => [INSIDE],
+    isDistant: () => false,
     ask: () => Promise.resolve(undefined),
     regionPolicy: { isPinned: () => true, allows: (_, member) => member === INSIDE },
     onMissingReplica: () => undefined,

@@ -42,6 +42,7 @@ export interface PeerServiceOptions {
   readonly tracer?: WriteTracer | undefined;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
+  readonly isDistant: (member: MemberId) => boolean;
   /** Returns the status of another node, if it responds. */
   readonly ask: (member: MemberId) => Promise<NodeStatus | undefined>;
   /** Decides which nodes may receive the data of a group, and send data to it. */
@@ -134,7 +135,11 @@ export class PeerService implements Forwarding {
     consistency: Consistency,
     timeoutMs: number,
   ): Promise<ReadResponse> {
-    const to = this.nearestHolder(group);
+    const { holders, isDistant } = this.options;
+    const nearest = this.nearestHolder(group);
+    // A distant follower would add its own round trip to the leader.
+    const isForLeader = consistency.kind === 'linearizable' && holders(group).some(isDistant);
+    const to = (isForLeader ? this.remoteLeaders.get(group) : undefined) ?? nearest;
     if (to === undefined) throw noLeader();
     this.refuseBeyond(group, to);
     const body = encodeForwardedRead({ group, timeoutMs, consistency, request });

@@ -21,10 +21,9 @@ export function changesPart(
   context: NodeContext,
   { watchLimits, watchObserver, bus }: ChangesSettings,
 ): ChangesPart {
-  const { identity, clock, routing, regionPolicy } = context;
+  const { clock, routing, regionPolicy } = context;
   const history = new WatchedHistory({
     ...context,
-    founders: identity.founders,
     bus,
     groupOf: (ns) => routing.groupOf(ns),
     mayHave: (member, group) => regionPolicy.allows(group, member),

@@ -60,7 +60,12 @@ function remoteHistory(afterResponse = (): unknown => undefined): RemoteHistory 
       return response;
     },
   };
-  const client = new ReplicaClient({ member: reader, network: link as Network, holders: () => [holder] });
+  const client = new ReplicaClient({
+    member: reader,
+    network: link as Network,
+    holders: () => [holder],
+    isDistant: () => false,
+  });
   return new RemoteHistory(client, () => groupId(1));
 }
 

@@ -7,9 +7,10 @@ export interface ReplicaClientOptions {
   readonly network: Network;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
+  readonly isDistant: (member: MemberId) => boolean;
 }
 
-/** Sends requests to nodes that hold a group: one after the other, the one that responded last first. */
+/** Sends requests to nodes that hold a group: near ones before distant ones, and of those the last to respond first. */
 export class ReplicaClient {
   private readonly answered = new Map<GroupId, MemberId>();
 
@@ -41,10 +42,14 @@ export class ReplicaClient {
   }
 
   private inOrder(group: GroupId): readonly MemberId[] {
-    const { member, network, holders } = this.options;
+    const { member, network, holders, isDistant } = this.options;
     const first = this.answered.get(group);
     return holders(group)
       .filter((other) => other !== member && network.connected(other))
-      .sort((left, right) => Number(right === first) - Number(left === first));
+      .sort(
+        (left, right) =>
+          Number(isDistant(left)) - Number(isDistant(right)) ||
+          Number(right === first) - Number(left === first),
+      );
   }
 }

@@ -9,7 +9,6 @@ import type {
   WatchHub,
 } from '#watch';
 import type { Directory } from '../../cluster/directory';
-import type { FoundingMember } from '../../cluster/identity';
 import type { PeerRequests } from '../../cluster/node-part';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
@@ -27,7 +26,8 @@ import type { WatchBus } from './watch-bus';
 
 export interface WatchedHistoryOptions {
   readonly member: MemberId;
-  readonly founders: readonly FoundingMember[];
+  readonly holders: (group: GroupId) => readonly MemberId[];
+  readonly isDistant: (member: MemberId) => boolean;
   readonly directory: Directory;
   readonly driver: Driver;
   readonly network: Network;
@@ -56,9 +56,8 @@ export class WatchedHistory implements ChangeSource {
   private readonly locals = new WeakMap<Replica, LocalHistory>();
 
   constructor(private readonly options: WatchedHistoryOptions) {
-    const { clock, random, directory, founders } = options;
-    const holders = (group: GroupId): readonly MemberId[] => directory.holdersOf(group, founders);
-    this.remote = new RemoteHistory(new ReplicaClient({ ...options, holders }), options.groupOf);
+    const { clock, random, directory } = options;
+    this.remote = new RemoteHistory(new ReplicaClient(options), options.groupOf);
     this.remoteTailer = new RemoteTailer({
       clock,
       random,
