@@ -36,7 +36,8 @@ func cpuMs() float64 {
 func main() {
 	number := func(at int) int { return must(strconv.Atoi(os.Args[at])) }
 	url, isPut, callers, keys := os.Args[1], os.Args[2] == "put", number(3), number(4)
-	value := strings.Repeat("x", number(5))
+	// JSON, because the Node client parses the values of the same keys.
+	value := strconv.Quote(strings.Repeat("x", number(5)-2))
 	var clients [connections]*etcd.Client
 	for at := range clients {
 		clients[at] = must(etcd.New(etcd.Config{Endpoints: []string{url}}))
