@@ -100,11 +100,13 @@ def test_a_rejected_put_does_not_fail_the_writes_in_its_commit(
     assert written(saver, first) == [1]
 
 
-@pytest.mark.parametrize("moment", range(7))
+@pytest.mark.parametrize("moment", range(8))
 def test_a_deletion_during_a_large_put(saver: AgentStateSaver, client: Client, ns: str, moment: int) -> None:
     state = {"large": LARGE, **{f"c{at}": Random(at).randbytes(200_000) for at in range(4)}}
     requests = iter(range(1_000))
-    put(interleaved(ns, lambda _: next(requests) == moment and saver.delete_thread("t")), put(saver, thread()), **state)
+    put(saver, thread())
+    # Without a parent, only the upload marker reveals the deletion.
+    put(interleaved(ns, lambda _: next(requests) == moment and saver.delete_thread("t")), thread(), **state)
     assert next(requests) > moment
     assert values(saver, thread()) == state
     saver.delete_thread("t")

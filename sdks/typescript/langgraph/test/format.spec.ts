@@ -87,12 +87,14 @@ it('keeps the order of concurrent writes of a task, also if a put in their commi
   expect([await values(saver), await written(saver, first)]).toEqual([{ a: 2 }, [5]]);
 });
 
-it.each([0, 1, 2, 3, 4, 5, 6])('survives a deletion before request %i of a large put', async (moment) => {
+it.each([0, 1, 2, 3, 4, 5, 6, 7])('survives a deletion before request %i of a large put', async (moment) => {
   const { saver, namespace } = emptySaver();
   const state = Object.fromEntries([0, 1, 2, 3, 4].map((at) => [`c${at}`, at ? noise(at, 200_000) : LARGE]));
   let requests = 0;
   const writer = interleaved({ namespace }, () => requests++ === moment && saver.deleteThread('t'));
-  await put(writer, await put(saver, THREAD), state);
+  await put(saver, THREAD);
+  // Without a parent, only the upload marker reveals the deletion.
+  await put(writer, THREAD, state);
   expect(requests).toBeGreaterThan(moment);
   expect(await values(saver)).toEqual(state);
   await saver.deleteThread('t');
