@@ -1,5 +1,5 @@
 // Goal: both stored formats open, a step and a load take one request, and concurrent writers lose nothing.
-import { type BatchOperation, Client } from '@agentstate/client';
+import { Client } from '@agentstate/client';
 import { AgentStateSaver } from '@agentstate/langgraph';
 import { END, MessagesAnnotation, START, StateGraph } from '@langchain/langgraph';
 import golden from './golden-threads.json' with { type: 'json' };
@@ -23,7 +23,7 @@ describe.each([{}, { ttlMinutes: 60 }])('with the options %j', (options) => {
     const { saver, namespace } = emptySaver(options);
     await client.batch(
       namespace,
-      golden[format].map((one) => ({ op: 'put', ...one }) as BatchOperation),
+      golden[format].map((one) => ({ op: 'put', ...one })),
     );
     const states = [3, 2, 1].map((length) => ({
       messages: Array.from({ length }, (_, at) => ({ role: 'user', content: `turn ${at}` })),
