@@ -10,8 +10,8 @@ const E2E = '--config=jest.e2e.config.cjs';
 const SMOKE = ['e2e/single-node.e2e.ts', 'e2e/cluster-commands.e2e.ts'];
 
 const CRUISER = 'dependency-cruiser/bin/dependency-cruise.mjs';
-/** Scenarios with whole simulated clusters. */
-const SIMULATIONS = 'libs/testkit/src/simulator/';
+/** Scenarios with whole simulated clusters, and tests with many random inputs. */
+const SIMULATIONS = 'libs/testkit/src/simulator/|\\.(fuzz|property)\\.spec\\.ts$';
 const BACKUP = 'e2e/backup.e2e.ts';
 const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
 
@@ -20,8 +20,8 @@ const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
  * first. A Jest step counts each of its tests; any other step counts as one test.
  */
 const STEPS = [
-  { label: 'format', tool: 'prettier/bin/prettier.cjs', args: ['--check', '.'] },
-  { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'], hasOwnCore: true },
+  { label: 'format', tool: 'prettier/bin/prettier.cjs', args: ['--check', '--cache', '.'] },
+  { label: 'lint', tool: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'], isInBackground: true },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'tsconfig.source.json'] },
   { label: 'types', tool: 'typescript/bin/tsc', args: ['-p', 'apps/console'] },
   {
@@ -49,8 +49,13 @@ const STEPS = [
     tool: 'typedoc/bin/typedoc',
     args: ['--options', 'sdks/typescript/client/typedoc.json', '--emit', 'none'],
   },
-  { label: 'unit', jest: [ignored('/node_modules/'), ignored(SIMULATIONS)] },
-  { label: 'smoke', jest: [E2E, ...SMOKE] },
+  // Some tests wait for sockets and timers, so there are more workers than cores.
+  {
+    label: 'unit',
+    workers: os.availableParallelism() + 1,
+    jest: [ignored('/node_modules/'), ignored(SIMULATIONS)],
+  },
+  { label: 'smoke', jest: [E2E, ...SMOKE], isInBackground: true },
   {
     label: 'e2e',
     isLong: true,
@@ -98,10 +103,10 @@ export async function runTests(args, { all }) {
       failures.push(...counts.failures);
     };
     const chosen = STEPS.filter(({ label, isLong }) => options.only?.includes(label) ?? (all || !isLong));
-    // ESLint takes longer than all other tools together, so the other steps don't wait for it.
-    const inBackground = Promise.all(chosen.filter(({ hasOwnCore }) => hasOwnCore).map(toolStep));
-    for (const one of chosen.filter(({ hasOwnCore }) => !hasOwnCore))
-      add(await (one.tool ? toolStep(one) : jestStep(one, folder, options.shard)));
+    const run = (one) => (one.tool ? toolStep(one) : jestStep(one, folder, options.shard));
+    // ESLint takes as long as all other tools together, and the smoke tests mostly wait.
+    const inBackground = Promise.all(chosen.filter(({ isInBackground }) => isInBackground).map(run));
+    for (const one of chosen.filter(({ isInBackground }) => !isInBackground)) add(await run(one));
     (await inBackground).forEach(add);
   } finally {
     rmSync(folder, { recursive: true, force: true });
@@ -140,11 +145,12 @@ async function toolStep({ label, tool, args }) {
   return { passed: 0, failed: 1, leftOut: 0, failures: [`FAIL ${label}`] };
 }
 
-async function jestStep({ label, jest, env }, folder, shard) {
+async function jestStep({ label, jest, env, workers }, folder, shard) {
   const file = path.join(folder, `${label}.json`);
   const summaries = path.join(folder, `${label}.txt`);
   const args = [inRoot('node_modules/jest/bin/jest.js'), '--ci', '--json', `--outputFile=${file}`, ...jest];
   if (shard !== undefined) args.push(`--shard=${shard}`, '--maxWorkers=1');
+  else if (workers !== undefined) args.push(`--maxWorkers=${workers}`);
   const { code, output, took } = await step(label, process.execPath, args, {
     NESTED_SUMMARIES: summaries,
     ...env,
