@@ -93,7 +93,7 @@ function sdkTests(): void {
       client.put(ns, { id: 'after' }, { ifNoneMatch: '*' }),
       stream.close('after'),
     ]);
-    await until('a 502 for the write', async () => /objects\/after \S+ 502/.test(await nginx.accessLog()));
+    await until('a 502 for the shared request', async () => /\/calls \S+ 502/.test(await nginx.accessLog()));
     node = await scratch.start(options);
     await writes;
     expect(await next).toMatchObject([{ value: { id: 'after' } }, { value: 'after' }]);
