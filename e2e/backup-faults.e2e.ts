@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { Scratch } from '../tools/launcher/scratch';
+import { ServerProcess } from '../tools/launcher/server-process';
 import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { atMoment, backedUp, erase, moment, restorableRanges, restored } from './launcher/backups';
@@ -30,7 +31,7 @@ describe('a backup', () => {
     const [folder, dataDir] = [await scratch.folder(), await scratch.folder()];
     const environment = { BACKUP_INTERVAL: '1', BACKUP_TARGETS: `local=${folder}`, ...settings };
     const server = await scratch.start({ dataDir, environment });
-    return { folder, server, url: server.url, client: new Client(server.url, 'bank') };
+    return { folder, dataDir, environment, server, url: server.url, client: new Client(server.url, 'bank') };
   }
   const bodiesAt = async (from: string, timeMs: number): Promise<readonly unknown[]> =>
     (await restored(await scratch.folder(), ...atMoment(from, timeMs))).map(({ body }) => body);
@@ -94,6 +95,30 @@ describe('a backup', () => {
     expect(err).toContain(path.relative(folder, corrupt));
     const { ranges } = JSON.parse(out) as { ranges: { until: string }[] };
     expect(Math.max(...ranges.map((range) => Date.parse(range.until)))).toBeLessThan(laterMs);
+  });
+
+  test('gets the last entries of a shard that is removed while the target fails', async () => {
+    const { folder, dataDir, environment, server, url } = await start({ SHARDS: '2', RAFT_GROUPS: '2' });
+    const putAll = (body: string) =>
+      Promise.all(['bank', 'shop', 'chat', 'mail'].map((ns) => new Client(url, ns).put('a', { body })));
+    await putAll('uploaded');
+    await backedUp([url], [0, 1, 2]);
+    await rename(folder, `${folder}-away`);
+    await putAll('waiting');
+    const waitingMs = await moment();
+    await server.stop();
+
+    const smaller = scratch.keep(
+      ServerProcess.spawn({ dataDir, environment: { ...environment, SHARDS: '1' } }),
+    );
+    await until('the removal of the second shard', () =>
+      /unknown_member|removed a shard/.test(smaller.output),
+    );
+    await rename(`${folder}-away`, folder);
+    await smaller.started();
+    await backedUp([smaller.url], [0, 1, 2]);
+    await smaller.kill();
+    expect(await bodiesAt(folder, waitingMs)).toEqual(Array(4).fill('waiting'));
   });
 
   test('counts and logs a download that stalls after its headers, and tries again', async () => {

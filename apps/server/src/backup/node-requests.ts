@@ -3,7 +3,7 @@ import { listGroup } from '#backup';
 import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import type { BackupPort } from '#replication';
 import { isRemoved } from './namespace-removal';
-import { groupsIn, isLeaving, shareOf } from './shares';
+import { groupsIn, lastToSave, shareOf } from './shares';
 import type { BackupContext, Uploader } from './uploader';
 
 /** A target that fails for longer must not hold up an erasure or a move. */
@@ -57,15 +57,15 @@ export class NodeRequests implements BackupPort {
     return undefined;
   }
 
-  /** Other replicas have nothing to do: the node that uploads the group deletes its entries only after the same call. */
+  /** The node that uploads the group deletes its entries only after the same call, so others rarely have work. */
   private async save(group: GroupId, through: LogIndex): Promise<'saved' | 'lost' | undefined> {
     const { engine, config, logger, uploader, signal, failed } = this.options;
     const untilMs = performance.now() + PATIENCE_MS;
     do {
       try {
         const view = await engine.cluster.view();
-        if (shareOf(view, config).own.includes(group) || isLeaving(view, group, config.region))
-          await uploader.backupOf(view.clusterId, group).uploadLog(through);
+        const last = lastToSave(view, { group, through }, config.region);
+        if (last !== undefined) await uploader.backupOf(view.clusterId, group).uploadLog(last);
         return 'saved';
       } catch (error) {
         failed(error);

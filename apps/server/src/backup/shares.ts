@@ -1,4 +1,4 @@
-import type { GroupId } from '#contracts';
+import type { GroupId, LogIndex } from '#contracts';
 import type { ClusterView } from '#replication';
 import type { ServerConfig } from '../config';
 
@@ -9,19 +9,18 @@ type GroupView = ClusterView['groups'][number];
  * returns the groups that this node must report, because none of their regions has a target.
  */
 export function shareOf(
-  { nodes, groups, member: self }: ClusterView,
+  view: ClusterView,
   { region, backupTargets }: Pick<ServerConfig, 'region' | 'backupTargets'>,
 ): { readonly own: readonly GroupId[]; readonly without: readonly GroupId[] } {
   const own: GroupId[] = [];
   const without: GroupId[] = [];
-  for (const { group, replicas, regions } of groups) {
-    const holders = nodes
-      .filter(({ member, alive }) => alive && replicas.some((replica) => replica.member === member))
-      .sort((left, right) => left.member - right.member);
+  for (const held of view.groups) {
+    const { group, regions } = held;
+    const holders = holdersOf(view, held);
     const isAllowed = regions?.includes(region) ?? true;
-    const isFirstHere = holders.find((node) => node.region === region)?.member === self;
+    const isFirstHere = holders.find((node) => node.region === region)?.member === view.member;
     if (isAllowed && isFirstHere && backupTargets.has(region)) own.push(group);
-    if (holders[0]?.member === self && !holders.some((node) => backupTargets.has(node.region)))
+    if (holders[0]?.member === view.member && !holders.some((node) => backupTargets.has(node.region)))
       without.push(group);
   }
   return { own, without };
@@ -41,10 +40,26 @@ export function groupsIn({ nodes, groups }: ClusterView, region: string): readon
     .map(({ group }) => group);
 }
 
-/** Whether this node hands a group over. The next holder gets the state, but not the log before it. */
-export function isLeaving({ groups, member }: ClusterView, group: GroupId, region: string): boolean {
-  const view = groups.find((one) => one.group === group);
-  return view !== undefined && (view.regions?.includes(region) ?? true) && !wantedOn(view).includes(member);
+/**
+ * Returns the last entry that this node must upload before it deletes its log up to `through`. It leaves entries to the
+ * node that uploads the group, unless that one lacks them: a replica that was just added has a copy of the state, but not
+ * the log before it.
+ */
+export function lastToSave(
+  view: ClusterView,
+  { group, through }: { readonly group: GroupId; readonly through: LogIndex },
+  region: string,
+): LogIndex | undefined {
+  const held = view.groups.find((one) => one.group === group);
+  if (held === undefined || !(held.regions?.includes(region) ?? true)) return undefined;
+  const member = holdersOf(view, held).find((node) => node.region === region)?.member;
+  const uploading = held.replicas.find((replica) => replica.member === member);
+  const isLeaving = !wantedOn(held).includes(view.member);
+  if (member === view.member || isLeaving || uploading === undefined || uploading.applied < through)
+    return through;
+  const ownFloor = held.replicas.find((replica) => replica.member === view.member)?.floor ?? 0;
+  const { floor = 0 } = uploading;
+  return floor > ownFloor ? (Math.min(floor, through) as LogIndex) : undefined;
 }
 
 /** Whether a replica is about to be deleted. A snapshot would lose its part. */
@@ -57,3 +72,9 @@ const wantedOn = ({ wanted }: GroupView): readonly number[] => [
   ...(wanted?.voters ?? []),
   ...(wanted?.learners ?? []),
 ];
+
+/** The live nodes with a replica of a group, by their member id. */
+const holdersOf = ({ nodes }: ClusterView, { replicas }: GroupView): ClusterView['nodes'] =>
+  nodes
+    .filter(({ member, alive }) => alive && replicas.some((replica) => replica.member === member))
+    .sort((left, right) => left.member - right.member);

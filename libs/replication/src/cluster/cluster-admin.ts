@@ -1,4 +1,4 @@
-import { type GroupId, type MemberId, StateError } from '#contracts';
+import { type GroupId, type LogIndex, type MemberId, StateError } from '#contracts';
 import { readApplied } from '#state-machine';
 import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
@@ -70,7 +70,8 @@ export class ClusterAdmin implements ClusterOperations {
   }
 
   replicas(): ReplicaStatus[] {
-    return [...this.options.driver.all()].map(statusOf);
+    const { driver, log } = this.options;
+    return [...driver.all()].map((replica) => statusOf(replica, log.state(replica.group)?.floorIndex));
   }
 
   async view(): Promise<ClusterView> {
@@ -256,7 +257,7 @@ export class ClusterAdmin implements ClusterOperations {
   }
 }
 
-function statusOf(replica: Replica): ReplicaStatus {
+function statusOf(replica: Replica, floor: LogIndex | undefined): ReplicaStatus {
   const { role, leader, term, commit, applied, progress } = replica.status();
   return {
     group: replica.group,
@@ -265,6 +266,7 @@ function statusOf(replica: Replica): ReplicaStatus {
     term,
     commit,
     applied,
+    floor,
     commitSeq: replica.commitSeq,
     configuration: replica.configuration,
     timeMs: readApplied(replica.reader).lastTsMs,

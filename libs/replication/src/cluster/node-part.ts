@@ -37,6 +37,8 @@ export interface NodePart {
   begin?(): Promise<void>;
   /** Starts the work that is due. Called every `housekeepingMs`, also before {@link begin}. */
   tick?(): void;
+  /** The cluster has removed this node. It stops once every part agrees; called again with each tick. */
+  mayLeave?(): boolean;
   /** The node accepts no more requests. Ends the waits of clients, so that they continue on another node. */
   drain?(): void;
   /** No replica applies entries any more. The log and the stores are closed once this resolves. */

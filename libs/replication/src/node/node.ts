@@ -35,6 +35,7 @@ export class Node {
   private readonly shutdown: Shutdown;
   private cancelTick: () => void = () => undefined;
   private isOpened = false;
+  private isRemoved = false;
 
   static async open(options: NodeOptions): Promise<Node> {
     const clock = new ComparedClock({
@@ -56,12 +57,15 @@ export class Node {
 
   private constructor(private readonly options: CoreSettings) {
     const { parts } = this;
-    this.core = new NodeCore(options, {
-      parts,
-      isOpened: () => this.isOpened,
-      isStopping: () => this.shutdown.hasBegun,
-      onDocuments: (meta, changes) => this.documentsChanged(meta, changes),
-    });
+    this.core = new NodeCore(
+      { ...options, onRemoved: () => this.leave() },
+      {
+        parts,
+        isOpened: () => this.isOpened,
+        isStopping: () => this.shutdown.hasBegun,
+        onDocuments: (meta, changes) => this.documentsChanged(meta, changes),
+      },
+    );
     const context = (this.context = this.core.context);
     const features = featuresOf(context, options);
     parts.push(this.core, ...features.parts, { stop: () => this.cancelTick() });
@@ -165,6 +169,7 @@ export class Node {
       this.scheduleTick();
       for (const part of this.parts) part.tick?.();
       for (const replica of this.context.driver.all()) void this.confirm(replica);
+      if (this.isRemoved) this.leave();
     });
   }
 
@@ -176,6 +181,11 @@ export class Node {
     const held = [...driver.all()].map(({ group }) => group);
     refuseOutsideRegions(region, held, directory);
     for (const part of this.parts) part.directoryChanged?.({ meta, changes, rerouted });
-    if (directory.nodes.get(member)?.state === 'removed') this.options.onRemoved();
+    if (directory.nodes.get(member)?.state === 'removed') this.leave();
+  }
+
+  private leave(): void {
+    this.isRemoved = true;
+    if (this.parts.every((part) => part.mayLeave?.() ?? true)) this.options.onRemoved();
   }
 }

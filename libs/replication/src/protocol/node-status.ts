@@ -10,6 +10,8 @@ export interface ReplicaStatus {
   readonly term: Term;
   readonly commit: LogIndex;
   readonly applied: LogIndex;
+  /** The last entry that its log no longer has. Absent from older nodes. */
+  readonly floor?: LogIndex;
   readonly commitSeq: CommitSeq;
   /** The time of the group's log. Nodes of older versions send none. */
   readonly timeMs?: number;

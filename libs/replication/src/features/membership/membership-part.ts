@@ -1,5 +1,7 @@
+import { META_GROUP } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import type { Replica } from '../../group/replica';
 import type { NamespaceAdmin } from '../namespaces/namespace-admin';
 import type { BackupPort } from '../snapshots/backup-port';
 import { ClusterReconciler } from './cluster-reconciler';
@@ -29,13 +31,14 @@ export function membershipPart(
     placeAgain: (ns) => namespaces.placeAgain(ns),
     onError: (error) => context.onWarning('cluster maintenance failed; retrying', error),
   });
+  const isSaving = ({ group, applied }: Replica): boolean => backups?.saveLog(group, applied) === 'waiting';
   const replicaGc = new ReplicaGc({
     ...context,
     giveUp: (replica) => {
       if (isStopped || driver.get(replica.group) !== replica) return;
       // A state that is being installed would outlive the replica.
       if (building.has(replica.group)) return;
-      if (backups?.saveLog(replica.group, replica.applied) === 'waiting') return;
+      if (isSaving(replica)) return;
       host.destroy(replica).catch((error: unknown) => onFatal(error as Error));
     },
   });
@@ -45,6 +48,8 @@ export function membershipPart(
       for (const replica of driver.all()) replicaGc.tick(replica);
     },
     directoryChanged: () => reconciler.tick(),
+    // The nodes that took its groups over may have started from a copy, without the log before it.
+    mayLeave: () => [...driver.all()].filter((one) => one.group !== META_GROUP && isSaving(one)).length === 0,
     stop: () => {
       isStopped = true;
     },
