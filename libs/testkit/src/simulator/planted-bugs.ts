@@ -41,7 +41,7 @@ const PRODUCT_BUGS = {
   /** Replaced entries still count as durable. */
   forgetTruncation: [['raft/src/log.js', 'index < this.unstable.offset', 'false']],
   /** Leaders serve reads before they have committed an entry of their term. */
-  readIndexSkipTermCheck: [['raft/src/read-index.js', 'core.hasCommittedInTerm()', 'true']],
+  readIndexSkipTermCheck: [['raft/src/read-index.js', 'core.hasCommittedInTerm())', 'true)']],
   /** Leaders always assume that their lease is valid, even after a pause. */
   skipLeaseCheckAfterPause: [
     ['raft/src/read-index.js', 'function holdsLease(core) {', 'function holdsLease() { return true;'],
@@ -140,6 +140,14 @@ export const FORK_BUGS: readonly SimulatedBug[] = [
   'mergeUnconditionally',
   'mergeWithoutRecord',
 ];
+
+/** Some bugs show only after a rare combination of faults. Runs with these bugs have no other faults. */
+export const REVEALING_FAULTS: Partial<
+  Record<SimulatedBug, readonly ('stallLeader' | 'slowDisk' | 'join' | 'remove')[]>
+> = {
+  readIndexSkipTermCheck: ['stallLeader', 'slowDisk', 'slowDisk'],
+  untoldRemoval: ['join', 'remove'],
+};
 
 const LIBS = path.join(__dirname, '../../..');
 

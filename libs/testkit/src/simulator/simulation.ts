@@ -20,7 +20,7 @@ import type { ForkSights } from './forking-client';
 import { FreezeRule } from './freeze-rule';
 import { FAULTS, Faults, GOOD_LINKS, SLOW_LINKS, type Fault } from './faults';
 import { Moves, ROAMING } from './moves';
-import { FORK_BUGS, PLACEMENT_BUGS, type SimulatedBug } from './planted-bugs';
+import { FORK_BUGS, PLACEMENT_BUGS, REVEALING_FAULTS, type SimulatedBug } from './planted-bugs';
 import { SeededStream } from './random';
 import { describeHosts } from './host-description';
 import { IndexOperator } from './index-operator';
@@ -187,7 +187,7 @@ export class Simulation implements World {
         : []),
     ];
     const drawn = FAULTS.filter(() => shape.chance(0.5));
-    this.enabled = options.faults ?? drawn;
+    this.enabled = options.faults ?? (bug && REVEALING_FAULTS[bug]) ?? drawn;
     const faults = this.enabled.length > 0 ? this.enabled : FAULTS;
     this.membership = new Membership({
       world: this,
