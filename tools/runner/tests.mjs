@@ -12,6 +12,12 @@ const SMOKE = ['e2e/single-node.e2e.ts', 'e2e/cluster-commands.e2e.ts'];
 const CRUISER = 'dependency-cruiser/bin/dependency-cruise.mjs';
 /** Scenarios with whole simulated clusters, and tests with many random inputs. */
 const SIMULATIONS = 'libs/testkit/src/simulator/|\\.(fuzz|property)\\.spec\\.ts$';
+/** Unit tests that take about ten seconds or more. */
+const SLOW_UNITS = [
+  'apps/server/test/(hardening|stream-text|data-folder|tls|starting).spec.ts',
+  'libs/replication/src/features/changes/remote-history.spec.ts',
+  'libs/wal/src/damage.spec.ts',
+];
 const BACKUP = 'e2e/backup.e2e.ts';
 const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
 
@@ -53,7 +59,7 @@ const STEPS = [
   {
     label: 'unit',
     workers: os.availableParallelism() + 1,
-    jest: [ignored('/node_modules/'), ignored(SIMULATIONS)],
+    jest: ['/node_modules/', SIMULATIONS, ...SLOW_UNITS].map(ignored),
   },
   { label: 'smoke', jest: [E2E, ...SMOKE], isInBackground: true },
   {
@@ -61,6 +67,7 @@ const STEPS = [
     isLong: true,
     jest: [E2E, '--roots=<rootDir>/e2e', ...[...SMOKE, BACKUP, 'e2e/slow/'].map(ignored)],
   },
+  { label: 'slow-unit', isLong: true, jest: SLOW_UNITS },
   { label: 'simulations', isLong: true, jest: [SIMULATIONS] },
   // The first run builds an S3 server, which takes some minutes and needs Go.
   { label: 'backup', isLong: true, jest: [E2E, BACKUP] },
