@@ -15,8 +15,8 @@ export class Api {
   }
 
   /** Throws unless the server refuses the request as invalid. */
-  async refusal(method: string, path: string, body: string): Promise<void> {
-    await rejects(this.send(method, path, body), /invalid_request/);
+  async refusal(method: string, path: string, body: string, type?: string): Promise<void> {
+    await rejects(this.send(method, path, body, type), /invalid_request/);
   }
 
   /** Stores objects with the ids from 0 on, in the largest possible batches. */

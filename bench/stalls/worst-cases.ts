@@ -14,6 +14,7 @@ const configure = (api: Api, ns: string, settings: object) =>
 const MESSAGES = { messages: times(3_400, () => ({ role: 'user', content: 'hello there, '.repeat(20) })) };
 const MANY_KEYS = Object.fromEntries(times(95_000, (at) => [`k${at}`, 0]));
 const EXACT_NUMBERS = `{${times(80_000, (at) => `"k${at}":1.0`).join()}}`;
+const CALLS = 'application/vnd.agentstate.calls';
 /** Time for the work that follows a request in the background. */
 const AFTERMATH_MS = 3_000;
 
@@ -176,6 +177,18 @@ async function largeOperands(api: Api, measure: Measure): Promise<void> {
   );
 }
 
+async function sharedRequests(api: Api, measure: Measure): Promise<void> {
+  const nested = '['.repeat(500_000) + ']'.repeat(500_000);
+  await measure('put that is nested 500,000 deep', () => api.refusal('PUT', '/v1/calls/objects/0', nested));
+  await measure('calls that are nested 500,000 deep', () =>
+    api.refusal('POST', '/v1/calls/calls', nested, CALLS),
+  );
+  const heads = times(256, () => ({ op: 'batch' }));
+  const batches = times(256, (call) => ({ ops: times(128, (at) => ({ op: 'put', id: `${call}-${at}` })) }));
+  const lines = [heads, ...batches].map((line) => JSON.stringify(line)).join('\n');
+  await measure('256 batches of 128 in one request', () => api.send('POST', '/v1/calls/calls', lines, CALLS));
+}
+
 async function manyStreams(api: Api, measure: Measure): Promise<void> {
   const data = 'x'.repeat(1_000_000);
   for (const id of times(256, String)) await api.send('PUT', `/v1/logs/streams/${id}`, data, 'text/plain');
@@ -192,5 +205,6 @@ export const WORST_CASES: Readonly<Record<string, (api: Api, measure: Measure) =
   large: largeObjects,
   json: denseJson,
   operands: largeOperands,
+  calls: sharedRequests,
   streams: manyStreams,
 };

@@ -58,7 +58,7 @@ describe('a request body', () => {
       const response = await big.send('PUT', `${OBJECTS}/x`, { body: nested(10_000) });
       expect([response.status, response.json().code]).toEqual([400, 'invalid_request']);
       const broken = await big.send('PUT', `${OBJECTS}/x`, { body: '['.repeat(100_000) });
-      expect([broken.status, broken.json().code]).toEqual([400, 'invalid_json']);
+      expect([broken.status, broken.json().code]).toEqual([400, 'invalid_request']);
     } finally {
       await big.server.stop();
     }

@@ -47,6 +47,8 @@ describe('requests', () => {
     ['no list', '{"op":"put"}', 400],
     ['no JSON', '[{"op":"put"', 400],
     ['no body', '', 400],
+    ['a string without an end', '[{"op":"put', 400],
+    ['heads that are nested too deep', `[{"op":"get","id":${'['.repeat(300)}${']'.repeat(300)}}]`, 400],
     ['a body with a line break', '[{"op":"put","id":"a"}]\n{\n}', 400],
     ['gets and writes', '[{"op":"put","id":"a"},{"op":"get","id":"a"}]\n{}', 400],
     ['too many calls', JSON.stringify(Array(LIMITS.sharedCalls + 1).fill({ op: 'delete', id: 'a' })), 400],

@@ -10,7 +10,7 @@ const CHARACTERS_ALWAYS_EXACT = 15;
 /** Without an exponent, a number needs more digits than this to exceed the range of doubles. */
 const DIGITS_IN_RANGE = 308;
 
-/** The facts about valid JSON text that `JSON.parse` does not report. */
+/** The facts about JSON text that `JSON.parse` does not report. */
 export interface JsonScan {
   /** The deepest nesting of arrays and objects. */
   readonly depth: number;
@@ -20,7 +20,7 @@ export interface JsonScan {
   readonly infinite: number | undefined;
 }
 
-/** Scans valid JSON in one pass. */
+/** Scans JSON in one pass. The result for invalid JSON is arbitrary. */
 export function scanJson(text: string): JsonScan {
   const written: number[] = [];
   let infinite: number | undefined;
@@ -55,11 +55,11 @@ export function scanJson(text: string): JsonScan {
 
 export const startsNumber = (code: number): boolean => (code >= ZERO && code <= NINE) || code === MINUS;
 
-/** Index of the quote that closes the string starting at `start`. */
+/** Index of the quote that closes the string starting at `start`, or the end of the text. */
 export function endOfString(text: string, start: number): number {
   let end = text.indexOf('"', start + 1);
   while (isEscaped(text, end)) end = text.indexOf('"', end + 1);
-  return end;
+  return end === -1 ? text.length : end;
 }
 
 function isEscaped(text: string, index: number): boolean {

@@ -48,7 +48,8 @@ describe('readJson', () => {
     ['"C:\\Users"', /column 4: this is not an escape/],
     ['"a\nb"', /column 3: a string has a line break/],
     ['{}\n{"a":[]}', /^line 2, column 1: more text follows/],
-    ['['.repeat(100_000), /incomplete/],
+    ['['.repeat(256), /incomplete/],
+    ['['.repeat(100_000), /nested deeper than 256 levels/],
   ])('names the position and the cause of problem %#', (input, message) => {
     expect(() => readJson(input)).toThrow(message);
   });

@@ -1,5 +1,5 @@
 import { LIMITS } from '../limits';
-import { scanJson } from './json-scan';
+import { type JsonScan, scanJson } from './json-scan';
 import { findSyntaxError } from './json-syntax';
 import { decodeText, InputError, positionIn } from './read-text';
 import { withWrittenNumbers } from './written-numbers';
@@ -32,6 +32,7 @@ export function readJson(
       '\n'.repeat(firstLine - 1) + ' '.repeat(firstColumn - 1) + text,
       firstLine + firstColumn - 2 + offset,
     );
+  const scan = scanWithinDepth(text);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -39,9 +40,6 @@ export function readJson(
     const { offset, cause } = findSyntaxError(text);
     throw new InputError(`${position(offset)}: ${cause}`);
   }
-  const scan = scanJson(text);
-  if (scan.depth > LIMITS.jsonDepth)
-    throw new JsonLimitError(`must not be nested deeper than ${LIMITS.jsonDepth} levels`);
   if (scan.infinite !== undefined)
     throw new JsonLimitError(
       `${position(scan.infinite)}: the number is out of range: most programs read it as Infinity. Write it as a string.`,
@@ -49,5 +47,13 @@ export function readJson(
   return exact ? withWrittenNumbers(value, text, scan, exact === true ? undefined : exact) : value;
 }
 
-/** Valid JSON that exceeds the limit of nesting or the range of doubles. */
+/** Throws a {@link JsonLimitError} for deep nesting. Call it before `JSON.parse`, which is slow for such text. */
+export function scanWithinDepth(text: string): JsonScan {
+  const scan = scanJson(text);
+  if (scan.depth > LIMITS.jsonDepth)
+    throw new JsonLimitError(`must not be nested deeper than ${LIMITS.jsonDepth} levels`);
+  return scan;
+}
+
+/** JSON that exceeds the limit of nesting or the range of doubles. */
 export class JsonLimitError extends InputError {}

@@ -1,6 +1,6 @@
 // The bodies of shared requests and of their responses: a line with a JSON array of heads, then a line for each call.
 import { isUtf8 } from 'node:buffer';
-import { LIMITS, StateError } from '#contracts';
+import { LIMITS, scanWithinDepth, StateError } from '#contracts';
 import { invalidField } from '../../http/errors';
 import { parseJsonBytes } from '../../http/json-text';
 
@@ -43,10 +43,14 @@ export function splitCalls(bytes: Buffer): readonly CallFrame[] {
 
 const NO_BODY = Buffer.alloc(0);
 
-/** The checks of ordinary bodies would fail all calls for a malformed id of one, so they only describe syntax errors. */
+/** The checks of ordinary bodies would fail all calls for a malformed id of one, so they only describe errors of the line. */
 function parseHeads(line: Buffer): unknown {
   try {
-    if (isUtf8(line)) return JSON.parse(line.toString());
+    if (isUtf8(line)) {
+      const text = line.toString();
+      scanWithinDepth(text);
+      return JSON.parse(text);
+    }
   } catch {
     // Reported below.
   }
