@@ -4,10 +4,10 @@ import { createSigner } from 'fast-jwt';
 import type { Browser, Request } from 'playwright-core';
 import { Client } from '#client';
 import { installedChromium, launchChromium } from '../tools/browser/chromium';
+import { ConsolePage } from '../tools/browser/console-page';
 import { Scratch } from '../tools/launcher/scratch';
 import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
-import { ConsolePage } from './runtimes/console-page';
 
 const KEY = randomBytes(32);
 const sign = createSigner({ key: KEY, kid: 'active', expiresIn: 3_600_000 });

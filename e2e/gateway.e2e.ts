@@ -1,5 +1,6 @@
 import { Client, NotFoundError, UnknownRouteError } from '#client';
 import { installedChromium, launchChromium } from '../tools/browser/chromium';
+import { ConsolePage } from '../tools/browser/console-page';
 import { freePorts } from '../tools/launcher/free-ports';
 import { Scratch } from '../tools/launcher/scratch';
 import type { ServerOptions, ServerProcess } from '../tools/launcher/server-process';
@@ -7,7 +8,6 @@ import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { McpClient } from './launcher/mcp-clients';
 import { NGINX, Nginx } from './launcher/nginx';
-import { ConsolePage } from './runtimes/console-page';
 
 // Goal: all clients work without configuration through a gateway that changes paths, compresses, and returns 502.
 // Method: real nginx in front of a real node.
