@@ -34,21 +34,35 @@ export async function withScriptedModel(
   }
 }
 
+interface Reply {
+  readonly text: string;
+  readonly call?: { readonly name: string; readonly json: string };
+}
+
 /** The reply to the second question is only correct if the request contains the first turn. */
-function replyTo(prompt: string): string {
-  if (!prompt.includes('What state')) return 'San Francisco';
-  return prompt.includes('Golden Gate') && prompt.includes('San Francisco')
-    ? 'California'
-    : 'The history is missing';
+function replyTo(prompt: string): Reply {
+  if (prompt.includes('look_up_order')) return shopReply(prompt);
+  if (!prompt.includes('What state')) return { text: 'San Francisco' };
+  const hasHistory = prompt.includes('Golden Gate') && prompt.includes('San Francisco');
+  return { text: hasHistory ? 'California' : 'The history is missing' };
+}
+
+/** The model of the agents in conversations/. It looks up an order, and then requests a refund. */
+function shopReply(prompt: string): Reply {
+  const prefix = prompt.includes('mcp__shop__') ? 'mcp__shop__' : '';
+  const [text, tool] = prompt.includes('lost in transit')
+    ? ['The parcel is **lost**, so I will refund it.', 'refund']
+    : ['Let me check.', 'look_up_order'];
+  return { text, call: { name: prefix + tool, json: '{"order":4211}' } };
 }
 
 const USAGE = { input_tokens: 1, output_tokens: 1 };
-const APIS: Readonly<Record<string, { readonly type: string; readonly body: (text: string) => string }>> = {
+const APIS: Readonly<Record<string, { readonly type: string; readonly body: (reply: Reply) => string }>> = {
   '/v1/messages': { type: 'text/event-stream', body: anthropicEvents },
   '/v1/responses': { type: 'application/json', body: openAiResponse },
 };
 
-function anthropicEvents(text: string): string {
+function anthropicEvents({ text, call }: Reply): string {
   const message = {
     id: crypto.randomUUID(),
     type: 'message',
@@ -56,21 +70,34 @@ function anthropicEvents(text: string): string {
     model: 'scripted',
     content: [],
   };
+  const block = (index: number, content_block: object, delta: object) => [
+    { type: 'content_block_start', index, content_block },
+    { type: 'content_block_delta', index, delta },
+    { type: 'content_block_stop', index },
+  ];
+  const use = { type: 'tool_use', id: `toolu_${message.id}`, name: call?.name, input: {} };
   return [
     { type: 'message_start', message: { usage: USAGE, ...message } },
-    { type: 'content_block_start', index: 0, content_block: { type: 'text', text: '' } },
-    { type: 'content_block_delta', index: 0, delta: { type: 'text_delta', text } },
-    { type: 'content_block_stop', index: 0 },
-    { type: 'message_delta', delta: { stop_reason: 'end_turn' }, usage: USAGE },
+    ...block(0, { type: 'text', text: '' }, { type: 'text_delta', text }),
+    ...(call ? block(1, use, { type: 'input_json_delta', partial_json: call.json }) : []),
+    { type: 'message_delta', delta: { stop_reason: call ? 'tool_use' : 'end_turn' }, usage: USAGE },
     { type: 'message_stop' },
   ]
     .map((event) => `event: ${event.type}\ndata: ${JSON.stringify(event)}\n\n`)
     .join('');
 }
 
-function openAiResponse(text: string): string {
+function openAiResponse({ text, call }: Reply): string {
   const id = crypto.randomUUID();
   const content = [{ type: 'output_text', text, annotations: [] }];
-  const output = [{ id, type: 'message', role: 'assistant', status: 'completed', content }];
+  const output: object[] = [{ id, type: 'message', role: 'assistant', status: 'completed', content }];
+  if (call)
+    output.push({
+      id: `fc_${id}`,
+      type: 'function_call',
+      call_id: id,
+      name: call.name,
+      arguments: call.json,
+    });
   return JSON.stringify({ id, object: 'response', status: 'completed', output });
 }
