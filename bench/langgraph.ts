@@ -22,7 +22,10 @@ export async function langgraphBench(settings: {
   const python = path.join(folder, 'bin/python');
   const data = path.join(folder, 'data');
   const run = (program: string, ...args: string[]) =>
-    promisify(execFile)(program, args, { cwd: ADAPTER, env: { ...process.env, PYTHONPATH: 'tests' } });
+    promisify(execFile)(program, args, {
+      cwd: ADAPTER,
+      env: { ...process.env, PYTHONPATH: 'tests:../testkit' },
+    });
   try {
     settings.print('installing LangGraph and its checkpointers');
     await run('python3', '-m', 'venv', folder);

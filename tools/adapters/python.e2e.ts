@@ -71,7 +71,15 @@ function describeAdapters(oldest: Interpreter, newest: Interpreter): void {
 
     runningChecks(() => {
       test(`tests on Python ${newest.version}`, () =>
-        project.runTests(PYTHON, ['-m', 'pytest', '--quiet', '--tb=short', ...ASYNCIO, tests]));
+        project.runTests(PYTHON, [
+          '-m',
+          'pytest',
+          '--quiet',
+          '--tb=short',
+          ...ASYNCIO,
+          `--override-ini=pythonpath=${path.join(SDKS, 'testkit')}`,
+          tests,
+        ]));
 
       test.each([...new Set([oldest, newest])])(
         'installation and documents on Python $version',

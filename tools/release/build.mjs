@@ -1,6 +1,15 @@
 // Builds the npm packages and wheels of a release from a built checkout: `npm run release -- [options]`.
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
@@ -97,12 +106,11 @@ function packWith(folder, itsManifest) {
 }
 
 function packSdks() {
-  const packagesOf = (language) =>
-    readdirSync(inRoot('sdks', language), { withFileTypes: true }).flatMap((one) =>
-      one.isDirectory() ? one.name : [],
-    );
-  for (const name of packagesOf('typescript')) pack(inRoot('sdks/typescript', name), destination);
-  for (const name of packagesOf('python')) if (name !== 'server') buildPython(name, []);
+  const packagesOf = (language, file) =>
+    readdirSync(inRoot('sdks', language)).filter((name) => existsSync(inRoot('sdks', language, name, file)));
+  for (const name of packagesOf('typescript', 'package.json'))
+    pack(inRoot('sdks/typescript', name), destination);
+  for (const name of packagesOf('python', 'pyproject.toml')) if (name !== 'server') buildPython(name, []);
 }
 
 /**

@@ -43,7 +43,7 @@ test_package() {
   "$folder/venv/bin/pip" install --quiet --disable-pip-version-check "$folder"/*.whl \
     'pytest>=9,<10' 'pytest-xdist>=3.6,<4' 'pyyaml>=6,<7'
   "$folder/venv/bin/python" --version
-  "$folder/venv/bin/pytest" "${pytest_options[@]}" -o pythonpath=tests -o cache_dir="$folder/cache" "${@:2}"
+  "$folder/venv/bin/pytest" "${pytest_options[@]}" -o 'pythonpath=tests ../testkit' -o cache_dir="$folder/cache" "${@:2}"
 }
 
 case "${1:-all}" in

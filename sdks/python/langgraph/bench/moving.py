@@ -1,6 +1,6 @@
 """Copies threads from PostgreSQL to AgentState and back, and prints the time and the peak memory of this process.
 
-With a running node: ``PYTHONPATH=tests python bench/moving.py URL [THREADS]``.
+With a running node: ``PYTHONPATH=../testkit python bench/moving.py URL [THREADS]``.
 """
 
 import operator
