@@ -24,7 +24,7 @@ export async function langgraphBench(settings: {
   const run = (program: string, ...args: string[]) =>
     promisify(execFile)(program, args, {
       cwd: ADAPTER,
-      env: { ...process.env, PYTHONPATH: 'tests:../testkit' },
+      env: { ...process.env, PYTHONPATH: '../testkit' },
     });
   try {
     settings.print('installing LangGraph and its checkpointers');

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { appendFile, mkdir } from 'node:fs/promises';
 import path from 'node:path';
-import { expectOutput, programsIn } from '../docs/program-output';
+import { expectOutput, type ProgramInDocument } from '../docs/program-output';
 import type { DocumentedProgram } from '../docs/programs';
 import type { Scratch } from '../launcher/scratch';
 import { withScriptedModel } from './scripted-model';
@@ -17,11 +17,11 @@ const checksOf = (kind: string): ((name: string, define: () => void) => void) =>
 export const staticChecks = (define: () => void): void => checksOf('static')('static checks', define);
 export const runningChecks = (define: () => void): void => checksOf('tests')('installed', define);
 
-const SDKS = {
+export const SDKS = {
   ts: { folder: 'sdks/typescript', manifest: 'package.json' },
   python: { folder: 'sdks/python', manifest: 'pyproject.toml' },
 };
-type Language = DocumentedProgram['language'];
+export type Language = DocumentedProgram['language'];
 
 /** Returns the folder names of the adapters: all packages of a language except the client and the server. */
 export function adapters(language: Language): string[] {
@@ -62,12 +62,17 @@ export class Project {
   }
 
   /** Runs a command of Vitest or pytest against a new node, and reports its summary to tools/runner/tests.mjs. */
-  async runTests(command: string, args: readonly string[]): Promise<void> {
+  async runTests(
+    command: string,
+    args: readonly string[],
+    environment: NodeJS.ProcessEnv = {},
+  ): Promise<void> {
     const server = await this.scratch.start({ dataDir: await this.scratch.folder() });
     const output = await this.run(command, args, {
       AGENTSTATE_ENDPOINT: server.url,
       AGENTSTATE_PROGRAM: path.join(ROOT, 'bin/agentstate'),
       NO_COLOR: '1',
+      ...environment,
     });
     await server.kill();
     const summary = output.match(/\d+ passed.*/g)?.at(-1);
@@ -78,16 +83,8 @@ export class Project {
     else await appendFile(file, line);
   }
 
-  /** Runs the programs of an adapter's page and README, each against a new node. */
-  async runDocuments(adapter: string, language: Language, interpreter: string): Promise<void> {
-    const documents = [`docs/frameworks/${adapter}.md`, `${SDKS[language].folder}/${adapter}/README.md`];
-    const switching = await programsIn(['docs/how-to/switch-to-agentstate.md'], language);
-    const module = `agentstate_${adapter.replaceAll('-', '_')}`;
-    const programs = [
-      ...(await programsIn(documents, language)),
-      ...switching.filter(({ code }) => code.includes(module)),
-    ];
-    expect(programs).not.toEqual([]);
+  /** Runs documented programs, each against a new node. */
+  async runPrograms(programs: readonly ProgramInDocument[], interpreter: string): Promise<void> {
     await withScriptedModel(async (model) => {
       // Frameworks must not use the settings and files of the developer.
       const environment = { HOME: await this.scratch.folder(), ...model };

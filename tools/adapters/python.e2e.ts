@@ -1,6 +1,9 @@
 import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
+import { moduleOf, otherPrograms, ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/python');
@@ -8,7 +11,10 @@ const SUPPORTED = ['3.10', '3.11', '3.12', '3.13', '3.14'];
 /** uv installs a framework in seconds; pip takes about a minute for each project. */
 const UV = 'uv==0.13.15';
 const TEST_TOOLS = ['pytest==9.2.0', 'pytest-asyncio==1.5.0', 'mypy==2.5.0'];
-const ASYNCIO = ['--asyncio-mode=auto', '--override-ini=asyncio_default_fixture_loop_scope=function'];
+const PYTEST = [
+  ...['-m', 'pytest', '--quiet', '--tb=short', '--asyncio-mode=auto'],
+  '--override-ini=asyncio_default_fixture_loop_scope=function',
+];
 const PYTHON = '.venv/bin/python';
 
 interface Interpreter {
@@ -25,69 +31,101 @@ const installed = SUPPORTED.flatMap((version): Interpreter[] => {
 });
 
 jest.setTimeout(DEADLINE_MS);
-const [first, last] = [installed.at(0), installed.at(-1)];
-if (first && last) describeAdapters(first, last);
+const last = installed.at(-1);
+if (last) describeAdapters(last);
 else test.skip('left out: no Python 3 with venv here (Debian: python3-venv)', () => {});
 
-/** Goal: every adapter works as published. Method: install its wheel into empty environments, and run its checks there. */
-function describeAdapters(oldest: Interpreter, newest: Interpreter): void {
+/**
+ * Goal: every adapter works as published. Method: install it into two empty environments, and run its checks there: as a
+ * wheel on the newest Python, and from a git URL on the oldest Python that it supports.
+ */
+function describeAdapters(newest: Interpreter): void {
   const scratch = new Scratch();
   let tools: Project;
+  let clientWheel: string;
+  let repository: string;
+
+  const uv = (project: Project, ...args: string[]): Promise<string> =>
+    project.run(tools.path('.venv/bin/uv'), args, { VIRTUAL_ENV: project.path('.venv') });
+
+  /** Builds the wheel from the source distribution, as a release does. */
+  async function buildWheel(name: string): Promise<string> {
+    const folder = await scratch.folder();
+    await uv(tools, 'build', '--python', newest.program, '--out-dir', folder, path.join(SDKS, name));
+    return path.join(folder, (await readdir(folder)).find((file) => file.endsWith('.whl')) ?? '');
+  }
+
+  /** Returns the URL of a new repository with the SDKs, including changes that are not committed. */
+  async function commitSdks(): Promise<string> {
+    const folder = await scratch.folder();
+    const git = (...args: string[]): Promise<string> =>
+      tools.run('git', ['-C', ROOT, `--git-dir=${folder}/.git`, `--work-tree=${ROOT}`, ...args]);
+    await tools.run('git', ['init', folder]);
+    await git('add', 'sdks');
+    await git(
+      '-c',
+      'user.name=test',
+      '-c',
+      'user.email=test@example.com',
+      'commit',
+      '--no-gpg-sign',
+      '--message=SDKs',
+    );
+    return `git+file://${folder}`;
+  }
+
   beforeAll(async () => {
     tools = await Project.create(scratch, 'uv');
-    await tools.run(newest.program, ['-m', 'venv', '.venv']);
+    if (!existsSync(tools.path('.venv/bin/uv'))) await tools.run(newest.program, ['-m', 'venv', '.venv']);
     await tools.run(PYTHON, ['-m', 'pip', 'install', UV]);
+    clientWheel = await buildWheel('client');
+    repository = await commitSdks();
   });
   afterAll(() => scratch.clear());
 
   describe.each(adapters('python'))('python/%s', (adapter) => {
     const source = path.join(SDKS, adapter);
-    const tests = path.join(source, 'tests');
+    const manifest = path.join(source, 'pyproject.toml');
+    const pinned = path.join(source, 'tests/requirements.txt');
+    const minimum = /^requires-python = ">=([\d.]+)/m.exec(readFileSync(manifest, 'utf8'))?.[1] ?? '';
+    const oldest =
+      installed.find(({ version }) => SUPPORTED.indexOf(version) >= SUPPORTED.indexOf(minimum)) ?? newest;
     let project: Project;
 
-    /** Installs and imports the adapter with only its declared dependencies, then adds those of its tests. */
-    async function install({ version, program }: Interpreter, ...more: string[]): Promise<Project> {
-      const empty = await Project.create(scratch, `${adapter}-python-${version}`);
-      const uv = (...args: string[]): Promise<string> =>
-        empty.run(tools.path('.venv/bin/uv'), args, { VIRTUAL_ENV: empty.path('.venv') });
-      const pinned = path.join(tests, 'requirements.txt');
-      await uv('venv', '--allow-existing', '--python', program);
-      await uv('pip', 'install', '--constraints', pinned, path.join(SDKS, 'client'), source);
-      await empty.run(PYTHON, ['-c', `import agentstate_${adapter.replaceAll('-', '_')}`]);
-      await uv('pip', 'install', '--requirements', pinned, ...more);
+    /** Installs the packages with only their declared dependencies. */
+    async function install(name: string, { program }: Interpreter, packages: string[]): Promise<Project> {
+      const empty = await Project.create(scratch, `${adapter}-${name}`);
+      await uv(empty, 'venv', '--allow-existing', '--python', program);
+      await uv(empty, 'pip', 'install', '--constraints', pinned, ...packages);
       return empty;
     }
 
     beforeAll(async () => {
-      project = await install(newest, ...TEST_TOOLS);
+      project = await install('wheel', newest, [clientWheel, await buildWheel(adapter)]);
+      await uv(project, 'pip', 'install', '--requirements', pinned, ...TEST_TOOLS);
     });
 
     staticChecks(() => {
       test('types', async () => {
-        const config = `--config-file=${path.join(source, 'pyproject.toml')}`;
-        await project.run(PYTHON, ['-m', 'mypy', config, path.join(source, 'src')]);
+        await project.run(PYTHON, ['-m', 'mypy', `--config-file=${manifest}`, path.join(source, 'src')]);
       });
     });
 
     runningChecks(() => {
-      test(`tests on Python ${newest.version}`, () =>
-        project.runTests(PYTHON, [
-          '-m',
-          'pytest',
-          '--quiet',
-          '--tb=short',
-          ...ASYNCIO,
-          `--override-ini=pythonpath=${path.join(SDKS, 'testkit')}`,
-          tests,
-        ]));
+      test(`tests of the wheel on Python ${newest.version}`, async () => {
+        await project.runTests(PYTHON, [...PYTEST, path.join(source, 'tests')], {
+          PYTHONPATH: path.join(SDKS, 'testkit'),
+        });
+        await project.runPrograms(await otherPrograms(adapter), project.path(PYTHON));
+      });
 
-      test.each([...new Set([oldest, newest])])(
-        'installation and documents on Python $version',
-        async (python) => {
-          const target = python === newest ? project : await install(python);
-          await target.runDocuments(adapter, 'python', target.path(PYTHON));
-        },
-      );
+      test(`installation from git and documents on Python ${oldest.version}`, async () => {
+        const urls = ['client', adapter].map((name) => `${repository}#subdirectory=sdks/python/${name}`);
+        const target = await install('git', oldest, urls);
+        await target.run(PYTHON, ['-c', `import ${moduleOf(adapter)}`]);
+        await uv(target, 'pip', 'install', '--requirements', pinned);
+        await target.runPrograms(await ownPrograms(adapter, 'python'), target.path(PYTHON));
+      });
     });
   });
 }

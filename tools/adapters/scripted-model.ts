@@ -4,14 +4,14 @@ import type { AddressInfo } from 'node:net';
 import { text as readText } from 'node:stream/consumers';
 
 /**
- * Runs `work` with variables that direct the SDKs of Anthropic and OpenAI to a local server, so that documented programs
+ * Runs `work` with variables that direct the SDKs of Anthropic, Google and OpenAI to a local server, so that documented programs
  * run unchanged and without a key.
  */
 export async function withScriptedModel(
   work: (environment: NodeJS.ProcessEnv) => Promise<void>,
 ): Promise<void> {
   const server = createServer((request, response) => {
-    const api = APIS[request.url?.split('?')[0] ?? ''];
+    const api = APIS[request.url?.split('?')[0]?.replace(/models\/.+:/, 'models/*:') ?? ''];
     if (api === undefined) return void response.writeHead(404).end();
     readText(request).then(
       (prompt) => response.writeHead(200, { 'content-type': api.type }).end(api.body(replyTo(prompt))),
@@ -25,6 +25,8 @@ export async function withScriptedModel(
       ANTHROPIC_BASE_URL: url,
       ANTHROPIC_API_KEY: 'unused',
       CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: '1',
+      GOOGLE_GEMINI_BASE_URL: url,
+      GOOGLE_API_KEY: 'unused',
       OPENAI_BASE_URL: `${url}/v1`,
       OPENAI_API_KEY: 'unused',
       OPENAI_AGENTS_DISABLE_TRACING: '1',
@@ -60,6 +62,7 @@ const USAGE = { input_tokens: 1, output_tokens: 1 };
 const APIS: Readonly<Record<string, { readonly type: string; readonly body: (reply: Reply) => string }>> = {
   '/v1/messages': { type: 'text/event-stream', body: anthropicEvents },
   '/v1/responses': { type: 'application/json', body: openAiResponse },
+  '/v1beta/models/*:generateContent': { type: 'application/json', body: geminiResponse },
 };
 
 function anthropicEvents({ text, call }: Reply): string {
@@ -100,4 +103,10 @@ function openAiResponse({ text, call }: Reply): string {
       arguments: call.json,
     });
   return JSON.stringify({ id, object: 'response', status: 'completed', output });
+}
+
+function geminiResponse(text: string): string {
+  const candidates = [{ content: { role: 'model', parts: [{ text }] }, finishReason: 'STOP' }];
+  const usageMetadata = { promptTokenCount: 1, candidatesTokenCount: 1, totalTokenCount: 2 };
+  return JSON.stringify({ candidates, usageMetadata });
 }

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { cp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
+import { ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/typescript');
@@ -106,8 +107,8 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
       await install(NEWEST_NODE);
     });
 
-    test.each([OLDEST_NODE, NEWEST_NODE])('documents on Node %s', (version) =>
-      project.runDocuments(adapter, 'ts', node(version)),
+    test.each([OLDEST_NODE, NEWEST_NODE])('documents on Node %s', async (version) =>
+      project.runPrograms(await ownPrograms(adapter, 'ts'), node(version)),
     );
   });
 });
