@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import NoReturn
 
 from agentstate import AsyncClient, Client, StoredObject
+from agentstate.session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
 from claude_agent_sdk import (
     SessionKey,
     SessionListSubkeysKey,
@@ -19,8 +20,6 @@ from claude_agent_sdk import (
     SessionSummaryEntry,
     fold_session_summary,
 )
-
-from ._session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
 
 __all__ = ["AgentStateSessionStore"]
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from agents import SessionSettings, TResponseInputItem
 from agentstate import AsyncClient, Client
+from agentstate.session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
 
 from ._copy import copy_session
-from ._session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
 
 __all__ = ["AgentStateSession", "copy_session"]
 

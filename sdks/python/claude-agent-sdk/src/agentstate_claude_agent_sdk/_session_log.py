@@ -1,1 +1,0 @@
-../../../../session-log/session_log.py
