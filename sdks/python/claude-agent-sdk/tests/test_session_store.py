@@ -10,6 +10,7 @@ from uuid import uuid4
 
 import pytest
 from agentstate import AsyncClient, AsyncNamespace, Client
+from agentstate.session_log import list_sessions
 from agentstate_claude_agent_sdk import AgentStateSessionStore
 from claude_agent_sdk import SessionKey, import_session_to_store, list_sessions_from_store
 from claude_agent_sdk.testing import run_session_store_conformance
@@ -47,6 +48,34 @@ async def test_the_14_official_contracts_with_an_async_client(client: AsyncClien
 async def test_the_14_official_contracts_with_a_sync_client() -> None:
     with Client() as blocking:
         await run_session_store_conformance(lambda: AgentStateSessionStore(blocking, namespace=str(uuid4())))
+
+
+async def test_the_14_official_contracts_with_expiry(client: AsyncClient) -> None:
+    await run_session_store_conformance(lambda: AgentStateSessionStore(client, str(uuid4()), ttl_minutes=10))
+
+
+async def test_subagent_transcripts_expire_with_their_session(client: AsyncClient, objects: AsyncNamespace) -> None:
+    store, sub = AgentStateSessionStore(client, objects.name, ttl_minutes=10), SessionKey(**KEY, subpath="agent")
+    await store.append(sub, entries("a"))
+    assert [await store.list_sessions("p"), await store.list_subkeys(KEY)] == [[], ["agent"]]
+    assert (await objects.get("p/s/main/head")).ttl_seconds == 600
+    await objects.delete("p/s/main/head")
+    assert [await store.load(sub), await store.list_subkeys(KEY)] == [None, []]
+    await store.delete(KEY)
+    assert await objects.count() == 0
+
+
+async def test_a_session_is_listed_with_its_status(store: Open, client: AsyncClient, objects: AsyncNamespace) -> None:
+    steps: list[Any] = [
+        ("idle", {"type": "user", "message": {"role": "user", "content": [{"type": "text", "text": "Refund"}]}}),
+        ("waiting", {"type": "attachment", "attachment": {"type": "hook_deferred_tool"}}),
+        ("waiting", {"type": "last-prompt"}),
+        ("failed", {"type": "assistant", "isApiErrorMessage": True}),
+    ]
+    for status, entry in steps:
+        await store().append(KEY, [entry])
+        [one] = await list_sessions(client, objects.name)
+        assert (one.session_id, one.status, one.last_message) == ("s", status, ("user", "Refund"))
 
 
 async def test_repeated_uuids_are_dropped_and_entries_without_one_are_kept(store: Open) -> None:

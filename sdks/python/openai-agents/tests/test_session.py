@@ -18,6 +18,7 @@ import httpx2
 import pytest
 from agents import Session, SessionABC, SessionSettings, SQLiteSession
 from agentstate import AsyncClient, Client, IntegrityError
+from agentstate.session_log import list_sessions, search_sessions
 from agentstate_openai_agents import AgentStateSession, copy_session
 
 LARGE = '😀"€' * 150_000
@@ -130,7 +131,7 @@ async def test_a_read_starts_again_if_its_chunks_are_replaced(sessions: Sessions
 
     await sessions.open().add_items(items("a"))
     async with sessions.interrupted(b"/chunk/0", replace) as reader:
-        assert await reader.get_items() == items(*"bc")
+        assert await reader.get_items(5) == items(*"bc")
 
 
 async def test_a_large_item_can_be_read_and_popped_which_deletes_its_parts(sessions: Sessions) -> None:
@@ -179,7 +180,7 @@ async def test_a_missing_chunk_and_an_unknown_format_are_reported(sessions: Sess
     await sessions.objects.delete_matching({"prefix": "s/log/"})
     with pytest.raises(IntegrityError, match="without the adapter"):
         await sessions.open().get_items()
-    await sessions.objects.put({"id": "s/head", "body": {"format": 2}})
+    await sessions.objects.put({"id": "s/head", "body": {"format": 3}})
     with pytest.raises(IntegrityError, match="unknown format"):
         await sessions.open().add_items(items("a"))
 
@@ -210,3 +211,24 @@ async def test_a_conversation_moves_from_sqlite_and_back(sessions: Sessions) -> 
         with pytest.raises(ValueError, match="has other items"):
             await copy_session(before, ours)
         assert await ours.get_items() == items
+
+
+async def test_a_session_is_listed_with_its_last_message_status_and_expiry(sessions: Sessions) -> None:
+    async def listed() -> object:
+        [one] = await list_sessions(sessions.client, sessions.objects.name)
+        assert (one.session_id, bool(one.expires_at)) == ("a/b", True)
+        return one.status, one.last_message
+
+    session = sessions.open("a/b", ttl_minutes=10)
+    call: Any = {"type": "function_call", "call_id": "1", "name": "refund", "arguments": "{}"}
+    output: Any = {"type": "function_call_output", "call_id": "1", "output": "paid"}
+    await session.add_items([*items([{"type": "input_text", "text": "My kettle leaks"}]), call])
+    assert await listed() == ("waiting", ("user", "My kettle leaks"))
+    await session.add_items([output])
+    assert await listed() == ("idle", ("tool", "paid"))
+    await session.pop_item()
+    assert await listed() == ("waiting", ("user", "My kettle leaks"))
+    await session.add_items([call, output])
+    assert await listed() == ("idle", ("tool", "paid"))
+    [match] = await search_sessions(sessions.client, sessions.objects.name, "kettles")
+    assert match.text == "My kettle leaks"

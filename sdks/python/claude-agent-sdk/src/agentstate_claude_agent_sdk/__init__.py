@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import NoReturn
 
 from agentstate import AsyncClient, Client, StoredObject
-from agentstate.session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
+from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
 from claude_agent_sdk import (
     SessionKey,
     SessionListSubkeysKey,
@@ -20,6 +20,8 @@ from claude_agent_sdk import (
     SessionSummaryEntry,
     fold_session_summary,
 )
+
+from ._summary import messages_of, status_of
 
 __all__ = ["AgentStateSessionStore"]
 
@@ -32,9 +34,15 @@ _SUMMARY_CHARACTERS = 32_768
 class AgentStateSessionStore(SessionStore):
     """Stores transcripts, so that any machine can resume them. Pass it as ``session_store``. Needs asyncio."""
 
-    def __init__(self, client: Client | AsyncClient, namespace: str = "claude-agent-sdk") -> None:
-        """Opens a store. A ``Client`` sends its requests from threads, and works with any number of event loops."""
-        self._objects = Objects(client, namespace)
+    def __init__(
+        self, client: Client | AsyncClient, namespace: str = "claude-agent-sdk", *, ttl_minutes: float | None = None
+    ) -> None:
+        """Opens a store. A ``Client`` sends its requests from threads, and works with any number of event loops.
+
+        A session expires with all its subpaths ``ttl_minutes`` after the last append to any of them. Default: never.
+        """
+        self._logs = SessionLogs(client, namespace, framework="claude-agent-sdk", ttl_minutes=ttl_minutes)
+        self._objects = self._logs.objects
         self._order = CallOrder()
         # By prefix, least recently used first.
         self._indexes: OrderedDict[str, _TranscriptIndex] = OrderedDict()
@@ -59,7 +67,7 @@ class AgentStateSessionStore(SessionStore):
 
     async def load(self, key: SessionKey) -> list[SessionStoreEntry] | None:
         """Returns all entries of a transcript in order, or ``None`` if it doesn't exist."""
-        texts = await self._transact(key, lambda log: log.read(0))
+        texts = await self._transact(key, lambda log: log.read(0), load=True)
         return [entry for text in texts for entry in json.loads(text)] or None
 
     async def list_sessions(self, project_key: str) -> list[SessionStoreListEntry]:
@@ -77,7 +85,8 @@ class AgentStateSessionStore(SessionStore):
 
     async def list_subkeys(self, key: SessionListSubkeysKey) -> list[str]:
         """Lists the subpaths of a session, such as the transcripts of its subagents."""
-        return [_name(head) for head in await self._objects.tagged({"parent": _session_path(key)})]
+        heads = await self._objects.tagged({"parent": _session_path(key)})
+        return [_name(head) for head in await self._logs.unexpired(heads, _main_prefix(key))]
 
     async def delete(self, key: SessionKey) -> None:
         """Deletes only the subpath that the key names or, if it has none, the session with all its subpaths."""
@@ -85,15 +94,17 @@ class AgentStateSessionStore(SessionStore):
             raise ValueError(f"subpath is {key['subpath']!r}; to delete the whole session, leave the key out")
         async with self._order.lock(_session_path(key)):
             if key.get("subpath"):
-                return await SessionLog.delete(self._objects, _prefix(key))
+                return await self._logs.delete(_prefix(key))
             prefix = f"{_session_path(key)}/"
             # The main transcript is last, so that an interrupted deletion leaves the session in the list.
             for name in reversed(await self._objects.segments(prefix)):
-                await SessionLog.delete(self._objects, f"{prefix}{name}/")
+                await self._logs.delete(f"{prefix}{name}/")
 
-    async def _transact(self, key: SessionKey, work: Callable[[SessionLog], Awaitable[Result]]) -> Result:
+    async def _transact(
+        self, key: SessionKey, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False
+    ) -> Result:
         async with self._order.lock(_session_path(key)):
-            return await SessionLog.transact(self._objects, _prefix(key), work)
+            return await self._logs.transact(_prefix(key), work, load=load, main=_main_prefix(key))
 
 
 @dataclass
@@ -130,13 +141,20 @@ async def _append(log: SessionLog, index: _TranscriptIndex, key: SessionKey, ent
     if "NaN" in text or "Infinity" in text:
         json.loads(text, parse_constant=_refuse_number)
     subpath = key.get("subpath")
-    fields = {"name": json_text(subpath or key["session_id"])}
+    fields = {}
     if not subpath:
         summary = json_text(fold_session_summary(index.summary, key, added)["data"])
         if len(summary) <= _SUMMARY_CHARACTERS:
             fields["python_summary"] = summary
     parent = _session_path(key) if subpath else segment(key["project_key"])
-    await log.commit(text, fields=fields, tags={"parent": parent})
+    await log.commit(
+        text,
+        name=subpath or key["session_id"],
+        messages=messages_of(added),
+        status=status_of(added, log.status),
+        fields=fields,
+        tags={"parent": parent},
+    )
     index.add_chunk(key, added)
 
 
@@ -156,7 +174,11 @@ def _session_path(key: SessionListSubkeysKey) -> str:
 
 def _prefix(key: SessionKey) -> str:
     subpath = key.get("subpath")
-    return f"{_session_path(key)}/sub-{segment(subpath)}/" if subpath else f"{_session_path(key)}/main/"
+    return f"{_session_path(key)}/sub-{segment(subpath)}/" if subpath else _main_prefix(key)
+
+
+def _main_prefix(key: SessionListSubkeysKey) -> str:
+    return f"{_session_path(key)}/main/"
 
 
 def _name(head: StoredObject) -> str:

@@ -9,9 +9,10 @@ from typing import Any
 
 from agents import SessionSettings, TResponseInputItem
 from agentstate import AsyncClient, Client
-from agentstate.session_log import CallOrder, Objects, Result, SessionLog, json_text, segment
+from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
 
 from ._copy import copy_session
+from ._summary import messages_of, status_of
 
 __all__ = ["AgentStateSession", "copy_session"]
 
@@ -34,15 +35,18 @@ class AgentStateSession:
         *,
         namespace: str = "openai-agents",
         session_settings: SessionSettings | dict[str, Any] | None = None,
+        ttl_minutes: float | None = None,
     ) -> None:
         """Opens a session. Its id is any string, by default a random UUID. ``client`` can be a URL.
 
-        A ``Client`` sends its requests from threads, and works with any number of event loops.
+        A ``Client`` sends its requests from threads, and works with any number of event loops. The session expires as
+        a whole ``ttl_minutes`` after its last write; by default, it never does.
         """
         self.session_id = str(uuid.uuid4()) if session_id is None else session_id
         settings = session_settings or {}
         self.session_settings = SessionSettings(**settings) if isinstance(settings, dict) else settings
-        self._objects = Objects(Client(client) if isinstance(client, str) else client, namespace)
+        client = Client(client) if isinstance(client, str) else client
+        self._logs = SessionLogs(client, namespace, framework="openai-agents", ttl_minutes=ttl_minutes)
         self._prefix = f"{segment(self.session_id)}/"
         self._order = CallOrder()
 
@@ -53,15 +57,17 @@ class AgentStateSession:
         if limit is not None and limit <= 0:
             return []
         # No chunk is empty, so `limit` chunks are enough.
-        texts = await self._transact(lambda log: log.read(0 if limit is None else max(log.length - limit, 0)))
+        texts = await self._transact(
+            lambda log: log.read(0 if limit is None else max(log.length - limit, 0)), load=limit is None
+        )
         items = [item for text in texts for item in json.loads(text)]
         return items if limit is None else items[-limit:]
 
     async def add_items(self, items: list[TResponseInputItem]) -> None:
         """Appends items of any size. They stay together, and are stored completely or not at all."""
         if items:
-            text = json_text(items)
-            await self._transact(lambda log: log.commit(text))
+            text, messages, status = json_text(items), messages_of(items), status_of(items)
+            await self._transact(lambda log: log.commit(text, name=self.session_id, messages=messages, status=status))
 
     async def pop_item(self) -> TResponseInputItem | None:
         """Removes and returns the latest item, or ``None`` if there is none. Two callers never get the same item."""
@@ -69,10 +75,17 @@ class AgentStateSession:
         async def pop(log: SessionLog) -> TResponseInputItem | None:
             if log.length == 0:
                 return None
-            [text] = await log.read(log.length - 1)
+            *earlier, text = await log.read(max(log.length - 2, 0))
             items: list[TResponseInputItem] = json.loads(text)
             latest = items.pop()
-            await log.commit(json_text(items) if items else None, keep=log.length - 1)
+            last = items or [item for chunk in earlier for item in json.loads(chunk)]
+            await log.commit(
+                json_text(items) if items else None,
+                name=self.session_id,
+                keep=log.length - 1,
+                messages=messages_of(last),
+                status=status_of(last),
+            )
             return latest
 
         return await self._transact(pop)
@@ -80,8 +93,8 @@ class AgentStateSession:
     async def clear_session(self) -> None:
         """Deletes all items."""
         async with self._order.lock(self._prefix):
-            await SessionLog.delete(self._objects, self._prefix)
+            await self._logs.delete(self._prefix)
 
-    async def _transact(self, work: Callable[[SessionLog], Awaitable[Result]]) -> Result:
+    async def _transact(self, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False) -> Result:
         async with self._order.lock(self._prefix):
-            return await SessionLog.transact(self._objects, self._prefix, work)
+            return await self._logs.transact(self._prefix, work, load=load)

@@ -1,5 +1,26 @@
-"""Stores conversations for the adapters of agent frameworks. See sdks/session-log/FORMAT.md."""
+"""Stores conversations for the adapters of agent frameworks, and lists and searches them.
 
-from ._log import CallOrder, Objects, Result, SessionLog, json_text, segment
+Applications need only ``list_sessions`` and ``search_sessions``. See sdks/session-log/FORMAT.md for the stored objects.
+"""
 
-__all__ = ["CallOrder", "Objects", "Result", "SessionLog", "json_text", "segment"]
+from ._listing import SessionMatch, SessionSummary, list_sessions, search_sessions
+from ._log import CallOrder, SessionLog, SessionLogs
+from ._objects import Objects, Result
+from ._texts import Message, SessionStatus, json_text, segment, text_of
+
+__all__ = [
+    "CallOrder",
+    "Message",
+    "Objects",
+    "Result",
+    "SessionLog",
+    "SessionLogs",
+    "SessionMatch",
+    "SessionStatus",
+    "SessionSummary",
+    "json_text",
+    "list_sessions",
+    "search_sessions",
+    "segment",
+    "text_of",
+]

@@ -1,0 +1,139 @@
+"""Lists and searches the sessions of a namespace."""
+
+from __future__ import annotations
+
+import html
+import json
+import re
+from datetime import datetime
+from typing import NamedTuple, cast, get_args
+
+from ..async_client import AsyncClient
+from ..client import Client
+from ..models import Query, StoredObject
+from ..search import SearchHit
+from ._log import CHUNK, HEAD, check_format
+from ._objects import Objects, time_of
+from ._texts import Message, SessionStatus
+
+# The most results that the server returns. One session can have many of them.
+_MAX_HITS = 1_000
+_HITS_PER_SESSION = 5
+_CHUNK_ID = re.compile(r"(.+/)log/([^/]+)/chunk/(\d+)")
+_MARK = re.compile("</?mark>")
+
+
+class SessionSummary(NamedTuple):
+    """The state of a session after its last write."""
+
+    session_id: str
+    """The id that the adapter received."""
+    prefix: str
+    """The beginning of the ids of its main log."""
+    status: SessionStatus
+    """``waiting`` for an approval or other input, ``failed``, or ``idle``, also during a run."""
+    updated_at: datetime
+    """The server's time of the last write."""
+    expires_at: datetime | None
+    """``None`` if it doesn't expire."""
+    steps: int
+    """The number of stored appends."""
+    size: int
+    """The bytes of its items as JSON."""
+    owner: str | None
+    """The user or scope, if the framework has one."""
+    last_message: Message | None
+    """The last item with a text."""
+
+
+class SessionMatch(NamedTuple):
+    """A result of ``search_sessions``."""
+
+    session: SessionSummary
+    """The session that has one of the words."""
+    text: str
+    """The passage with that word."""
+
+
+async def list_sessions(
+    client: Client | AsyncClient,
+    namespace: str,
+    *,
+    status: SessionStatus | None = None,
+    active_after: datetime | None = None,
+    active_before: datetime | None = None,
+    limit: int = 100,
+) -> list[SessionSummary]:
+    """Lists sessions, the one with the latest write first. The two times limit the time of that write."""
+    _check_limit(limit)
+    if status is not None and status not in get_args(SessionStatus):
+        raise ValueError(f"unknown status {status!r}; use 'idle', 'waiting' or 'failed'")
+    if any(time and time.tzinfo is None for time in (active_after, active_before)):
+        raise ValueError("the time has no time zone; use datetime.now(timezone.utc), for example")
+    query: Query = {"type": HEAD, "order": "-commit_seq"}
+    if status:
+        query["tags"] = {"status": status}
+    sessions: list[SessionSummary] = []
+    async for head in Objects(client, namespace).scan(query, _MAX_HITS if active_before else limit):
+        session = _summary_of(head)
+        if active_after and session.updated_at <= active_after:
+            break
+        if not active_before or session.updated_at < active_before:
+            sessions.append(session)
+        if len(sessions) == limit:
+            break
+    return sessions
+
+
+async def search_sessions(
+    client: Client | AsyncClient, namespace: str, words: str, *, limit: int = 10
+) -> list[SessionMatch]:
+    """Returns the sessions whose messages best match the words, the best first."""
+    _check_limit(limit)
+    objects, wanted = Objects(client, namespace), limit
+    while True:
+        wanted = min(wanted * _HITS_PER_SESSION, _MAX_HITS)
+        hits = await _search(objects, words, wanted)
+        found = [(_CHUNK_ID.fullmatch(hit.object.id), _passage(hit)) for hit in hits]
+        passages = [(id, text) for id, text in found if id and text]
+        matches: dict[str, SessionMatch] = {}
+        for (id, text), head in zip(passages, await objects.get([f"{id[1]}head" for id, _ in passages]), strict=True):
+            if head and head.type == HEAD and head.body["generation"] == id[2] and int(id[3]) < head.body["length"]:
+                matches.setdefault(head.id, SessionMatch(_summary_of(head), text))
+        if len(matches) >= limit or len(hits) < wanted or wanted == _MAX_HITS:
+            return list(matches.values())[:limit]
+
+
+async def _search(objects: Objects, words: str, limit: int) -> list[SearchHit]:
+    return await objects.call(
+        lambda ns: ns.search(
+            words, filter={"type": CHUNK}, fields=["words"], highlight=True, limit=limit, consistency="linearizable"
+        )
+    )
+
+
+def _passage(hit: SearchHit) -> str | None:
+    """Without search settings, the server also matches the JSON of the items."""
+    passages = (html.unescape(_MARK.sub("", fragment)).strip("… ") for fragment in hit.highlights or ())
+    return next((passage for passage in passages if passage in hit.object.body.get("words", "")), None)
+
+
+def _check_limit(limit: int) -> None:
+    if not isinstance(limit, int) or limit < 1:
+        raise ValueError(f"limit must be an integer of at least 1, but is {limit!r}")
+
+
+def _summary_of(head: StoredObject) -> SessionSummary:
+    check_format(head)
+    body = head.body
+    return SessionSummary(
+        session_id=json.loads(body["name"]),
+        prefix=head.id.removesuffix("head"),
+        status=cast(SessionStatus, head.tags["status"]),
+        updated_at=time_of(head.ts),
+        expires_at=time_of(head.expires_at) if head.expires_at else None,
+        steps=body["steps"],
+        size=body["size"],
+        owner=body["owner"],
+        last_message=Message(**body["message"]) if body["message"] else None,
+    )

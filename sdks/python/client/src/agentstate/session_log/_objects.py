@@ -1,0 +1,94 @@
+"""Asynchronous access to a namespace through either client."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, TypeVar, cast
+
+from .. import _calls
+from ..async_client import AsyncClient, AsyncNamespace
+from ..client import Client, Namespace
+from ..models import Filter, Query, StoredObject
+
+Result = TypeVar("Result")
+Operation = Mapping[str, Any]
+_MAX_PAGE_SIZE = 1_000
+
+
+class Objects:
+    """Asynchronous access to a namespace through either client. A ``Client`` sends its requests from threads.
+
+    Reads include the writes of other workers, even if the client prefers the nearest replica.
+    """
+
+    def __init__(self, client: Client | AsyncClient, name: str, author: str | None = None) -> None:
+        """A server without keys records ``author`` for batches and deletions, unless the client has an ``actor``."""
+        self.name = name
+        """The namespace."""
+        self._namespace = client.namespace(name)
+        self._headers = {"x-actor": author} if author and client._transport.settings.actor is None else {}
+
+    async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
+        """Returns the objects with these ids, and ``None`` for each id without one."""
+        return await self.call(lambda ns: ns.get_many(ids, consistency="linearizable"))
+
+    async def query(self, query: Query) -> list[StoredObject]:
+        """Returns all results of a query."""
+        return await self.call(lambda ns: ns.query(query, page_size=_MAX_PAGE_SIZE, consistency="linearizable").all())
+
+    async def scan(self, query: Query, page_size: int = _MAX_PAGE_SIZE) -> AsyncIterator[StoredObject]:
+        """Yields the results of a query, and fetches each page when it is needed."""
+        size, cursor = min(page_size, _MAX_PAGE_SIZE), None
+        while True:
+            page = await self._run(_calls.query_page(self.name, query, size, cursor, {}, None))
+            for stored in page.items:
+                yield stored
+            if (cursor := page.next_cursor) is None:
+                return
+
+    async def tagged(self, tags: Mapping[str, str]) -> list[StoredObject]:
+        """Returns all objects with these tags."""
+        return await self.query({"tags": tags})
+
+    async def segments(self, prefix: str) -> list[str]:
+        """Returns the distinct segments of ids that follow a prefix."""
+        return await self.call(lambda ns: ns.prefixes(prefix=prefix, consistency="linearizable").all())
+
+    async def batch(self, *operations: Operation) -> int:
+        """Applies operations atomically, and returns their commit position."""
+        return (await self._write(_calls.batch(self.name, operations, {}))).commit_seq
+
+    async def delete_matching(self, filter: Filter) -> None:
+        """Deletes all matching objects, in several commits if they are many."""
+        while (await self._write(_calls.delete_matching(self.name, filter, {}))).more:
+            pass
+
+    async def delete_prefix(self, prefix: str) -> None:
+        """Deletes all objects whose ids have a prefix."""
+        await self.delete_matching({"prefix": prefix})
+
+    async def call(self, request: Callable[[Namespace | AsyncNamespace], Result | Awaitable[Result]]) -> Result:
+        """Makes any other call of the namespace, for example ``call(lambda ns: ns.count())``."""
+        if isinstance(self._namespace, AsyncNamespace):
+            return await cast(Awaitable[Result], request(self._namespace))
+        return cast(Result, await asyncio.to_thread(request, self._namespace))
+
+    async def _write(self, call: _calls.Call[Result]) -> Result:
+        request = call.request._replace(headers={**call.request.headers, **self._headers})
+        return await self._run(replace(call, request=request))
+
+    async def _run(self, call: _calls.Call[Result]) -> Result:
+        return await self.call(lambda ns: ns._transport.run(call))
+
+
+def unchanged(id: str, stored: StoredObject | None) -> dict[str, Any]:
+    """Returns the members of an operation that requires this version of an object, or its absence."""
+    return {"id": id, "if_match": stored.commit_seq} if stored else {"id": id, "if_none_match": "*"}
+
+
+def time_of(text: str) -> datetime:
+    # Python 3.10 doesn't parse the suffix Z.
+    return datetime.fromisoformat(text.replace("Z", "+00:00"))
