@@ -17,7 +17,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).resolve().parents[3]
 Value = TypeVar("Value")
 # Generous, because it only stops a test that hangs.
 _DEADLINE_SECONDS = 120.0
