@@ -105,8 +105,9 @@ function openAiResponse({ text, call }: Reply): string {
   return JSON.stringify({ id, object: 'response', status: 'completed', output });
 }
 
-function geminiResponse(text: string): string {
-  const candidates = [{ content: { role: 'model', parts: [{ text }] }, finishReason: 'STOP' }];
+function geminiResponse({ text, call }: Reply): string {
+  const calls = call ? [{ functionCall: { name: call.name, args: JSON.parse(call.json) as unknown } }] : [];
+  const candidates = [{ content: { role: 'model', parts: [{ text }, ...calls] }, finishReason: 'STOP' }];
   const usageMetadata = { promptTokenCount: 1, candidatesTokenCount: 1, totalTokenCount: 2 };
   return JSON.stringify({ candidates, usageMetadata });
 }
