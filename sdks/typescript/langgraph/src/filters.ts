@@ -140,6 +140,10 @@ export function alternatives(conditions: readonly Condition[]): Where[] {
   }));
 }
 
+/** Whether the first of the alternatives has all conditions, so that each item that meets it matches. */
+export const covers = (where: Where, conditions: readonly Condition[]): boolean =>
+  conditions.every((one) => Object.hasOwn(where[pathOf(one)] ?? {}, one.operator.slice(1)));
+
 const pathOf = ({ path }: Condition): string =>
   `$${path.map((step) => `[${JSON.stringify(step)}]`).join('')}`;
 

@@ -17,7 +17,7 @@ import { type ItemName, itemPrefix, leadingLabels, namespacePrefix } from './ids
 import { ITEM, itemOf, Items, type Loaded, outlineOf, type Stored } from './items.js';
 import { asJson, wellFormed } from './json.js';
 import { LATEST } from './responses.js';
-import { PAGE_OBJECTS, Search, VectorIndex } from './search.js';
+import { type Hit, PAGE_OBJECTS, type PageEnds, Search, type Slice, VectorIndex } from './search.js';
 import { joinTexts, textsToEmbed } from './texts.js';
 
 /** The expiry of items. */
@@ -44,6 +44,7 @@ export interface StoreOptions {
 export class AgentStateStore extends BaseStore {
   private readonly items: Items;
   private readonly vectors: VectorIndex;
+  private readonly pageEnds: PageEnds = new Map();
 
   /** Creates a store from a client, or from the URL of a node. */
   constructor(
@@ -129,19 +130,33 @@ export class AgentStateStore extends BaseStore {
 
   private async find(operation: SearchOperation): Promise<SearchItem[]> {
     const { namespacePrefix: labels, query, limit = 10, offset = 0 } = operation;
-    const search = new Search(this.items, { labels, filter: operation.filter ?? {} }, offset + limit);
+    const search = new Search(this.items, { labels, filter: operation.filter ?? {} });
     if (limit <= 0) return [];
     const vector = query ? await this.options.index?.embeddings.embedQuery(wellFormed(query)) : undefined;
+    // A large item can disappear before its parts are read. Callers take a short page for the last, so it is filled.
+    for (let size = limit; ;) {
+      const hits = await this.hits(search, vector, { offset, limit: size });
+      const loads = hits.map(async ({ object, score }) => {
+        const loaded = await this.items.load(object);
+        return loaded && search.matches(loaded.fields) ? [{ loaded, score }] : [];
+      });
+      const found = (await Promise.all(loads)).flat().slice(0, limit);
+      if (found.length >= limit || hits.length < size) {
+        return Promise.all(
+          found.map(async ({ loaded, score }) => ({
+            ...(await this.use(loaded)),
+            ...(score !== undefined && { score }),
+          })),
+        );
+      }
+      size += limit - found.length;
+    }
+  }
+
+  private hits(search: Search, vector: number[] | undefined, slice: Slice): Promise<Hit[]> {
     // A vector of zeros is equally far from all items, and the server rejects it.
-    const hits = vector?.some(Boolean)
-      ? await search.nearest(this.vectors, vector)
-      : await search.inOrder(this.options.order ?? 'id');
-    const found = hits.slice(offset, offset + limit).map(async ({ object, score }) => {
-      const loaded = await this.items.load(object);
-      if (!loaded || !search.matches(loaded.fields)) return [];
-      return [{ ...(await this.use(loaded)), ...(score !== undefined && { score }) }];
-    });
-    return (await Promise.all(found)).flat();
+    if (vector?.some(Boolean)) return search.nearest(this.vectors, vector, slice);
+    return this.options.order === 'newest' ? search.newest(slice) : search.byId(slice, this.pageEnds);
   }
 
   /** Returns the item of an object, and restarts its time to live. */

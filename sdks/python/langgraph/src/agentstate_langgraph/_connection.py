@@ -90,6 +90,9 @@ class Connection:
             self.namespace.query(cast(Query, query), limit=limit, page_size=PAGE_OBJECTS, consistency="linearizable")
         )
 
+    async def count(self, filter: Mapping[str, Any]) -> int:
+        return await result(self.namespace.count(cast(Query, filter), consistency="linearizable"))
+
     async def scan(
         self, query: Mapping[str, Any], page_objects: int, take: Callable[[Sequence[StoredObject]], Awaitable[bool]]
     ) -> None:
@@ -101,7 +104,8 @@ class Connection:
             page = await anext(pages) if isinstance(pages, AsyncIterator) else next(pages)
             if not await take(page.items) or page.next_cursor is None:
                 return
-            position["cursor"], page_objects = page.next_cursor, size * 4
+            # The server ends a page of large objects early; the next one only completes it.
+            position["cursor"], page_objects = page.next_cursor, size - len(page.items) or size * 4
 
 
 def _start_loop() -> asyncio.AbstractEventLoop:

@@ -96,7 +96,7 @@ def alternatives(conditions: Sequence[Condition]) -> list[Where]:
         size += json_bytes([one.path, one.operand])
         if size > _SERVER_BYTES or not fits_a_body([list(one.path), one.operand]):
             break
-        path, name = "$" + "".join(f"[{json_text(step)}]" for step in one.path), one.operator[1:]
+        path, name = _path_of(one), one.operator[1:]
         if one.operator in _RANGES and _is_number(one.operand):
             numeric.setdefault(path, {})[name] = one.operand
             others[path] = dict(_NUMERIC_TEXTS)
@@ -111,6 +111,15 @@ def alternatives(conditions: Sequence[Condition]) -> list[Where]:
                 exact[path]["exists"] = True
     extras = [numeric, *({path: range} for path, range in [*others.items(), *flags.items()])]
     return [{path: {**exact.get(path, {}), **extra.get(path, {})} for path in {**exact, **extra}} for extra in extras]
+
+
+def covers(where: Where, conditions: Sequence[Condition]) -> bool:
+    """Whether the first of the alternatives has all conditions, so that each item that meets it matches."""
+    return all(one.operator[1:] in where.get(_path_of(one), ()) for one in conditions)
+
+
+def _path_of(one: Condition) -> str:
+    return "$" + "".join(f"[{json_text(step)}]" for step in one.path)
 
 
 def _is_exact_on_the_server(one: Condition) -> bool:

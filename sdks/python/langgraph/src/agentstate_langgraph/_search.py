@@ -12,7 +12,7 @@ from agentstate import (
 )
 
 from ._connection import PAGE_OBJECTS, Connection, result
-from ._filters import Condition, alternatives, conditions_of
+from ._filters import Condition, alternatives, conditions_of, covers
 from ._ids import leading_labels, namespace_prefix
 from ._items import FIELDS, ITEM, PACKED_TAGS, Items, item_id, outline_of, version_of
 
@@ -21,6 +21,10 @@ Order = Literal["id", "newest"]
 _VECTOR_FIELD = {"path": "$.embedding", "metric": "cosine"}
 # A page with fewer objects is hardly faster.
 _MIN_PAGE_OBJECTS = 16
+_MAX_PAGE_ENDS = 1_000
+
+PageEnds = dict[tuple[int, int], str]
+"""The last id of recent pages, by the hash of their search and the offset of the next page. They are only hints."""
 
 
 class Hit(NamedTuple):
@@ -58,12 +62,11 @@ class VectorIndex:
 
 
 class Search:
-    """One search for the first ``wanted`` items."""
+    """The items that match a namespace prefix and a filter."""
 
-    def __init__(self, connection: Connection, labels: Sequence[str], filter: Mapping[str, Any], wanted: int) -> None:
+    def __init__(self, connection: Connection, labels: Sequence[str], filter: Mapping[str, Any]) -> None:
         self._connection = connection
         self._items = Items(connection)
-        self._wanted = wanted
         leading = leading_labels(labels)
         rest = [Condition(("namespace", at), "$eq", labels[at]) for at in range(len(leading), len(labels))]
         self._conditions = rest + conditions_of(filter)
@@ -75,6 +78,7 @@ class Search:
             if all(wheres)
             else [prefix]
         )
+        self._is_countable = covers(wheres[0], self._conditions)
 
     def matches(self, item: Mapping[str, Any]) -> bool:
         return all(one.holds(item) for one in self._conditions)
@@ -96,13 +100,36 @@ class Search:
         loaded = await self._items.load(stored)
         return loaded is not None and self.matches(loaded[1])
 
-    async def in_order(self, order: Order) -> list[Hit]:
-        hits = [hit for filter in self._filters for hit in await self._scan(filter, order)]
-        if order == "id":
-            return _distinct(hits, lambda hit: hit.stored.id)
-        return _distinct(hits, lambda hit: version_of(hit.stored), reverse=True)
+    async def by_id(self, offset: int, limit: int, ends: PageEnds) -> list[Hit]:
+        """Continues after an earlier page if possible, so that paging through all items reads each of them once."""
+        key = hash(repr(self._filters))
+        skip, rest = offset, {}
+        # After insertions, the previous page ends beyond the offset, but the one before it may not.
+        for id in filter(None, (ends.get((key, offset)), ends.get((key, offset - limit)))):
+            if (passed := await self._count_through(id)) is not None and passed <= offset:
+                skip, rest = offset - passed, {"id": {"gt": id}}
+                break
+        hits = [hit for one in self._filters for hit in await self._scan({**one, **rest}, "id", skip + limit)]
+        page = _distinct(hits, lambda hit: hit.stored.id)[skip : skip + limit]
+        if self._is_countable and len(page) == limit:
+            if len(ends) >= _MAX_PAGE_ENDS:
+                ends.clear()
+            ends[key, offset + limit] = page[-1].stored.id
+        return page
 
-    async def _scan(self, filter: Mapping[str, Any], order: Order) -> list[Hit]:
+    async def _count_through(self, id: str) -> int | None:
+        """Returns the current number of matches up to an id, or ``None`` if the server cannot decide on all of them."""
+        if not self._is_countable:
+            return None
+        front = {"type": ITEM, "id": {"lte": id}, "allow_scan": True}
+        certain, *doubtful = [await self._connection.count({**one, **front}) for one in self._filters]
+        return None if any(doubtful) else certain
+
+    async def newest(self, offset: int, limit: int) -> list[Hit]:
+        hits = [hit for filter in self._filters for hit in await self._scan(filter, "newest", offset + limit)]
+        return _distinct(hits, lambda hit: version_of(hit.stored), reverse=True)[offset : offset + limit]
+
+    async def _scan(self, filter: Mapping[str, Any], order: Order, wanted: int) -> list[Hit]:
         query = {"type": ITEM, "fields": FIELDS, "allow_scan": True, "order": "id" if order == "id" else "-commit_seq"}
         found: dict[str, StoredObject] = {}
 
@@ -110,24 +137,26 @@ class Search:
             for one in page:
                 if await self._accepts(one):
                     found[one.id] = one
-                if order == "id" and len(found) >= self._wanted:
+                if order == "id" and len(found) >= wanted:
                     return False
             if order == "id" or not page:
                 return True
             # A read that restarts the time to live moves an item forward, so later pages can still have newer ones.
             newest_to_come = page[-1].ts, page[-1].commit_seq
-            return sum(version_of(one) >= newest_to_come for one in found.values()) < self._wanted
+            return sum(version_of(one) >= newest_to_come for one in found.values()) < wanted
 
-        await self._connection.scan({**query, **filter}, max(self._wanted, _MIN_PAGE_OBJECTS), take)
+        await self._connection.scan({**query, **filter}, max(wanted, _MIN_PAGE_OBJECTS), take)
         return [Hit(one) for one in found.values()]
 
-    async def nearest(self, index: VectorIndex, vector: list[float]) -> list[Hit]:
+    async def nearest(self, index: VectorIndex, vector: list[float], offset: int, limit: int) -> list[Hit]:
         """Returns each item once, with the score of its best vector."""
-        hits = [hit for filter in self._filters for hit in await self._nearest(index, vector, filter)]
-        return _distinct(hits, lambda hit: (-(hit.score or 0), hit.stored.id))
+        hits = [hit for filter in self._filters for hit in await self._nearest(index, vector, filter, offset + limit)]
+        return _distinct(hits, lambda hit: (-(hit.score or 0), hit.stored.id))[offset : offset + limit]
 
-    async def _nearest(self, index: VectorIndex, vector: list[float], filter: Mapping[str, Any]) -> list[Hit]:
-        limit = self._wanted
+    async def _nearest(
+        self, index: VectorIndex, vector: list[float], filter: Mapping[str, Any], wanted: int
+    ) -> list[Hit]:
+        limit = wanted
         best: dict[str, Hit | None] = {}
         while True:
             query = {"vector": vector, "filter": filter, "limit": min(limit, PAGE_OBJECTS)}
@@ -143,7 +172,7 @@ class Search:
                 if item and item.id not in best and version_of(item)[0] == version_of(hit.object)[0]:
                     best[item.id] = Hit(item, hit.score) if await self._accepts(item) else None
             accepted = [hit for hit in best.values() if hit]
-            if len(accepted) >= self._wanted or len(hits) < limit:
+            if len(accepted) >= wanted or len(hits) < limit:
                 return accepted
             limit *= 4
 

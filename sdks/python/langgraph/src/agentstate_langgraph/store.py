@@ -30,7 +30,7 @@ from ._ids import item_prefix, leading_labels, namespace_prefix
 from ._items import ITEM, Draft, Items, outline_of, version_of
 from ._json import well_formed
 from ._opening import Done, Openable
-from ._search import Search, VectorIndex
+from ._search import Hit, PageEnds, Search, VectorIndex
 
 
 class AgentStateStore(Openable, BaseStore):
@@ -66,6 +66,7 @@ class AgentStateStore(Openable, BaseStore):
         self._index = index or IndexConfig()
         self._embeddings = ensure_embeddings(index.get("embed")) if index else None
         self._vectors = VectorIndex(self._connection, self._index.get("dims", 0))
+        self._page_ends: PageEnds = {}
         self.ttl_config = ttl
 
     def setup(self) -> Done:
@@ -153,18 +154,26 @@ class AgentStateStore(Openable, BaseStore):
         return None
 
     async def _search(self, op: SearchOp, vectors: Sequence[list[float]]) -> list[SearchItem]:
-        end = op.offset + op.limit
-        search = Search(self._connection, op.namespace_prefix, op.filter or {}, end)
+        search = Search(self._connection, op.namespace_prefix, op.filter or {})
         if op.limit <= 0:
             return []
+        # A large item can disappear before its parts are read. Callers take a short page for the last, so it is filled.
+        spare = 0
+        while True:
+            hits = await self._hits(search, vectors, op.offset, op.limit + spare)
+            loads = [(await self._items.load(stored), score) for stored, score in hits]
+            found = [(loaded, score) for loaded, score in loads if loaded and search.matches(loaded[1])][: op.limit]
+            if len(found) == op.limit or len(hits) < op.limit + spare:
+                return [SearchItem(**await self._use(*loaded, op.refresh_ttl), score=score) for loaded, score in found]
+            spare += op.limit - len(found)
+
+    async def _hits(self, search: Search, vectors: Sequence[list[float]], offset: int, limit: int) -> list[Hit]:
         # A vector of zeros is equally far from all items, and the server rejects it.
-        is_semantic = vectors and any(vectors[0])
-        hits = await (search.nearest(self._vectors, vectors[0]) if is_semantic else search.in_order(self._order))
-        found = []
-        for stored, score in hits[op.offset : end]:
-            if (loaded := await self._items.load(stored)) and search.matches(loaded[1]):
-                found.append(SearchItem(**await self._use(*loaded, op.refresh_ttl), score=score))
-        return found
+        if vectors and any(vectors[0]):
+            return await search.nearest(self._vectors, vectors[0], offset, limit)
+        if self._order == "newest":
+            return await search.newest(offset, limit)
+        return await search.by_id(offset, limit, self._page_ends)
 
     async def _use(self, stored: StoredObject, item: dict[str, Any], refresh_ttl: bool) -> dict[str, Any]:
         """Returns the fields of an item, and restarts its time to live."""
