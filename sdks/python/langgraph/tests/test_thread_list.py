@@ -1,10 +1,12 @@
 """Goal: lists and searches show what real runs did, and nothing if the serializer encrypts."""
 
 from datetime import datetime
+from typing import Annotated, TypedDict
 
 import pytest
 from agentstate import AsyncClient, Client
 from agentstate_langgraph import AgentStateSaver
+from langgraph.channels import DeltaChannel
 from langgraph.checkpoint.serde.encrypted import EncryptedSerializer
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import Command, interrupt
@@ -46,6 +48,8 @@ def test_the_list_follows_the_runs(saver: AgentStateSaver, durability: str) -> N
     run(saver, "a", Command(resume="yes"), durability)
     saver.delete_thread("b")
     assert (ids(saver), ids(saver, status="waiting"), ids(saver, metadata={'user\'s "id"': 7})) == ("adc", "d", "ad")
+    # Of the threads at that time, one has been continued and one deleted.
+    assert ids(saver, active_before=c.updated_at) == ""
 
 
 async def test_a_search_finds_each_thread_once(either: Client | AsyncClient, saver: AgentStateSaver, ns: str) -> None:
@@ -60,6 +64,35 @@ async def test_a_search_finds_each_thread_once(either: Client | AsyncClient, sav
         ("b", "Is <b> & co. allergic to a peanut or not?"),
     ]
     assert await search("msgpack") == []
+
+
+def test_threads_from_before_the_history_are_listed(client: Client, ns: str, saver: AgentStateSaver) -> None:
+    for thread_id in "abc":
+        run(saver, thread_id, "hello")
+    time = saver.list_threads()[0].updated_at
+    client.fork(ns, f"{ns}/fork")
+    assert ids(AgentStateSaver(client, f"{ns}/fork"), active_before=time) == ids(saver, active_before=time) == "ba"
+
+
+def test_metadata_is_found_by_tags(client: Client, ns: str, saver: AgentStateSaver) -> None:
+    metadata = {"user": "ada", "id": 2**60, "whole": 7.0, "half": 0.5, "flag": True, "empty": "", "long": "é" * 129}
+    run(saver, "a", "hello", **metadata, **{f"n{number}": number for number in range(70)})
+    run(saver, "b", "hello", user="bob", whole="7")
+    assert {ids(saver, metadata={name: value}) for name, value in [*metadata.items(), ("whole", 7)]} == {"a"}
+    assert client.count(ns, {"tags": {"metadata.user": "ada", "metadata.whole": "7"}}) == 1
+
+
+@pytest.mark.parametrize("durability", ["sync", "async", "exit"])
+def test_messages_in_a_delta_channel_are_listed_and_found(saver: AgentStateSaver, durability: str) -> None:
+    class State(TypedDict):
+        messages: Annotated[list, DeltaChannel(lambda old, writes: sum(writes, old), snapshot_frequency=5)]
+
+    builder = StateGraph(State).add_node("echo", lambda state: {"messages": [("ai", f"re{state['messages'][-1]}")]})
+    graph = builder.add_edge(START, "echo").compile(saver)
+    for word in ("kettle", "pot", "pan", "oven"):
+        graph.invoke({"messages": [word]}, {"configurable": {"thread_id": "a"}}, durability=durability)
+        assert saver.list_threads()[0].last_message == ("ai", f"re{word}")
+        assert [len(saver.search_threads(one)) for one in (word, f"re{word}")] == [1, 1]
 
 
 class Reversing:

@@ -4,7 +4,7 @@ import { deleteThread, DELETION, finishDeletion } from './deletion.js';
 import { type Expiry, Renewal, ttlOf } from './expiry.js';
 import { headId, renewalId, threadPrefix } from './ids.js';
 import { ignoreChanged } from './responses.js';
-import { type News, statusOf, updated } from './summaries.js';
+import { metadataTags, type News, statusOf, updated } from './summaries.js';
 import type { ThreadObjects } from './thread-objects.js';
 
 export const FORMAT = 2;
@@ -99,7 +99,7 @@ export class Heads {
       op: 'put',
       id: headId(threadId),
       type: THREAD,
-      tags: { status: statusOf(body) },
+      tags: { status: statusOf(body), ...metadataTags(body.metadata) },
       body,
       ...(head.seq ? { if_match: head.seq } : { if_none_match: '*' }),
       ...(expiry.head && { ttl_seconds: expiry.head }),

@@ -26,7 +26,7 @@ import { checkpointObjectId, type Scope, threadPrefix } from './ids.js';
 import { keepingNumbers } from './numbers.js';
 import { Ownership } from './ownership.js';
 import { Pruning } from './pruning.js';
-import { readableNews } from './summaries.js';
+import { readableNews, WrittenMessages } from './summaries.js';
 import {
   checkCount,
   listThreads,
@@ -56,6 +56,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   private readonly client: Client;
   private readonly options: SaverOptions;
   private checkpoints: Checkpoints;
+  private readonly written = new WrittenMessages();
   /** The default serializer. Any other one may encrypt. */
   private plainSerde: SerializerProtocol;
 
@@ -175,9 +176,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
       return { channel, version, isChanged, serialize: () => Promise.resolve(serialized) };
     });
     const opaque = this.serde !== this.plainSerde;
-    const list: unknown = values['messages'];
-    const messages =
-      !opaque && !address.checkpoint_ns && Array.isArray(list) ? [...(list as unknown[])] : undefined;
+    const list = this.written.after(address.thread_id, parent, values['messages']);
+    const messages = !opaque && !address.checkpoint_ns ? list : undefined;
     const fields = { ...config.metadata, ...metadata };
     const steps = Number.isInteger(fields.step) ? Math.max(fields.step, 0) : 0;
     const news = { steps, opaque, ...(!opaque && readableNews(messages, fields)) };
@@ -195,6 +195,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     taskPath = '',
   ): Promise<void> {
     const address = { ...scopeOf(config), checkpoint_id: required(config, 'checkpoint_id') };
+    this.written.add(address, `${taskPath}\0${taskId}`, writes);
     const serialized = writes.map(async ([channel, value], index) => ({
       channel,
       index: SPECIAL_INDEXES.get(channel) ?? index,

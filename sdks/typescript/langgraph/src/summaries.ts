@@ -1,10 +1,16 @@
 // The readable fields of a thread: its summary for lists, and the text of its messages for searches.
+import type { PendingWrite } from '@langchain/langgraph-checkpoint';
+import type { Scope } from './ids.js';
 import { isRecord, isWellFormed, wellFormed } from './json.js';
 
 const PREVIEW_CHARACTERS = 200;
 const TEXT_CHARACTERS = 32_768;
 const NAME_CHARACTERS = 128;
 const METADATA_CHARACTERS = 2_048;
+// An object has at most 64 tags, whose names and values have at most 256 bytes.
+const METADATA_NAMES = 60;
+const TAG_BYTES = 256;
+const REMEMBERED_CHECKPOINTS = 1_000;
 const OWN_METADATA = /^(?:(?:source|step|thread_id|checkpoint_id|checkpoint_ns)$|langgraph_|ls_|__)/;
 const ROLES = new Map([
   ['user', 'human'],
@@ -53,6 +59,17 @@ export function updated(summary: News, news: readonly News[]): News {
 export const statusOf = ({ pause, checkpoint_id = '' }: News): ThreadStatus =>
   pause && pause[0] >= checkpoint_id ? pause[1] : 'idle';
 
+/** Returns a tag for each short string and each integer. Unlike fields of the body, tags are always indexed. */
+export function metadataTags(metadata: ThreadMetadata = {}): Record<string, string> {
+  const tags = Object.entries(metadata)
+    .filter(([, value]) => typeof value === 'string' || Number.isInteger(value))
+    .map(
+      ([name, value]) =>
+        [`metadata.${name}`, `${typeof value === 'string' ? value : BigInt(value)}`] as const,
+    );
+  return Object.fromEntries(tags.filter((tag) => tag.every((part) => Buffer.byteLength(part) <= TAG_BYTES)));
+}
+
 export function newsOfWrites(checkpointId: string, taskId: string, channels: readonly string[]): News {
   if (channels.includes('__error__')) return { pause: [checkpointId, 'failed'] };
   if (channels.includes('__interrupt__')) return { pause: [checkpointId, 'waiting'] };
@@ -84,6 +101,41 @@ export function addedText(
   return texts.length > 0 ? { seen, text: wellFormed(texts.reverse().join('\n')) } : { seen };
 }
 
+/** The recent writes to `messages`. If that is a delta channel, the next checkpoint does not contain them. */
+export class WrittenMessages {
+  private readonly writes = new Map<string, Map<string, unknown[]>>();
+
+  /** `task` orders the writes of a step. */
+  add(
+    { thread_id, checkpoint_id }: Scope & { readonly checkpoint_id: string },
+    task: string,
+    writes: readonly PendingWrite[],
+  ): void {
+    const messages = writes.flatMap(([channel, value]) => (channel === 'messages' ? value : []));
+    if (messages.length === 0) return;
+    if (this.writes.size >= REMEMBERED_CHECKPOINTS) this.writes.clear();
+    const key = `${checkpoint_id} ${thread_id}`;
+    this.writes.set(key, (this.writes.get(key) ?? new Map<string, unknown[]>()).set(task, messages));
+  }
+
+  /** Returns the `value` of a new checkpoint if it is a list, and otherwise the messages that its step wrote. */
+  after(threadId: string, parent: string | undefined, value: unknown): unknown[] | undefined {
+    const key = `${parent} ${threadId}`;
+    const tasks = [...(this.writes.get(key) ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
+    this.writes.delete(key);
+    if (Array.isArray(value)) return [...(value as unknown[])];
+    // A snapshot of the channel can take the place of the writes.
+    const written =
+      tasks.length > 0 ? tasks.flatMap(([, ofTask]) => ofTask) : [fieldsOf(value)['value']].flat();
+    // No earlier checkpoint has seen this id, so all of them count as added.
+    const messages = written
+      .filter((one) => typeof one === 'string' || fieldsOf(one)['content'] !== undefined)
+      .map((one) => ({ id: parent, role: preview(one).role, content: textOf(one) }))
+      .filter(({ role }) => role !== 'remove');
+    return messages.length > 0 ? messages : undefined;
+  }
+}
+
 function isListed([name, value]: [string, unknown]): boolean {
   const isScalar = typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value);
   return isScalar && !OWN_METADATA.test(name) && isWellFormed(`${name} ${String(value)}`);
@@ -98,7 +150,7 @@ function merged(old: ThreadMetadata | undefined, added: ThreadMetadata | undefin
     room -= size;
     return true;
   });
-  return Object.fromEntries(kept);
+  return Object.fromEntries(kept.slice(0, METADATA_NAMES));
 }
 
 function preview(message: unknown): MessagePreview {

@@ -3,12 +3,20 @@ import type { Query, StoredObject } from '@agentstate/client';
 import { CHECKPOINT } from './checkpoints.js';
 import { checkFormat, type HeadBody, THREAD } from './heads.js';
 import { headId } from './ids.js';
-import { LATEST } from './responses.js';
-import { type MessagePreview, statusOf, type ThreadMetadata, type ThreadStatus } from './summaries.js';
+import { hasCode, LATEST } from './responses.js';
+import {
+  type MessagePreview,
+  metadataTags,
+  statusOf,
+  type ThreadMetadata,
+  type ThreadStatus,
+} from './summaries.js';
 import type { ThreadObjects } from './thread-objects.js';
 
 /** The most results that the server returns. One thread can have many hits. */
 const MAX_RESULTS = 1_000;
+/** Threads with later writes are skipped, so a page of the past has at least this many. */
+const PAST_PAGE_THREADS = 100;
 const HITS_PER_THREAD = 5;
 
 /** The state of a thread after its last write. */
@@ -49,7 +57,7 @@ export function checkCount(name: string, count: number): void {
 }
 
 export async function listThreads(
-  { namespace }: ThreadObjects,
+  objects: ThreadObjects,
   options: ListThreadsOptions,
 ): Promise<ThreadSummary[]> {
   const { activeAfter, activeBefore, limit = 100 } = options;
@@ -57,9 +65,46 @@ export async function listThreads(
   for (const time of [activeAfter, activeBefore])
     if (time !== undefined && !(time instanceof Date && Number.isFinite(time.getTime())))
       throw new TypeError(`activeAfter and activeBefore must be valid dates, but one is ${String(time)}`);
-  const pageSize = activeBefore ? MAX_RESULTS : Math.min(limit, MAX_RESULTS);
+  const query = queryFor(options);
+  const pageSize = Math.min(limit, MAX_RESULTS);
+  // A query of the past starts at that time, but has no indexes for the other conditions.
+  if (activeBefore && !options.status && !query.where) {
+    try {
+      return await firstThreads(
+        unchangedSince(objects, query, { at: activeBefore, pageSize: Math.max(pageSize, PAST_PAGE_THREADS) }),
+        { ...options, limit },
+      );
+    } catch (error) {
+      if (!hasCode(error, 'compacted')) throw error;
+    }
+  }
+  const heads = objects.namespace.query(query, {
+    pageSize: activeBefore ? MAX_RESULTS : pageSize,
+    ...LATEST,
+  });
+  return firstThreads(heads, { ...options, limit });
+}
+
+async function* unchangedSince(
+  objects: ThreadObjects,
+  query: Query,
+  page: { readonly at: Date; readonly pageSize: number },
+): AsyncGenerator<StoredObject> {
+  for await (const { items } of objects.namespace
+    .query({ ...query, fields: [] }, { ...page, ...LATEST })
+    .pages()) {
+    const heads = await objects.get(items.map(({ id }) => id));
+    for (const [at, head] of heads.entries())
+      if (head && head.commit_seq === items[at]?.commit_seq) yield head;
+  }
+}
+
+async function firstThreads(
+  heads: AsyncIterable<StoredObject>,
+  { activeAfter, activeBefore, limit }: ListThreadsOptions,
+): Promise<ThreadSummary[]> {
   const threads: ThreadSummary[] = [];
-  for await (const head of namespace.query(queryFor(options), { pageSize, ...LATEST })) {
+  for await (const head of heads) {
     const thread = summaryOf(head);
     if (activeAfter && thread.updatedAt <= activeAfter) break;
     if (!(head.body as HeadBody).checkpoint_id || (activeBefore && thread.updatedAt >= activeBefore))
@@ -80,7 +125,7 @@ function queryFor({ status, metadata = {} }: ListThreadsOptions): Query {
   return {
     type: THREAD,
     order: '-commit_seq',
-    ...(status && { tags: { status } }),
+    tags: { ...metadataTags(metadata), ...(status && { status }) },
     ...(where.length > 0 && { where: Object.fromEntries(where), allow_scan: true }),
   };
 }

@@ -1,6 +1,14 @@
 // Goal: lists and searches show what real runs did, and nothing if the serializer may encrypt.
-import type { AgentStateSaver, ListThreadsOptions } from '@agentstate/langgraph';
-import { Command, interrupt, MessagesAnnotation, START, StateGraph } from '@langchain/langgraph';
+import { AgentStateSaver, type ListThreadsOptions } from '@agentstate/langgraph';
+import {
+  Annotation,
+  Command,
+  DeltaChannel,
+  interrupt,
+  MessagesAnnotation,
+  START,
+  StateGraph,
+} from '@langchain/langgraph';
 import { MemorySaver } from '@langchain/langgraph-checkpoint';
 import { client, emptySaver } from './threads.js';
 
@@ -39,6 +47,8 @@ it.each(['sync', 'async', 'exit'])('lists the runs, with durability %s', async (
   await run(saver, 'a', 'yes', { durability });
   await saver.deleteThread('b');
   expect([await ids(), await ids({ status: 'waiting' }), await ids({ metadata })]).toEqual(['ac', '', 'a']);
+  // Of the threads at that time, one has been continued and one deleted.
+  expect(await ids({ activeBefore: c!.updatedAt })).toBe('');
 });
 
 it('finds each thread once', async () => {
@@ -53,6 +63,46 @@ it('finds each thread once', async () => {
   ]);
   expect(await saver.searchThreads('json')).toEqual([]);
 });
+
+it('lists threads from before the history', async () => {
+  const { saver, namespace } = emptySaver();
+  for (const id of 'abc') await run(saver, id, 'hello');
+  const [latest] = await saver.listThreads();
+  await client.fork(namespace, `${namespace}/fork`);
+  for (const one of [saver, new AgentStateSaver(client, { namespace: `${namespace}/fork` })]) {
+    const threads = await one.listThreads({ activeBefore: latest!.updatedAt });
+    expect(threads.map(({ threadId }) => threadId)).toEqual(['b', 'a']);
+  }
+});
+
+it('finds metadata by tags', async () => {
+  const { saver, namespace } = emptySaver();
+  const metadata = { user: 'ada', whole: 7, half: 0.5, flag: true, empty: '', long: 'é'.repeat(129) };
+  const many = Object.fromEntries(Array.from({ length: 70 }, (_, at) => [`n${at}`, at]));
+  await run(saver, 'a', 'hello', { metadata: { ...metadata, ...many } });
+  await run(saver, 'b', 'hello', { metadata: { user: 'bob', whole: '7' } });
+  for (const [name, value] of Object.entries(metadata))
+    expect(await saver.listThreads({ metadata: { [name]: value } })).toMatchObject([{ threadId: 'a' }]);
+  expect(await client.count(namespace, { tags: { 'metadata.user': 'ada', 'metadata.whole': '7' } })).toBe(1);
+});
+
+it.each(['sync', 'async', 'exit'] as const)(
+  'finds the messages of a delta channel, with durability %s',
+  async (durability) => {
+    const { saver } = emptySaver();
+    const append = (old: string[], writes: string[][]): string[] => old.concat(...writes);
+    const State = Annotation.Root({ messages: () => new DeltaChannel(append, { snapshotFrequency: 5 }) });
+    const graph = new StateGraph(State)
+      .addNode('echo', ({ messages }) => ({ messages: [`re${messages.at(-1)}`] }))
+      .addEdge(START, 'echo')
+      .compile({ checkpointer: saver });
+    for (const word of ['kettle', 'pot', 'pan', 'oven']) {
+      await graph.invoke({ messages: [word] }, { configurable: { thread_id: 'a' }, durability });
+      expect(await saver.listThreads()).toMatchObject([{ lastMessage: { text: `re${word}` } }]);
+      for (const one of [word, `re${word}`]) expect(await saver.searchThreads(one)).toHaveLength(1);
+    }
+  },
+);
 
 it('stores nothing readable with another serializer, also for an owner', async () => {
   const { saver, namespace } = emptySaver({ serde: new MemorySaver().serde });

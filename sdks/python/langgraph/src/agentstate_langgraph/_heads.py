@@ -9,7 +9,7 @@ from agentstate import StoredObject
 from ._deletion import DELETION, delete_thread, finish_deletion
 from ._expiry import Expiry, Renewal
 from ._ids import head_id, renewal_id, thread_prefix
-from ._summaries import status_of, updated
+from ._summaries import tags_of, updated
 from ._thread_objects import CONFLICTS, Operation, ThreadObjects
 
 FORMAT = 2
@@ -73,7 +73,7 @@ class Heads:
         body = updated({**head.body, "format": FORMAT, "thread_id": thread_id}, news)
         body["owner"] = self.objects.ownership and self.objects.ownership.name
         put: Operation = {"op": "put", "id": head_id(thread_id), "type": THREAD, "body": body}
-        put["tags"] = {"status": status_of(body)}
+        put["tags"] = tags_of(body)
         put.update({"if_match": head.commit_seq} if head.commit_seq else {"if_none_match": True})
         batch = [*self.expiry.applied_to(operations), put]
         if self.expiry.head:

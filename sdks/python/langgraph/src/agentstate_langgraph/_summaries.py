@@ -10,6 +10,10 @@ _PREVIEW_CHARACTERS = 200
 _TEXT_CHARACTERS = 32_768
 _NAME_CHARACTERS = 128
 _METADATA_CHARACTERS = 2_048
+# An object has at most 64 tags, whose names and values have at most 256 bytes.
+_METADATA_NAMES = 60
+_TAG_BYTES = 256
+_REMEMBERED_CHECKPOINTS = 1_000
 _OWN_METADATA = frozenset(("source", "step", "thread_id", "checkpoint_id", "checkpoint_ns"))
 _ROLES = {"user": "human", "assistant": "ai"}
 _NULL_TASK = "00000000-0000-0000-0000-000000000000"
@@ -32,6 +36,22 @@ def updated(body: dict[str, Any], news: Sequence[Mapping[str, Any]]) -> dict[str
 def status_of(body: Mapping[str, Any]) -> str:
     checkpoint_id, status = body.get("pause", ("", "idle"))
     return str(status) if checkpoint_id >= body.get("checkpoint_id", "") else "idle"
+
+
+def tags_of(body: Mapping[str, Any]) -> dict[str, str]:
+    return {"status": status_of(body), **metadata_tags(body.get("metadata", {}))}
+
+
+def metadata_tags(metadata: Mapping[str, object]) -> dict[str, str]:
+    """Returns a tag for each short string and each integer. Unlike fields of the body, tags are always indexed."""
+    tags = {}
+    for name, value in metadata.items():
+        text = int(value) if isinstance(value, float) and value.is_integer() else value
+        if isinstance(text, (str, int)) and not isinstance(text, bool):
+            tag = f"metadata.{name}", str.__str__(text) if isinstance(text, str) else f"{text:d}"
+            if all(len(part.encode(errors="replace")) <= _TAG_BYTES for part in tag):
+                tags[tag[0]] = tag[1]
+    return tags
 
 
 def news_of_writes(checkpoint_id: str, task_id: str, channels: Sequence[str]) -> dict[str, Any]:
@@ -67,6 +87,36 @@ def added_text(messages: Sequence[object], seen: Sequence[Any] | None) -> dict[s
     return {**position, "text": well_formed("\n".join(reversed(texts)))} if texts else position
 
 
+class WrittenMessages:
+    """The recent writes to ``messages``. If that is a delta channel, the next checkpoint does not contain them."""
+
+    def __init__(self) -> None:
+        self._writes: dict[tuple[str, str | None], dict[tuple[str, str], list[object]]] = {}
+
+    def add(
+        self, thread_id: str, checkpoint_id: str, task: Mapping[str, str], writes: Sequence[tuple[str, object]]
+    ) -> None:
+        if values := [value for channel, value in writes if channel == "messages"]:
+            if len(self._writes) >= _REMEMBERED_CHECKPOINTS:
+                self._writes.clear()
+            self._writes.setdefault((thread_id, checkpoint_id), {})[task["task_path"], task["task_id"]] = values
+
+    def after(self, thread_id: str, parent: str | None, value: object) -> object:
+        """Returns the ``value`` of a new checkpoint if it is a list, and otherwise the messages that its step wrote."""
+        tasks = self._writes.pop((thread_id, parent), {})
+        if isinstance(value, list):
+            return value
+        # A snapshot of the channel can take the place of the writes.
+        values = [one for task in sorted(tasks) for one in tasks[task]] or [getattr(value, "value", None)]
+        written = [message for one in values for message in (one if isinstance(one, list) else [one])]
+        # No earlier checkpoint has seen this id, so all of them count as added.
+        return [
+            {"id": parent, "role": role, "content": _text_of(one)}
+            for one in written
+            if (role := _role_of(one)) != "remove" and (isinstance(one, str) or _field(one, "content") is not None)
+        ] or None
+
+
 def _is_listed(name: object, value: object) -> bool:
     if not isinstance(name, str) or name in _OWN_METADATA or name.startswith(("langgraph_", "ls_", "__")):
         return False
@@ -79,16 +129,20 @@ def _merged(old: dict[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
     """Keeps the keys of earlier runs while there is room."""
     merged, room = {}, _METADATA_CHARACTERS
     for name, value in {**new, **old, **new}.items():
-        if (size := len(name) + len(str(value))) <= room:
+        if (size := len(name) + len(str(value))) <= room and len(merged) < _METADATA_NAMES:
             merged[name] = value
             room -= size
     return merged
 
 
 def _preview(message: object) -> dict[str, str]:
+    return {"role": _role_of(message), "text": well_formed(_text_of(message)[:_PREVIEW_CHARACTERS])}
+
+
+def _role_of(message: object) -> str:
     role = _field(message, "role") or _field(message, "type")
     role = well_formed(role[:_NAME_CHARACTERS]) if isinstance(role, str) else "human"
-    return {"role": _ROLES.get(role, role), "text": well_formed(_text_of(message)[:_PREVIEW_CHARACTERS])}
+    return _ROLES.get(role, role)
 
 
 def _id_of(message: object) -> str | None:

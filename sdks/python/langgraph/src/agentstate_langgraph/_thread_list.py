@@ -4,16 +4,18 @@ import html
 import json
 import re
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from contextlib import suppress
+from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple
 
-from agentstate import StoredObject
+from agentstate import CompactedError, StoredObject
 
 from ._checkpoints import CHECKPOINT
 from ._connection import Connection, result
 from ._expiry import time_of
 from ._heads import THREAD, check_format
 from ._ids import head_id
+from ._summaries import metadata_tags
 
 ThreadStatus = Literal["idle", "waiting", "failed"]
 Scalar = str | int | float | bool
@@ -77,7 +79,18 @@ async def list_threads(
                 threads.append(_summary_of(head))
         return len(threads) < limit
 
-    await connection.scan(query, min(limit, _FIRST_PAGE_THREADS), take)
+    async def take_unchanged(past: Sequence[StoredObject]) -> bool:
+        current = zip(past, await connection.get([one.id for one in past]), strict=True)
+        return await take([head for then, head in current if head and head.commit_seq == then.commit_seq])
+
+    page = min(limit, _FIRST_PAGE_THREADS)
+    # A query of the past starts at that time, but has no indexes for the other conditions.
+    if before and not status and not metadata:
+        with suppress(CompactedError):
+            await connection.scan({**query, "at": before.astimezone(timezone.utc).isoformat(), "fields": []}, page, take_unchanged)
+            return threads[:limit]
+        threads.clear()
+    await connection.scan(query, page, take)
     return threads[:limit]
 
 
@@ -91,7 +104,7 @@ def _query_for(status: ThreadStatus | None, metadata: Mapping[str, Scalar]) -> d
     return {
         "type": THREAD,
         "order": "-commit_seq",
-        **({"tags": {"status": status}} if status else {}),
+        "tags": {**metadata_tags(metadata), **({"status": status} if status else {})},
         **({"where": where, "allow_scan": True} if where else {}),
     }
 

@@ -36,7 +36,7 @@ from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
-from ._summaries import readable_news
+from ._summaries import WrittenMessages, readable_news
 from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list_threads, search_threads
 from ._thread_objects import ThreadObjects
 from ._values import Serialized
@@ -71,6 +71,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._connection = Connection(client, namespace)
         heads = Heads(ThreadObjects(self._connection), Expiry(ttl_minutes))
         self._checkpoints = Checkpoints(Changes(heads), RecentCheckpoints())
+        self._written = WrittenMessages()
 
     def setup(self) -> Done:
         """Does nothing, because there are no tables to create. Code for the PostgreSQL checkpointer calls it."""
@@ -263,6 +264,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         # Any other serializer may encrypt.
         is_opaque = type(self.serde) is not JsonPlusSerializer
         is_readable = not is_opaque and not scope.checkpoint_ns
+        messages = self._written.after(scope.thread_id, get_checkpoint_id(config), messages)
         news = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": is_opaque}
         draft = Draft(
             scope=scope,
@@ -301,6 +303,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             (channel, WRITES_IDX_MAP.get(channel, index), self.serde.dumps_typed(value))
             for index, (channel, value) in enumerate(writes)
         ]
+        self._written.add(scope.thread_id, checkpoint_id, task, writes)
         await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized)
 
     def delete_thread(self, thread_id: str) -> None:
