@@ -20,7 +20,7 @@ const IMPURE_TYPES = `TSTypeReference[typeName.name=/^(${IMPURE.replaceAll(' ', 
 export default tseslint.config(
   { ignores: ['**/{dist,.venv,node_modules}/**', ...UNLINTED] },
   // The types of adapters need their frameworks, so tools/adapters applies these rules where those are installed.
-  { ignores: ['sdks/typescript/!(client)/**/*.ts', 'sdks/session-log/**/*.ts'] },
+  { ignores: ['sdks/typescript/!(client)/**/*.ts'] },
   {
     files: ['**/*.{js,mjs,cjs}'],
     extends: [js.configs.recommended],

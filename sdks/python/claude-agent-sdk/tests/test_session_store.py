@@ -16,7 +16,7 @@ from claude_agent_sdk import SessionKey, import_session_to_store, list_sessions_
 from claude_agent_sdk.testing import run_session_store_conformance
 
 KEY: SessionKey = {"project_key": "p", "session_id": "s"}
-GOLDEN = Path(__file__).parents[3] / "session-log/golden.json"
+GOLDEN = Path(__file__).parents[3] / "typescript/claude-agent-sdk/test/golden.json"
 Open = Callable[[], AgentStateSessionStore]
 
 
@@ -158,6 +158,15 @@ async def test_the_golden_transcript_can_be_continued(store: Open, objects: Asyn
     assert await store().load({**KEY, "subpath": "subagents/ü"}) == entries("c")
     await store().append(KEY, entries(*"bd"))
     assert await store().load(KEY) == entries(*"abd")
+
+
+async def test_the_golden_session_with_expiry_needs_no_renewal(client: AsyncClient, objects: AsyncNamespace) -> None:
+    for stored in json.loads(GOLDEN.with_name("golden-expiring.json").read_bytes()):
+        await objects.put(stored)
+    store, sub = AgentStateSessionStore(client, objects.name, ttl_minutes=10), SessionKey(**KEY, subpath="agent")
+    await store.append(sub, entries("c"))
+    assert [await store.load(KEY), await store.load(sub)] == [entries("a"), entries(*"bc")]
+    assert len(await objects.history("p/s/main/log/g/chunk/0").all()) == 1
 
 
 async def test_a_missing_name_selects_nothing(store: Open) -> None:

@@ -44,7 +44,7 @@ class Sessions:
             yield Client(self.url, http=http)
 
     def put_golden(self) -> None:
-        for stored in json.loads((ROOT / "sdks/session-log/golden.json").read_bytes()):
+        for stored in json.loads((ROOT / "sdks/typescript/claude-agent-sdk/test/golden.json").read_bytes()):
             self.objects.put(stored)
 
 

@@ -1,12 +1,21 @@
 import type { Client, Namespace, StoredObject } from '@agentstate/client';
 import {
+  CallOrder,
+  type HeadBody,
+  LATEST,
+  refuseOddNumber,
+  segment,
+  type SessionLog,
+  SessionLogs,
+} from '@agentstate/client/session-log';
+import {
   foldSessionSummary,
   type SessionKey,
   type SessionStore,
   type SessionStoreEntry,
   type SessionSummaryEntry,
 } from '@anthropic-ai/claude-agent-sdk';
-import { CallOrder, LATEST, refuseOddNumber, segment, SessionLog } from './session-log.js';
+import { summaryOf } from './summary.js';
 
 /** Transcripts whose uuids stay in memory. An append to another transcript reads it first. */
 const CACHED_TRANSCRIPTS = 1_000;
@@ -17,10 +26,12 @@ const SUMMARY_CHARACTERS = 32_768;
 export interface AgentStateSessionStoreOptions {
   /** The namespace of the transcripts. Default `claude-agent-sdk`. */
   readonly namespace?: string;
+  /** A session expires with all its subpaths after this time without an append to any of them. Default: never. */
+  readonly ttlMinutes?: number;
 }
 
 /** The fields of a head, both as JSON text. */
-interface HeadFields {
+interface HeadFields extends HeadBody {
   readonly name: string;
   readonly typescript_summary?: string;
 }
@@ -36,12 +47,15 @@ interface TranscriptIndex {
 /** Stores the transcripts of the Claude Agent SDK, so that any machine can resume them. Pass it as `sessionStore`. */
 export class AgentStateSessionStore implements SessionStore {
   private readonly objects: Namespace;
+  private readonly logs: SessionLogs;
   private readonly order = new CallOrder();
   /** By prefix, least recently used first. */
   private readonly indexes = new Map<string, TranscriptIndex>();
 
   constructor(client: Client, options: AgentStateSessionStoreOptions = {}) {
+    const { ttlMinutes } = options;
     this.objects = client.namespace(options.namespace ?? 'claude-agent-sdk');
+    this.logs = new SessionLogs(client, this.objects.name, { framework: 'claude-agent-sdk', ttlMinutes });
   }
 
   /** Appends entries of any size atomically, in call order. Drops those whose `uuid` the transcript already contains. */
@@ -55,21 +69,18 @@ export class AgentStateSessionStore implements SessionStore {
       const summary = key.subpath
         ? undefined
         : JSON.stringify(foldSessionSummary(index.summary, key, added).data);
-      const fields: HeadFields = {
-        name: JSON.stringify(key.subpath || key.sessionId),
-        ...(summary && summary.length <= SUMMARY_CHARACTERS && { typescript_summary: summary }),
-      };
+      const fields = summary && summary.length <= SUMMARY_CHARACTERS ? { typescript_summary: summary } : {};
+      const name = key.subpath || key.sessionId;
       const parent = key.subpath ? sessionPath(key) : segment(key.projectKey);
-      await log.commit({ text, fields, tags: { parent } });
+      await log.commit({ text, name, fields, tags: { parent }, ...summaryOf(added, log.status) });
       addChunk(index, key, added);
     });
   }
 
   /** Returns all entries of a transcript in order, or `null` if it doesn't exist. */
   async load(key: SessionKey): Promise<SessionStoreEntry[] | null> {
-    return this.transact(key, async (log) =>
-      log.length === 0 ? null : (await log.read(0)).flatMap(entriesOf),
-    );
+    const texts = await this.transact(key, (log) => log.read(), true);
+    return texts.length === 0 ? null : texts.flatMap(entriesOf);
   }
 
   /** Lists the sessions of a project. `mtime` is the server's time of the last append, in milliseconds since 1970. */
@@ -87,7 +98,7 @@ export class AgentStateSessionStore implements SessionStore {
 
   /** Lists the subpaths of a session, such as the transcripts of its subagents. */
   async listSubkeys(key: { projectKey: string; sessionId: string }): Promise<string[]> {
-    return (await this.heads(sessionPath(key))).map(nameOf);
+    return (await this.logs.unexpired(await this.heads(sessionPath(key)), mainPrefix(key))).map(nameOf);
   }
 
   /** Deletes only the subpath that the key names or, if it has no such property, the session with all its subpaths. */
@@ -98,15 +109,20 @@ export class AgentStateSessionStore implements SessionStore {
       );
     const prefix = `${sessionPath(key)}/`;
     return this.order.run(sessionPath(key), async () => {
-      if (key.subpath) return SessionLog.delete(this.objects, prefixOf(key));
+      if (key.subpath) return this.logs.delete(prefixOf(key));
       // The main transcript is last, so that an interrupted deletion leaves the session in the list.
       for (const name of (await this.objects.prefixes({ prefix, ...LATEST }).all()).reverse())
-        await SessionLog.delete(this.objects, `${prefix}${name}/`);
+        await this.logs.delete(`${prefix}${name}/`);
     });
   }
 
-  private transact<Result>(key: SessionKey, work: (log: SessionLog) => Promise<Result>): Promise<Result> {
-    return this.order.run(sessionPath(key), () => SessionLog.transact(this.objects, prefixOf(key), work));
+  private transact<Result>(
+    key: SessionKey,
+    work: (log: SessionLog) => Promise<Result>,
+    load = false,
+  ): Promise<Result> {
+    const options = { load, main: mainPrefix(key) };
+    return this.order.run(sessionPath(key), () => this.logs.transact(prefixOf(key), work, options));
   }
 
   private async heads(parent: string): Promise<StoredObject<HeadFields>[]> {
@@ -148,8 +164,10 @@ function withoutRepeats(entries: SessionStoreEntry[], stored: ReadonlySet<string
 
 const sessionPath = (key: SessionKey): string => `${segment(key.projectKey)}/${segment(key.sessionId)}`;
 
+const mainPrefix = (key: SessionKey): string => `${sessionPath(key)}/main/`;
+
 const prefixOf = (key: SessionKey): string =>
-  `${sessionPath(key)}/${key.subpath ? `sub-${segment(key.subpath)}` : 'main'}/`;
+  key.subpath ? `${sessionPath(key)}/sub-${segment(key.subpath)}/` : mainPrefix(key);
 
 const entriesOf = (text: string): SessionStoreEntry[] => JSON.parse(text) as SessionStoreEntry[];
 

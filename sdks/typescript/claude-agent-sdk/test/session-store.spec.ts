@@ -4,8 +4,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { AgentStateSessionStore } from '@agentstate/claude-agent-sdk';
 import { Client } from '@agentstate/client';
+import * as sessions from '@agentstate/client/session-log';
 import { importSessionToStore, listSessions, type SessionStoreEntry } from '@anthropic-ai/claude-agent-sdk';
 import { runSessionStoreConformance } from '@anthropic-ai/claude-agent-sdk/testing';
+import expiring from './golden-expiring.json' with { type: 'json' };
 import golden from './golden.json' with { type: 'json' };
 
 const client = new Client();
@@ -18,8 +20,39 @@ const open = (): AgentStateSessionStore => new AgentStateSessionStore(client, { 
 const entries = (...uuids: string[]): SessionStoreEntry[] => uuids.map((uuid) => ({ type: 'user', uuid }));
 const numbers = (length: number): string[] => Array.from({ length }, (_, index) => `${index}`);
 
-describe('the official suite', () => {
-  runSessionStoreConformance(() => new AgentStateSessionStore(client, { namespace: randomUUID() }), { test });
+describe.each([undefined, 10])('the official suite with ttlMinutes %s', (ttlMinutes) => {
+  runSessionStoreConformance(
+    () => new AgentStateSessionStore(client, { namespace: randomUUID(), ttlMinutes }),
+    { test },
+  );
+});
+
+test('the golden session with expiry is continued without a renewal, and ends with its main head', async () => {
+  const sub = { subpath: 'agent', ...KEY };
+  for (const object of expiring) await client.namespace(namespace).put(object);
+  const store = new AgentStateSessionStore(client, { namespace, ttlMinutes: 10 });
+  await store.append(sub, entries('c'));
+  expect([await store.load(KEY), await store.load(sub)]).toEqual([entries('a'), entries('b', 'c')]);
+  expect(await client.history(namespace, 'p/s/main/log/g/chunk/0').all()).toHaveLength(1);
+  await client.delete(namespace, 'p/s/main/head');
+  expect([await store.load(sub), await store.listSubkeys(KEY)]).toEqual([null, []]);
+  await store.delete(KEY);
+  expect(await client.count(namespace)).toBe(0);
+});
+
+test('a session is listed with its status', async () => {
+  const steps: [string, SessionStoreEntry][] = [
+    ['idle', { type: 'user', message: { role: 'user', content: [{ type: 'text', text: 'Refund' }] } }],
+    ['waiting', { type: 'attachment', attachment: { type: 'hook_deferred_tool' } }],
+    ['waiting', { type: 'last-prompt' }],
+    ['failed', { type: 'assistant', isApiErrorMessage: true }],
+  ];
+  for (const [status, entry] of steps) {
+    await open().append(KEY, [entry]);
+    expect(await sessions.listSessions(client, namespace)).toMatchObject([
+      { sessionId: 's', status, lastMessage: { role: 'user', text: 'Refund' } },
+    ]);
+  }
 });
 
 test('repeated uuids are dropped, and entries without one are kept', async () => {

@@ -1,6 +1,15 @@
 import { Buffer } from 'node:buffer';
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import type { Client, Namespace } from '@agentstate/client';
+import {
+  CallOrder,
+  type Change,
+  LATEST,
+  refuseOddNumber,
+  segment,
+  type SessionLog,
+  SessionLogs,
+} from '@agentstate/client/session-log';
 import {
   type AgentInputItem,
   protocol,
@@ -9,15 +18,7 @@ import {
   type SessionHistoryTransactionAwareSession,
   UserError,
 } from '@openai/agents-core';
-import {
-  CallOrder,
-  type Change,
-  digest,
-  LATEST,
-  refuseOddNumber,
-  segment,
-  SessionLog,
-} from './session-log.js';
+import { summaryOf } from './summary.js';
 
 /** Options of {@link AgentStateSession}. */
 export interface AgentStateSessionOptions {
@@ -25,6 +26,8 @@ export interface AgentStateSessionOptions {
   readonly sessionId?: string;
   /** The namespace of the sessions. Default `openai-agents`. */
   readonly namespace?: string;
+  /** The session expires as a whole after this time without a write. Default: never. */
+  readonly ttlMinutes?: number;
 }
 
 /**
@@ -33,12 +36,15 @@ export interface AgentStateSessionOptions {
  */
 export class AgentStateSession implements SessionHistoryTransactionAwareSession {
   private readonly objects: Namespace;
+  private readonly logs: SessionLogs;
   private readonly sessionId: string;
   private readonly prefix: string;
   private readonly order = new CallOrder();
 
   constructor(client: Client, options: AgentStateSessionOptions = {}) {
+    const { ttlMinutes } = options;
     this.objects = client.namespace(options.namespace ?? 'openai-agents');
+    this.logs = new SessionLogs(client, this.objects.name, { framework: 'openai-agents', ttlMinutes });
     this.sessionId = options.sessionId ?? randomUUID();
     this.prefix = `${segment(this.sessionId)}/`;
   }
@@ -51,33 +57,33 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
   /** Returns all items, or the latest `limit`, oldest first. */
   async getItems(limit: number = Infinity): Promise<AgentInputItem[]> {
     if (limit <= 0) return [];
-    return this.transact(async (log) => (await readSuffix(log, Math.ceil(limit))).suffix);
+    return this.transact(async (log) => (await readSuffix(log, Math.ceil(limit))).suffix, limit === Infinity);
   }
 
   /** Appends items of any size. They stay together, and are stored completely or not at all. */
   async addItems(items: AgentInputItem[]): Promise<void> {
-    const text = chunkOf(items);
-    if (text !== undefined) await this.transact((log) => log.commit({ text }));
+    const change = appending(items);
+    if (change.text !== undefined) await this.transact((log) => this.commit(log, change));
   }
 
   /** Removes and returns the latest item, or `undefined` if there is none. Two callers never get the same item. */
   popItem(): Promise<AgentInputItem | undefined> {
     return this.transact(async (log) => {
       const { suffix, replacedBy } = await readSuffix(log, 1);
-      if (suffix.length > 0) await log.commit(replacedBy([]));
+      if (suffix.length > 0) await this.commit(log, replacedBy([]));
       return suffix[0];
     });
   }
 
   /** Deletes all items, and the ids of applied transactions. */
   clearSession(): Promise<void> {
-    return this.order.run(this.prefix, () => SessionLog.delete(this.objects, this.prefix));
+    return this.order.run(this.prefix, () => this.logs.delete(this.prefix));
   }
 
   /** Replaces all items in one commit, so that a crash during a compaction can't leave an empty session. */
   async replaceHistoryWithCompaction(items: AgentInputItem[]): Promise<void> {
-    const text = chunkOf(items);
-    await this.transact((log) => log.commit({ keep: 0, text }));
+    const change = appending(items);
+    await this.transact((log) => this.commit(log, { keep: 0, ...change }));
   }
 
   /**
@@ -101,12 +107,19 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
       const { suffix, replacedBy } = await readSuffix(log, expected.length);
       if (fingerprint(suffix) !== fingerprint(expected))
         throw new UserError('the history suffix no longer matches expectedSuffix; read the items again');
-      await log.commit({ operations: [{ op: 'put', id, body }], ...replacedBy(replacement) });
+      await this.commit(log, { operations: [{ op: 'put', id, body }], ...replacedBy(replacement) });
     });
   }
 
-  private transact<Result>(work: (log: SessionLog) => Promise<Result>): Promise<Result> {
-    return this.order.run(this.prefix, () => SessionLog.transact(this.objects, this.prefix, work));
+  private transact<Result>(work: (log: SessionLog) => Promise<Result>, load = false): Promise<Result> {
+    return this.order.run(this.prefix, () => this.logs.transact(this.prefix, work, { load }));
+  }
+
+  private async commit(log: SessionLog, change: Change): Promise<void> {
+    const { text, keep = log.length } = change;
+    // Without a new chunk, lists describe the last one that remains.
+    const [last] = text === undefined && keep > 0 ? await log.read(keep - 1) : [];
+    await log.commit({ name: this.sessionId, ...change, ...(last && summaryOf(decode(last))) });
   }
 }
 
@@ -128,7 +141,7 @@ async function readSuffix(
   const suffix = rest.splice(Math.max(found - count, 0));
   return {
     suffix,
-    replacedBy: (items) => ({ keep: log.length - chunks.length, text: chunkOf([...rest, ...items]) }),
+    replacedBy: (items) => ({ keep: log.length - chunks.length, ...appending([...rest, ...items]) }),
   };
 }
 
@@ -144,8 +157,8 @@ function itemsOf(transaction: SessionHistoryTransaction): [AgentInputItem[], Age
   throw new UserError('unsupported transaction type; use append_items or replace_suffix');
 }
 
-const chunkOf = (items: AgentInputItem[]): string | undefined =>
-  items.length === 0 ? undefined : encode(items);
+const appending = (items: AgentInputItem[]): Change =>
+  items.length === 0 ? {} : { text: encode(items), ...summaryOf(items) };
 
 /** JSON that preserves the `Uint8Array` of images and files. */
 function encode(items: unknown[]): string {
@@ -178,7 +191,8 @@ function renameByteKeys(value: unknown, rename: (key: string) => string): unknow
 function fingerprint(items: unknown[]): string {
   const sorted = (_: string, value: unknown): unknown =>
     isRecord(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
-  return digest(JSON.stringify(JSON.parse(encode(items), sorted)));
+  const text = JSON.stringify(JSON.parse(encode(items), sorted));
+  return createHash('sha256').update(text, 'utf16le').digest('hex');
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {

@@ -2,6 +2,7 @@
 // against a real node, and run other calls between two of its requests.
 import { randomUUID } from 'node:crypto';
 import { Client, IntegrityError } from '@agentstate/client';
+import { listSessions, searchSessions } from '@agentstate/client/session-log';
 import { AgentStateSession } from '@agentstate/openai-agents';
 import {
   type AgentInputItem,
@@ -142,7 +143,7 @@ describe('concurrent', () => {
       await open().replaceHistoryWithCompaction(items('b'));
       await open().addItems(items('c'));
     });
-    expect(await reader.getItems()).toEqual(items('b', 'c'));
+    expect(await reader.getItems(5)).toEqual(items('b', 'c'));
   });
 
   test('appends survive the cleanup of an earlier clear', async () => {
@@ -237,7 +238,7 @@ test('a missing chunk and an unknown format are reported', async () => {
   await open().addItems(items('a'));
   await client.deleteMatching(namespace, { prefix: 's/log/' });
   await expect(open().getItems()).rejects.toThrow(IntegrityError);
-  await client.put(namespace, { id: 's/head', body: { format: 2 } });
+  await client.put(namespace, { id: 's/head', body: { format: 3 } });
   await expect(open().addItems(items('a'))).rejects.toThrow('unknown format');
 });
 
@@ -245,4 +246,25 @@ test.each([NaN, -Infinity, 2n ** 60n])('%s is named, and nothing is stored', asy
   const odd: AgentInputItem = { role: 'user', content: 'b', providerData: { cost } };
   await expect(open().addItems([...items('a'), odd])).rejects.toThrow(`${cost} (in "cost")`);
   expect(await open().getItems()).toEqual([]);
+});
+
+test('a session is listed with its last message, status and expiry', async () => {
+  const listed = async (status: string, role: string, text: string): Promise<void> =>
+    expect(await listSessions(client, namespace)).toMatchObject([
+      { sessionId: 'a/b', status, lastMessage: { role, text }, expiresAt: expect.any(Date) as Date },
+    ]);
+  const session = new AgentStateSession(client, { namespace, sessionId: 'a/b', ttlMinutes: 10 });
+  const call = { type: 'function_call', callId: '1', name: 'refund', arguments: '{}' } as const;
+  const output = { type: 'text', text: 'paid' } as const;
+  const result = { ...call, type: 'function_call_result', status: 'completed', output } as const;
+  await session.addItems([...items('My kettle leaks'), call]);
+  await listed('waiting', 'user', 'My kettle leaks');
+  await session.addItems([result]);
+  await listed('idle', 'tool', 'paid');
+  await session.popItem();
+  await listed('waiting', 'user', 'My kettle leaks');
+  await session.applyHistoryTransaction(append('1', [call, result]));
+  await listed('idle', 'tool', 'paid');
+  expect(await searchSessions(client, namespace, 'kettles')).toMatchObject([{ text: 'My kettle leaks' }]);
+  expect((await client.list(namespace).all()).filter((one) => !one.ttl_seconds)).toEqual([]);
 });

@@ -1,0 +1,14 @@
+// Stores conversations for the adapters of agent frameworks, and lists and searches them. Applications need only
+// `listSessions` and `searchSessions`. See sdks/session-log/FORMAT.md for the stored objects.
+export { CallOrder } from './call-order.js';
+export {
+  listSessions,
+  type ListSessionsOptions,
+  searchSessions,
+  type SessionMatch,
+  type SessionSummary,
+} from './listing.js';
+export { type Change, type HeadBody, SessionLog } from './log.js';
+export { SessionLogs, type SessionLogsOptions, type TransactOptions } from './logs.js';
+export { LATEST } from './objects.js';
+export { type Message, refuseOddNumber, segment, type SessionStatus, textOf } from './texts.js';

@@ -1,0 +1,96 @@
+// Runs transactions on session logs, and deletes them.
+import type { Client } from '../client.js';
+import { IntegrityError, NotFoundError, PreconditionFailedError } from '../errors.js';
+import type { StoredObject } from '../objects.js';
+import { wait } from '../transport/waiting.js';
+import { Expiry } from './expiry.js';
+import { checkFormat, Conflict, hasExpired, type HeadBody, Missing, Prepared, SessionLog } from './log.js';
+import { ignore, LATEST, Objects, unchanged } from './objects.js';
+
+const MAX_BACKOFF_MS = 500;
+
+/** Options of {@link SessionLogs}. */
+export interface SessionLogsOptions {
+  /** Tags the heads. A server without keys records it as the author, unless the client has an `actor`. */
+  readonly framework: string;
+  /** A session expires as a whole after this time without a commit. Default: never. */
+  readonly ttlMinutes?: number | undefined;
+}
+
+/** Options of {@link SessionLogs.transact}. */
+export interface TransactOptions {
+  /** Reads all chunks in the same request as the head. */
+  readonly load?: boolean;
+  /**
+   * For a session with several logs, the prefix of its main log. `a/main/` and `a/other/` expire together if the calls
+   * for both pass `a/main/`.
+   */
+  readonly main?: string;
+}
+
+/** The logs of one framework in a namespace. A log is named by the beginning of its ids, with a final slash. */
+export class SessionLogs {
+  private readonly objects: Objects;
+  private readonly expiry: Expiry;
+  private readonly framework: string;
+
+  /** Sends no request. */
+  constructor(client: Client, namespace: string, { framework, ttlMinutes }: SessionLogsOptions) {
+    this.objects = new Objects(client, namespace, framework);
+    this.expiry = new Expiry(ttlMinutes);
+    this.framework = framework;
+  }
+
+  /** Runs `work` on the current snapshot of a log, and again after each failed condition of its commit. */
+  async transact<Result>(
+    prefix: string,
+    work: (log: SessionLog) => Promise<Result>,
+    { load = false, main }: TransactOptions = {},
+  ): Promise<Result> {
+    const log = new SessionLog(this.objects, this.expiry, this.framework, prefix, main);
+    await log.refresh(load);
+    for (let conflicts = 0; ;) {
+      try {
+        const result = await work(log);
+        await log.unstage();
+        return result;
+      } catch (error) {
+        if (error instanceof Conflict)
+          await wait(Math.random() * Math.min(10 * 2 ** conflicts++, MAX_BACKOFF_MS), undefined);
+        else if (!(error instanceof Prepared)) throw error;
+        const version = log.head?.commit_seq;
+        await log.refresh(load);
+        if (error instanceof Missing && version === log.head?.commit_seq)
+          throw new IntegrityError(
+            `objects with the prefix ${prefix} in ${this.objects.namespace.name} were changed without the adapter; delete the session`,
+          );
+      }
+    }
+  }
+
+  /** Deletes a log. */
+  async delete(prefix: string): Promise<void> {
+    const { objects } = this;
+    await objects.batch({ op: 'delete', id: `${prefix}head` }).catch(ignore(NotFoundError));
+    const generations = await objects.namespace.prefixes({ prefix: `${prefix}log/`, ...LATEST }).all();
+    const [head, marker] = await objects.get<HeadBody>([`${prefix}head`, `${prefix}renewal`]);
+    checkFormat(head);
+    // A deletion by prefix skips objects that change while it runs, so it is only safe without their head.
+    for (const generation of generations)
+      if (generation !== head?.body.generation) await objects.deletePrefix(`${prefix}log/${generation}/`);
+    if (marker && !head)
+      await objects
+        .batch({ op: 'delete', ...unchanged(marker.id, marker) })
+        .catch(ignore(NotFoundError, PreconditionFailedError));
+  }
+
+  /** Removes the heads of other logs that have expired with the main log, and that the server still has. */
+  async unexpired<Head extends StoredObject<HeadBody>>(
+    heads: readonly Head[],
+    main: string,
+  ): Promise<Head[]> {
+    if (!heads.some(({ body }) => body.main)) return [...heads];
+    const [mainHead] = await this.objects.get<HeadBody>([`${main}head`]);
+    return heads.filter((head) => !hasExpired(head, mainHead));
+  }
+}

@@ -1,0 +1,65 @@
+// The requests of a session log.
+import type { Client } from '../client.js';
+import { AgentStateError } from '../errors.js';
+import { randomId } from '../ids.js';
+import type { Namespace } from '../namespace.js';
+import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
+
+/** Reads must include the writes of other workers, even if the client prefers the nearest replica. */
+export const LATEST: { readonly consistency: 'linearizable' } = { consistency: 'linearizable' };
+
+export const MAX_RESULTS = 1_000;
+
+export class Objects {
+  readonly namespace: Namespace;
+
+  constructor(
+    private readonly client: Client,
+    name: string,
+    private readonly author: string,
+  ) {
+    this.namespace = client.namespace(name);
+  }
+
+  async get<Body>(ids: readonly string[]): Promise<(StoredObject<Body> | undefined)[]> {
+    return (await this.namespace.getMany(ids, LATEST)).map((one) => (one ?? undefined) as StoredObject<Body>);
+  }
+
+  query(query: Query): Promise<StoredObject[]> {
+    return this.namespace.query(query, { pageSize: MAX_RESULTS, ...LATEST }).all();
+  }
+
+  async batch(...ops: readonly BatchOperation[]): Promise<void> {
+    await this.write('batch', { ops });
+  }
+
+  async deletePrefix(prefix: string): Promise<void> {
+    while ((await this.write<Deletion>('delete', { prefix })).more);
+  }
+
+  /** A plain request, because the calls of a namespace cannot name a default author. */
+  private async write<Result extends { readonly commit_seq: number }>(
+    route: string,
+    body: object,
+  ): Promise<Result> {
+    const { client } = this;
+    const { name } = this.namespace;
+    const headers = { 'idempotency-key': randomId(), 'x-actor': this.author };
+    const path = `/v1/${encodeURIComponent(name)}/${route}`;
+    const result = (await client.request('POST', path, { body, headers })).json as Result;
+    if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
+    return result;
+  }
+}
+
+/** Returns the members of an operation that requires this version of an object, or its absence. */
+export function unchanged(id: string, stored: StoredObject | undefined): { id: string } & BatchCondition {
+  return stored ? { id, if_match: stored.commit_seq } : { id, if_none_match: '*' };
+}
+
+/** Returns a handler for `catch` that ignores the errors of these classes, by default all of the client. */
+export function ignore(...kinds: (abstract new (...args: never[]) => Error)[]): (error: unknown) => void {
+  return (error) => {
+    if (!(kinds.length > 0 ? kinds : [AgentStateError]).some((kind) => error instanceof kind)) throw error;
+  };
+}

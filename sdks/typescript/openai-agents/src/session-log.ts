@@ -1,1 +1,0 @@
-../../../session-log/session-log.ts
