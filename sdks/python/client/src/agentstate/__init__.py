@@ -105,7 +105,7 @@ from .tokens import TokenLimits, derive_token
 from .watch import AsyncWatch, Watch
 from .work import AsyncWork, AsyncWorkHandler, Work, WorkHandler, WorkResult
 
-__version__ = "0.1.1"
+__version__ = "0.1.0"
 
 __all__ = [
     "AgentStateError",
