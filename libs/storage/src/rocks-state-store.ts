@@ -6,6 +6,7 @@ import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
 import { allocate } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
+import { DeletionCompaction } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
 import { hasEndlessManifest } from './manifest-check';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
@@ -84,12 +85,16 @@ export class RocksStateStore implements StateStore {
   /** Set while another thread commits a large write. Reads use the state before it. */
   private commit: { readonly before: RocksSnapshot; readonly ended: Promise<void> } | undefined;
 
+  private readonly compaction: DeletionCompaction;
+
   private constructor(
     readonly location: string,
     private readonly folder: string,
     private readonly database: RocksDatabase,
     private readonly options: OpenOptions,
-  ) {}
+  ) {
+    this.compaction = new DeletionCompaction(database);
+  }
 
   /**
    * Opens the database in the folder `location`, or creates a new one there with `create`. Errors name
@@ -226,6 +231,7 @@ export class RocksStateStore implements StateStore {
     if (this.closed) return;
     this.closed = true;
     await this.commit?.ended;
+    await this.compaction.stop();
     // Closing writes the tables in memory to disk on this thread, so do it in the background first.
     await this.database.flush().catch(() => undefined);
     try {
