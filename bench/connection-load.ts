@@ -1,7 +1,6 @@
-import type { Socket } from 'node:net';
 import type { LoadResult, LoadRun } from './load-generator';
 import { Latencies } from './percentiles';
-import { type Protocol, RawConnection, requestBytes } from './raw-connection';
+import { RawConnection, requestBytes } from './raw-connection';
 
 /** Keeps every connection busy for the given time. */
 export async function connectionLoad({
@@ -22,11 +21,10 @@ export async function loadWhile(
   return loadAll([{ port, requests: run.map(requestBytes) }], connections, shouldContinue);
 }
 
-/** A port, and the encoded requests for it. The default protocol is HTTP/1.1. */
+/** A port, and the encoded requests for it. */
 export interface Destination {
   readonly port: number;
   readonly requests: readonly Buffer[];
-  readonly protocol?: (socket: Socket) => Protocol;
 }
 
 /** `hasUnsent`: the connection has not yet sent its whole share of the requests. */
@@ -68,11 +66,11 @@ interface Worker {
 }
 
 async function runWorker(
-  { port, requests, protocol }: Destination,
+  { port, requests }: Destination,
   { first, end, shouldContinue, latencies }: Worker,
 ): Promise<void> {
   let fail: (error: Error) => void = () => undefined;
-  const connection = await RawConnection.open(port, (error) => fail(error), protocol);
+  const connection = await RawConnection.open(port, (error) => fail(error));
   try {
     await new Promise<void>((resolve, reject) => {
       fail = reject;

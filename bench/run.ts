@@ -7,17 +7,14 @@ import { parseArgs } from 'node:util';
 import { Program } from '../tools/launcher/program';
 import { AGENTSTATE, ServerProcess } from '../tools/launcher/server-process';
 import { residentMib } from '../tools/launcher/usage';
-import { claimsBench } from './claims';
 import { clusterBench } from './cluster/cluster-bench';
 import { moveBench } from './cluster/move-bench';
 import { connectionLoad } from './connection-load';
 import { consoleBench } from './console';
 import { forksBench } from './forks';
-import { historyBench } from './history';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
 import { measureManyObjects } from './many-objects';
-import { overheadBench } from './overhead';
 import { queriesBench } from './queries/queries-bench';
 import { scaleBench } from './scale/scale-bench';
 import { sdkBench } from './sdk/sdk-bench';
@@ -65,15 +62,20 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     run: singleNodeBench,
   },
   sdk: {
-    about: 'three nodes through the TypeScript SDK, compared with three etcd nodes through their clients',
-    run: sdkBench,
+    about:
+      'the TypeScript SDK compared with the clients of etcd, and a Python agent compared with PostgreSQL',
+    seconds: 3,
+    run: async (settings) => {
+      await sdkBench(settings);
+      await langgraphBench({ ...settings, rounds: 1 });
+    },
   },
   cluster: {
     about: 'three nodes compared with three etcd nodes',
     run: clusterBench,
   },
   scale: {
-    about: '1, 3 and 5 nodes with 1, 2 and 4 shards, compared with etcd and Redis; the start time',
+    about: '1, 3 and 5 nodes with 1, 2 and 4 shards',
     seconds: 2,
     generator: { name: 'raw sockets', run: connectionLoad },
     run: (settings) => scaleBench({ ...settings, objects: settings.objects ?? MANY_OBJECTS }),
@@ -86,14 +88,6 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     about: 'indexed queries among a million objects, patches, batches, disk space of history',
     run: (settings) => queriesBench({ ...settings, objects: settings.objects ?? MANY_OBJECTS }),
   },
-  claims: {
-    about: 'CPU time of claims compared with puts',
-    run: claimsBench,
-  },
-  history: {
-    about: 'reads of current objects with and without the history of one day at 100 puts/s',
-    run: historyBench,
-  },
   forks: {
     about: 'write pauses while a namespace of 100000 objects is forked',
     run: (settings) => forksBench({ ...settings, objects: settings.objects ?? FORKED_OBJECTS }),
@@ -101,10 +95,6 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   stalls: {
     about: 'the longest hold of the event loop by the largest requests',
     run: stallsBench,
-  },
-  overhead: {
-    about: 'CPU time of puts with OIDC tokens and traces',
-    run: overheadBench,
   },
   console: {
     about: 'long tasks of the console among 100000 objects, and write latency with and without it',
@@ -143,13 +133,12 @@ ${Object.entries(BENCHES)
   .join('\n')}
 
   --rounds N    rounds of each comparison (default 3)
-  --seconds N   seconds of each run (default 5; scale: 2)
+  --seconds N   seconds of each run (default 5; sdk: 3; scale: 2)
   --full        node and scale: also measure a node with a million objects (minutes)
   --objects N   number of objects to store first, in benchmarks that do so
 
 Options of scale:
-  --rows A,B        only these rows, for example 3x1,etcd-grpc,start
-  --baseline PATH   adds a row for bin/agentstate of an earlier build
+  --rows A,B        only these rows, for example 1x1,3x1
   --connections N   connections in total (default ${CONNECTIONS})
 
 Options of stalls:

@@ -1,6 +1,6 @@
 // The workload of all runs: objects of one size, with a limited number of ids.
 export const NAMESPACE = 'agent://bench';
-export const OBJECTS_PATH = `/v1/${encodeURIComponent(NAMESPACE)}/objects`;
+const OBJECTS_PATH = `/v1/${encodeURIComponent(NAMESPACE)}/objects`;
 export const CONNECTIONS = 64;
 export const BODY_BYTES = 300;
 /** Number of ids; small enough to store them all before reads are measured. */
@@ -13,8 +13,6 @@ export interface LoadRequest {
   readonly body?: string;
   /** Default: `application/json`. */
   readonly contentType?: string;
-  /** Only raw connections send it. */
-  readonly token?: string | undefined;
 }
 
 export const objectPath = (key: number | string): string => `${OBJECTS_PATH}/object-${key}`;

@@ -17,7 +17,7 @@ interface ClusterView {
 export async function agentstateNodes(
   folder: string,
   environment: NodeJS.ProcessEnv = {},
-  { count = 3, program }: { readonly count?: number; readonly program?: string } = {},
+  count = 3,
 ): Promise<ThreeNodes> {
   const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`);
   const peerPorts = await freePorts(count);
@@ -35,7 +35,6 @@ export async function agentstateNodes(
         RAFT_GROUPS: '1',
         ...environment,
       },
-      command: program === undefined ? undefined : [program],
     });
   const nodes = await Promise.all(names.map((_, at) => start(at)));
   const leaderSeenBy = async (at: number): Promise<number | undefined> => {

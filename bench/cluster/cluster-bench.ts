@@ -8,7 +8,7 @@ import { withCpuWork } from './cpu-work';
 import { etcdNodes, etcdVersion } from './etcd-nodes';
 import { timeFailover } from './failover';
 import { withLogWork } from './log-work';
-import { comparisonTable, goalLines } from './report';
+import { comparisonTable, summaryLines } from './report';
 import type { ThreeNodes } from './three-nodes';
 
 export interface ClusterBenchOptions {
@@ -54,7 +54,7 @@ export async function clusterBench({
     for (const line of workLines) print(line);
     const failoversMs = new Map<ThreeNodes, number[]>();
     for (const system of systems) failoversMs.set(system, await repeatedFailovers(system));
-    for (const line of goalLines({ results, ours, theirs, failoversMs })) print(line);
+    for (const line of summaryLines({ results, ours, theirs, failoversMs })) print(line);
   } finally {
     await Promise.all(systems.map((system) => system.kill()));
     await rm(folder, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-import { median, type LatencySummary } from '../percentiles';
+import { median } from '../percentiles';
 import { row } from '../throughput';
 import { WORKLOADS, type Results, type Workload } from './comparison';
 import type { ThreeNodes } from './three-nodes';
@@ -14,7 +14,7 @@ export function comparisonTable(results: Results): readonly string[] {
   );
 }
 
-export interface GoalFigures {
+export interface Summary {
   readonly results: Results;
   readonly ours: ThreeNodes;
   /** `undefined` if etcd is not installed; the report then has no ratios. */
@@ -23,36 +23,15 @@ export interface GoalFigures {
   readonly failoversMs: ReadonlyMap<ThreeNodes, readonly number[]>;
 }
 
-/** Formats one line per goal, with the measured value and the target. Missing a goal does not fail the benchmark. */
-export function goalLines({ results, ours, theirs, failoversMs }: GoalFigures): readonly string[] {
-  const timesOf = (workload: Workload, system: ThreeNodes, at: 'p50' | 'p99'): number =>
-    median(
-      (results.get(workload)?.get(system) ?? []).map(
-        ({ latency }: { latency: LatencySummary }) => latency[at],
-      ),
-    );
-  const goal = (name: string, measured: string, aim: string): string =>
-    `${name.padEnd(NAME_WIDTH)}${measured.padEnd(24)}goal ${aim}`;
+/** Formats the ratios of the rates, and the times of the failovers. */
+export function summaryLines({ results, ours, theirs, failoversMs }: Summary): readonly string[] {
   const lines: string[] = [];
-  if (theirs !== undefined) {
-    for (const [workload, aim] of [
-      ['PUT', '>= 1.2'],
-      ['GET', '>= 1.0'],
-    ] as const) {
-      lines.push(goal(`${workload} ratio`, ratio(results, workload, ours, theirs), aim));
-    }
-    for (const workload of ['PUT', 'GET'] as const) {
-      const [mine, other] = [timesOf(workload, ours, 'p99'), timesOf(workload, theirs, 'p99')];
-      lines.push(
-        goal(`${workload} p99`, `${mine.toFixed(1)} ms`, `< ${other.toFixed(1)} ms (${theirs.name})`),
-      );
-    }
-  }
-  const alone = timesOf('PUT, one client', ours, 'p50');
-  lines.push(goal('PUT p50, one client', `${alone.toFixed(2)} ms`, '< 3 ms'));
+  if (theirs !== undefined)
+    for (const workload of ['PUT', 'GET'] as const)
+      lines.push(`${workload} ratio`.padEnd(NAME_WIDTH) + ratio(results, workload, ours, theirs));
   for (const [system, times] of failoversMs) {
     const seconds = times.map((ms) => (ms / 1000).toFixed(2)).join(' ');
-    lines.push(goal(`SIGKILL to write: ${system.name}`, `${seconds} s`, '< 2 s'));
+    lines.push(`${`SIGKILL to write: ${system.name}`.padEnd(NAME_WIDTH)}${seconds} s`);
   }
   return lines;
 }

@@ -62,11 +62,7 @@ async function measure(
   const destinations = await system.destinations(method);
   const before = new Map(systemTimes(system).map((times) => [times.processId, times]));
   const endMs = performance.now() + seconds * 1_000;
-  const { perSecond: rate, latency } = await loadAll(
-    destinations,
-    connections * (system.loadFactor ?? 1),
-    (nowMs) => nowMs < endMs,
-  );
+  const { perSecond: rate, latency } = await loadAll(destinations, connections, (nowMs) => nowMs < endMs);
   const after = systemTimes(system);
   const spent = (field: 'allMs' | 'mainMs'): number[] =>
     after.map(
@@ -78,10 +74,3 @@ async function measure(
 
 export const medianOf = (rounds: readonly Figures[], figure: keyof Figures): number =>
   median(rounds.map((figures) => figures[figure]));
-
-/** The median of the ratios within each round. */
-export const ratioOf = (
-  ours: readonly Figures[],
-  theirs: readonly Figures[],
-  figure: keyof Figures,
-): number => median(ours.map((figures, round) => figures[figure] / (theirs[round]?.[figure] ?? NaN)));

@@ -1,43 +1,30 @@
 import type { Program } from '../../tools/launcher/program';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
-import { etcdNodes } from '../cluster/etcd-nodes';
 import type { Destination } from '../connection-load';
 import { requestBytes } from '../raw-connection';
-import { startRedis } from '../redis';
-import { KEYS, forEachKey, requestBody } from '../workload';
-import { Grpc, grpcMessage, redis, redisCommand } from './protocols';
+import { KEYS, requestBody } from '../workload';
 
 export type Method = 'PUT' | 'GET';
 
 /** The running servers of one row of the table. */
 export interface System {
   readonly nodes: readonly Program[];
-  /** Multiplies the number of connections. */
-  readonly loadFactor?: number;
   /** Returns one request for each key, grouped by the port that serves it best at the moment. */
   destinations(method: Method): Promise<readonly Destination[]>;
-}
-
-export interface Layout {
-  readonly count: number;
-  readonly environment?: NodeJS.ProcessEnv;
-  readonly program?: string;
-  /** `leader`: all requests go to the API port of the node that leads group 1. */
-  readonly route: 'hints' | 'leader';
 }
 
 const NAMESPACES = 500;
 const ALL_KEYS = Array.from({ length: KEYS }, (_, key) => key);
 const pathOf = (key: number): string => `/v1/agent%3A%2F%2Fbench-${key % NAMESPACES}/objects/object-${key}`;
 
-export async function agentstateSystem(folder: string, layout: Layout): Promise<System> {
-  const cluster = await agentstateNodes(folder, layout.environment, layout);
+/** Has the default number of groups. Moves of namespaces would add work that depends on the length of the run. */
+export async function clusterOf(folder: string, count: number, shards: number): Promise<System> {
+  const environment = { SHARDS: `${shards}`, RAFT_GROUPS: undefined, BALANCER: 'leaders' };
+  const { nodes } = await agentstateNodes(folder, environment, count);
   return {
-    nodes: cluster.nodes,
+    nodes,
     destinations: async (method) => {
-      const isFirst = layout.route === 'hints' || layout.count === 1;
-      const entry = cluster.nodes[isFirst ? 0 : await cluster.leader()]?.port ?? NaN;
-      const ports = layout.route === 'hints' ? await leaderPorts(entry) : [entry];
+      const ports = await leaderPorts(nodes[0]?.port ?? NaN);
       return [...new Set(ports)].map((port) => ({
         port,
         requests: ALL_KEYS.filter((key) => ports[key % ports.length] === port).map((key) =>
@@ -71,37 +58,4 @@ function hintedPorts(port: number, keys: readonly number[]): Promise<number[]> {
     return url === null ? port : Number(new URL(url).port);
   };
   return Promise.all(keys.map(hintedPort));
-}
-
-const fieldsOf = (method: Method, key: number): readonly string[] =>
-  method === 'PUT' ? [`object-${key}`, requestBody(key)] : [`object-${key}`];
-
-export async function etcdSystem(folder: string, api: 'json' | 'grpc'): Promise<System> {
-  const cluster = await etcdNodes(folder);
-  return {
-    nodes: cluster.nodes,
-    destinations: async (method) => {
-      const port = cluster.nodes[await cluster.leader()]?.port ?? NaN;
-      if (api === 'json')
-        return [
-          { port, requests: forEachKey(method === 'PUT' ? cluster.put : cluster.get).map(requestBytes) },
-        ];
-      const path = `/etcdserverpb.KV/${method === 'PUT' ? 'Put' : 'Range'}`;
-      const requests = ALL_KEYS.map((key) => grpcMessage(...fieldsOf(method, key)));
-      return [{ port, requests, protocol: (socket) => new Grpc(socket, path) }];
-    },
-  };
-}
-
-export async function redisSystem(folder: string): Promise<System> {
-  const node = await startRedis(folder);
-  return {
-    nodes: [node],
-    destinations: (method) => {
-      const requests = ALL_KEYS.map((key) =>
-        redisCommand(method === 'PUT' ? 'SET' : 'GET', ...fieldsOf(method, key)),
-      );
-      return Promise.resolve([{ port: node.port, requests, protocol: redis }]);
-    },
-  };
 }
