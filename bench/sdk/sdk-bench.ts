@@ -23,7 +23,8 @@ interface Figures {
 }
 
 const OPERATIONS = ['put', 'get'] as const;
-const WARM_UP_SECONDS = 2;
+/** V8 optimizes the code of the nodes during their first calls, however long these take. */
+const WARM_UP_CALLS = 30_000;
 
 /** Measures the calls of a program: three nodes through the SDK, and three etcd nodes through their clients, in turn. */
 export async function sdkBench({ rounds, seconds, print }: SdkBenchOptions): Promise<void> {
@@ -31,7 +32,7 @@ export async function sdkBench({ rounds, seconds, print }: SdkBenchOptions): Pro
   const clusters: ThreeNodes[] = [];
   const clients: LoadClient[] = [];
   try {
-    const ours = await agentstateNodes(folder);
+    const ours = await agentstateNodes(folder, { RAFT_GROUPS: undefined });
     clusters.push(ours);
     await ours.leader();
     clients.push(sdkClient(ours));
@@ -46,7 +47,8 @@ export async function sdkBench({ rounds, seconds, print }: SdkBenchOptions): Pro
     }
     print(`${CONNECTIONS} concurrent calls, ${BODY_BYTES} bytes, medians of ${rounds} rounds`);
     for (const operation of OPERATIONS) {
-      for (const client of clients) await client.run(operation, WARM_UP_SECONDS);
+      for (const client of clients)
+        for (let calls = 0; calls < WARM_UP_CALLS;) calls += (await client.run(operation, seconds)).calls;
       const runs = clients.map((): Figures[] => []);
       for (let round = 0; round < rounds; round++)
         for (const [at, client] of clients.entries())
