@@ -1,3 +1,4 @@
+import { Client } from '#client';
 import { ServerProcess } from '../../tools/launcher/server-process';
 import { residentMib } from '../../tools/launcher/usage';
 import { connectionLoad } from '../connection-load';
@@ -59,6 +60,7 @@ export async function measureIndexed(
     print(
       `${objects} objects stored in ${((performance.now() - startMs) / 1000).toFixed(1)} s, in batches of ${BATCH}`,
     );
+    await measureCount(port, print);
     await measureBuilds(port, objects, print);
     const owners = Math.max(1, Math.floor(objects / PER_OWNER));
     const kinds: readonly (readonly [string, (key: number) => LoadRequest])[] = [
@@ -100,6 +102,13 @@ export async function measureIndexed(
   } finally {
     await server.kill();
   }
+}
+
+async function measureCount(port: number, print: (line: string) => void): Promise<void> {
+  const client = new Client(`http://127.0.0.1:${port}`, { token: null });
+  const startMs = performance.now();
+  const count = await client.namespace(NAMESPACE).count({ tags: { all: 'yes' } });
+  print(`${count} objects with one tag counted in ${(performance.now() - startMs).toFixed(0)} ms`);
 }
 
 const query = (json: object): LoadRequest => jsonRequest(QUERY_PATH, json);
