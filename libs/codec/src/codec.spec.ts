@@ -273,6 +273,13 @@ describe('numbers and strings', () => {
     );
   });
 
+  it.each([49, 4_094, 4_095, 4_096, 9_000])('encodes any character after %i of ASCII', (length) => {
+    for (const rest of ['', 'é', '€', '😀']) {
+      const text = 'x'.repeat(length) + rest + 'y'.repeat(60);
+      expect(Buffer.from(codec.encodeUtf8(text))).toEqual(Buffer.from(text));
+    }
+  });
+
   it('sorts key components by their bytes, regardless of the components after them', () => {
     const bytes = fc.uint8Array({ maxLength: 6, max: 3 });
     const key = (piece: Uint8Array, rest: Uint8Array): Uint8Array => {
