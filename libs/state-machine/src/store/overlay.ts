@@ -4,16 +4,24 @@ import { equalBytes, type KeyEntry, KeyMap } from './key-map';
 import { ROW_BYTES } from './steps';
 import type { KeyRange, StateReader, WriteSet } from './state-reader';
 
+type Row = WriteSet['puts'][number];
+
 /** A deletion has no value. */
 export type PendingWrite = KeyEntry<Uint8Array | undefined>;
 
 /**
- * Pending writes on top of a state, readable as if they were already stored. The last write of a key wins, so the
- * write set contains each key once.
+ * Pending writes on top of a state, readable as if they were already stored. The last write of a key wins, and
+ * the write set never both puts and deletes a key.
  */
 export class Overlay implements StateReader {
   /** Writes by the first byte of their keys, which is the table. A scan only visits one or two tables. */
   private readonly tables: (KeyMap<Uint8Array | undefined> | undefined)[] = [];
+
+  /**
+   * New rows of the history, by table. Most are never read before they are stored, so they only enter `tables` when their
+   * table is read.
+   */
+  private readonly unindexed: (Row[] | undefined)[] = [];
 
   private missingRecord: Uint8Array | undefined;
 
@@ -30,12 +38,15 @@ export class Overlay implements StateReader {
   }
 
   pending(key: Uint8Array): PendingWrite | undefined {
-    return this.tables[key[0] as number]?.get(key);
+    return this.indexed(key[0] as number)?.get(key);
   }
 
   put(key: Uint8Array, value: Uint8Array): void {
     this.workBytes += ROW_BYTES;
-    this.tableOf(key).set(key, value);
+    const table = key[0] as number;
+    if (isHistory(table) && this.tables[table] === undefined)
+      (this.unindexed[table] ??= []).push([key, value]);
+    else this.tableOf(key).set(key, value);
   }
 
   delete(key: Uint8Array): void {
@@ -75,7 +86,7 @@ export class Overlay implements StateReader {
   }
 
   writeSet(): WriteSet {
-    const puts: (readonly [Uint8Array, Uint8Array])[] = [];
+    const puts: Row[] = [];
     const deletes: Uint8Array[] = [];
     for (const table of this.tables) {
       if (table === undefined) continue;
@@ -84,6 +95,7 @@ export class Overlay implements StateReader {
         else deletes.push(key);
       }
     }
+    for (const rows of this.unindexed) if (rows) for (const row of rows) puts.push(row);
     return { puts, deletes };
   }
 
@@ -91,7 +103,7 @@ export class Overlay implements StateReader {
   within({ gte, lt }: KeyRange): readonly PendingWrite[] {
     const own: PendingWrite[] = [];
     for (let table = gte[0] ?? 0; table <= (lt[0] ?? 0); table++) {
-      const writes = this.tables[table]?.entries ?? [];
+      const writes = this.indexed(table)?.entries ?? [];
       // Passing a pending write costs about as much as parsing a byte.
       this.workBytes += writes.length;
       for (const write of writes)
@@ -111,8 +123,21 @@ export class Overlay implements StateReader {
 
   private tableOf(key: Uint8Array): KeyMap<Uint8Array | undefined> {
     const table = key[0] as number;
-    return (this.tables[table] ??= new KeyMap<Uint8Array | undefined>());
+    return this.indexed(table) ?? (this.tables[table] = new KeyMap<Uint8Array | undefined>());
   }
+
+  private indexed(table: number): KeyMap<Uint8Array | undefined> | undefined {
+    const rows = this.unindexed[table];
+    if (rows === undefined) return this.tables[table];
+    const writes = new KeyMap<Uint8Array | undefined>();
+    for (const [key, value] of rows) writes.set(key, value);
+    this.unindexed[table] = undefined;
+    return (this.tables[table] = writes);
+  }
+}
+
+function isHistory(table: number): boolean {
+  return table === Table.versions || table === Table.changes || table === Table.commits;
 }
 
 /** Reading a byte costs much less than parsing or storing it. */
