@@ -38,15 +38,15 @@ export function replicatedEngine(
   };
 }
 
+/** Omits a leader in a distant region: leaders move to the region in which their requests arrive. */
 function leaderHint(
-  { routing, forwarding, directory, identity }: NodeContext,
+  { routing, forwarding, directory, identity, region, isDistant }: NodeContext,
   ns: string,
 ): LeaderHint | undefined {
   const member = forwarding.leaderOf(routing.groupOf(ns));
   const leader = member === identity.member ? undefined : directory.nodes.get(member);
-  return leader?.httpUrl
-    ? { url: leader.directUrl ?? leader.httpUrl, instance: instanceOf(leader) }
-    : undefined;
+  if (!leader?.httpUrl || (leader.region !== region && isDistant(member))) return undefined;
+  return { url: leader.directUrl ?? leader.httpUrl, instance: instanceOf(leader) };
 }
 
 /** Peers identify themselves with the whole incarnation, so only a part of it is published. */

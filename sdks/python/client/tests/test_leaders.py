@@ -29,7 +29,8 @@ class Servers:
     region: str = "us"
     health: int | None = 200
     write: int | None = 204
-    follow: bool = True
+    options: dict[str, Any] = field(default_factory=dict)
+    endpoints: str = "https://endpoint"
     keys: dict[str, list[str]] = field(default_factory=lambda: {"endpoint": [], "leader": []})
 
     def respond(self, request: httpx2.Request) -> httpx2.Response:
@@ -47,7 +48,7 @@ class Servers:
 
 def with_threads(servers: Servers) -> None:
     with httpx2.Client(transport=httpx2.MockTransport(servers.respond)) as http:
-        client = agentstate.Client("https://endpoint", http=http, follow_leader=servers.follow, **OPTIONS)
+        client = agentstate.Client(servers.endpoints, http=http, **servers.options, **OPTIONS)
         for _ in range(WRITES):
             client.namespace("demo").delete("a")
             for thread in threading.enumerate():
@@ -58,7 +59,7 @@ def with_threads(servers: Servers) -> None:
 def with_asyncio(servers: Servers) -> None:
     async def main() -> None:
         async with httpx2.AsyncClient(transport=httpx2.MockTransport(servers.respond)) as http:
-            client = agentstate.AsyncClient("https://endpoint", http=http, follow_leader=servers.follow, **OPTIONS)
+            client = agentstate.AsyncClient(servers.endpoints, http=http, **servers.options, **OPTIONS)
             for _ in range(WRITES):
                 await client.namespace("demo").delete("a")
                 await asyncio.gather(*(asyncio.all_tasks() - {asyncio.current_task()}))
@@ -70,13 +71,25 @@ Run = Callable[[Servers], None]
 pytestmark = pytest.mark.parametrize("run", [with_threads, with_asyncio])
 
 
-def test_writes_go_to_a_verified_leader(run: Run) -> None:
-    run(servers := Servers())
+LISTED_IN_EUROPE: dict[str, Any] = {"region": "eu", "endpoints": "https://endpoint,https://leader"}
+
+
+@pytest.mark.parametrize("given", [{}, LISTED_IN_EUROPE])
+def test_writes_go_to_a_verified_leader(run: Run, given: dict[str, Any]) -> None:
+    run(servers := Servers(**given))
     assert len(servers.keys["leader"]) == WRITES - len(servers.keys["endpoint"]) > 1
 
 
 @pytest.mark.parametrize(
-    "given", [{"health": None}, {"instance": "2-b"}, {"region": "eu"}, {"url": "http://leader"}, {"follow": False}]
+    "given",
+    [
+        {"health": None},
+        {"instance": "2-b"},
+        {"region": "eu"},
+        {**LISTED_IN_EUROPE, "options": {"region": "us"}},
+        {"url": "http://leader"},
+        {"options": {"follow_leader": False}},
+    ],
 )
 def test_a_wrong_address_gets_no_write_and_no_token(run: Run, given: dict[str, Any]) -> None:
     run(servers := Servers(**given))

@@ -46,7 +46,7 @@ class AsyncTransport:
         self.settings = settings
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
-        self._leaders = Leaders(settings.follow_leader)
+        self._leaders = Leaders(settings)
         self._outage = Outage()
         self._connections = AsyncConnections(http)
         self._probes = AsyncProbes(self._probe)

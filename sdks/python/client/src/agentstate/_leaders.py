@@ -12,6 +12,7 @@ import httpx2
 from ._answers import Request
 from ._endpoint_pool import PooledEndpoint
 from .errors import ApiError
+from .options import Settings
 
 # Seconds that a leader's address gets to respond, before the client uses its endpoints again.
 LEADER_TIMEOUT = 2.0
@@ -27,9 +28,10 @@ _ROUTE_FAILURES = frozenset({401, 403, 408, 451, 502, 503, 504})
 
 @dataclass(eq=False)
 class Leader(PooledEndpoint):
-    """A leader that a response has named. Its ``region`` is the required one: that of the node that named it."""
+    """A leader that a response has named. Its ``region`` is that of the node that named it."""
 
     instance: str = ""
+    is_any_region: bool = False
     writes: int = 0
     verify_at: float = 0.0
     verified_until: float = 0.0
@@ -41,8 +43,9 @@ class Leader(PooledEndpoint):
 
     def probed(self, headers: Mapping[str, str]) -> None:
         """Records the response to ``probe``; the headers are empty if there was none."""
-        found = headers.get("x-agentstate-instance"), headers.get("x-agentstate-region")
-        self.verified_until = time.monotonic() + 2 * _VERIFY_EVERY if found == (self.instance, self.region) else 0.0
+        is_in_region = self.is_any_region or headers.get("x-agentstate-region") == self.region
+        is_reached = is_in_region and headers.get("x-agentstate-instance") == self.instance
+        self.verified_until = time.monotonic() + 2 * _VERIFY_EVERY if is_reached else 0.0
 
     def drop_after(self, error: Exception) -> bool:
         """Stops using the leader if the error may be caused by its address, and returns whether it has."""
@@ -60,8 +63,10 @@ class Leaders:
     after a request without a token has reached the named node.
     """
 
-    def __init__(self, is_enabled: bool) -> None:
-        self._is_enabled = is_enabled
+    def __init__(self, settings: Settings) -> None:
+        self._is_enabled = settings.follow_leader
+        # The user has allowed the client to send any request to these addresses.
+        self._listed = {endpoint.url for endpoint in settings.endpoints} if settings.region is None else set()
         self._by_namespace: dict[str, Leader] = {}
         self._by_hint: dict[tuple[str, str, str | None], Leader] = {}
 
@@ -93,7 +98,7 @@ class Leaders:
         for entries in (self._by_hint, self._by_namespace):
             if len(entries) >= _MAX_ENTRIES:
                 entries.clear()
-        leader = Leader(url, source.region, instance=instance)
+        leader = Leader(url, source.region, instance=instance, is_any_region=url in self._listed)
         self._by_namespace[ns] = self._by_hint.setdefault((url, instance, source.region), leader)
 
 

@@ -46,7 +46,7 @@ class Transport:
         self.settings = settings
         self.session = session
         self._pool = EndpointPool(settings.endpoints, settings.region)
-        self._leaders = Leaders(settings.follow_leader)
+        self._leaders = Leaders(settings)
         self._outage = Outage()
         self._connections = Connections(http)
         self._probes = Probes(self._probe)

@@ -48,8 +48,14 @@ async function run({ url = 'https://leader', health = responds(), write = respon
   return keys;
 }
 
-test('writes go to a verified leader', async () => {
-  const { endpoint, leader } = await run({});
+const IN_EUROPE = responds({ 'x-agentstate-region': 'eu' });
+const BOTH = [ENDPOINT, 'https://leader'];
+
+test.each<[string, Case]>([
+  ['in the same region', {}],
+  ['in another region, if it is an endpoint', { health: IN_EUROPE, options: { endpoints: BOTH } }],
+])('writes go to a verified leader %s', async (_, given) => {
+  const { endpoint, leader } = await run(given);
   expect(leader.length).toBeGreaterThan(1);
   expect(endpoint.length + leader.length).toBe(WRITES);
 });
@@ -58,7 +64,8 @@ test.each<[string, Case]>([
   ['refuses connections', { health: refuses }],
   ['never responds', { health: hangs }],
   ['belongs to another cluster', { health: responds({ 'x-agentstate-instance': '2-b' }) }],
-  ['is in another region', { health: responds({ 'x-agentstate-region': 'eu' }) }],
+  ['is in another region', { health: IN_EUROPE }],
+  ['is outside the preferred region', { health: IN_EUROPE, options: { endpoints: BOTH, region: 'us' } }],
   ['lacks the TLS of the endpoint', { url: 'http://leader' }],
   ['is not an origin', { url: 'https://leader/path?' }],
   ['is not wanted', { options: { followLeader: false } }],

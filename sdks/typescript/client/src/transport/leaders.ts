@@ -16,9 +16,11 @@ const ORIGIN = /^https?:\/\/[\w.:[\]-]{1,260}$/;
 /** Statuses that the configured endpoints may not return: a proxy there may add credentials, for example. */
 const ROUTE_FAILURES = new Set([401, 403, 408, 451, 502, 503, 504]);
 
-/** A leader that a response has named. Its `region` is the required one: that of the node that named it. */
+/** A leader that a response has named. */
 export interface Leader extends PooledEndpoint {
   readonly instance: string;
+  /** Whether it may be in another region than the node that named it. */
+  readonly isAnyRegion: boolean;
   writes: number;
   verifyAtMs: number;
   verifiedUntilMs: number;
@@ -32,7 +34,7 @@ export class Leaders {
   private readonly byNamespace = new Map<string, Leader>();
   private readonly byHint = new Map<string, Leader>();
 
-  constructor(private readonly settings: Pick<Settings, 'fetch' | 'followLeader'>) {}
+  constructor(private readonly settings: Pick<Settings, 'fetch' | 'followLeader' | 'endpoints' | 'region'>) {}
 
   /** Returns the verified leader for a request. Never waits: verification runs in the background. */
   pick(request: OutgoingRequest): Leader | undefined {
@@ -61,7 +63,13 @@ export class Leaders {
       return;
     }
     const hint = `${url} ${instance} ${from.region}`;
-    const leader = this.byHint.get(hint) ?? { url, instance, region: from.region, ...UNVERIFIED };
+    const leader = this.byHint.get(hint) ?? {
+      url,
+      instance,
+      region: from.region,
+      isAnyRegion: this.isListed(url),
+      ...UNVERIFIED,
+    };
     setBounded(this.byHint, hint, leader);
     setBounded(this.byNamespace, ns, leader);
   }
@@ -74,14 +82,21 @@ export class Leaders {
     return true;
   }
 
-  private async isReached({ url, instance, region }: Leader): Promise<boolean> {
+  /** Whether the user has allowed the client to send any request to this address. */
+  private isListed(url: string): boolean {
+    const { region, endpoints } = this.settings;
+    return region === undefined && endpoints.some((endpoint) => endpoint.url === url);
+  }
+
+  private async isReached({ url, instance, region, isAnyRegion }: Leader): Promise<boolean> {
     try {
       const signal = AbortSignal.timeout(LEADER_TIMEOUT_MS);
       const response = await this.settings.fetch(`${url}/health`, { redirect: 'manual', signal });
       if ((await bodyBytes(response, MAX_HEALTH_BYTES)) === undefined) return false;
       const { headers } = response;
       return (
-        headers.get('x-agentstate-instance') === instance && headers.get('x-agentstate-region') === region
+        headers.get('x-agentstate-instance') === instance &&
+        (isAnyRegion || headers.get('x-agentstate-region') === region)
       );
     } catch {
       return false;
