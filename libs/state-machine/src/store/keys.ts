@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, decodeUtf8, prefixEnd, writeOrdered } from '#codec';
+import { ByteReader, ByteWriter, decodeUtf8, prefixEnd, utf8Length, writeOrdered } from '#codec';
 import { type ExpiryKind, Table } from './format';
 import type { KeyRange } from './state-reader';
 
@@ -148,6 +148,15 @@ export function recordOrderKey(ns: number, number: number): Uint8Array {
 
 export function recordTotalsKey(ns: number): Uint8Array {
   return begin(Table.recordTotals, ns, 0).finish();
+}
+
+/** The key of a stream's producer. */
+export function producerKey(ns: number, stream: Uint8Array, id: string): Uint8Array {
+  const idBytes = utf8Length(id);
+  const writer = begin(Table.streamProducers, ns, stream.length + idBytes);
+  writer.raw(stream);
+  writer.text(id, idBytes);
+  return writer.finish();
 }
 
 export function tableRange(table: number): KeyRange {

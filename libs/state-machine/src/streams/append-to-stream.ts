@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, encodeUtf8 } from '#codec';
+import { ByteReader, ByteWriter, varintLength } from '#codec';
 import {
   LIMITS,
   mediaTypeOf,
@@ -7,8 +7,7 @@ import {
   type StreamResult,
 } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
-import { Table } from '../store/format';
-import { joinKey, namespacePrefix } from '../store/keys';
+import { producerKey } from '../store/keys';
 import { offsetAt } from './epochs';
 import { refused, resultOf } from './results';
 import type { StreamRow } from './stream-row';
@@ -25,7 +24,8 @@ export function appendToStream(
   stream: StreamRow,
 ): StreamResult {
   const { id, data, isLast, seq, producer } = operation;
-  const known = producer && readProducer(state, ns, stream, producer);
+  const key = producer && producerKey(ns, stream.key, producer.id);
+  const known = key && readProducer(state, key);
   if (producer && known && producer.epoch === known.epoch && producer.seq <= known.seq)
     return resultOf('repeated', stream, known.seq);
   const error = producer && producerError(producer, known);
@@ -47,7 +47,7 @@ export function appendToStream(
       'conflict',
       `the stream has ${LIMITS.streamProducers} producers; reuse the id of one of them`,
     );
-  if (producer) storeProducer(state, ns, stream, producer);
+  if (key) storeProducer(state, key, producer);
   const changed = {
     ...extended(withData(state, ns, stream, data), tsMs),
     isClosed: isLast,
@@ -77,30 +77,16 @@ function producerError(
   return refused('conflict', detail, { expected_seq: expected, received_seq: seq });
 }
 
-function producerKey(ns: number, { key }: StreamRow, id: string): Uint8Array {
-  return joinKey(joinKey(namespacePrefix(Table.streamProducers, ns), key), encodeUtf8(id));
-}
-
-function readProducer(
-  { rows }: BatchState,
-  ns: number,
-  stream: StreamRow,
-  { id }: ProducerPosition,
-): Known | undefined {
-  const row = rows.get(producerKey(ns, stream, id));
+function readProducer({ rows }: BatchState, key: Uint8Array): Known | undefined {
+  const row = rows.get(key);
   if (!row) return undefined;
   const reader = new ByteReader(row);
   return { epoch: reader.varint(), seq: reader.varint() };
 }
 
-function storeProducer(
-  { rows }: BatchState,
-  ns: number,
-  stream: StreamRow,
-  { id, epoch, seq }: ProducerPosition,
-): void {
-  const writer = new ByteWriter(16);
+function storeProducer({ rows }: BatchState, key: Uint8Array, { epoch, seq }: ProducerPosition): void {
+  const writer = new ByteWriter(varintLength(epoch) + varintLength(seq));
   writer.varint(epoch);
   writer.varint(seq);
-  rows.put(producerKey(ns, stream, id), writer.finish());
+  rows.put(key, writer.finish());
 }
