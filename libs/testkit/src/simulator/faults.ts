@@ -63,7 +63,7 @@ export class Faults {
     Object.assign(world.quality, GOOD_LINKS);
     for (const host of world.hosts.values()) {
       host.crashAtDisk = undefined;
-      this.repairDisk(host);
+      host.repairDisks();
       host.goOn();
     }
   }
@@ -116,7 +116,7 @@ export class Faults {
         return this.failDisk(host);
       case 'diskFull':
         host.disk.capacityBytes = host.disk.usedBytes + random.below(40_000);
-        return this.later(1_500, 'full disk has free space again', () => this.repairDisk(host));
+        return this.later(1_500, 'full disk has free space again', () => host.repairDisks());
       case 'bitRot':
         return this.rot(host);
       case 'join':
@@ -198,12 +198,6 @@ export class Faults {
       this.world.note(`node ${host.member}: ${kind} fails`);
       return diskError('EIO');
     };
-  }
-
-  private repairDisk(host: SimHost): void {
-    host.isDiskHung = false;
-    host.disk.inject = undefined;
-    host.disk.capacityBytes = Number.MAX_SAFE_INTEGER;
   }
 
   /** Restarts a node without the volume of its log, as after a mounting error. */

@@ -12,6 +12,7 @@ interface Driven {
   readonly quality: { minDelayMs: number; maxDelayMs: number };
   readonly network: Simulation['network'];
   readonly clients: object;
+  readonly faults: { end(): void };
   readonly membership: { isSound: () => boolean; lose(host: SimHost): void; startShards(): void };
   step(): Promise<unknown>;
 }

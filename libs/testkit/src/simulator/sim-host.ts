@@ -191,6 +191,15 @@ export class SimHost {
     return true;
   }
 
+  /** Ends all faults of the disks. A hidden one returns later, and must work by then. */
+  repairDisks(): void {
+    this.isDiskHung = false;
+    for (const disk of [this.disk, this.hiddenDisk ?? this.disk]) {
+      disk.inject = undefined;
+      disk.capacityBytes = Number.MAX_SAFE_INTEGER;
+    }
+  }
+
   boot(): void {
     if (!this.isDown || this.quarantined !== undefined) return;
     const life = new Life(`node ${this.member}`, this.member);
