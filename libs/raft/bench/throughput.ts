@@ -43,7 +43,6 @@ const config = (id: number): RaftConfig => ({
   maxCommittedBytes: 16_777_216,
   preVote: true,
   checkQuorum: true,
-  leaseReads: false,
   random: (bound) => (id * 7) % bound,
 });
 

@@ -61,7 +61,6 @@ export class Core {
       this.fail(
         'the election timeout must be longer than the heartbeat interval, which must be at least one tick',
       );
-    if (config.leaseReads && !config.checkQuorum) this.fail('leaseReads requires checkQuorum');
     this.log = new RaftLog(storage, restored, this.fail);
     this.term = restored.hardState.term;
     this.vote = restored.hardState.vote;

@@ -140,22 +140,11 @@ function concludeElection(core: Core): void {
 
 /**
  * Whether this member must ignore elections because it heard from a leader within the election timeout (sections 4.2.3,
- * 6.2). Removed or disconnected members can therefore not disturb a working group. With lease reads, a member that has
- * just started also waits, because it may have heard from a leader before the restart.
+ * 6.2). Removed or disconnected members can therefore not disturb a working group.
  */
 export function ignoresElections(core: Core): boolean {
-  const { checkQuorum, leaseReads, electionTimeoutTicks } = core.config;
-  if (!checkQuorum) return false;
-  if (leaseReads && core.tick < electionTimeoutTicks) return true;
-  return core.leader !== NO_MEMBER && core.electionElapsedTicks < electionTimeoutTicks;
-}
-
-/**
- * Whether an election that the host requests could violate a leader's lease. The lease depends on this member's own
- * vote as much as on its responses to others. A group with a single voter has no lease to violate.
- */
-export function mayBreakLease(core: Core): boolean {
-  return core.config.leaseReads && ignoresElections(core) && votersOf(core.tracker.configuration).length > 1;
+  const { checkQuorum, electionTimeoutTicks } = core.config;
+  return checkQuorum && core.leader !== NO_MEMBER && core.electionElapsedTicks < electionTimeoutTicks;
 }
 
 function hasUnappliedConfChange(core: Core): boolean {

@@ -17,7 +17,6 @@ const CONFIG: RaftConfig = {
   maxCommittedBytes: 4096,
   preVote: true,
   checkQuorum: true,
-  leaseReads: false,
   random: () => 0,
 };
 const ALONE: ConfState = {

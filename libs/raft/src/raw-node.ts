@@ -8,7 +8,7 @@ import {
   type Term,
 } from '#contracts';
 import { Core } from './core';
-import { campaign, countOwnVote, mayBreakLease } from './election';
+import { campaign, countOwnVote } from './election';
 import { entriesBytes } from './log';
 import { appliedTo, applyConfChange, proposeConfChange } from './membership';
 import { canFlushReads, flushReads, readIndex } from './read-index';
@@ -63,12 +63,8 @@ export class RawNode {
     step(this.core, message);
   }
 
-  /**
-   * Starts an election now if this member can be elected (with a pre-vote round first, if configured). With lease
-   * reads, it does nothing while a leader may hold a lease that this member granted.
-   */
+  /** Starts an election now if this member can be elected (with a pre-vote round first, if configured). */
   campaign(): void {
-    if (mayBreakLease(this.core)) return;
     campaign(this.core, false);
   }
 

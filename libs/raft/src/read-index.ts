@@ -70,16 +70,12 @@ export function canFlushReads(core: Core): boolean {
   );
 }
 
-/** Starts one round for all waiting reads, or serves them from the lease. Called once per `ready()`. */
+/** Starts one round for all waiting reads. Called once per `ready()`. */
 export function flushReads(core: Core): void {
   if (!canFlushReads(core)) return;
   const reads = core.reads.waiting;
   core.reads.waiting = [];
   const index = core.log.committed;
-  if (holdsLease(core)) {
-    respond(core, reads, index);
-    return;
-  }
   const round = beginRound(core);
   core.reads.rounds.push({ round, index, reads });
   if (!confirmReads(core)) broadcastHeartbeat(core, round);
@@ -87,7 +83,7 @@ export function flushReads(core: Core): void {
 
 /** Starts a round that the leader itself has already confirmed. */
 function beginRound(core: Core): number {
-  const round = core.reads.startRound(core.tick);
+  const round = core.reads.startRound();
   const own = core.tracker.progress.get(core.id);
   if (own !== undefined) own.acknowledgedRound = round;
   return round;
@@ -114,20 +110,7 @@ function respond(core: Core, reads: readonly PendingRead[], index: LogIndex): vo
   }
 }
 
-/** Returns the round for a periodic heartbeat: it repeats a lost round and renews the lease. */
+/** Returns the round for a periodic heartbeat: it repeats a lost round. */
 export function heartbeatRound(core: Core): number {
-  if (core.config.leaseReads) return beginRound(core);
   return core.reads.rounds.length > 0 ? core.reads.newestRound : 0;
-}
-
-/**
- * Whether the followers that confirmed the last round still reject an election (section 6.4.1). The margin covers the
- * offset between the ticks of two members, and a tenth for clock drift.
- */
-function holdsLease(core: Core): boolean {
-  const { leaseReads, electionTimeoutTicks } = core.config;
-  const { leaseStartTick, leaseForfeited } = core.reads;
-  if (!leaseReads || leaseForfeited || leaseStartTick === undefined) return false;
-  const marginTicks = Math.max(2, Math.ceil(electionTimeoutTicks / 10));
-  return core.tick - leaseStartTick < electionTimeoutTicks - marginTicks;
 }

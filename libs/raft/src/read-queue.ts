@@ -27,30 +27,19 @@ export class ReadQueue {
   readonly rounds: ReadRound[] = [];
   /** Number of the newest round of this term; numbers are unique within a leader's term. */
   newestRound = 0;
-  /** Start ticks of rounds that are not confirmed yet; the lease is computed from them. */
-  private roundStarts: { readonly round: number; readonly tick: number }[] = [];
-  /** Tick at which the leader's lease starts; `undefined` before the first confirmed round. */
-  leaseStartTick: number | undefined;
   /** Whether a transfer was attempted in this term: its vote ignores leases and may happen at any later time. */
   leaseForfeited = false;
 
   private forwarded = new Set<number>();
   private forwardedEarlier = new Set<number>();
 
-  startRound(tick: number): number {
+  startRound(): number {
     this.newestRound += 1;
-    this.roundStarts.push({ round: this.newestRound, tick });
     return this.newestRound;
   }
 
   /** Records that a quorum has confirmed `round`; returns all rounds of reads that it confirms. */
   confirmedTo(round: number): ReadRound[] {
-    let starts = 0;
-    while (starts < this.roundStarts.length && (this.roundStarts[starts]?.round ?? Infinity) <= round) {
-      this.leaseStartTick = this.roundStarts[starts]?.tick;
-      starts += 1;
-    }
-    if (starts > 0) this.roundStarts = this.roundStarts.slice(starts);
     let rounds = 0;
     while (rounds < this.rounds.length && (this.rounds[rounds]?.round ?? Infinity) <= round) rounds += 1;
     return rounds === 0 ? [] : this.rounds.splice(0, rounds);
@@ -86,9 +75,7 @@ export class ReadQueue {
     this.forwardedEarlier.clear();
     this.rounds.length = 0;
     this.waiting = [];
-    this.roundStarts = [];
     this.newestRound = 0;
-    this.leaseStartTick = undefined;
     this.leaseForfeited = false;
     return own;
   }

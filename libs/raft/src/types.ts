@@ -163,8 +163,6 @@ export interface RaftConfig {
   readonly maxCommittedBytes: number;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
-  /** Serves reads from the leader's lease without a round trip. Enable only if the clocks can be trusted. */
-  readonly leaseReads: boolean;
   /**
    * Whether the host's clock shows that no other member can have been elected, except by a transfer. Unlike ticks, a
    * clock continues while the process is paused. Only concerns reads that accept a lease.

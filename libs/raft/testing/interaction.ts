@@ -63,7 +63,7 @@ export class Interaction {
       case 'propose-conf':
         return this.proposeConf(id, words.slice(1), option('transition')?.[0]);
       case 'read':
-        return this.member(id).node.readIndex(Number(words[1]));
+        return this.member(id).node.readIndex(Number(words[1]), true);
       case 'transfer':
         return this.member(id).node.transferLeadership(Number(words[1]) as MemberId);
       case 'ready':
@@ -151,7 +151,7 @@ export class Interaction {
         maxCommittedBytes: number('max-committed', 1_000_000),
         preVote: option('prevote')?.[0] !== 'false',
         checkQuorum: option('check-quorum')?.[0] !== 'false',
-        leaseReads: option('lease-reads')?.[0] === 'true',
+        hostHoldsLease: () => option('lease-reads')?.[0] === 'true',
         random: () => 0,
       };
       const term = Math.max(floor > 0 ? 1 : 0, ...terms) as Term;

@@ -227,7 +227,6 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
       maxCommittedBytes: 262_144,
       preVote: true,
       checkQuorum: true,
-      leaseReads: false,
     },
     replicaLimits: {
       maxPendingProposals: 50_000,

@@ -65,6 +65,5 @@ export function raftSettings(random: SeededStream): Omit<RaftConfig, 'id' | 'ran
     maxCommittedBytes: 2_048,
     preVote: !random.chance(0.1),
     checkQuorum: true,
-    leaseReads: false,
   };
 }

@@ -43,9 +43,7 @@ const PRODUCT_BUGS = {
   /** Leaders serve reads before they have committed an entry of their term. */
   readIndexSkipTermCheck: [['raft/src/read-index.js', 'core.hasCommittedInTerm())', 'true)']],
   /** Leaders always assume that their lease is valid, even after a pause. */
-  skipLeaseCheckAfterPause: [
-    ['raft/src/read-index.js', 'function holdsLease(core) {', 'function holdsLease() { return true;'],
-  ],
+  skipLeaseCheckAfterPause: [['raft/src/read-index.js', 'if (isLeased)', 'if (core.hasCommittedInTerm())']],
   /** Followers acknowledge one entry more than an installed snapshot includes. */
   snapshotIndexOffByOne: [
     ['raft/src/snapshot.js', 'response.index = snapshot.index;', 'response.index = snapshot.index + 1;'],
