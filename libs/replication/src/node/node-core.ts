@@ -13,7 +13,7 @@ import { ClusterAdmin } from '../cluster/cluster-admin';
 import type { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
-import { nearestHolders } from '../cluster/holders';
+import { nearestHolders, roundTripToRegionOf } from '../cluster/holders';
 import { MetaWriter } from '../cluster/meta-writer';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart, PeerRequests } from '../cluster/node-part';
@@ -133,7 +133,7 @@ export class NodeCore implements NodePart {
     });
     const base = { identity, member, region, clock, random, digest, log, stores, network, driver, directory };
     const isDistant = (other: MemberId): boolean =>
-      (clock.roundTripMs(other) ?? -1) >= this.settings.distantMs;
+      (clock.roundTripMs(other) ?? roundTripToRegionOf(other, this.context) ?? -1) >= this.settings.distantMs;
     const holders = (group: GroupId) => nearestHolders(group, { directory, founders }, isDistant);
     const forwarding = new PeerService({
       ...base,
