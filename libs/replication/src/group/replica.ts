@@ -369,6 +369,9 @@ export class Replica {
     if (nowMs - this.pastEnds.sinceMs >= readRetryMs)
       this.pastEnds = { older: this.pastEnds.newer, newer: this.status().lastIndex, sinceMs: nowMs };
     this.pending.expire(nowMs);
+    // A former leader that is cut off can't learn the outcome of its proposals. Their clients can retry at another node.
+    if (this.leaderlessTicks === this.options.raft.electionTimeoutTicks)
+      this.pending.rejectAll(outcomeUnknown);
     for (const reads of this.allReads) {
       reads.expire(nowMs);
       reads.retry(nowMs, readRetryMs);

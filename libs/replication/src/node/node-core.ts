@@ -44,11 +44,13 @@ export interface CoreEvents extends Pick<NodeContext, 'isOpened' | 'isStopping'>
 
 export type CoreSettings = NodeOptions & NodeTuning & { readonly clock: ComparedClock };
 
+type CoreContext = NodeContext & { readonly forwarding: PeerService };
+
 const NOTHING = new Uint8Array(0);
 
 /** Connects the tiers below the features: replicas, peer links, documents and routes. It is the first part of a node. */
 export class NodeCore implements NodePart {
-  readonly context: NodeContext;
+  readonly context: CoreContext;
   readonly requests: PeerRequests;
   readonly book: PeerBook;
   readonly admission: Admission;
@@ -96,7 +98,8 @@ export class NodeCore implements NodePart {
   }
 
   tick(): void {
-    const { driver, writer } = this.context;
+    const { driver, writer, forwarding } = this.context;
+    forwarding.pending.tick();
     this.settings.clock.tick([...driver.all()]);
     this.founder.tick();
     void this.book.announce(writer).catch(() => undefined);
@@ -113,11 +116,15 @@ export class NodeCore implements NodePart {
     this.founder.tick();
   }
 
+  leaderChanged(): void {
+    this.context.forwarding.pending.abandonReplaced();
+  }
+
   peerChanged(member: MemberId, isConnected: boolean): void {
     this.settings.clock.peerChanged(member, isConnected);
   }
 
-  private newContext(): NodeContext {
+  private newContext(): CoreContext {
     const { identity, address, clock, random, digest, log, stores, network, observer, onFatal } =
       this.settings;
     const { parts, isOpened, isStopping } = this.events;

@@ -13,6 +13,7 @@ import type { Message } from '#raft';
 import { moved, noLeader } from '../errors';
 import { encodeWithinLimit, ruleOf } from '../group/command-rules';
 import type { Driver } from '../group/driver';
+import { outcomeUnknown } from '../group/pending-requests';
 import type { Replica } from '../group/replica';
 import { readFrom } from '../group/replica-reads';
 import type { WriteTracer } from '../group/write-tracer';
@@ -21,6 +22,7 @@ import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { Consistency, ReadResponse } from '../protocol/reads';
 import type { Forwarding } from './forwarding';
+import { PendingForwards } from './pending-forwards';
 import { readRaftFrame } from './raft-frame';
 import { RemoteLeaders } from './remote-leaders';
 import {
@@ -66,16 +68,18 @@ export const MAX_HOPS = 2;
 
 /** This node's side of the peer links: handles the messages of peers, and forwards requests to other nodes. */
 export class PeerService implements Forwarding {
+  readonly pending: PendingForwards;
   private readonly remoteLeaders: RemoteLeaders;
 
   constructor(private readonly options: PeerServiceOptions) {
     this.remoteLeaders = new RemoteLeaders({
       clock: options.clock,
       network: options.network,
-      askHolder: async (group) => {
-        const holder = this.nearestHolder(group);
-        return holder === undefined ? undefined : options.ask(holder);
-      },
+      askHolder: (group) => this.askHolders(group),
+    });
+    this.pending = new PendingForwards({
+      leaderOf: (group) => this.leaderOf(group),
+      responds: async (member) => (await options.ask(member)) !== undefined,
     });
     options.network.setHandlers({
       onMessage: (from, kind, body) => this.onMessage(from, kind, body),
@@ -111,9 +115,10 @@ export class PeerService implements Forwarding {
     this.refuseCommandBeyond(group, to, command);
     const body = encodeForwardedWrite({ group, hops: hops + 1, timeoutMs, command });
     try {
-      return decodeOutcome(await this.options.network.request(to, PeerKind.write, body, { timeoutMs }));
+      const response = this.options.network.request(to, PeerKind.write, body, { timeoutMs });
+      return decodeOutcome(await this.pending.add(group, to, response, outcomeUnknown));
     } catch (error) {
-      this.remoteLeaders.forget(group);
+      this.remoteLeaders.forget(group, to);
       throw error;
     }
   }
@@ -143,7 +148,8 @@ export class PeerService implements Forwarding {
     if (to === undefined) throw noLeader();
     this.refuseBeyond(group, to);
     const body = encodeForwardedRead({ group, timeoutMs, consistency, request });
-    return decodeReadResponse(await this.options.network.request(to, PeerKind.read, body, { timeoutMs }));
+    const response = this.options.network.request(to, PeerKind.read, body, { timeoutMs });
+    return decodeReadResponse(await this.pending.add(group, to, response, noLeader));
   }
 
   /** Requests for a pinned group only travel between nodes in its regions, even if a stale route has led here. */
@@ -160,6 +166,16 @@ export class PeerService implements Forwarding {
   private refuseCommandBeyond(group: GroupId, other: MemberId, command: Uint8Array): void {
     if (!this.options.regionPolicy.isPinned(group) || this.isWithinRegions(group, other)) return;
     if (ruleOf(readForwarded(command)).sender !== 'node') throw moved();
+  }
+
+  /** Returns the status of the nearest node with a replica that responds. */
+  private async askHolders(group: GroupId): Promise<NodeStatus | undefined> {
+    const { holders, member, ask } = this.options;
+    for (const holder of holders(group)) {
+      const status = holder === member ? undefined : await ask(holder);
+      if (status !== undefined) return status;
+    }
+    return undefined;
   }
 
   private nearestHolder(group: GroupId): MemberId | undefined {

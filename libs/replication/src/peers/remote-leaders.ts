@@ -30,8 +30,9 @@ export class RemoteLeaders {
     return leader !== NO_MEMBER && network.connected(leader) ? leader : undefined;
   }
 
-  forget(group: GroupId): void {
-    this.leaders.delete(group);
+  /** A request to `member` has failed. Keeps a successor that was reported in the meantime. */
+  forget(group: GroupId, member: MemberId): void {
+    if (this.leaders.get(group) === member) this.leaders.delete(group);
   }
 
   private async refresh(group: GroupId): Promise<void> {
