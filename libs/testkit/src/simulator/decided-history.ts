@@ -1,4 +1,4 @@
-import type { ChangeBatch, ChangeEvent, CommitSeq } from '#contracts';
+import type { ChangeBatch, ChangeEvent, CommitSeq, WriteCommand } from '#contracts';
 import type { StateStore } from '#replication';
 import { readChanges, readOwnerships } from '#state-machine';
 import { SimulationFailure } from './failure';
@@ -21,6 +21,18 @@ interface NamespaceHistory {
 
 /** The object that is written at the end to check that each node accepts writes. Its values are not unique. */
 export const PROBE_ID = 'probe';
+
+export function probeWrite(ns: string, member: number): WriteCommand {
+  const put = {
+    op: 'put',
+    id: PROBE_ID,
+    type: 'thing',
+    bodyJson: String(member),
+    tags: {},
+    parents: [],
+  } as const;
+  return { kind: 'write', ns, operations: [put] };
+}
 const PAGE_BYTES = 1_000_000;
 const decoder = new TextDecoder();
 

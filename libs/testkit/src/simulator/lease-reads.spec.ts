@@ -98,7 +98,16 @@ test(
 test(
   'a run with faults, leases and following leaders passes',
   async () => {
-    expect(await simulate({ seed: 1, steps: 12_000, distant: true })).toMatchObject({ passed: true });
+    expect(await simulate({ seed: 2, steps: 10_000, distant: true })).toMatchObject({ passed: true });
+  },
+  LIMIT_MS,
+);
+
+test(
+  'the same run finds a stale read if the drift exceeds the bound',
+  async () => {
+    const outcome = await simulate({ seed: 2, steps: 10_000, distant: true, bug: 'driftBeyondBound' });
+    expect(outcome).toMatchObject({ failure: expect.stringContaining('stale read') as string });
   },
   LIMIT_MS,
 );

@@ -14,6 +14,8 @@ const HOST_BUGS = [
   'divergentState',
   /** A node that was removed while it was down doesn't check whether it was removed. */
   'untoldRemoval',
+  /** The clock of a leader with a lease is far slower than the documented bound. */
+  'driftBeyondBound',
 ] as const;
 
 /** Replaces a text that occurs exactly once in a compiled file of `libs/`. */
@@ -44,6 +46,8 @@ const PRODUCT_BUGS = {
   readIndexSkipTermCheck: [['raft/src/read-index.js', 'core.hasCommittedInTerm())', 'true)']],
   /** Leaders always assume that their lease is valid, even after a pause. */
   skipLeaseCheckAfterPause: [['raft/src/read-index.js', 'if (isLeased)', 'if (core.hasCommittedInTerm())']],
+  /** The leader's lease lasts three times as long as the promises of its voters. */
+  longLease: [['replication/src/group/leader-lease.js', 'LEASE_SHARE = 0.8', 'LEASE_SHARE = 3']],
   /** Followers acknowledge one entry more than an installed snapshot includes. */
   snapshotIndexOffByOne: [
     ['raft/src/snapshot.js', 'response.index = snapshot.index;', 'response.index = snapshot.index + 1;'],
@@ -131,6 +135,9 @@ export const SIMULATED_BUGS = [...(Object.keys(PRODUCT_BUGS) as ProductBug[]), .
 
 /** Bugs in region pins and moves. Runs with these bugs have several regions. */
 export const PLACEMENT_BUGS: readonly SimulatedBug[] = ['ignorePin', 'skipLastRows', 'tendFrozen'];
+
+/** Bugs of leases. Runs with these bugs have distant regions. */
+export const LEASE_BUGS: readonly SimulatedBug[] = ['longLease', 'driftBeyondBound'];
 
 /** Bugs in forks and merges. Runs with other bugs have no forks. */
 export const FORK_BUGS: readonly SimulatedBug[] = [

@@ -11,6 +11,7 @@ interface Driven {
   readonly scheduler: { readonly nowMs: number; after(ms: number, what: string, task: () => void): void };
   readonly quality: { minDelayMs: number; maxDelayMs: number };
   readonly network: Simulation['network'];
+  readonly bus: Simulation['bus'];
   readonly clients: object;
   readonly faults: { end(): void };
   readonly membership: { isSound: () => boolean; lose(host: SimHost): void; startShards(): void };

@@ -1,4 +1,4 @@
-import { SIMULATED_BUGS, type SimulatedBug } from './planted-bugs';
+import { LEASE_BUGS, SIMULATED_BUGS, type SimulatedBug } from './planted-bugs';
 
 export interface RunArguments {
   readonly seeds: number;
@@ -44,5 +44,6 @@ export function parseRunArguments(all: readonly string[]): RunArguments | undefi
     (value) => Number.isSafeInteger(value) && value >= 1,
   );
   if (!isSound || (values.has('--bug') && bug === undefined)) return undefined;
-  return { seeds, firstSeed, steps, seconds, bug, distant: args.length < all.length };
+  const distant = args.length < all.length || LEASE_BUGS.some((one) => one === bug);
+  return { seeds, firstSeed, steps, seconds, bug, distant };
 }

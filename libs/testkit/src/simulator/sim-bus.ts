@@ -20,6 +20,8 @@ const SLOW_SHARE = 0.15;
  * reordered at random. From time to time, all messages are lost for a while without any error.
  */
 export class SimBus {
+  /** Turns the faults off, and lets a test see each message with its receivers. */
+  tap: ((from: Life, to: readonly Life[], message: Uint8Array) => void) | undefined;
   private readonly listeners = new Set<Listener>();
   private silentUntilMs = 0;
 
@@ -49,21 +51,35 @@ export class SimBus {
 
   private publish(from: Life, topic: BusTopic, message: Uint8Array): boolean {
     const { random, scheduler } = this;
+    const name = nameOf(topic);
+    const listeners = [...this.listeners].filter(
+      ({ life, topic }) => life !== from && life.alive && topic === name,
+    );
+    if (this.tap !== undefined) {
+      this.tap(
+        from,
+        listeners.map(({ life }) => life),
+        message,
+      );
+      for (const listener of listeners) this.deliver(listener, message, FAST_MS);
+      return true;
+    }
     if (random.chance(0.002)) this.silentUntilMs = scheduler.nowMs + random.between(100, 3_000);
     if (scheduler.nowMs < this.silentUntilMs) return true;
-    const name = nameOf(topic);
-    for (const listener of this.listeners) {
-      if (listener.life === from || !listener.life.alive || listener.topic !== name) continue;
+    for (const listener of listeners) {
       if (random.chance(LOST_SHARE)) continue;
       for (let copies = random.chance(DOUBLED_SHARE) ? 2 : 1; copies > 0; copies--) {
-        const delayMs = random.between(0, random.chance(SLOW_SHARE) ? SLOW_MS : FAST_MS);
-        const arrive = (): void => {
-          if (this.listeners.has(listener)) listener.onMessage(message.slice());
-        };
-        scheduler.after(delayMs, 'bus message', arrive, listener.life);
+        this.deliver(listener, message, random.between(0, random.chance(SLOW_SHARE) ? SLOW_MS : FAST_MS));
       }
     }
     return true;
+  }
+
+  private deliver(listener: Listener, message: Uint8Array, delayMs: number): void {
+    const arrive = (): void => {
+      if (this.listeners.has(listener)) listener.onMessage(message.slice());
+    };
+    this.scheduler.after(delayMs, 'bus message', arrive, listener.life);
   }
 }
 

@@ -52,6 +52,8 @@ const FIRST_RECONNECT_MS = 5;
  * before it is sent, or ends in a timeout with an unknown outcome.
  */
 export class SimNetwork {
+  /** Lets a test see all bytes that nodes send. */
+  tap: ((from: MemberId, to: MemberId, body: Uint8Array) => void) | undefined;
   private readonly attached = new Map<MemberId, Attached>();
   private readonly directions = new Map<string, Direction>();
   private readonly outstanding = new Set<Outstanding>();

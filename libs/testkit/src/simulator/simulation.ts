@@ -11,7 +11,7 @@ import {
 import { LogCorruption } from '#wal';
 import { RegionRule } from './region-rule';
 import { Clients } from './clients';
-import { DecidedHistory, PROBE_ID } from './decided-history';
+import { DecidedHistory, probeWrite } from './decided-history';
 import { SimulationFailure, isDiskFailure } from './failure';
 import { compareStates } from './final-judgement';
 import { TRUNK } from './fork-rules';
@@ -34,6 +34,7 @@ import { Scheduler, drained, type Occurrence } from './scheduler';
 import { ProcessKilled, SimHost } from './sim-host';
 import { SimBus } from './sim-bus';
 import { SimNetwork } from './sim-network';
+import { StrandedLeaders } from './stranded-leaders';
 import { TASKS, TaskWorkers } from './task-workers';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
@@ -125,7 +126,7 @@ export class Simulation implements World {
   readonly decided = new DecidedHistory([OBJECTS, BATCHES, TRUNK, ...ROAMING]);
   readonly hosts = new Map<MemberId, SimHost>();
   readonly network: SimNetwork;
-  private readonly bus: SimBus | undefined;
+  readonly bus: SimBus | undefined;
   readonly bug: SimulatedBug | undefined;
   readonly forgets: boolean;
   readonly homeGroups: number;
@@ -141,6 +142,7 @@ export class Simulation implements World {
   private readonly regions: readonly string[];
   private readonly moves: Moves | undefined;
   private readonly traveler: Traveler | undefined;
+  private readonly stranded: StrandedLeaders | undefined;
   private readonly indexing: IndexOperator;
   private readonly workers: TaskWorkers | undefined;
   private readonly forking: Forking | undefined;
@@ -208,6 +210,9 @@ export class Simulation implements World {
     this.traveler = options.distant
       ? new Traveler(this, this.random.fork('traveler'), this.regions)
       : undefined;
+    this.stranded = options.distant
+      ? new StrandedLeaders(this, this.random.fork('stranded leaders'))
+      : undefined;
     this.indexing = new IndexOperator(this, this.random.fork('indexes'), this.traveler?.settingsOf);
     this.faults = new Faults(
       this,
@@ -228,6 +233,7 @@ export class Simulation implements World {
     this.forking?.start();
     this.indexing.start();
     this.traveler?.start();
+    this.stranded?.start();
     this.faults.start();
     while (this.steps < this.options.steps) await this.step();
     await this.endTrouble();
@@ -308,6 +314,7 @@ export class Simulation implements World {
   }
 
   private inspectBytes(from: MemberId, to: MemberId, kind: number | undefined, body: Uint8Array): void {
+    this.network.tap?.(from, to, body);
     if (kind === PeerKind.raft) this.rules.onFrame(from, body);
     this.regionRule.onBytes(from, to, body, kind);
   }
@@ -337,6 +344,7 @@ export class Simulation implements World {
     this.forking?.end();
     this.indexing.end();
     this.traveler?.end();
+    this.stranded?.end();
     for (const host of this.hosts.values()) host.boot();
     const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
     const groups = this.regionRule.groups();
@@ -345,8 +353,10 @@ export class Simulation implements World {
     const hasProgressed = (): boolean =>
       haveWritten(this.living()) &&
       (this.forking?.isDone ?? true) &&
+      (this.stranded?.isDone ?? true) &&
       haveAppliedThrough(decided, this.rules, this.hosts);
     await this.until(hasProgressed, deadlineMs);
+    if (this.stranded !== undefined) await this.strandLeader(this.stranded);
     if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
     if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
     if (this.traits.has('lostRegion') && this.homeGroups === 1) await this.loseRegion();
@@ -384,6 +394,14 @@ export class Simulation implements World {
     await until(() => moves.isSettled(this.living()));
     const random = this.random.fork('lost region');
     await new LostRegion({ world: this, random, rules, membership, regions, until }).run();
+  }
+
+  private async strandLeader(stranded: StrandedLeaders): Promise<void> {
+    stranded.startOnce();
+    const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
+    await this.until(() => stranded.isDone, deadlineMs);
+    const haveWritten = this.probes();
+    await this.until(() => haveWritten(this.living()), deadlineMs);
   }
 
   /** Loses a machine. Another node must replace it, although the log grows while the state is copied. */
@@ -464,16 +482,8 @@ export class Simulation implements World {
       this.scheduler.after(PROBE_EVERY_MS, `probe of node ${host.member}`, () => this.probe(host, written));
     };
     if (!host.isUp) return again();
-    const operation = {
-      op: 'put',
-      id: PROBE_ID,
-      type: 'thing',
-      bodyJson: String(host.member),
-      tags: {},
-      parents: [],
-    } as const;
     const ns = host.member % 2 === 0 ? OBJECTS : BATCHES;
-    host.node!.engine.write({ kind: 'write', ns, operations: [operation] }, { timeoutMs: 1_000 }).then(
+    host.node!.engine.write(probeWrite(ns, host.member), { timeoutMs: 1_000 }).then(
       () => written.add(host.member),
       () => again(),
     );
