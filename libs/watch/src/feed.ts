@@ -27,7 +27,7 @@ export class Feed<Watcher extends GroupMember> implements Task {
   readonly watchers = new Set<Watcher>();
   readonly streams = new StreamReaders();
   through: CommitSeq;
-  private received: CommitSeq;
+  received: CommitSeq;
   private pending: BatchFrames[] = [];
   /** The remaining steps for the first pending batches. */
   private appending: Steps<void> | undefined;

@@ -98,6 +98,11 @@ export class WatchHub {
     this.feeds.get(request.ns)?.supply(request, page);
   }
 
+  /** The position up to which the feed of a namespace has all changes. The source may be further. */
+  received(ns: string): CommitSeq {
+    return this.feeds.get(ns)?.received ?? this.context.source.position(ns);
+  }
+
   /** The part of replaced versions that the filters of a namespace's watchers compare. */
   detailOf(ns: string): ReplacedDetail {
     return this.feeds.get(ns)?.detail ?? ReplacedDetail.none;

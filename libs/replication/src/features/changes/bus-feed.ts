@@ -10,6 +10,9 @@ export interface BusFeedOptions {
   readonly groupOf: (ns: string) => GroupId;
   /** Returns the name of the placement that a group's namespaces are in; `undefined` if it is unknown. */
   readonly placementOf: (group: GroupId) => string | undefined;
+  /** Whether this node should currently receive a watched namespace from the bus. */
+  readonly isWanted: (ns: string) => boolean;
+  readonly onUnsubscribed: (ns: string) => void;
   readonly onMessage: (message: BusMessage) => void;
   readonly onWarning: (what: string, error: Error) => void;
 }
@@ -34,6 +37,7 @@ export class BusFeed {
   private readonly topics = new Map<string, BusTopic>();
   private readonly heartbeats = new Map<string, Heartbeats>();
   private readonly subscribed = new Map<string, { readonly topic: BusTopic; readonly end: () => void }>();
+  private readonly watched = new Set<string>();
   private cancelHeartbeats: (() => void) | undefined;
   private stopped = false;
 
@@ -63,20 +67,22 @@ export class BusFeed {
   }
 
   set(ns: string, watched: boolean): void {
+    if (watched) this.watched.add(ns);
+    else this.watched.delete(ns);
     const before = this.subscribed.get(ns);
-    const { groupOf, placementOf, bus } = this.options;
-    const placement = watched && !this.stopped ? placementOf(groupOf(ns)) : undefined;
+    const { groupOf, placementOf, isWanted, onUnsubscribed, bus } = this.options;
+    const placement = watched && !this.stopped && isWanted(ns) ? placementOf(groupOf(ns)) : undefined;
     if (before?.topic.placement === placement) return;
     before?.end();
     this.subscribed.delete(ns);
-    if (placement === undefined) return;
+    if (placement === undefined) return onUnsubscribed(ns);
     const topic = this.topicOf(ns, placement);
     this.subscribed.set(ns, { topic, end: bus.subscribe(topic, (bytes) => this.take(ns, bytes)) });
   }
 
-  /** Namespaces move between placements: renews the subscriptions that have changed. */
+  /** Namespaces and replicas move: renews the subscriptions that have changed. */
   tick(): void {
-    for (const ns of this.subscribed.keys()) this.set(ns, true);
+    for (const ns of this.watched) this.set(ns, true);
   }
 
   stop(): void {

@@ -1,7 +1,7 @@
 import type { ChangeBatch, CommitSeq, MemberId } from '#contracts';
 import { firstWatchable, newestChange, readChangeParts } from '#state-machine';
 import type { Clock } from '../../ports';
-import { decodeChangesRequest, encodeChangesResponse, type ChangesRequest } from './history-messages';
+import { encodeChangesResponse, type ChangesRequest } from './history-messages';
 import { HISTORY_LIMITS } from './history-limits';
 import type { ReplicaFor } from './local-history';
 
@@ -27,8 +27,7 @@ export class ChangesService {
     for (const wake of waiting) wake();
   }
 
-  async serve(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
-    const question = decodeChangesRequest(body);
+  async serve(from: MemberId, question: ChangesRequest): Promise<Uint8Array> {
     const { clock, replica } = this.options;
     const { group, ns, seen, waitMs } = question;
     if (seen > replica(from, group, ns).commitSeq) {

@@ -20,6 +20,10 @@ export const HISTORY_LIMITS = {
   scanAttempts: 3,
   /** Interval between requests for the newest position while a bus delivers the changes. */
   slowFollowMs: 2_000,
+  /** Time for which a relay keeps a page for the other nodes of its region. */
+  relayKeepMs: 2_000,
+  /** Time for which a node fetches changes itself after its relay has failed. */
+  relayAvoidMs: 10_000,
   /** Delay after a failed request. It doubles from the first value to the second. */
   retryMinMs: 50,
   retryMaxMs: 1_000,

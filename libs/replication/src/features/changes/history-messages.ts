@@ -32,6 +32,8 @@ export interface ChangesRequest {
   readonly detail?: ReplacedDetail;
   /** Events at `from` that the sender already has. Absent if it can't join the parts of a batch. */
   readonly skip?: number;
+  /** Whether a receiver without a replica should fetch the changes for its region. */
+  readonly relay?: boolean;
 }
 
 /** A page of changes, and the position of the replica that served it. */

@@ -13,12 +13,15 @@ import {
   ReplacedDetail,
 } from '#contracts';
 import { readApplied, readChanges } from '#state-machine';
-import { applyNext, MemoryStateStore } from '#testkit';
+import { applyNext, MemoryStateStore, SimClock } from '#testkit';
 import type { Clock, Network } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { ChangesService } from './changes-service';
+import { fetchPage } from './fetch-page';
+import { decodeChangesRequest, encodeChangesResponse } from './history-messages';
 import { RemoteHistory } from './remote-history';
 import { ReplicaClient } from './replica-client';
+import { partOf, SharedTails } from './shared-tails';
 
 const ns = 'agent://demo';
 const FRAME_BYTES = 16_777_216;
@@ -45,32 +48,48 @@ beforeEach(() => {
   put('later', '');
 });
 
-function remoteHistory(afterResponse = (): unknown => undefined): RemoteHistory {
-  const [reader, holder] = [memberId(1), memberId(2)];
+const [READER, HOLDER, RELAY] = [memberId(1), memberId(2), memberId(3)];
+
+function clientOf(afterResponse = (): unknown => undefined): ReplicaClient {
   const service = new ChangesService({
     clock: {} as Clock,
     replica: () => ({ store, commitSeq: readApplied(store).commitSeq }) as unknown as Replica,
   });
+  const tails = new SharedTails(new SimClock(), (request) => fetchPage(client, request));
   const link: Pick<Network, 'connected' | 'request'> = {
     connected: () => true,
-    request: async (_member, _kind, body) => {
-      const response = await service.serve(reader, body);
+    request: async (member, _kind, body) => {
+      const request = decodeChangesRequest(body);
+      const response =
+        member === RELAY
+          ? encodeChangesResponse(partOf(await tails.page(request), request))
+          : await service.serve(READER, request);
       if (response.length > FRAME_BYTES) throw new Error('the response exceeds the frame limit');
       afterResponse();
       return response;
     },
   };
-  const client = new ReplicaClient({
-    member: reader,
+  const client: ReplicaClient = new ReplicaClient({
+    member: READER,
     network: link as Network,
-    holders: () => [holder],
+    holders: () => [HOLDER],
     isDistant: () => false,
   });
-  return new RemoteHistory(client, () => groupId(1));
+  return client;
 }
 
-it('reads a commit that exceeds a frame', async () => {
-  const { batches, through } = await remoteHistory().page(DELETIONS, NOW);
+const remoteHistory = (afterResponse?: () => unknown) =>
+  new RemoteHistory(clientOf(afterResponse), () => groupId(1));
+
+it.each([
+  { source: 'a replica', relay: undefined },
+  { source: 'a relay', relay: RELAY },
+])('reads a commit that exceeds a frame from $source', async ({ relay }) => {
+  const { batches, through } = await fetchPage(
+    clientOf(),
+    { group: groupId(1), ...DELETIONS, ...NOW },
+    relay,
+  );
   const local = readChanges(store, ns, DELETIONS.from, 1, DELETIONS.detail);
   expect([through, batches.map(({ events }) => events.map(({ id }) => id))]).toEqual([local.through, [IDS]]);
   expect(Buffer.compare(encodeChangeBatches(batches), encodeChangeBatches(local.batches))).toBe(0);

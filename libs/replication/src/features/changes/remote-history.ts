@@ -1,11 +1,11 @@
 import { ReplacedDetail, type CommitSeq, type GroupId, type MemberId, type ScannedObject } from '#contracts';
-import { ComparedObject, limitedDetail } from '#state-machine';
+import { ComparedObject } from '#state-machine';
 import type { Arrival, ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
 import { PeerKind } from '../../protocol/peer-kinds';
+import { fetchPage } from './fetch-page';
 import { HISTORY_LIMITS } from './history-limits';
 import {
   type ChangesResponse,
-  decodeChangesResponse,
   decodeScanResponse,
   encodeRequest,
   type ScanResponse,
@@ -74,11 +74,7 @@ export class RemoteHistory implements ChangeSource {
     request: PageRequest,
     { waitMs, seen }: { readonly waitMs: number; readonly seen: CommitSeq },
   ): Promise<ChangesResponse> {
-    const group = this.groupOf(request.ns);
-    const question = encodeRequest({ group, ...request, waitMs, seen, skip: 0 });
-    const timeoutMs = waitMs + HISTORY_LIMITS.answerTimeoutMs;
-    const { by, answer } = await this.client.ask(group, PeerKind.changes, question, timeoutMs);
-    const page = await this.completed(decodeChangesResponse(answer), by, { group, ...request });
+    const page = await fetchPage(this.client, { group: this.groupOf(request.ns), ...request, waitMs, seen });
     this.learn(request.ns, page);
     return page;
   }
@@ -109,39 +105,6 @@ export class RemoteHistory implements ChangeSource {
     return new RemoteScan(this.client, { group: this.groupOf(ns), ns, filter }, learned);
   }
 
-  /** Requests the remaining parts of a page's last batch. Omits the batch if it has left the history. */
-  private async completed(
-    first: ChangesResponse,
-    holder: MemberId,
-    request: PageRequest & { readonly group: GroupId },
-  ): Promise<ChangesResponse> {
-    const last = first.batches.at(-1);
-    if (last === undefined || last.commitSeq <= first.through) return first;
-    const earlier = first.batches.slice(0, -1);
-    const from = last.commitSeq;
-    let { events } = last;
-    for (;;) {
-      const replacedBytes = events.reduce((sum, { replaced }) => sum + (replaced?.object?.length ?? 0), 0);
-      const question = encodeRequest({
-        ...request,
-        detail: limitedDetail(request.detail, replacedBytes),
-        from,
-        maxBytes: 0,
-        waitMs: 0,
-        seen: from,
-        skip: events.length,
-      });
-      const part = decodeChangesResponse(
-        await this.client.askOne(holder, PeerKind.changes, question, HISTORY_LIMITS.answerTimeoutMs),
-      );
-      const [batch] = part.batches;
-      if (batch === undefined || part.firstAvailable > from)
-        return { ...part, through: first.through, batches: earlier };
-      events = events.concat(batch.events);
-      if (part.through >= from) return { ...part, batches: [...earlier, { ...batch, events }] };
-    }
-  }
-
   private askNext(): void {
     while (this.asked < HISTORY_LIMITS.pagesAsked) {
       const asking = this.queue.shift();
@@ -162,7 +125,7 @@ export class RemoteHistory implements ChangeSource {
   }
 
   /** Positions never go back: a later response may come from a replica that is behind. */
-  private learn(ns: string, { position, firstAvailable }: ChangesResponse): void {
+  learn(ns: string, { position, firstAvailable }: ChangesResponse): void {
     const known = this.known.get(ns);
     if (known === undefined) this.known.set(ns, { position, firstAvailable });
     else {

@@ -1,25 +1,25 @@
 import type { CommitSeq } from '#contracts';
-import type { WatchHub } from '#watch';
+import type { ChangePage, PageRequest, WatchHub } from '#watch';
 import type { Clock, Random } from '../../ports';
 import { HISTORY_LIMITS } from './history-limits';
-import type { RemoteHistory } from './remote-history';
 
 export interface RemoteTailerOptions {
   readonly clock: Clock;
   readonly random: Random;
-  readonly remote: RemoteHistory;
+  /** Returns a page once there is a change, or after `waitMs`. */
+  readonly page: (request: PageRequest, waitMs: number) => Promise<ChangePage>;
   /** Whether the namespace's changes are applied on this node. */
   readonly isLocal: (ns: string) => boolean;
   /** Whether a bus currently delivers the namespace's changes. Requests then only find the ones that it has lost. */
   readonly isCarried: (ns: string) => boolean;
+  /** Whether every replica of the namespace is in a distant region. */
+  readonly isDistant: (ns: string) => boolean;
 }
 
 interface Tail {
   /** Ends a wait early. */
   wake: () => void;
 }
-
-const NOTHING_SEEN = 0 as CommitSeq;
 
 /**
  * Follows the watched namespaces that this node holds no replica of. For each one, a request waits at a node with a
@@ -60,6 +60,11 @@ export class RemoteTailer {
     for (const { wake } of this.tails.values()) wake();
   }
 
+  /** The same for one namespace. */
+  wakeOne(ns: string): void {
+    this.tails.get(ns)?.wake();
+  }
+
   stop(): void {
     this.stopped = true;
     this.wake();
@@ -84,18 +89,31 @@ export class RemoteTailer {
       const succeeded = await this.ask(ns, carried ? 0 : HISTORY_LIMITS.waitMs);
       failures = succeeded ? 0 : failures + 1;
       if (!succeeded) await this.pause(tail, this.retryMs(failures));
-      else if (carried) await this.pause(tail, HISTORY_LIMITS.slowFollowMs);
+      else if (carried) await this.leaveToBus(ns, tail);
     }
+  }
+
+  /** A request over distance would also return the events that are in flight, so none is sent while events arrive. */
+  private async leaveToBus(ns: string, tail: Tail): Promise<void> {
+    const { isCarried, isDistant } = this.options;
+    let before: CommitSeq | undefined;
+    do {
+      before = this.hub?.received(ns);
+      await this.pause(tail, HISTORY_LIMITS.slowFollowMs);
+    } while (
+      this.tails.get(ns) === tail &&
+      this.hub?.received(ns) !== before &&
+      isCarried(ns) &&
+      isDistant(ns)
+    );
   }
 
   private async ask(ns: string, waitMs: number): Promise<boolean> {
     const { hub } = this;
     if (hub === undefined) throw new Error('a tail without a hub');
-    const from = (hub.position(ns) + 1) as CommitSeq;
+    const from = (hub.received(ns) + 1) as CommitSeq;
     const request = { ns, from, maxBytes: HISTORY_LIMITS.pageBytes, detail: hub.detailOf(ns) };
-    const page = await this.options.remote
-      .page(request, { waitMs, seen: NOTHING_SEEN })
-      .catch(() => undefined);
+    const page = await this.options.page(request, waitMs).catch(() => undefined);
     if (page === undefined || this.stopped) return false;
     hub.supply(request, page);
     return true;

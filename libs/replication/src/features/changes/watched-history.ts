@@ -1,4 +1,11 @@
-import { type ChangeBatch, type CommitSeq, type GroupId, type MemberId, StateError } from '#contracts';
+import {
+  type ChangeBatch,
+  type CommitSeq,
+  type GroupId,
+  type MemberId,
+  ReplacedDetail,
+  StateError,
+} from '#contracts';
 import type {
   Arrival,
   ChangePage,
@@ -17,15 +24,19 @@ import { PeerKind } from '../../protocol/peer-kinds';
 import { BusFeed, type BusMessage } from './bus-feed';
 import { ChangesService } from './changes-service';
 import { HISTORY_LIMITS } from './history-limits';
+import { decodeChangesRequest, encodeChangesResponse } from './history-messages';
 import { LocalHistory, type ReplicaFor } from './local-history';
+import { RegionRelay } from './region-relay';
 import { RemoteHistory } from './remote-history';
 import { RemoteTailer } from './remote-tailer';
 import { ReplicaClient } from './replica-client';
 import { ScanService } from './scan-service';
+import { partOf } from './shared-tails';
 import type { WatchBus } from './watch-bus';
 
 export interface WatchedHistoryOptions {
   readonly member: MemberId;
+  readonly region: string;
   readonly holders: (group: GroupId) => readonly MemberId[];
   readonly isDistant: (member: MemberId) => boolean;
   readonly directory: Directory;
@@ -50,6 +61,7 @@ export class WatchedHistory implements ChangeSource {
   private hub: WatchHub | undefined;
   private readonly bus: BusFeed | undefined;
   private readonly remote: RemoteHistory;
+  private readonly relay: RegionRelay;
   private readonly remoteTailer: RemoteTailer;
   private readonly changesService: ChangesService;
   private readonly scanService: ScanService;
@@ -58,10 +70,12 @@ export class WatchedHistory implements ChangeSource {
   constructor(private readonly options: WatchedHistoryOptions) {
     const { clock, random, directory } = options;
     this.remote = new RemoteHistory(new ReplicaClient(options), options.groupOf);
+    this.relay = new RegionRelay(options);
     this.remoteTailer = new RemoteTailer({
       clock,
       random,
-      remote: this.remote,
+      page: (request, waitMs) => this.newestPage(request, waitMs),
+      isDistant: (ns) => this.relay.distantReplicas(options.groupOf(ns)) === 'all',
       isLocal: (ns) => this.replicaOf(ns) !== undefined,
       isCarried: (ns) => this.bus?.carries(ns) === true,
     });
@@ -73,6 +87,8 @@ export class WatchedHistory implements ChangeSource {
         ...options,
         bus,
         placementOf: (group) => directory.placementOf(group),
+        isWanted: (ns) => this.wantsBus(ns),
+        onUnsubscribed: (ns) => this.remoteTailer.wakeOne(ns),
         onMessage: (message) => this.receive(message),
       });
     bus?.onChange(() => this.remoteTailer.wake());
@@ -82,7 +98,7 @@ export class WatchedHistory implements ChangeSource {
 
   get requests(): PeerRequests {
     return {
-      [PeerKind.changes]: (from, body) => this.changesService.serve(from, body),
+      [PeerKind.changes]: (from, body) => this.serveChanges(from, body),
       [PeerKind.scan]: (from, body) => this.scanService.serve(from, body),
     };
   }
@@ -116,6 +132,7 @@ export class WatchedHistory implements ChangeSource {
   tick(): void {
     this.bus?.tick();
     this.remoteTailer.tick();
+    this.relay.tails.tick();
   }
 
   /** This node no longer holds the group. Its watchers must reconnect, and then read from another replica. */
@@ -171,6 +188,32 @@ export class WatchedHistory implements ChangeSource {
     return this.sourceOf(ns).openScan(ns, filter);
   }
 
+  private async newestPage(request: PageRequest, waitMs: number): Promise<ChangePage> {
+    const { ns } = request;
+    const page = await this.relay.page({ ...request, group: this.options.groupOf(ns), waitMs, seen: 0 });
+    if (this.hub?.watches(ns) === true) this.remote.learn(ns, page);
+    return page;
+  }
+
+  private async serveChanges(asker: MemberId, body: Uint8Array): Promise<Uint8Array> {
+    const request = decodeChangesRequest(body);
+    if (request.relay !== true || this.replicaOf(request.ns) !== undefined)
+      return this.changesService.serve(asker, request);
+    this.refuseOutside(this.options.member, request.group);
+    const page = await this.relay.tails.page(request);
+    this.refuseOutside(asker, request.group);
+    return encodeChangesResponse(partOf(page, request));
+  }
+
+  /**
+   * Over distance, the bus must not carry events that also cross in another way: in the log of a replica in this region,
+   * or in the pages that filters on bodies need.
+   */
+  private wantsBus(ns: string): boolean {
+    const distant = this.relay.distantReplicas(this.options.groupOf(ns));
+    return distant === 'none' || (distant === 'all' && this.hub?.detailOf(ns) !== ReplacedDetail.objects);
+  }
+
   /** A message on the bus is only a hint: it may be new or old, or show that another one was lost. */
   private receive(message: BusMessage): void {
     if (message.kind === 'newest') {
@@ -200,10 +243,14 @@ export class WatchedHistory implements ChangeSource {
     return isReady ? replica : undefined;
   }
 
-  private replicaFor(asker: MemberId, group: GroupId, ns: string): Replica {
-    if (!this.options.mayHave(asker, group)) {
+  private refuseOutside(member: MemberId, group: GroupId): void {
+    if (!this.options.mayHave(member, group)) {
       throw new StateError('region_not_allowed', 'The namespace may not leave the regions of its placement.');
     }
+  }
+
+  private replicaFor(asker: MemberId, group: GroupId, ns: string): Replica {
+    this.refuseOutside(asker, group);
     const replica = this.replicaOf(ns);
     if (replica === undefined || replica.group !== group) {
       throw new StateError('not_ready', 'This node does not hold the namespace.', { retry_after: 1 });
