@@ -56,7 +56,7 @@ class Attempts:
     def failed(self, endpoint: PooledEndpoint, error: Exception) -> float:
         """Returns the seconds until the next attempt, or raises the error if it is final."""
         if isinstance(error, (ConnectionError, UnavailableError)) or (
-            isinstance(error, ApiError) and error.status == 502
+            isinstance(error, ApiError) and error.status in (502, 504)
         ):
             self._pool.failed(endpoint)
         if isinstance(error, (RegionNotAllowedError, CertificateError)):

@@ -202,8 +202,9 @@ export class Transport {
   }
 
   private recordFailure(endpoint: PooledEndpoint, error: unknown): void {
-    const isBadGateway = error instanceof ApiError && error.status === 502;
-    if (error instanceof ConnectionError || error instanceof UnavailableError || isBadGateway)
+    // After 504, the node may be cut off from its cluster.
+    const isUnavailable = error instanceof ApiError && (error.status === 502 || error.status === 504);
+    if (error instanceof ConnectionError || error instanceof UnavailableError || isUnavailable)
       this.pool.failed(endpoint);
   }
 
