@@ -23,6 +23,7 @@ import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
 import { streamsBench } from './streams/streams-bench';
 import { measureThroughput } from './throughput';
+import { distanceBench } from './watch/distance-bench';
 import { natsBench } from './watch/nats-bench';
 import { watchBench } from './watch/watch-bench';
 import { measureWatchLag } from './watch/watch-lag';
@@ -115,6 +116,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   streams: {
     about: 'appends to streams, and 1000 streams with tokens, compared with the reference server and Redis',
     run: streamsBench,
+  },
+  distance: {
+    about: 'latency of watch events in a distant region, with and without NATS and a replica',
+    run: distanceBench,
   },
   nats: {
     about: 'writes with and without a NATS server, without watchers',

@@ -41,6 +41,11 @@ export class LinkRelay {
     return (this.server.address() as net.AddressInfo).port;
   }
 
+  /** Calls `listener` with the bytes that pass in either direction. */
+  observe(listener: (bytes: Buffer) => void): void {
+    this.searches.push(listener);
+  }
+
   /** Calls `found` when these bytes pass in either direction, also when they are split over several chunks. */
   searchFor(wanted: Buffer, found: () => void): void {
     this.searches.push((bytes) => {
