@@ -34,6 +34,10 @@ export async function consoleFiles(fastify: FastifyInstance): Promise<void> {
   };
   for (const url of ['/ui', '/ui/']) serve(url, 'index.html');
   for (const file of FILES) serve(`/ui/${file}`, file);
+  // The code that the page loads on demand. Its names are hashes.
+  fastify.get<{ Params: { hash: string } }>('/ui/chunks/:hash(^[A-Z0-9]{8}).js', ({ params }, reply) =>
+    reply.headers(HEADERS).sendFile(`chunks/${params.hash}.js`),
+  );
 }
 
 /** The address of the console for a browser on this machine. */
