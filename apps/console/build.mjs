@@ -1,5 +1,5 @@
 // Builds the console into dist/program/console. apps/server/src/edge/console-files.ts serves the files.
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
@@ -8,6 +8,7 @@ import { bundledPackages, licensesOf } from '../../tools/runner/licenses.mjs';
 const inConsole = (...parts) => path.resolve(import.meta.dirname, ...parts);
 const outdir = inConsole('../../dist/program/console');
 
+rmSync(outdir, { recursive: true, force: true });
 const { metafile } = await build({
   absWorkingDir: inConsole(),
   entryPoints: [
@@ -21,6 +22,8 @@ const { metafile } = await build({
   external: ['/ui/*'],
   outdir,
   bundle: true,
+  splitting: true,
+  chunkNames: 'chunks/[hash]',
   minify: true,
   format: 'esm',
   target: 'es2023',
@@ -33,6 +36,7 @@ writeFileSync(
   licensesOf(bundledPackages(metafile).map((folder) => inConsole(folder))),
 );
 
-for (const file of ['console.js', 'console.css'].map((name) => path.join(outdir, name))) {
+for (const output of Object.keys(metafile.outputs).filter((name) => /\.(js|css)$/.test(name))) {
+  const file = inConsole(output);
   writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }));
 }

@@ -75,6 +75,7 @@ const programs = [
       '^apps/$1/',
       indexOf('[^/]+'),
       indexOf('client'),
+      '^sdks/typescript/client/src/session-log/index\\.ts$',
       '^apps/server/src/run\\.ts$',
       '^package\\.json$',
     ),

@@ -1,5 +1,15 @@
 import { keepPreviousData, useQuery, type UseQueryResult } from '@tanstack/react-query';
-import { ApiError, type Client, ConnectionError, NotFoundError, type Page, type Pages } from '#client';
+import {
+  ApiError,
+  type Client,
+  ConnectionError,
+  type Namespace,
+  NotFoundError,
+  type Page,
+  type Pages,
+  type Query,
+  type StoredObject,
+} from '#client';
 import { useSession } from './session';
 
 const RETRY_MS = 3_000;
@@ -59,6 +69,19 @@ export async function firstPage<Item>(pages: Pages<Item>): Promise<Page<Item>> {
   let skipped = 0;
   for await (const page of pages.pages()) if (page.items.length > 0 || ++skipped > EMPTY_PAGES) return page;
   return { items: [], nextCursor: undefined };
+}
+
+/** Returns the first results of a query with one request, so that it stays cheap in any namespace. */
+export async function sample(
+  objects: Namespace,
+  query: Query,
+  pageSize = 1,
+): Promise<readonly StoredObject[]> {
+  const { value } = await objects
+    .query({ fields: [], ...query }, { pageSize })
+    .pages()
+    .next();
+  return value?.items ?? [];
 }
 
 export function nullIfAbsent(error: unknown): null {

@@ -1,5 +1,5 @@
 // The interface between the view and the stored formats. decoders/index.ts lists its implementations.
-import type { Namespace, Page } from '#client';
+import type { Client, Namespace, Page } from '#client';
 import type { Transcript } from './transcript';
 
 export const STATUSES = ['waiting', 'failed', 'idle'] as const;
@@ -37,6 +37,8 @@ export interface Step {
   readonly title: string;
   readonly ts: string;
   readonly durationMs: number | undefined;
+  /** Whether the duration includes the time until an interrupted or failed run was continued. */
+  readonly hasPause: boolean;
   /** The names of the changed values. */
   readonly changed: readonly string[];
   readonly subgraphs: readonly Link[];
@@ -98,7 +100,11 @@ export interface Decoder {
    * Returns a function that reads a conversation, or `null` if it doesn't exist. The view calls it after every change in
    * the namespace, so it should return its previous result if the conversation is unchanged.
    */
-  readonly open: (objects: Namespace, key: string) => (selection: Selection) => Promise<Conversation | null>;
-  /** Deletes a conversation as its adapter does. Returns the prefixes of its objects' ids, which an erasure then selects. */
-  readonly delete: (objects: Namespace, key: string) => Promise<readonly string[]>;
+  readonly open: (
+    client: Client,
+    ns: string,
+    key: string,
+  ) => (selection: Selection) => Promise<Conversation | null>;
+  /** Deletes a conversation as its adapter does. Returns the prefix of its objects' ids, which an erasure then selects. */
+  readonly delete: (client: Client, ns: string, key: string) => Promise<string>;
 }

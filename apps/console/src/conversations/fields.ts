@@ -1,4 +1,5 @@
 // Reads stored values of any shape without throwing.
+import { parseJson } from '#client';
 import { member } from '../values/json';
 import type { Usage } from './transcript';
 
@@ -18,6 +19,24 @@ export function numberAt(value: unknown, ...path: readonly (string | number)[]):
 export function listAt(value: unknown, ...path: readonly (string | number)[]): readonly unknown[] {
   const found = at(value, ...path);
   return Array.isArray(found) ? found : [];
+}
+
+/** Returns `undefined` if the text is not JSON. Python's bare NaN and Infinity become strings. */
+export function parsed(text: string | undefined): unknown {
+  if (text === undefined) return undefined;
+  try {
+    return parseJson((/NaN|Infinity/.test(text) ? withQuotedWords(text) : text).trim(), true);
+  } catch {
+    return undefined;
+  }
+}
+
+function withQuotedWords(text: string): string {
+  let isInString = false;
+  return text.replace(/\\.|"|NaN|-?Infinity/g, (token) => {
+    if (token === '"') isInString = !isInString;
+    return isInString || token === '"' ? token : `"${token}"`;
+  });
 }
 
 /** Returns `undefined` if no token was counted. */

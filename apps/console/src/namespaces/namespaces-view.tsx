@@ -95,7 +95,7 @@ function NamespaceTable({ items }: { items: readonly NamespaceTotals[] }) {
           {items.map(({ ns, objects, bytes }) => (
             <tr key={ns}>
               <td>
-                <a data-row className="item clip" href={hrefOf({ view: 'objects', ns })}>
+                <a data-row className="item clip" href={hrefOf({ view: 'namespace', ns })}>
                   {ns}
                 </a>
               </td>

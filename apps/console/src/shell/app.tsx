@@ -1,7 +1,9 @@
 import {
   BroadcastIcon,
+  CommentDiscussionIcon,
   DatabaseIcon,
   HistoryIcon,
+  type Icon,
   MoonIcon,
   PulseIcon,
   SearchIcon,
@@ -9,7 +11,7 @@ import {
   SignOutIcon,
   TableIcon,
 } from '@primer/octicons-react';
-import { useEffect, useState } from 'react';
+import { type ComponentType, lazy, Suspense, useEffect, useState } from 'react';
 import { ActivityView } from '../activity/activity-view';
 import { useAdmin } from '../api/admin';
 import { useRead } from '../api/reads';
@@ -22,25 +24,42 @@ import { StreamPanel, StreamsView } from '../streams/streams-view';
 import { TimeView } from '../time/time-view';
 import { IconButton } from '../widgets/controls';
 import { ErrorBoundary } from '../widgets/notices';
+import { FirstTab, useTabs } from './contents';
 import { useShortcuts } from './keyboard';
 import { Palette } from './palette';
-import { GLOBAL_VIEWS, hrefOf, NAMESPACE_VIEWS, useRoute } from './route';
+import { GLOBAL_VIEWS, hrefOf, useRoute, type View } from './route';
 import { toggleTheme } from './theme';
 
-const VIEWS = {
+interface ViewParts {
+  readonly title: string;
+  readonly Icon: Icon;
+  readonly Content: ComponentType;
+  /** Shows the item that the route's `id` names. Default: an object. */
+  readonly Panel?: ComponentType<{ id: string }>;
+}
+
+const conversations = () => import('../conversations/conversations-view');
+
+const VIEWS: Readonly<Record<View, ViewParts>> = {
   namespaces: { title: 'Namespaces', Icon: DatabaseIcon, Content: NamespacesView },
   cluster: { title: 'Cluster', Icon: ServerIcon, Content: ClusterView },
+  namespace: { title: 'Namespace', Icon: DatabaseIcon, Content: FirstTab },
+  conversations: {
+    title: 'Conversations',
+    Icon: CommentDiscussionIcon,
+    Content: lazy(async () => ({ default: (await conversations()).ConversationsView })),
+    Panel: lazy(async () => ({ default: (await conversations()).ConversationPanel })),
+  },
   objects: { title: 'Objects', Icon: TableIcon, Content: ObjectsView },
   time: { title: 'Time', Icon: HistoryIcon, Content: TimeView },
   activity: { title: 'Activity', Icon: PulseIcon, Content: ActivityView },
-  streams: { title: 'Streams', Icon: BroadcastIcon, Content: StreamsView },
+  streams: { title: 'Streams', Icon: BroadcastIcon, Content: StreamsView, Panel: StreamPanel },
 };
 
 export function App() {
   const route = useRoute();
   const { view, ns, id } = route;
-  const { title, Content } = VIEWS[view];
-  const Panel = view === 'streams' ? StreamPanel : ObjectPanel;
+  const { title, Content, Panel = ObjectPanel } = VIEWS[view];
   const [hasPalette, setHasPalette] = useState(false);
   useShortcuts(route, () => setHasPalette(true));
   useEffect(() => {
@@ -53,9 +72,11 @@ export function App() {
         <ErrorBoundary>
           <main className={ns ? 'stack' : 'stack narrow'} tabIndex={0}>
             <h1 className="unseen">{title}</h1>
-            <Content />
+            <Suspense>
+              <Content />
+            </Suspense>
           </main>
-          {id && <Panel key={id} id={id} />}
+          <Suspense>{id && <Panel key={id} id={id} />}</Suspense>
         </ErrorBoundary>
       </div>
       {hasPalette && <Palette onClose={() => setHasPalette(false)} />}
@@ -65,6 +86,7 @@ export function App() {
 
 function Header({ onPalette }: { onPalette: () => void }) {
   const { view, ns } = useRoute();
+  const { tabs } = useTabs();
   const { actor, hasToken, may } = useSession();
   const node = useRead(
     ['node'],
@@ -102,7 +124,7 @@ function Header({ onPalette }: { onPalette: () => void }) {
         {hasToken && <IconButton icon={SignOutIcon} label="Sign out" onClick={() => location.reload()} />}
       </div>
       <nav className="tabs" aria-label="Views">
-        {(ns ? NAMESPACE_VIEWS : GLOBAL_VIEWS).map((name) => {
+        {(ns ? tabs : GLOBAL_VIEWS).map((name) => {
           const { title, Icon } = VIEWS[name];
           return (
             <a key={name} href={hrefOf({ view: name, ns })} aria-current={name === view && 'page'}>

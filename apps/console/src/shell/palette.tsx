@@ -1,8 +1,9 @@
 import { type KeyboardEvent, useState } from 'react';
 import { firstPage, useRead } from '../api/reads';
 import { Modal } from '../widgets/dialogs';
+import { useTabs } from './contents';
 import { focusRow } from './keyboard';
-import { GLOBAL_VIEWS, hrefOf, NAMESPACE_NAME, NAMESPACE_VIEWS, type Route, useRoute } from './route';
+import { GLOBAL_VIEWS, hrefOf, NAMESPACE_NAME, type Route, useRoute } from './route';
 
 const SHOWN = 8;
 type Entry = readonly [kind: string, label: string, target: Partial<Route>];
@@ -10,19 +11,20 @@ type Entry = readonly [kind: string, label: string, target: Partial<Route>];
 /** Opens a view, a namespace or an object by its name, including deleted objects and namespaces that only have streams. */
 export function Palette({ onClose }: { onClose: () => void }) {
   const { ns } = useRoute();
+  const { tabs } = useTabs();
   const [text, setText] = useState('');
   const { data } = useRead(['palette'], (client) => firstPage(client.namespaces({ pageSize: 1_000 })));
   const names = data?.items.map((item) => item.ns) ?? [];
   const entries = [
     ...GLOBAL_VIEWS.map((view): Entry => ['View', view, { view }]),
-    ...names.map((name): Entry => ['Namespace', name, { view: 'objects', ns: name }]),
-    ...(ns ? NAMESPACE_VIEWS : []).map((view): Entry => ['View', view, { view, ns }]),
+    ...names.map((name): Entry => ['Namespace', name, { view: 'namespace', ns: name }]),
+    ...(ns ? tabs : []).map((view): Entry => ['View', view, { view, ns }]),
   ]
     .filter(([, label]) => label.toLowerCase().includes(text.toLowerCase()))
     .slice(0, SHOWN);
   if (ns && text) entries.push(['Open as object', text, { view: 'objects', ns, id: text }]);
   if (NAMESPACE_NAME.test(text) && !names.includes(text))
-    entries.push(['Open as namespace', text, { view: 'objects', ns: text }]);
+    entries.push(['Open as namespace', text, { view: 'namespace', ns: text }]);
 
   const onKeyDown = (event: KeyboardEvent) => {
     const { key, target, currentTarget } = event;
@@ -48,7 +50,7 @@ export function Palette({ onClose }: { onClose: () => void }) {
         ))}
       </div>
       <small className="row wrap">
-        <kbd>/</kbd> Filter <kbd>j k</kbd> Rows <kbd>1–4</kbd> Tabs <kbd>Esc</kbd> Close
+        <kbd>/</kbd> Filter <kbd>j k</kbd> Rows <kbd>1–6</kbd> Tabs <kbd>Esc</kbd> Close
       </small>
     </Modal>
   );

@@ -2,7 +2,11 @@ import { useSyncExternalStore } from 'react';
 
 export const NAMESPACE_VIEWS = ['objects', 'time', 'activity', 'streams'] as const;
 export const GLOBAL_VIEWS = ['namespaces', 'cluster'] as const;
-export type View = (typeof NAMESPACE_VIEWS | typeof GLOBAL_VIEWS)[number];
+/** These have a tab only in namespaces with their kind of content; see contents.ts. */
+export const CONTENT_VIEWS = ['conversations'] as const;
+/** `namespace` redirects to the first tab of a namespace. */
+const VIEWS_OF_NAMESPACE = ['namespace', ...CONTENT_VIEWS, ...NAMESPACE_VIEWS] as const;
+export type View = (typeof VIEWS_OF_NAMESPACE | typeof GLOBAL_VIEWS)[number];
 
 /** Names from links appear in commands that users copy into a shell, so all others are ignored. */
 export const NAMESPACE_NAME = /^[A-Za-z0-9][A-Za-z0-9._:/~-]{0,254}$/;
@@ -12,12 +16,15 @@ export interface Route {
   readonly view: View;
   /** Empty in views without a namespace. */
   readonly ns: string;
-  /** The open object or stream. */
+  /** The open object, stream or conversation. */
   readonly id?: string;
   /** The text of the filter. */
   readonly q?: string;
   readonly order?: string;
   readonly group?: string;
+  readonly status?: string;
+  /** The shown step or subgraph of a conversation; absent for the present. */
+  readonly step?: string;
   /** The shown commit position; absent for the present. */
   readonly at?: number;
   /** The position that `at` is compared with. */
@@ -26,11 +33,21 @@ export interface Route {
 
 function parse(hash: string): Route {
   const [, name, search] = /^#\/(\w+)\??(.*)$/.exec(hash) ?? [];
-  const { ns = '', id, q, order, group, at, from } = Object.fromEntries(new URLSearchParams(search));
-  const view = NAMESPACE_VIEWS.find((one) => one === name);
+  const {
+    ns = '',
+    id,
+    q,
+    order,
+    group,
+    status,
+    step,
+    at,
+    from,
+  } = Object.fromEntries(new URLSearchParams(search));
+  const view = VIEWS_OF_NAMESPACE.find((one) => one === name);
   if (!view || !NAMESPACE_NAME.test(ns)) return { view: name === 'cluster' ? name : 'namespaces', ns: '', q };
   const position = (text = '') => (view === 'time' && /^\d{1,16}$/.test(text) ? Number(text) : undefined);
-  return { view, ns, id, q, order, group, at: position(at), from: position(from) };
+  return { view, ns, id, q, order, group, status, step, at: position(at), from: position(from) };
 }
 
 export function hrefOf({ view = 'namespaces', ...rest }: Partial<Route>): string {

@@ -18,8 +18,12 @@ const compared = (side: Side, other: Side) =>
 
 /** The changed fields between two versions of an object. */
 export const ObjectDiff = memo(function ObjectDiff({ before, after }: { before: Side; after: Side }) {
+  return <ValueDiff before={compared(before, after)} after={compared(after, before)} />;
+});
+
+export function ValueDiff({ before, after }: { before: unknown; after: unknown }) {
   const [limit, setLimit] = useState(FIELDS);
-  const found = differences(compared(before, after), compared(after, before), limit + 1);
+  const found = differences(before, after, limit + 1);
   if (found.length === 0) return <small>The content is the same.</small>;
   return (
     <div className="diff">
@@ -43,4 +47,4 @@ export const ObjectDiff = memo(function ObjectDiff({ before, after }: { before: 
       )}
     </div>
   );
-});
+}

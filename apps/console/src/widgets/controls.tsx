@@ -101,10 +101,12 @@ export function ItemLink({ id }: { id: string }) {
 export function Panel({
   title,
   actions,
+  className = '',
   children,
 }: {
   title: string;
   actions?: ReactNode;
+  className?: string;
   children: ReactNode;
 }) {
   const content = useRef<HTMLDivElement>(null);
@@ -116,13 +118,13 @@ export function Panel({
     };
   }, []);
   return (
-    <aside className="panel" aria-label="Details">
+    <aside className={`panel ${className}`} aria-label="Details">
       <div className="row">
         <h2 className="clip grow" title={title}>
           {title}
         </h2>
         {actions}
-        <IconButton icon={XIcon} label="Close" onClick={() => navigate({ id: undefined })} />
+        <IconButton icon={XIcon} label="Close" onClick={() => navigate({ id: undefined, step: undefined })} />
       </div>
       <div className="stack" ref={content} tabIndex={0}>
         {children}

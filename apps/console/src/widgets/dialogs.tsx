@@ -38,15 +38,17 @@ interface WriteProps extends ModalProps {
   readonly verb: string;
   readonly isDestructive?: boolean;
   readonly write: (client: Client) => Promise<unknown>;
+  /** Default: `onClose`. */
+  readonly onWritten?: () => void;
 }
 
 /** Confirms a write. After an error, the dialog stays open with the user's input. */
-export function WriteDialog({ verb, isDestructive, write, children, ...modal }: WriteProps) {
+export function WriteDialog({ verb, isDestructive, write, onWritten, children, ...modal }: WriteProps) {
   const { client } = useSession();
   const queries = useQueryClient();
   const { mutate, error, isPending } = useMutation({
     mutationFn: () => write(client),
-    onSuccess: modal.onClose,
+    onSuccess: onWritten ?? modal.onClose,
     onSettled: () => void queries.invalidateQueries({ queryKey: [LIVE] }),
   });
   return (

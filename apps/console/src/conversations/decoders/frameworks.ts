@@ -1,0 +1,9 @@
+// The frameworks that use the session log, by the tag `framework` of their heads.
+import type { DecodeItems } from '../transcript';
+
+type Framework = readonly [title: string, load: () => Promise<{ readonly decode: DecodeItems }>];
+
+export const FRAMEWORKS = new Map<string, Framework>([
+  ['claude-agent-sdk', ['Claude Agent SDK', () => import('./claude-agent-sdk')]],
+  ['openai-agents', ['OpenAI Agents', () => import('./openai-agents')]],
+]);

@@ -1,0 +1,12 @@
+import type { Status } from './decoder';
+
+const BADGES = {
+  waiting: ['Waiting for input', 'badge dot warn'],
+  failed: ['Failed', 'badge dot bad'],
+  idle: ['Idle', 'badge'],
+} as const;
+
+export function StatusBadge({ status }: { status: Status }) {
+  const [text, className] = BADGES[status];
+  return <span className={className}>{text}</span>;
+}
