@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
+import { testConversation } from './conversation';
 import { moduleOf, otherPrograms, ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
@@ -112,6 +113,8 @@ function describeAdapters(newest: Interpreter): void {
     });
 
     runningChecks(() => {
+      testConversation(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
+
       test(`tests of the wheel on Python ${newest.version}`, async () => {
         await project.runTests(PYTHON, [...PYTEST, path.join(source, 'tests')], {
           PYTHONPATH: path.join(SDKS, 'testkit'),

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { cp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
+import { testConversation } from './conversation';
 import { ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
@@ -92,6 +93,8 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
   });
 
   runningChecks(() => {
+    testConversation(scratch, adapter, 'mjs', () => [project, node(OLDEST_NODE)]);
+
     test(`tests on Node ${OLDEST_NODE}`, async () => {
       const options = [
         '--globals',
