@@ -11,6 +11,7 @@ import { clusterBench } from './cluster/cluster-bench';
 import { moveBench } from './cluster/move-bench';
 import { connectionLoad } from './connection-load';
 import { consoleBench } from './console';
+import { conversationsBench } from './conversations';
 import { forksBench } from './forks';
 import { langgraphBench } from './langgraph';
 import type { LoadGenerator } from './load-generator';
@@ -100,6 +101,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   console: {
     about: 'long tasks of the console among 100000 objects, and write latency with and without it',
     run: (settings) => consoleBench({ ...settings, objects: settings.objects ?? 100_000 }),
+  },
+  conversations: {
+    about: 'the console with 100000 threads, and a chat of 5000 messages',
+    run: (settings) => conversationsBench({ ...settings, threads: settings.objects ?? 100_000 }),
   },
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',
