@@ -233,6 +233,10 @@ describe('protect', () => {
       'langgraph-store',
       'openai-agents',
       'claude-agent-sdk',
+      'a2a',
+      'google-adk',
+      'google-adk-memory',
+      'pydantic-ai',
     ])
       expect(await put(url, ns, plain)).toBe(200);
     expect([await put(url), await put(url, 'own', plain), await put(url, 'own', admin)]).toEqual([

@@ -14,6 +14,7 @@ import { localCertificate } from './local-certificate';
 const DEFAULT_NAMESPACES = [
   'agent://*',
   ...['langgraph', 'langgraph-store', 'openai-agents', 'claude-agent-sdk'],
+  ...['a2a', 'google-adk', 'google-adk-memory', 'pydantic-ai'],
   ...['mcp', 'streams'],
 ];
 
