@@ -4,6 +4,7 @@ import type { DecodeItems } from '../transcript';
 type Framework = readonly [title: string, load: () => Promise<{ readonly decode: DecodeItems }>];
 
 export const FRAMEWORKS = new Map<string, Framework>([
+  ['a2a', ['A2A', () => import('./a2a')]],
   ['claude-agent-sdk', ['Claude Agent SDK', () => import('./claude-agent-sdk')]],
   ['openai-agents', ['OpenAI Agents', () => import('./openai-agents')]],
 ]);
