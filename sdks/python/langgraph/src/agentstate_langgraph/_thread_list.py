@@ -86,8 +86,9 @@ async def list_threads(
     page = min(limit, _FIRST_PAGE_THREADS)
     # A query of the past starts at that time, but has no indexes for the other conditions.
     if before and not status and not metadata:
+        moment = before.astimezone(timezone.utc).isoformat()
         with suppress(CompactedError):
-            await connection.scan({**query, "at": before.astimezone(timezone.utc).isoformat(), "fields": []}, page, take_unchanged)
+            await connection.scan({**query, "at": moment, "fields": []}, page, take_unchanged)
             return threads[:limit]
         threads.clear()
     await connection.scan(query, page, take)
