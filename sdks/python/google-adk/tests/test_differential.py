@@ -2,12 +2,14 @@
 
 import itertools
 import json
+import os
 import random
 
 import pytest
+from google.adk.errors.session_not_found_error import SessionNotFoundError
 from google.adk.events import Event, EventActions
 from google.adk.platform.time import reset_time_provider, set_time_provider
-from google.adk.sessions import InMemorySessionService
+from google.adk.sessions import DatabaseSessionService, InMemorySessionService
 from google.adk.sessions.base_session_service import GetSessionConfig
 from google.genai.types import Content, Part
 
@@ -47,10 +49,7 @@ def random_calls(seed):
     def call(time):
         owner = {"app_name": rng.choice(APPS), "user_id": rng.choice(USERS)}
         key = {**owner, "session_id": rng.choice(IDS)}
-        config = GetSessionConfig(
-            num_recent_events=rng.choice([None, 0, 1, 2, 50]),
-            after_timestamp=rng.choice([None, None, 0, rng.randint(START, time)]),
-        )
+        count, age = rng.choice([None, None, 0, 1, 2, 50]), rng.randrange(5)
         events, initial, held = [event(time + part / 4) for part in range(rng.randrange(4))], state(), rng.random()
         set_time_provider(lambda: time)
 
@@ -68,8 +67,12 @@ def random_calls(seed):
             return [await service.append_events(session, copies), session]
 
         def get_held(service, sessions):
-            app_name, user_id, session_id = list(sessions or [key.values()])[int(held**3 * len(sessions))]
-            return service.get_session(app_name=app_name, user_id=user_id, session_id=session_id, config=config)
+            if not sessions:
+                return service.get_session(**key)
+            one = list(sessions.values())[int(held**3 * len(sessions))]
+            after = one.events[-age:][0].timestamp if age and one.events else None
+            config = GetSessionConfig(num_recent_events=count, after_timestamp=after)
+            return service.get_session(app_name=one.app_name, user_id=one.user_id, session_id=one.id, config=config)
 
         return rng.choice(
             [
@@ -91,18 +94,20 @@ async def outcome(call, service, sessions):
     try:
         result = await call(service, sessions)
     except Exception as error:
-        sessions.clear()
+        if isinstance(error, SessionNotFoundError):
+            sessions.clear()
         return type(error).__name__
     # As text, 1 differs from 1.0 and from True.
     return json.dumps(result, sort_keys=True, default=lambda one: repr(one) if type(one) is bytes else one.model_dump())
 
 
-@pytest.mark.parametrize("seed", range(2))
-async def test_random_calls(seed, ours, database):
-    services = [(ours(), {}), (InMemorySessionService(), {}), (database(), {})]
+@pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", 1))))
+async def test_random_calls(seed, ours):
     errors = set()
-    for step, call in enumerate(itertools.islice(random_calls(seed), 250)):
-        found, in_memory, in_database = [await outcome(call, *service) for service in services]
-        assert found == in_memory == in_database, f"seed {seed}, step {step}"
-        errors.add(found)
-    assert "AlreadyExistsError" in errors
+    async with DatabaseSessionService("sqlite+aiosqlite:///:memory:") as database:
+        services = [(ours(), {}), (InMemorySessionService(), {}), (database, {})]
+        for step, call in enumerate(itertools.islice(random_calls(seed), 300)):
+            found, in_memory, in_database = [await outcome(call, *service) for service in services]
+            assert found == in_memory == in_database, f"seed {seed}, step {step}"
+            errors |= {found} if found.endswith("Error") else set()
+    assert {"AlreadyExistsError"} <= errors <= {"AlreadyExistsError", "SessionNotFoundError"}

@@ -149,6 +149,15 @@ async def test_an_append_that_could_lose_work_is_refused(ours, first, second):
     await service.append_event(stored, second)
 
 
+async def test_a_conflict_is_detected_after_further_appends(ours):
+    one, other = await load_twice(ours())
+    for key in "ab":
+        await ours().append_event(one, Event(state={key: 1}))
+        await ours().append_event(other, Event())
+    with pytest.raises(StaleSessionError, match="the state key 'a'"):
+        await ours().append_event(other, Event(state={"a": 2}))
+
+
 async def test_a_run_continues_after_the_compaction_of_older_events(ours):
     one, other = await load_twice(ours())
     await ours().append_event(one, compaction(end=10))
