@@ -127,7 +127,8 @@ def _is_listed(name: object, value: object) -> bool:
 
 def _merged(old: dict[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
     """Keeps the keys of earlier runs while there is room."""
-    merged, room = {}, _METADATA_CHARACTERS
+    merged: dict[str, Any] = {}
+    room = _METADATA_CHARACTERS
     for name, value in {**new, **old, **new}.items():
         if (size := len(name) + len(str(value))) <= room and len(merged) < _METADATA_NAMES:
             merged[name] = value
