@@ -48,7 +48,7 @@ export function ConversationsView() {
   return (
     <>
       <div className="row wrap">
-        <FilterBox placeholder="Words of a message, or an id" />
+        <FilterBox placeholder="Search words or ids" />
         <nav className="segments" aria-label="Status">
           {FILTERS.map(([title, value]) => (
             <a key={title} href={hrefOf({ ...route, status: value })} aria-current={value === status}>
@@ -58,7 +58,11 @@ export function ConversationsView() {
         </nav>
       </div>
       <ReadState
-        read={probe.data ? { error: read.error, isLoading: read.isLoading || read.isPlaceholderData } : probe}
+        read={
+          probe.data
+            ? { error: read.error, isLoading: read.isLoading || (read.isPlaceholderData && Boolean(q)) }
+            : probe
+        }
       />
       <div className="card sheet">
         {items.length > 0 && <ConversationTable rows={items} />}

@@ -1,6 +1,5 @@
 // Deletes a thread as the savers do: a mark replaces its head, so that no write succeeds until the last object is gone.
 import { type Namespace, PreconditionFailedError } from '#client';
-import { nullIfAbsent } from '../../../api/reads';
 import { DELETION, headId } from './thread-objects';
 
 const BATCH_OBJECTS = 120;
@@ -16,11 +15,7 @@ export async function deleteThread(objects: Namespace, prefix: string): Promise<
       // Only objects that were listed while the mark existed belong to the deleted thread.
       await objects.batch([check]);
       for (const { id, type } of items)
-        if (type === 'langgraph.stream')
-          await objects
-            .stream(id.slice(`${prefix}x/`.length))
-            .delete()
-            .catch(nullIfAbsent);
+        if (type === 'langgraph.stream') await objects.stream(id.slice(`${prefix}x/`.length)).delete();
       await objects.batch([
         check,
         ...items.filter(({ id }) => id !== head).map(({ id }) => ({ op: 'delete', id }) as const),

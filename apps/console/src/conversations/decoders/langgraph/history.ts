@@ -48,10 +48,11 @@ export async function historyOf(
       .map(linkTo);
 
   const byId = new Map(found.map((one) => [idOf(one), one]));
+  const firstChildren = new Map(found.map((one) => [parentOf(one), one]));
   const steps: Step[] = [];
   for (const one of found.slice(0, count)) {
     const parent = parentOf(one) === undefined ? undefined : byId.get(parentOf(one));
-    const isBranch = found.findLast((other) => parentOf(other) === parentOf(one)) !== one;
+    const isBranch = firstChildren.get(parentOf(one)) !== one;
     const step = await stepTo(thread, one, parent, isBranch);
     steps.push({ ...step, subgraphs: isBranch ? [] : startedAt(parent) });
   }

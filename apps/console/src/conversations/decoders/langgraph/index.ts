@@ -23,6 +23,7 @@ import {
 const FRAMEWORK = 'LangGraph';
 /** The list decodes the last message of a thread without a head only up to this size. */
 const PREVIEW_BYTES = 250_000;
+const ROW_BYTES = 2_000_000;
 const CHECKPOINTS_PER_ROW = 4;
 
 const summaryOf = (head: StoredObject): Summary => ({
@@ -106,7 +107,7 @@ async function withoutHeads(
   const heads = distinct.length > 0 ? await objects.getMany(distinct.map(headId)) : [];
   const rows = distinct.map(async (prefix, index) => {
     if (heads[index] && (heads[index].type !== THREAD || hasCheckpoint(heads[index]))) return [];
-    const thread = new ThreadObjects(objects, prefix);
+    const thread = new ThreadObjects(objects, prefix, ROW_BYTES);
     const newest = await find(thread, '');
     return newest && !newest.object.expires_at && accepts(newest) ? derivedSummary(thread, newest) : [];
   });
@@ -137,7 +138,7 @@ async function derivedSummary(thread: ThreadObjects, newest: Found): Promise<Sum
     return { ...summary, status, steps, message: lastMessageOf(messages) };
   } catch {
     // One unreadable thread must not hide the others. Opening it shows the reason.
-    return { ...summary, status, isOpaque: true };
+    return { ...summary, status };
   }
 }
 

@@ -23,7 +23,7 @@ export function deserialize(type: string, bytes: Uint8Array): unknown {
     throw new Unreadable(`The content comes from a custom serializer (${clipped(type, 40)}). ${ENCRYPTION}`);
   try {
     return type === 'msgpack'
-      ? unpacked(bytes, 0)
+      ? unpacked(bytes, 0, { members: 0 })
       : plain(parseJson(new TextDecoder().decode(bytes), true), 0);
   } catch (cause) {
     if (cause instanceof Unreadable) throw cause;
@@ -39,11 +39,17 @@ function checkDepth(depth: number): void {
   if (depth > DEPTH) throw new Unreadable(`The value has more than ${DEPTH} levels.`);
 }
 
-function unpacked(bytes: Uint8Array, depth: number): unknown {
-  checkLengths(bytes);
+/** The members of all lists and maps of one value, including those in extensions. */
+interface Tally {
+  members: number;
+}
+
+function unpacked(bytes: Uint8Array, depth: number, tally: Tally): unknown {
+  tally.members += declaredMembers(bytes);
+  if (tally.members > VALUES) throw new Unreadable('The value has more than 5,000,000 members.');
   const extensionCodec: ExtensionCodecType<undefined> = {
     tryToEncode: () => null,
-    decode: (data, code) => new Extension(code, data),
+    decode: (data, code) => new Extension(code, (level) => unpacked(data, level, tally)),
   };
   return plain(decode(bytes, { extensionCodec, useBigInt64: true, mapKeyConverter: String }), depth);
 }
@@ -51,7 +57,7 @@ function unpacked(bytes: Uint8Array, depth: number): unknown {
 class Extension {
   constructor(
     readonly code: number,
-    readonly data: Uint8Array,
+    readonly unpack: (depth: number) => unknown,
   ) {}
 }
 
@@ -64,8 +70,9 @@ const SIZES = [
 const VALUES = 5_000_000;
 
 /** The library allocates each list at its declared length, so a few bytes could claim gigabytes. */
-function checkLengths(bytes: Uint8Array): void {
-  for (let position = 0, declared = 0; position < bytes.length;) {
+function declaredMembers(bytes: Uint8Array): number {
+  let declared = 0;
+  for (let position = 0; position < bytes.length;) {
     const marker = bytes[position++]!;
     const size = SIZES[marker - 0xc0] ?? 0;
     let length = marker >= 0x80 && marker < 0xc0 ? marker & (marker < 0xa0 ? 0x0f : 0x1f) : 0;
@@ -73,8 +80,8 @@ function checkLengths(bytes: Uint8Array): void {
     if ((marker >= 0x80 && marker < 0xa0) || (marker >= 0xdc && marker < 0xe0)) declared += length;
     else position += Math.max(size, length) + (marker >= 0xc7 && marker <= 0xc9 ? 1 : 0);
     if (declared > bytes.length) throw new RangeError('a list is longer than its bytes');
-    if (declared > VALUES) throw new Unreadable('The value has more than 5,000,000 members.');
   }
+  return declared;
 }
 
 /** Replaces the encodings of classes, in place. */
@@ -92,8 +99,8 @@ function plain(value: unknown, depth: number): unknown {
     : (textAt(members, '$agentstate_number') ?? members);
 }
 
-function fromPython({ code, data }: Extension, depth: number): unknown {
-  const content = unpacked(data, depth);
+function fromPython({ code, unpack }: Extension, depth: number): unknown {
+  const content = unpack(depth);
   if (code >= NUMPY_ARRAY || !Array.isArray(content)) return content;
   const [, name, fields] = content as unknown[];
   return name === 'Send' ? { node: at(fields, 0), args: at(fields, 1) } : (fields ?? null);

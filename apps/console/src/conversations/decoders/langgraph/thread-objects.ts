@@ -1,6 +1,7 @@
 // Reads the objects of one thread; see sdks/typescript/langgraph/FORMAT.md. The adapter's own reader needs Node.
 import { Unzlib } from 'fflate';
 import type { Namespace, StoredObject } from '#client';
+import { size } from '../../../values/format';
 import { at, listAt, numberAt, textAt } from '../../fields';
 import { deserialize, Unreadable } from './serialized';
 
@@ -35,16 +36,17 @@ export class ThreadObjects {
   private readonly stored = new Map<string, StoredObject>();
   private readonly contents = new WeakMap<StoredObject, Uint8Array>();
   private cachedBytes = 0;
-  private remainingBytes = LIMIT_BYTES;
+  private spentBytes = 0;
 
   constructor(
     readonly namespace: Namespace,
     readonly prefix: string,
+    private readonly limitBytes = LIMIT_BYTES,
   ) {}
 
   /** Starts a read with its own limit. */
   restart(): void {
-    this.remainingBytes = LIMIT_BYTES;
+    this.spentBytes = 0;
     if (this.cachedBytes < LIMIT_BYTES) return;
     this.stored.clear();
     this.cachedBytes = 0;
@@ -125,14 +127,14 @@ export class ThreadObjects {
       const task = textAt(body, 'task_id') ?? '';
       let rest = await this.content(object);
       for (const write of listAt(body, 'writes')) {
-        const [index = 0, size = 0] = [numberAt(write, 1), numberAt(write, 3)];
-        const bytes = rest.subarray(0, size);
+        const [index = 0, length = 0] = [numberAt(write, 1), numberAt(write, 3)];
+        const bytes = rest.subarray(0, length);
         const read = (): unknown => deserialize(textAt(write, 2) ?? '', bytes);
         const rank = index < 0 ? (numberAt(body, 'rank') ?? commit_seq) : -created_seq;
         const key = `${index} ${task}`;
         if (rank >= (winners.get(key)?.rank ?? rank))
           winners.set(key, { task, channel: textAt(write, 0) ?? '', read, rank });
-        rest = rest.subarray(size);
+        rest = rest.subarray(length);
       }
     }
     return [...winners.values()];
@@ -192,9 +194,9 @@ export class ThreadObjects {
   }
 
   private spend(bytes: number): void {
-    this.remainingBytes -= bytes;
-    if (this.remainingBytes < 0)
-      throw new Unreadable('The content exceeds 128 MB, so the console doesn’t show it.');
+    this.spentBytes += bytes;
+    if (this.spentBytes > this.limitBytes)
+      throw new Unreadable(`The content exceeds ${size(this.limitBytes)}, so the console doesn’t show it.`);
   }
 }
 
