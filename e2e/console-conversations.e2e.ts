@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { text as readText } from 'node:stream/consumers';
 import { deflateSync } from 'node:zlib';
 import type { Browser } from 'playwright-core';
-import { type BatchOperation, Client, type Namespace, type PutObject } from '#client';
+import { type BatchOperation, Client, type Namespace, NotFoundError, type PutObject } from '#client';
 import { installedChromium, launchChromium } from '../tools/browser/chromium';
 import { ConsolePage } from '../tools/browser/console-page';
 import { longChat, threadPuts } from '../tools/browser/threads';
@@ -11,8 +11,7 @@ import { Scratch } from '../tools/launcher/scratch';
 const golden = <Content>(file: string): Content =>
   JSON.parse(readFileSync(require.resolve(`../sdks/${file}`), 'utf8')) as Content;
 const THREADS = golden<Record<string, PutObject[]>>('typescript/langgraph/test/golden-threads.json');
-const puts = (objects: readonly PutObject[]) =>
-  objects.map((object) => ({ op: 'put', ...object }) as BatchOperation);
+const puts = (objects: readonly PutObject[]) => objects.map((object) => ({ op: 'put', ...object }) as const);
 const user = (content: string) => ({ role: 'user', content });
 
 if (installedChromium() === undefined)
@@ -81,8 +80,7 @@ function conversationTests(): void {
     await ui.expectAccessible();
     await ui.click('link', 'All');
     await ui.enter('Filter', 't16');
-    await ui.shows(/t160.*t161/, ui.named('Conversations'));
-    await ui.shows('t169', ui.named('Conversations'));
+    await ui.lists(...[1, 2, 4, 5, 7, 8, 0, 3, 6, 9].map((n) => `t16${n}`));
     await ui.enter('Filter', 'parcels');
     await ui.lists('t101');
     await ui.shows('My <parcel> is late');
@@ -102,7 +100,7 @@ function conversationTests(): void {
       await ui.shows('User: turn 2');
       await ui.click('link', 't');
       await ui.shows(/turn 0.*turn 1.*turn 2.*approve\?/, chat());
-      const values = { messages: [0, 1, 2].map((n) => user(`turn ${n}`)), notes: 'ab'.repeat(1_500) };
+      const values = { messages: [0, 1, 2].map((n) => user(`turn ${n}`)), notes: 'ab'.repeat(4_500) };
       expect(await downloaded('Download as JSON')).toMatchObject({ id: 't', content: { values } });
 
       await ui.click('button', 'Delete or erase');
@@ -117,9 +115,9 @@ function conversationTests(): void {
         await objects
           .history(THREADS[version]![0]!.id!)
           .all()
-          .catch(() => []),
+          .catch((error: unknown) => (error instanceof NotFoundError ? [] : error)),
       ).toEqual([]);
-      await expect(objects.stream('s').delete()).rejects.toMatchObject({ status: 404 });
+      expect(await (await fetch(`${url}/v1/${objects.name}/streams`)).json()).toEqual([]);
     },
   );
 
