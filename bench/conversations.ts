@@ -6,10 +6,12 @@ import { Client, type Namespace } from '#client';
 import { launchChromium } from '../tools/browser/chromium';
 import { longChat, threadPuts } from '../tools/browser/threads';
 import { ServerProcess } from '../tools/launcher/server-process';
-import { median } from './percentiles';
+import { until } from '../tools/launcher/until';
 
 const MESSAGES = 5_000;
 const THREADS_PER_BATCH = 60;
+/** At 60 frames per second, a longer interval means that a frame was skipped. */
+const LATE_FRAME_MS = 25;
 const PARALLEL_BATCHES = 8;
 /** Scrolls up by 100 pixels in each of 300 frames, and returns the milliseconds between the frames. */
 const SCROLL = `(async () => {
@@ -33,29 +35,26 @@ export async function conversationsBench({ rounds, threads, print }: Settings): 
   try {
     const objects = new Client(server.url).namespace('langgraph');
     await fill(objects, threads);
-    const times = new Map<string, number[]>();
-    const frames: number[] = [];
+    print(`${threads} threads, one with ${MESSAGES} messages. The first search builds the index.`);
     for (let round = 0; round < rounds; round++) {
       const page = await browser.newPage();
-      page.setDefaultTimeout(120_000);
-      await page.goto(`${server.url}/ui`);
       await objects.batch(threadPuts('long', longChat(MESSAGES), { step: 2 * round }));
-      for (const [name, act, selector] of actions(page, objects, round)) {
+      await page.goto(`${server.url}/ui`);
+      await page.locator('td a').waitFor();
+      for (const [name, act, isShown] of actions(page, objects, round)) {
         const startMs = performance.now();
         await act();
-        await page.waitForFunction(selector);
-        times.set(name, [...(times.get(name) ?? []), performance.now() - startMs]);
-        if (name === 'new message') frames.push(...(await page.evaluate<number[]>(SCROLL)));
+        await until(name, () => page.evaluate<boolean | undefined>(isShown), 120_000);
+        print(`round ${round + 1}  ${name.padEnd(12)} ${(performance.now() - startMs).toFixed(0)} ms`);
+        if (name !== 'new message') continue;
+        const frames = await page.evaluate<number[]>(SCROLL);
+        const late = frames.filter((ms) => ms > LATE_FRAME_MS).length;
+        print(
+          `round ${round + 1}  scrolling    ${late} of ${frames.length} frames late, longest ${Math.max(...frames).toFixed(0)} ms`,
+        );
       }
       await page.close();
     }
-    print(`${threads} threads, one with ${MESSAGES} messages; medians and first of ${rounds} rounds`);
-    for (const [name, ms] of times)
-      print(`${name.padEnd(12)}  ${median(ms).toFixed(0)} ms (${ms[0]!.toFixed(0)} ms)`);
-    const slow = frames.filter((ms) => ms > 25).length;
-    print(
-      `scrolling     ${slow} of ${frames.length} frames late; longest ${Math.max(...frames).toFixed(0)} ms`,
-    );
   } finally {
     await Promise.all([browser.close(), server.kill()]);
     await rm(folder, { recursive: true, force: true });
