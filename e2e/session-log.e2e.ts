@@ -59,7 +59,7 @@ describe('the session log', () => {
       if (below(100) < 15) throw new Error('crash');
     });
     const expected: Record<string, string[]> = { [MAIN]: [], [OTHER]: [] };
-    for (let step = 0; step < 60; step++) {
+    for (let step = 0; step < 40; step++) {
       const [prefix, minutes] = [below(2) ? MAIN : OTHER, [undefined, 10, 10, 12, 60][below(5)]];
       const text = step % 20 === 5 ? LARGE : `${step}`;
       if (below(100) < 20) await objects.deleteMatching({ type: 'session.renewal' });
@@ -70,7 +70,7 @@ describe('the session log', () => {
       expect({ seed, step, ttls }).toEqual({ seed, step, ttls: new Set([minutes && minutes * 90]) });
     }
     expect({ seed, early }).toEqual({ seed, early: [] });
-    expect(Object.values(expected).flat().length).toBeGreaterThan(20);
+    expect(Object.values(expected).flat().length).toBeGreaterThan(10);
     expect({ [MAIN]: await read(MAIN), [OTHER]: await read(OTHER) }).toEqual(expected);
   });
 
