@@ -4,9 +4,10 @@ import { AgentStateError } from '../errors.js';
 import { randomId } from '../ids.js';
 import type { Namespace } from '../namespace.js';
 import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
+import type { ReadOptions } from '../request-options.js';
 
 /** Reads must include the writes of other workers, even if the client prefers the nearest replica. */
-export const LATEST: { readonly consistency: 'linearizable' } = { consistency: 'linearizable' };
+export const LATEST: ReadOptions = { consistency: 'linearizable' };
 
 export const MAX_RESULTS = 1_000;
 
