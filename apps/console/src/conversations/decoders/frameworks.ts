@@ -8,4 +8,5 @@ export const FRAMEWORKS = new Map<string, Framework>([
   ['claude-agent-sdk', ['Claude Agent SDK', () => import('./claude-agent-sdk')]],
   ['google-adk', ['Google ADK', () => import('./google-adk')]],
   ['openai-agents', ['OpenAI Agents', () => import('./openai-agents')]],
+  ['pydantic-ai', ['Pydantic AI', () => import('./pydantic-ai')]],
 ]);
