@@ -64,7 +64,8 @@ export async function historyOf(
       : children.map(linkTo).filter(({ step }) => !ended.has(step));
   const next = await nextNodes(thread, shown);
   return {
-    steps,
+    // A run that saves only at its end stores an empty checkpoint before its input.
+    steps: steps.filter(({ number }) => number !== -2),
     hasEarlier,
     shown: stepOf(shown.object),
     next:

@@ -194,5 +194,7 @@ async function conversationAt(
   };
   const [checkpoint_ns, checkpoint_id] = [at(body, 'checkpoint_ns'), at(body, 'checkpoint_id')];
   const stored = { checkpoint_ns, checkpoint_id, metadata, values, interrupts: questions, error };
-  return { summary, ...chatOf(values), questions, error, history, stored };
+  // The size in the head omits delta channels.
+  const size = at(metadata, 'counters_since_delta_snapshot') ? undefined : summary.size;
+  return { summary: { ...summary, size }, ...chatOf(values), questions, error, history, stored };
 }
