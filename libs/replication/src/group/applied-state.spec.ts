@@ -12,7 +12,7 @@ import {
   type Operation,
   type Term,
 } from '#contracts';
-import { evaluateRead, Overlay } from '#state-machine';
+import { ApplyBatch, evaluateRead, Overlay } from '#state-machine';
 import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import { AppliedState, type AppliedRun } from './applied-state';
 import { entryName } from './entry-name';
@@ -172,4 +172,32 @@ describe('a large entry', () => {
       expect(rowsOf(state.store as MemoryStateStore)).toEqual(rowsOf(storeAt(3)));
     },
   );
+});
+
+describe('an entry that is prepared before its commit', () => {
+  const log = entries([put('a', '1'), put('a', '2')]);
+  const first = log[0] as LogEntry;
+  const read = ({ reader }: AppliedState) => evaluateRead(reader, { kind: 'get', ns: 'a', id: 'a' });
+
+  it('is invisible, and is not computed again', () => {
+    const [state, usual] = [stateWith(), stateWith()];
+    state.prepare(first);
+    expect([state.index, read(state)]).toEqual([0, { kind: 'absent' }]);
+    const expected = apply(usual, log);
+    const steps = jest.spyOn(ApplyBatch.prototype, 'applyInSteps');
+    expect(apply(state, log)).toEqual(expected);
+    expect(steps.mock.calls.map(([index]) => index)).toEqual([2]);
+    steps.mockRestore();
+    expect(read(state)).toEqual(read(usual));
+  });
+
+  it.each([
+    ['another leader has replaced it', { ...first, term: 2 as Term, data: put('a', '9') }],
+    ['it cannot be applied', { ...first, term: 2 as Term, data: Uint8Array.of(0xff) }],
+    ['an earlier entry is missing', log[1] as LogEntry],
+  ])('has no effect if %s', (_, entry) => {
+    const state = stateWith();
+    state.prepare(entry);
+    expect(apply(state, log)).toEqual(apply(stateWith(), log));
+  });
 });

@@ -70,6 +70,16 @@ interface Position {
   readonly conf: ConfState;
 }
 
+/** An entry that was applied to a batch before its commit. The state has none of its rows. */
+interface Prepared {
+  readonly entry: LogEntry;
+  readonly batch: ApplyBatch;
+  readonly applied: Applied;
+}
+
+/** A larger entry takes longer to apply than to sync, so it would delay the messages that commit it. */
+const PREPARED_BYTES = 65_536;
+
 /** A write with more rows is left to another thread. */
 const STEP_ROWS = 4_096;
 
@@ -97,6 +107,7 @@ export class AppliedState {
   private atTerm: Term;
   private seq: CommitSeq;
   private conf: ConfState;
+  private prepared: Prepared | undefined;
   private readonly followers = new Set<StateFollower>();
 
   constructor(
@@ -152,11 +163,29 @@ export class AppliedState {
   }
 
   /**
+   * Computes the rows and the outcome of the next entry before it is committed, while the log syncs. Nothing can read
+   * them. {@link apply} uses them if it gets an entry with the same index and term, which is the same entry.
+   */
+  prepare(entry: LogEntry): void {
+    const { index, term, kind, data } = entry;
+    if (index !== this.at + 1 || kind === EntryKind.confChange || data.length > PREPARED_BYTES) return;
+    try {
+      const batch = this.newBatch();
+      const step = batch.applyInSteps(index, term, data).next();
+      this.prepared = step.done ? { entry, batch, applied: step.value } : undefined;
+    } catch {
+      // Only a committed entry may stop the replica. `apply` then meets the same error.
+    }
+  }
+
+  /**
    * Applies committed entries in order, in one write. Stops early after {@link STEP_BYTES}: the number of outcomes is
    * the number of applied entries. Throws on a gap, and on an entry that can't be applied. Pauses within a large entry, and
    * while the disk is full; until the write, the state is unchanged and readable.
    */
   *apply(entries: readonly LogEntry[]): Generator<Pause, AppliedRun, void> {
+    const { prepared } = this;
+    this.prepared = undefined;
     let at = this.position;
     let batch = this.newBatch();
     const outcomes: (CommandOutcome | undefined)[] = [];
@@ -182,7 +211,9 @@ export class AppliedState {
         batch.skip(entry.index, entry.term);
         outcomes.push(undefined);
       } else {
-        const applied = yield* this.applyEntry(batch, entry);
+        const isPrepared = prepared?.entry.index === entry.index && prepared.entry.term === entry.term;
+        if (isPrepared) batch = prepared.batch;
+        const applied = isPrepared ? prepared.applied : yield* this.applyEntry(batch, entry);
         if (!applied) return { outcomes: [...outcomes, undefined], changes: [], isFull: false };
         outcomes.push(applied.outcome);
         for (const change of applied.changes) changes.push(change);

@@ -142,6 +142,7 @@ export class Driver {
     this.options.flushSent();
     // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
     if (handedOut.length > 0) this.options.log.append(writes, () => this.durable(handedOut));
+    for (const { group, entries } of writes) if (entries[0]) this.replicas.get(group)?.prepare(entries[0]);
   }
 
   private durable(handedOut: readonly HandedOut[]): void {

@@ -406,6 +406,11 @@ export class Replica {
     this.options.onWork(this);
   }
 
+  /** Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. */
+  prepare(entry: LogEntry): void {
+    if (this.isLeader && this.applying === undefined) this.state.prepare(entry);
+  }
+
   /**
    * Applies committed entries in one write to the state. Expensive commands take several turns: the result says whether
    * this one was used up. If the disk is full, the next tick tries again.
