@@ -153,7 +153,7 @@ it.each([
   [`POST ${NS}/query`, '', 'The body is empty. Send a JSON object.'],
   [`POST ${NS}/query`, '[]', 'body: the request body must be a JSON object'],
   [`POST ${NS}/query`, '{"limit":"5"}', 'limit: must be a whole number from 1 to 1000'],
-  [`POST ${NS}/query`, '{"type":5,"x":1}', `x: ${UNKNOWN}; type: must be a string`],
+  [`POST ${NS}/query`, '{"x":1,"type":5}', `x: ${UNKNOWN}; type: must be a string`],
   [`POST ${NS}/query`, '{"order":"x"}', 'order: must be one of id, -id, commit_seq, -commit_seq'],
   [`POST ${NS}/query`, '{"where":{"$.a":{"x":1}}}', /^where: where\.\$\.a: /],
   [`POST ${NS}/query`, '{"__proto__":{"limit":1}}', `__proto__: ${UNKNOWN}`],

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import type { FieldError, StateError } from '#contracts';
 import { PutObjectDto } from '../src/api/objects/objects.controller';
 import { PUT_FIELDS } from '../src/api/objects/read-object';
+import { QUERY_FIELDS, QUERY_PARAMETERS, QueryDto, QueryParameters } from '../src/api/query/query.dto';
 import { GET_FIELDS, GetParameters } from '../src/api/requests/parameters';
 import { RequestValidationPipe } from '../src/api/requests/validation';
 
@@ -29,6 +30,7 @@ const strange = fc.oneof(
     3_155_760_001,
     '',
     'stale',
+    '-id',
     'a\u0000',
     '\u0085',
     '2026-11-23T10:00:00Z',
@@ -58,6 +60,18 @@ it.each([
     ['id', 'type', 'body', 'tags', 'ttl_seconds', 'parents', 'not_before', 'attempts', 'surprise'],
   ],
   ['a get', GetParameters, GET_FIELDS, ['consistency', 'min_seq', 'at_seq', 'at', 'surprise']],
+  [
+    'a query',
+    QueryDto,
+    QUERY_FIELDS,
+    'tags type prefix id where allow_scan fields order limit cursor count at_seq at surprise'.split(' '),
+  ],
+  [
+    'the URL of a query',
+    QueryParameters,
+    QUERY_PARAMETERS,
+    ['consistency', 'min_seq', 'at_seq', 'at', 'allow_scan', 'count', 'surprise'],
+  ],
 ] as const)('%s is validated by the rules of its DTO', async (_name, dto, fast, names) => {
   const bodies = fc.dictionary(fc.constantFrom(...names), strange, { noNullPrototype: true });
   const sorted = (errors: readonly FieldError[]) =>

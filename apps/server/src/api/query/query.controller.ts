@@ -1,4 +1,4 @@
-import { Body, Controller, Post, Query, Req, Res } from '@nestjs/common';
+import { Controller, Post, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -20,14 +20,11 @@ export class QueryController {
     status: 200,
     response: ObjectView,
     isArray: true,
+    body: QueryDto,
+    query: QueryParameters,
     errors: BODY_ERRORS,
   })
-  query(
-    @Body() query: QueryDto,
-    @Query() parameters: QueryParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    return this.queries.query(query, parameters, { request, reply });
+  query(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
+    return this.queries.query(request, reply);
   }
 }

@@ -9,11 +9,12 @@ import {
   type Tags,
 } from '#contracts';
 import { isSamePath, parseSingularPath, parseWhere, type SingularPath, tagsError } from '#state-machine';
-import { GetParameters, momentOf, PositionField, TimeField } from '../requests/parameters';
-import { Valid, wholeNumber } from '../requests/validation';
+import { GET_FIELD_RULES, GetParameters, momentOf, PositionField, TimeField } from '../requests/parameters';
+import { FastValidator, type FieldRule, Valid, wholeNumber } from '../requests/validation';
 
 const TEXT = { message: 'must be a string' };
 export const TRUE_OR_FALSE = { message: 'must be true or false' };
+const ORDER = { message: `must be one of ${QUERY_ORDERS.join(', ')}` };
 
 const ID_BOUNDS: readonly string[] = ['gt', 'gte', 'lt', 'lte'] satisfies (keyof IdRange)[];
 
@@ -87,7 +88,7 @@ export class QueryDto extends FilterDto {
 
   @ApiProperty({ required: false, enum: QUERY_ORDERS, default: 'id' })
   @IsOptional()
-  @IsIn(QUERY_ORDERS, { message: `must be one of ${QUERY_ORDERS.join(', ')}` })
+  @IsIn(QUERY_ORDERS, ORDER)
   order?: QueryOrder | null;
 
   @ApiProperty({
@@ -135,6 +136,29 @@ export class QueryParameters extends GetParameters {
   @IsBoolean(TRUE_OR_FALSE)
   count?: boolean;
 }
+
+const textError: FieldRule = (value) => (typeof value === 'string' ? undefined : TEXT.message);
+const switchError: FieldRule = (value) => (typeof value === 'boolean' ? undefined : TRUE_OR_FALSE.message);
+const SWITCHES = { allow_scan: switchError, count: switchError };
+
+/** Validates {@link QueryDto} fast. */
+export const QUERY_FIELDS = new FastValidator({
+  ...SWITCHES,
+  tags: tagsError,
+  type: textError,
+  prefix: textError,
+  id: idRangeError,
+  where: whereError,
+  fields: fieldsError,
+  order: (value) => (QUERY_ORDERS.includes(value as QueryOrder) ? undefined : ORDER.message),
+  limit: wholeNumber(1, LIMITS.pageRows),
+  cursor: textError,
+  at_seq: GET_FIELD_RULES.at_seq,
+  at: GET_FIELD_RULES.at,
+});
+
+/** Validates {@link QueryParameters} fast. */
+export const QUERY_PARAMETERS = new FastValidator({ ...GET_FIELD_RULES, ...SWITCHES });
 
 export function whereError(where: unknown): string | undefined {
   const parsed = parseWhere(where);

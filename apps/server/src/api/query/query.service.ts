@@ -4,19 +4,22 @@ import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
 import { ENGINE } from '../../replication';
 import { readOptions } from '../requests/parameters';
+import { pauseIfSlow, typedParameters } from '../requests/validation';
 import { rejection, sendPage } from '../responses/responses';
-import { type QueryDto, type QueryParameters, queryRequest } from './query.dto';
+import { QUERY_FIELDS, QUERY_PARAMETERS, type QueryDto, QueryParameters, queryRequest } from './query.dto';
 
 /** Runs a query, and sends its page with the optional count. */
 @Injectable()
 export class QueryService {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
-  async query(
-    query: QueryDto,
-    parameters: QueryParameters,
-    { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
-  ): Promise<void> {
+  async query(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+    const startMs = performance.now();
+    const parameters: QueryParameters = QUERY_PARAMETERS.read(
+      typedParameters(request.query, QueryParameters),
+    );
+    const query: QueryDto = QUERY_FIELDS.read(request.body);
+    await pauseIfSlow(startMs);
     const allowScan = parameters.allow_scan ?? query.allow_scan;
     const { ns } = accessOf(request);
     const moment = { at: parameters.at ?? query.at, at_seq: parameters.at_seq ?? query.at_seq };

@@ -106,13 +106,15 @@ export class GetParameters extends ReadParameters {
   at?: string;
 }
 
-/** Validates {@link GetParameters} fast. */
-export const GET_FIELDS = new FastValidator({
+export const GET_FIELD_RULES = {
   consistency: consistencyError,
   min_seq: POSITION,
   at_seq: PAST_POSITION,
-  at: (value) => (typeof value === 'string' ? undefined : TIME_REASON),
-});
+  at: (value: unknown) => (typeof value === 'string' ? undefined : TIME_REASON),
+};
+
+/** Validates {@link GetParameters} fast. */
+export const GET_FIELDS = new FastValidator(GET_FIELD_RULES);
 
 /** Query parameters of a paged read in id order. */
 export class IdPageParameters extends PageParameters {

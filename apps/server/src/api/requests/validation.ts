@@ -70,8 +70,7 @@ export class RequestValidationPipe extends ValidationPipe {
     if (inherited !== undefined) throw invalidField(inherited[0], UNKNOWN_FIELD);
     const startMs = performance.now();
     const valid: unknown = await super.transform(Object.fromEntries(fields), metadata);
-    // Twice, because the first callback can run before timers, and so before heartbeats.
-    if (performance.now() - startMs >= SLOW_VALIDATION_MS) await nextTurn().then(() => nextTurn());
+    await pauseIfSlow(startMs);
     return valid;
   }
 
@@ -80,6 +79,12 @@ export class RequestValidationPipe extends ValidationPipe {
 
   /** Does nothing. Parsed JSON has no gaps, and Nest would take a second to search a large body for them. */
   protected override closeArrayGaps(): void {}
+}
+
+/** Lets other work run if the validation that began at `startMs` was slow. */
+export function pauseIfSlow(startMs: number): Promise<void> | undefined {
+  // Twice, because the first callback can run before timers, and so before heartbeats.
+  return performance.now() - startMs >= SLOW_VALIDATION_MS ? nextTurn().then(() => nextTurn()) : undefined;
 }
 
 function fieldError({ property, value, constraints = {} }: ValidationError): FieldError {
@@ -112,7 +117,7 @@ function jsonObject(body: unknown): object {
 }
 
 /**
- * Validates the body of a put or of a batch operation: the same rules as a DTO, without the cost of class-validator.
+ * Validates the fields of a frequent request: the same rules as a DTO, without the cost of class-validator.
  * Fields are optional unless listed as required, `null` counts as absent, and unknown fields are rejected.
  */
 export class FastValidator {
