@@ -13,7 +13,7 @@ Item = TypeVar("Item")
 _DEFAULT_PAGE_SIZE = 100
 
 
-class _PageCursor(Generic[Item]):
+class _PageCursor:
     """The cursor of the next page, and the number of remaining items."""
 
     def __init__(self, options: PageOptions) -> None:
@@ -50,7 +50,7 @@ class Pages(Generic[Item]):
 
     def pages(self) -> Iterator[Page[Item]]:
         """Yields the items page by page."""
-        position = _PageCursor[Item](self._options)
+        position = _PageCursor(self._options)
         while not position.is_done:
             page = self._fetch(position.limit, position.cursor)
             position.advance(page)
@@ -84,7 +84,7 @@ class AsyncPages(Generic[Item]):
 
     async def pages(self) -> AsyncIterator[Page[Item]]:
         """Yields the items page by page."""
-        position = _PageCursor[Item](self._options)
+        position = _PageCursor(self._options)
         while not position.is_done:
             page = await self._fetch(position.limit, position.cursor)
             position.advance(page)

@@ -22,29 +22,26 @@ class Change(NamedTuple):
     streams: Streams
     news: Mapping[str, Any] = MappingProxyType({})
     """Fields for the thread's summary."""
-    task: str | None = None
-    expects_put: bool = False
 
 
 class Changes:
     def __init__(self, heads: Heads) -> None:
         self.heads = heads
         self.objects = heads.objects
-        self._group = GroupCommit(heads)
+        self.group = GroupCommit(heads)
 
     async def store(self, change: Change) -> int:
         """Returns the commit position. Raises one of ``CONFLICTS`` if a check fails, or the upload was deleted."""
         operations = [*change.first, *change.last]
-        size = len(to_json(operations))
-        if change.streams or (change.first and (size > BATCH_BYTES or len(operations) > BATCH_OPERATIONS)):
+        entry = Entry.of(operations, change.news)
+        if change.streams or (change.first and (entry.size > BATCH_BYTES or len(operations) > BATCH_OPERATIONS)):
             upload = Upload(self, change.scope)
             await upload.add(change.first, change.streams)
             return await upload.complete(change.last, change.news)
-        entry = Entry(operations, size, change.news, change.task, change.expects_put)
-        return await self._group.commit(change.scope.thread_id, entry)
+        return await self.group.commit(change.scope.thread_id, entry)
 
     async def commit(self, thread_id: str, operations: Sequence[Operation], news: Mapping[str, Any]) -> int:
-        return await self._group.commit(thread_id, Entry(operations, len(to_json(operations)), news))
+        return await self.group.commit(thread_id, Entry.of(operations, news))
 
 
 class Upload:

@@ -1,6 +1,5 @@
 """Stores and finds checkpoints, their values and their writes as bytes; see FORMAT.md of the TypeScript package."""
 
-import json
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
@@ -8,11 +7,13 @@ from typing import Any, NamedTuple
 
 from agentstate import IntegrityError, NotFoundError, StoredObject
 from agentstate._per_process import PerProcess
+from pydantic_core import to_json
 
 from ._bundles import BUNDLE, NO_BUNDLES, Bundles, bundle_ids, fit_into_bundles, rebundled
 from ._changes import Change, Changes
 from ._connection import T
 from ._deletion import DELETION
+from ._group_commit import Entry
 from ._heads import FORMAT, THREAD, check_format
 from ._ids import Scope, digest
 from ._summaries import added_text, news_of_writes
@@ -29,6 +30,11 @@ _CACHE_ENTRY_BYTES = 2_048
 # Most reads need the head, two bundles, and one checkpoint with few writes. Later pages are larger.
 _FIRST_PAGE_OBJECTS = 6
 _PAGE_OBJECTS = 200
+# Smaller writes are packed by the thread that sends them. zlib and hashlib release the GIL, so the put of the same step
+# would otherwise overtake its writes, and each would need a request of its own.
+_DEFERRED_BYTES = 64 * 1024
+# An operation without its body.
+_OPERATION_BYTES = 1_024
 
 
 class Found(NamedTuple):
@@ -209,18 +215,26 @@ class Checkpoints:
         content = b"".join(value[1] for _, _, value in writes)
         body = {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
         prefix = scope.checkpoints(checkpoint_id)
-        id = prefix + digest(json.dumps(body).encode() + content)
+        described = to_json(body)
         channels = [channel for channel, _, _ in writes]
         news = {} if scope.checkpoint_ns else news_of_writes(checkpoint_id, task["task_id"], channels)
         # No checkpoint follows an error or an interrupt.
         expects_put = "__error__" not in channels and "__interrupt__" not in channels
 
+        def operations(streams: Streams) -> list[Operation]:
+            id = prefix + digest(described + content)
+            return [{"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}]
+
         async def attempt(_: bool) -> None:
             streams: Streams = {}
-            put = {"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}
-            await self.changes.store(
-                Change(scope, [put], (), streams, news, f"{prefix} {task['task_id']}", expects_put)
-            )
+            packed = operations(streams) if len(content) > _DEFERRED_BYTES else None
+            if packed and streams:
+                await self.changes.store(Change(scope, packed, (), streams, news))
+                return
+            size = len(to_json(packed)) if packed else len(described) + 2 * len(content) + _OPERATION_BYTES
+            keys = {f"{prefix} {task['task_id']}"}
+            entry = Entry(lambda: packed or operations({}), keys, size, news, True, expects_put)
+            await self.changes.group.commit(scope.thread_id, entry)
 
         await _repeated(attempt)
 

@@ -8,7 +8,6 @@ import concurrent.futures
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
-from inspect import isawaitable
 from typing import Any, TypeVar, cast
 
 from agentstate import AsyncClient, Client, Query, StoredObject
@@ -22,12 +21,12 @@ _LOOP_CHECK_SECONDS = 0.5
 
 async def result(value: Awaitable[T] | T) -> T:
     """Returns the result of a call to either client."""
-    return cast(T, await value if isawaitable(value) else value)
+    return cast(T, await value if hasattr(value, "__await__") else value)
 
 
 async def items(source: AsyncIterable[T] | Iterable[T]) -> list[T]:
     """Returns all items of a listing of either client."""
-    return [item async for item in source] if isinstance(source, AsyncIterable) else list(source)
+    return [item async for item in source] if hasattr(source, "__aiter__") else list(source)
 
 
 class Connection:

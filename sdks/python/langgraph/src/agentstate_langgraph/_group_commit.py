@@ -6,14 +6,16 @@ tasks. The first call therefore waits briefly for the second one.
 
 import asyncio
 import threading
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from agentstate import ApiError
+from agentstate._concurrency import AsyncWaiter, Waiter
 from agentstate._per_process import PerProcess
+from pydantic_core import to_json
 
+from ._connection import result
 from ._heads import Heads
 from ._thread_objects import BATCH_OPERATIONS, Operation
 
@@ -29,42 +31,50 @@ _REJECTIONS = (400, 404, 412, 413)
 class Entry:
     """Operations that must be committed together."""
 
-    operations: Sequence[Operation]
+    operations: Callable[[], Sequence[Operation]]
+    """Called by the sender, once for each attempt."""
+    keys: set[str]
+    """One for each operation: its id or, for writes, their task. Two entries with the same key never share a commit."""
     size: int
     news: Mapping[str, Any]
-    task: str | None = None
-    """Set for the writes of a task. Their order is that of their commits, so two of them never share one."""
+    is_writes: bool = False
     expects_put: bool = False
     is_alone: bool = False
     outcome: int | Exception | None = None
+
+    @staticmethod
+    def of(operations: Sequence[Operation], news: Mapping[str, Any]) -> "Entry":
+        return Entry(lambda: operations, {one["id"] for one in operations}, len(to_json(operations)), news)
 
 
 class _Queue:
     """The unfinished entries of one thread."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
+    def __init__(self) -> None:
         self.entries: list[Entry] = []
         self.sending: list[Entry] = []
-        self.callers = 0
-        self.finished: threading.Event | asyncio.Event = asyncio.Event() if loop else threading.Event()
+        self.waiters: list[Waiter | AsyncWaiter] = []
+        """One for each caller."""
+        self.commits = 0
 
     def take(self) -> list[Entry]:
         keys: set[str] = set()
         size = 0
         for entry in self.entries:
-            own = {one["id"] for one in entry.operations} | ({entry.task} if entry.task else set())
-            fits = size + entry.size <= BATCH_BYTES and len(keys) + len(own) <= BATCH_OPERATIONS
-            if self.sending and (entry.is_alone or self.sending[0].is_alone or not fits or keys & own):
+            fits = size + entry.size <= BATCH_BYTES and len(keys) + len(entry.keys) <= BATCH_OPERATIONS
+            if self.sending and (entry.is_alone or self.sending[0].is_alone or not fits or keys & entry.keys):
                 break
             self.sending.append(entry)
-            keys |= own
+            keys |= entry.keys
             size += entry.size
         return self.sending
 
     def finish(self) -> None:
         self.entries = [entry for entry in self.entries if entry.outcome is None]
-        finished, self.finished, self.sending = self.finished, type(self.finished)(), []
-        finished.set()
+        self.sending = []
+        self.commits += 1
+        for waiter in self.waiters:
+            waiter.wake()
 
 
 class GroupCommit:
@@ -79,46 +89,45 @@ class GroupCommit:
     async def commit(self, thread_id: str, entry: Entry) -> int:
         lock, queues = self._state.get()
         loop = asyncio.get_running_loop() if self._heads.objects.connection.is_async else None
+        waiter = AsyncWaiter() if loop else Waiter()
         with lock:
-            queue = queues[loop, thread_id] = queues.get((loop, thread_id)) or _Queue(loop)
-            if not entry.task and any(other.expects_put for other in queue.entries):
+            queue = queues[loop, thread_id] = queues.get((loop, thread_id)) or _Queue()
+            if not entry.is_writes and any(other.expects_put for other in queue.entries):
                 self._patience = _PATIENCE
             queue.entries.append(entry)
-            queue.callers += 1
-            finished = queue.finished
+            queue.waiters.append(waiter)
+            commits = queue.commits
         try:
             if entry.expects_put and self._patience > 0:
-                await _wait(finished, _WAIT_SECONDS)
-                if entry.outcome is None and not queue.sending and not finished.is_set():
+                await result(waiter.wait(_WAIT_SECONDS))
+                if queue.commits == commits and not queue.sending:
                     self._patience -= 1
-            return await self._outcome(thread_id, entry, queue, lock)
+            # Any caller sends the queue if no other does. If it is cancelled, the next one sends the entries again.
+            while True:
+                with lock:
+                    if isinstance(entry.outcome, Exception):
+                        raise entry.outcome
+                    if entry.outcome is not None:
+                        return entry.outcome
+                    group = None if queue.sending else queue.take()
+                if group is None:
+                    await result(waiter.wait())
+                    continue
+                try:
+                    await self._send(thread_id, group)
+                finally:
+                    with lock:
+                        queue.finish()
         finally:
             with lock:
-                queue.entries = [other for other in queue.entries if other is not entry]
-                queue.callers -= 1
-                if not queue.callers:
+                if entry in queue.entries:
+                    queue.entries.remove(entry)
+                queue.waiters.remove(waiter)
+                if not queue.waiters:
                     del queues[loop, thread_id]
 
-    async def _outcome(self, thread_id: str, entry: Entry, queue: _Queue, lock: threading.Lock) -> int:
-        """Any caller sends the queue if no other does. If it is cancelled, the next one sends the entries again."""
-        while True:
-            with lock:
-                if isinstance(entry.outcome, Exception):
-                    raise entry.outcome
-                if entry.outcome is not None:
-                    return entry.outcome
-                finished, group = queue.finished, None if queue.sending else queue.take()
-            if group is None:
-                await _wait(finished, None)
-                continue
-            try:
-                await self._send(thread_id, group)
-            finally:
-                with lock:
-                    queue.finish()
-
     async def _send(self, thread_id: str, group: Sequence[Entry]) -> None:
-        operations = [one for entry in group for one in entry.operations]
+        operations = [one for entry in group for one in entry.operations()]
         outcome: int | Exception | None
         try:
             outcome = await self._heads.commit(thread_id, operations, [entry.news for entry in group])
@@ -128,11 +137,3 @@ class GroupCommit:
             outcome = None if is_rejected and len(group) > 1 else error
         for entry in group:
             entry.outcome, entry.is_alone = outcome, True
-
-
-async def _wait(event: threading.Event | asyncio.Event, seconds: float | None) -> None:
-    if isinstance(event, threading.Event):
-        event.wait(seconds)
-        return
-    with suppress(asyncio.TimeoutError):
-        await asyncio.wait_for(event.wait(), seconds)

@@ -46,12 +46,12 @@ def fits_a_body(value: object) -> bool:
 
 
 def is_well_formed(text: str) -> bool:
-    return not _SURROGATE.search(text)
+    return text.isascii() or not _SURROGATE.search(text)
 
 
 def well_formed(text: str) -> str:
     """Replaces each half of a character, which embedding models reject."""
-    return _SURROGATE.sub("\ufffd", text)
+    return text if text.isascii() else _SURROGATE.sub("\ufffd", text)
 
 
 def _compact(value: object) -> str:

@@ -1,7 +1,7 @@
 """Writes the objects of threads. Their content is compressed; large content goes to a stream."""
 
 import zlib
-from base64 import b64decode, b64encode
+from binascii import a2b_base64, b2a_base64
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -9,6 +9,8 @@ from urllib.parse import quote
 from uuid import uuid4
 
 from agentstate import FenceStaleError, LeaseLostError, NotFoundError, PreconditionFailedError
+from agentstate._answers import Request
+from agentstate._calls import random_name
 from pydantic_core import to_json
 
 from ._connection import Connection, items, result
@@ -29,9 +31,12 @@ Streams = dict[str, bytes]
 
 def pack(content: bytes, streams: Streams) -> dict[str, str]:
     """Returns the fields of a body for this content. Adds large content to ``streams``."""
-    packed = zlib.compress(content, 1)
+    # Setting up the full window and hash table takes longer than compressing a message.
+    window_bits = min(max(len(content).bit_length(), 10), zlib.MAX_WBITS)
+    compressor = zlib.compressobj(1, zlib.DEFLATED, window_bits, window_bits - 7)
+    packed = compressor.compress(content) + compressor.flush()
     if len(packed) <= _INLINE_BYTES:
-        return {"data": b64encode(packed).decode()}
+        return {"data": b2a_base64(packed, newline=False).decode()}
     id = str(uuid4())
     streams[id] = packed
     return {"stream": id}
@@ -51,7 +56,7 @@ class ThreadObjects:
 
     async def unpack(self, body: Mapping[str, Any]) -> bytes:
         if "data" in body:
-            return zlib.decompress(b64decode(body["data"]))
+            return zlib.decompress(a2b_base64(body["data"]))
         return zlib.decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
 
     async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
@@ -59,13 +64,12 @@ class ThreadObjects:
 
         A plain request, because ``batch`` parses the stored objects in the response and cannot name a default author.
         """
-        headers = {"content-type": "application/json", "idempotency-key": uuid4().hex, "x-actor": "langgraph"}
+        headers = {"content-type": "application/json", "idempotency-key": random_name(), "x-actor": "langgraph"}
         try:
             if self.ownership:
                 headers.update(await self.ownership.headers(thread_id))
-            content = to_json({"ops": operations})
-            sent = self.connection.client.request("POST", f"{self._path}/batch", content=content, headers=headers)
-            return (await result(sent)).position or 0
+            request = Request("POST", f"{self._path}/batch", headers, to_json({"ops": operations}))
+            return (await result(self.connection.client._transport.send(request))).position or 0
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error
 
