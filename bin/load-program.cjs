@@ -4,7 +4,13 @@ const { subscribe } = require('node:diagnostics_channel');
 const { chmodSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } = require('node:fs');
 const { createRequire, wrap } = require('node:module');
 const path = require('node:path');
+const { setFlagsFromString } = require('node:v8');
 const vm = require('node:vm');
+
+// With V8's defaults (460 and 920), compiling a node's first 25,000 puts takes as much CPU time as running them. These
+// limits for inlining almost halve that, and the code is as fast.
+setFlagsFromString('--max-inlined-bytecode-size=120');
+setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
 
 const folder = path.join(__dirname, '../dist/program');
 const program = path.join(folder, 'agentstate.js');
