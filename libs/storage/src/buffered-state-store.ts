@@ -89,13 +89,15 @@ export class BufferedStateStore implements StateStore {
       this.storeAll();
       return this.store.write(writes);
     }
-    if (this.collectedRows >= BATCH_ROWS || this.collectedBytes >= BATCH_BYTES) this.startBatch();
+    if (this.isFull) this.startBatch();
     this.collected ??= new Overlay(this.store);
     for (const [key, value] of writes.puts) this.collected.put(key, value);
     for (const key of writes.deletes) this.collected.delete(key);
     this.collectedRows += rows;
     this.collectedBytes += bytes;
     this.timer ??= setInterval(() => this.onTimer(), BATCH_MS).unref();
+    // Encoding the batch then delays neither the responses to this write nor those to the next.
+    if (this.isFull) setImmediate(() => this.isFull && this.onTimer());
   }
 
   *writeInSteps(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
@@ -128,6 +130,10 @@ export class BufferedStateStore implements StateStore {
     }
     this.background.close();
     return this.store.close();
+  }
+
+  private get isFull(): boolean {
+    return this.collectedRows >= BATCH_ROWS || this.collectedBytes >= BATCH_BYTES;
   }
 
   /** Returns a copy of the buffered writes in a range, if there are any. */
