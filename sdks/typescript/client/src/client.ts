@@ -36,6 +36,7 @@ import {
 } from './search.js';
 import { SessionPositions } from './session.js';
 import { SharedRequests } from './sharing/shared-requests.js';
+import { AppendWindow } from './streams/append-window.js';
 import type { Stream, StreamOptions } from './streams/stream.js';
 import type { Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline } from './time.js';
 import { deriveToken, ParentToken, type TokenLimits } from './tokens.js';
@@ -81,6 +82,7 @@ export class Client {
     this.#parts = {
       transport,
       requests: new SharedRequests(transport, settings),
+      appendWindow: new AppendWindow(),
       watches: settings.shareWatches ? new SharedConnection(transport, CONNECTION_DEFAULTS) : undefined,
       retry: settings.retry,
       session: merged.session ? new SessionPositions() : undefined,

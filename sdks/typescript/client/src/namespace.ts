@@ -55,6 +55,7 @@ import {
 } from './time.js';
 import type { JsonAnswer, Transport } from './transport/transport.js';
 import { reasonOf, wait } from './transport/waiting.js';
+import type { AppendWindow } from './streams/append-window.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
 import { hasLoneSurrogate, wellFormedJson } from './unicode.js';
 import type { BookmarkEvent, ChangeEvent, ResyncEvent } from './watch/events.js';
@@ -79,6 +80,7 @@ const COPY_MS = 300_000;
 export interface ClientParts {
   readonly transport: Transport;
   readonly requests: SharedRequests;
+  readonly appendWindow: AppendWindow;
   readonly retry: Settings['retry'];
   readonly session: SessionPositions | undefined;
   /** The connection of all watches; `undefined` if each has its own. */

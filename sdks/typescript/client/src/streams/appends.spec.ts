@@ -1,4 +1,5 @@
 import { ConflictError } from '../errors.js';
+import { AppendWindow } from './append-window.js';
 import { type AppendRequest, Appends } from './appends.js';
 
 interface HeldRequest extends AppendRequest {
@@ -12,10 +13,15 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 describe('appends', () => {
   let requests: HeldRequest[];
   let received: () => void;
-  beforeEach(() => (requests = []));
+  let window: AppendWindow;
+  beforeEach(() => {
+    requests = [];
+    window = new AppendWindow();
+  });
+  afterEach(() => jest.useRealTimers());
 
   const writer = (isJson = false): Appends =>
-    new Appends(isJson, ({ headers, body }) => {
+    new Appends(isJson, window, ({ headers, body }) => {
       const outcome = new Promise<void>((succeed, fail) => requests.push({ headers, body, succeed, fail }));
       received?.();
       return outcome;
@@ -37,6 +43,44 @@ describe('appends', () => {
     requests[1]?.succeed();
     await Promise.all(done);
     expect(requests.map(({ headers }) => headers['producer-seq'])).toEqual(['0', '1']);
+  });
+
+  describe('of many streams', () => {
+    const STREAMS = 500;
+
+    /** Appends to each stream, and returns the first stream that has to wait. */
+    async function firstWaiting(): Promise<Appends> {
+      jest.useFakeTimers();
+      const streams = Array.from({ length: STREAMS }, () => writer());
+      for (const appends of streams) void appends.add('a').catch(() => undefined);
+      await jest.advanceTimersByTimeAsync(0);
+      expect(requests.length).toBeLessThan(STREAMS);
+      return streams[requests.length] as Appends;
+    }
+
+    test.each(['succeed', 'fail'] as const)('wait until others %s, and gather data', async (end) => {
+      void (await firstWaiting()).add('b');
+      const next = requests.length + 1;
+      requests[0]?.[end](new Error('failed'));
+      expect(await sent(next)).toBe('ab');
+    });
+
+    test("don't wait for requests that hang", async () => {
+      await firstWaiting();
+      await jest.advanceTimersByTimeAsync(200);
+      expect(requests).toHaveLength(STREAMS);
+    });
+
+    test("don't wait if the node is distant", async () => {
+      jest.useFakeTimers();
+      const first = writer().add('a');
+      await jest.advanceTimersByTimeAsync(80);
+      requests.pop()?.succeed();
+      await first;
+      for (let count = 0; count < STREAMS; count++) void writer().add('a');
+      await jest.advanceTimersByTimeAsync(0);
+      expect(requests).toHaveLength(STREAMS);
+    });
   });
 
   test('that wait fail with an earlier one; later ones have a new epoch', async () => {

@@ -2,6 +2,7 @@ import { PayloadTooLargeError } from '../errors.js';
 import { randomId } from '../ids.js';
 import { joinedBytes } from '../transport/response-body.js';
 import { endsInsideCharacter } from '../unicode.js';
+import type { AppendWindow } from './append-window.js';
 
 /** The size of a request, within the default limit of the server. */
 const MAX_REQUEST_BYTES = 1024 * 1024;
@@ -53,6 +54,7 @@ export class Appends {
   constructor(
     /** JSON messages are sent as an array. */
     private readonly isJson: boolean,
+    private readonly window: AppendWindow,
     private readonly send: (request: AppendRequest) => Promise<void>,
   ) {}
 
@@ -120,17 +122,19 @@ export class Appends {
 
   private async sendQueue(): Promise<void> {
     this.isSending = true;
-    // Combines the appends of one moment.
-    await Promise.resolve();
     while (this.queue.length > 0) {
+      // Even without a wait, this combines the appends of one moment.
+      const place = await this.window.enter();
       const batch = this.nextBatch();
       try {
         const request = this.requestOf(batch);
         await this.send(request);
+        this.window.leave(place, true);
         // A request that only closes the stream has no sequence number.
         if (request.body.length > 0) this.seq++;
         for (const { resolve } of this.dequeue(batch.length)) resolve();
       } catch (error) {
+        this.window.leave(place, false);
         const limit = error instanceof PayloadTooLargeError ? error.problem.limit_bytes : undefined;
         if (limit !== undefined && limit < this.maxRequestBytes && batch.length > 1) {
           this.maxRequestBytes = limit;

@@ -5,6 +5,7 @@ import type { SharedRequests } from '../sharing/shared-requests.js';
 import type { OutgoingRequest } from '../transport/http.js';
 import { type BinaryAnswer, isTransient, type Transport } from '../transport/transport.js';
 import { reasonOf } from '../transport/waiting.js';
+import type { AppendWindow } from './append-window.js';
 import { Appends } from './appends.js';
 import { type ContentKind, contentKind, encoded, jsonBytes, loopable } from './content.js';
 import {
@@ -86,6 +87,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
     private readonly client: {
       readonly transport: Transport;
       readonly requests: SharedRequests;
+      readonly appendWindow: AppendWindow;
       readonly retry: Required<RetryOptions>;
     },
     private readonly ns: string,
@@ -220,7 +222,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
 
   private writerOf(contentType: string): { readonly kind: ContentKind; readonly appends: Appends } {
     const kind = contentKind(contentType);
-    const appends = new Appends(kind === 'json', async ({ headers, body }) => {
+    const appends = new Appends(kind === 'json', this.client.appendWindow, async ({ headers, body }) => {
       const { signal } = this.options;
       if (signal?.aborted) throw reasonOf(signal);
       const request = { method: 'POST', path: this.path, headers };
