@@ -6,6 +6,7 @@ const NAMESPACE = 'bench';
 
 /** A node that gets its appends from the TypeScript SDK. Readers use server-sent events, as with the other servers. */
 export class SdkStreams extends HttpStreams {
+  readonly combinesAppends = true;
   private readonly client: Client;
   private readonly streams = new Map<string, Stream<string>>();
 

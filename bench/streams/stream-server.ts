@@ -4,6 +4,8 @@ import type { Program } from '../../tools/launcher/program';
 export interface StreamServer {
   readonly name: string;
   readonly process: Program;
+  /** Whether the client itself combines the appends that are made while an earlier one is in progress. */
+  readonly combinesAppends?: boolean;
   create(stream: string): Promise<void>;
   /** Resolves when the text is stored durably. */
   append(stream: string, text: string): Promise<void>;

@@ -91,24 +91,29 @@ async function measureTokens(server: StreamServer, seconds: number): Promise<str
   const latencies = new Latencies();
   const pending = new Map<string, string>();
   const names = Array.from({ length: STREAMS }, (_, at) => `live-${at}`);
-  let appends = 0;
+  let deliveries = 0;
   for (const name of names) {
     await server.create(name);
     await server.follow(name, (text) => {
       const nowMs = performance.now();
+      deliveries++;
       for (const line of text.trimEnd().split('\n')) latencies.add(nowMs - Number(line));
     });
   }
   const write = async (name: string): Promise<void> => {
     for (let text = pending.get(name); text; text = pending.get(name)) {
       pending.set(name, '');
-      appends++;
       await server.append(name, text);
     }
     pending.delete(name);
   };
+  const gather = (name: string, token: string): Promise<void> | undefined => {
+    const waiting = pending.get(name);
+    pending.set(name, (waiting ?? '') + token);
+    return waiting === undefined ? write(name) : undefined;
+  };
   const startCpuMs = cpuMsOf(server.process);
-  const writing: Promise<unknown>[] = [];
+  const writing = new Map<string, Promise<unknown>>();
   let failure: Error | undefined;
   const ticks = (seconds * 1_000) / TICK_MS;
   const startMs = performance.now();
@@ -118,19 +123,22 @@ async function measureTokens(server: StreamServer, seconds: number): Promise<str
     const token = `${performance.now().toFixed(2)}\n`;
     for (let at = tick % TICKS_PER_TOKEN; at < STREAMS; at += TICKS_PER_TOKEN) {
       const name = names[at] as string;
-      const waiting = pending.get(name);
-      pending.set(name, (waiting ?? '') + token);
-      if (waiting === undefined) writing.push(write(name).catch((error: Error) => (failure ??= error)));
+      const written = server.combinesAppends ? server.append(name, token) : gather(name, token);
+      if (written)
+        writing.set(
+          name,
+          written.catch((error: Error) => (failure ??= error)),
+        );
     }
   }
-  await Promise.all(writing);
+  await Promise.all(writing.values());
   if (failure !== undefined) throw failure;
   const sent = STREAMS * TOKENS_PER_SECOND * seconds;
   while (latencies.summary().count < sent) await new Promise((resolve) => setTimeout(resolve, 50));
   const { p50, p99 } = latencies.summary();
   const cpuMicros = ((cpuMsOf(server.process) - startCpuMs) * 1_000) / sent;
   const totalSeconds = (performance.now() - startMs) / 1_000;
-  return `${sent} tokens in ${totalSeconds.toFixed(1)} s and ${appends} appends, ${cpuMicros.toFixed(0)} µs of CPU each, delivered after p50 ${p50.toFixed(0)} ms, p99 ${p99.toFixed(0)} ms`;
+  return `${sent} tokens in ${totalSeconds.toFixed(1)} s and ${deliveries} events, ${cpuMicros.toFixed(0)} µs of CPU each, delivered after p50 ${p50.toFixed(0)} ms, p99 ${p99.toFixed(0)} ms`;
 }
 
 async function startNode(folder: string): Promise<StreamServer> {
