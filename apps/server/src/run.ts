@@ -99,11 +99,12 @@ function dropStartGarbage(): void {
  * A function that runs for the first time also gets inline caches and machine code at once, instead of after about ten
  * calls. That shortens the first hundreds of batches and queries by a tenth.
  *
- * The flags are set after the start, whose stored code is valid only for the usual ones. Later versions of Node lack the
- * first.
+ * The flags are set after the start, whose stored code is valid only for the usual ones. V8 doesn't promise that a flag
+ * can change at that time, so only the version of Node that was measured gets them.
  */
 function optimizeSooner(): void {
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=10000');
+  if (!process.versions.node.startsWith('20.')) return;
+  setFlagsFromString('--interrupt-budget=10000');
   setFlagsFromString('--no-lazy-feedback-allocation');
   setFlagsFromString('--always-sparkplug');
 }
