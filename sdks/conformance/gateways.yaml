@@ -115,6 +115,17 @@
       id: task-1
       result: { id: task-1 }
 
+- name: after 504, the next endpoint is used
+  servers: 2
+  steps:
+    - server: 0
+      answer: { status: 504, text: <h1>504 Gateway Time-out</h1> }
+    - server: 1
+  calls:
+    - call: get
+      id: task-1
+      result: { id: task-1 }
+
 - name: after the last 502, the outcome is unknown
   client:
     max_retries: 1

@@ -51,15 +51,3 @@ test('an endpoint with a valid certificate replaces one without', async () => {
     String(url).startsWith('https://a') ? failure('CERT_HAS_EXPIRED')() : stored();
   expect(await new Client(['https://a', 'https://b'], { fetch }).get('n', 'a')).toMatchObject({ id: 'a' });
 });
-
-test('retries at another endpoint after 504', async () => {
-  const hosts: string[] = [];
-  const client = new Client(['http://cut-off', 'http://other'], {
-    fetch: (url) => {
-      hosts.push(new URL(url).host);
-      return hosts.length === 1 ? Promise.resolve(new Response('', { status: 504 })) : stored();
-    },
-  });
-  await Promise.all([client.get('n', 'a'), jest.advanceTimersByTimeAsync(1_000)]);
-  expect(hosts).toEqual(['cut-off', 'other']);
-});
