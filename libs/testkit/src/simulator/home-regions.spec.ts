@@ -95,3 +95,14 @@ test(
   },
   LIMIT_MS,
 );
+
+test.each([true, false])(
+  'nodes name a leader in another region only if it is near (distant: %s)',
+  async (distant) => {
+    const cluster = await DistantCluster.start(1, { distant });
+    const others = cluster.up.filter(({ region }) => region !== cluster.leaderOf('any')?.region);
+    const areNamed = others.map(({ node }) => node!.engine.leaderHint?.('any') !== undefined);
+    expect(new Set(areNamed)).toEqual(new Set([!distant]));
+  },
+  LIMIT_MS,
+);
