@@ -237,6 +237,9 @@ export class SafetyRules {
     }
     const holding = this.holders(group, commit);
     if (isQuorum(configuration, holding) || isQuorum(counted, holding)) return;
+    // A leader that is slow to apply still counts voters that have left, and that may erase their log after responding.
+    const { configuration: newest, configurationSince } = this.facts(group);
+    if (newest !== undefined && configurationSince < commit && isQuorum(newest, holding)) return;
     const { voters, votersOutgoing } = configuration;
     const of = [...voters, ...votersOutgoing].join(' ');
     fail(
