@@ -5,7 +5,7 @@ import { LeaderLease } from './leader-lease';
 // Goal: a lease ends before the promises that it relies on, and a member keeps these across a restart.
 
 const TERM = 5 as Term;
-const votersOf = (...voters: number[]): ConfState => ({ voters }) as unknown as ConfState;
+const votersOf = (...voters: number[]): ConfState => ({ voters, votersOutgoing: [] }) as unknown as ConfState;
 const message = (type: MessageType, more?: Partial<Message>): Message =>
   ({ type, term: TERM, transfer: false, ...more }) as Message;
 const VOTE = message(MessageType.requestVote, { term: 6 as Term });
@@ -34,6 +34,15 @@ test('a restarted member waits, unless it is the only voter', () => {
   expect(lease.admit(VOTE)).toBe(false);
   state.configuration = votersOf(1);
   expect(lease.isPromised).toBe(false);
+  state.configuration = { ...votersOf(1), votersOutgoing: votersOf(1, 2, 3).voters };
+  expect(lease.isPromised).toBe(true);
+});
+
+test('a member that has not applied the growth of its group from one voter keeps its promise', () => {
+  const { state, lease } = member();
+  state.configuration = votersOf(1);
+  lease.admit(message(MessageType.heartbeat));
+  expect(lease.admit(VOTE)).toBe(false);
 });
 
 test('a lease counts from the start of its round, and ends before a promise even with 10% of drift', () => {

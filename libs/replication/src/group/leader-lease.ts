@@ -43,9 +43,12 @@ export class LeaderLease {
     this.durationMs = options.promiseMs * LEASE_SHARE;
   }
 
-  /** Whether another member may hold a lease that depends on this one. */
+  /** Whether this member must not campaign, because another one may hold a lease that depends on it. */
   get isPromised(): boolean {
-    return this.clock.monotonicMs() < this.promisedUntilMs && this.member.configuration.voters.length > 1;
+    const { voters, votersOutgoing } = this.member.configuration;
+    return (
+      (voters.length > 1 || votersOutgoing.length > 0) && this.clock.monotonicMs() < this.promisedUntilMs
+    );
   }
 
   get isHeld(): boolean {
@@ -63,7 +66,8 @@ export class LeaderLease {
       this.promisedUntilMs = this.clock.monotonicMs() + this.options.promiseMs;
     else if (type === MessageType.timeoutNow && term === this.member.term) this.promisedUntilMs = -Infinity;
     const isElection = type === MessageType.requestVote || type === MessageType.requestPreVote;
-    return !isElection || transfer || !this.isPromised;
+    // A member with an outdated configuration votes too, so its number of voters is no reason for an exception here.
+    return !isElection || transfer || this.clock.monotonicMs() >= this.promisedUntilMs;
   }
 
   /** Leader only. If a renewal is due, returns the function to call once a quorum has confirmed a later round. */
