@@ -1,4 +1,5 @@
-import { type ChangeBatch, type MemberId, META_GROUP, NO_MEMBER } from '#contracts';
+import { type ChangeBatch, type MemberId, META_GROUP, NO_MEMBER, type GroupId } from '#contracts';
+import type { ConfState } from '#raft';
 import type { WatchStats } from '#watch';
 import type { ClusterAdmin } from '../cluster/cluster-admin';
 import { ComparedClock } from '../cluster/compared-clock';
@@ -83,6 +84,11 @@ export class Node {
 
   replicas(): readonly ReplicaStatus[] {
     return this.admin.replicas();
+  }
+
+  /** The configuration that Raft counts quorums with. While applying pauses, it is ahead of the one in the status. */
+  raftConfiguration(group: GroupId): ConfState | undefined {
+    return this.context.driver.get(group)?.status().confState;
   }
 
   /** Responds to a node that is not a member, or may no longer be one: {@link Admission}, {@link Standing}. */

@@ -1,9 +1,11 @@
 import type { MemberId } from '#contracts';
 import type { ConfState } from '#raft';
+import type { GroupImage } from './log-image';
 
 export interface KnownEntry {
   readonly hash: number;
   readonly previousTerm: number;
+  readonly isConfChange: boolean;
 }
 
 /** The facts about one group that all nodes have established together. */
@@ -22,6 +24,8 @@ export interface GroupFacts {
   readonly leaders: Map<number, MemberId>;
   readonly entries: Map<number, KnownEntry>;
   readonly votes: Map<string, MemberId>;
+  /** The durable logs of members that deleted their replica when they no longer had a vote. */
+  readonly retiredLogs: { readonly member: MemberId; readonly log: GroupImage }[];
   /** No namespace uses the group any more, and its members delete it. */
   isOver: boolean;
 }
@@ -38,6 +42,7 @@ export function noFacts(): GroupFacts {
     leaders: new Map(),
     entries: new Map(),
     votes: new Map(),
+    retiredLogs: [],
     isOver: false,
   };
 }

@@ -1,4 +1,4 @@
-import { type GroupId, type LogEntry, type MemberId } from '#contracts';
+import { EntryKind, type GroupId, type LogEntry, type MemberId } from '#contracts';
 import { type LogWrite, type ReplicaStatus, readRaftFrame } from '#replication';
 import { type ConfState, type Message, MessageType } from '#raft';
 import { SimulationFailure } from './failure';
@@ -13,6 +13,7 @@ export interface RuledHost {
   readonly image: LogImage;
   readonly isUp: boolean;
   statuses(): readonly ReplicaStatus[];
+  raftConfiguration(group: GroupId): ConfState | undefined;
 }
 
 interface Seen {
@@ -20,6 +21,7 @@ interface Seen {
   readonly term: number;
   readonly commit: number;
   readonly applied: number;
+  /** For a leader, the configuration of its Raft core. */
   readonly configuration: ConfState;
 }
 
@@ -110,10 +112,15 @@ export class SafetyRules {
     for (const group of this.groups.keys()) this.seen.delete(`${member} ${group}`);
   }
 
-  /** Called when a node deletes a replica. A later replica of the same group starts empty. */
+  /** Called before a node deletes a replica. A later replica of the same group starts empty. */
   forgetReplica(member: MemberId, group: GroupId, isOver: boolean): void {
     this.seen.delete(`${member} ${group}`);
-    this.facts(group).isOver ||= isOver;
+    const facts = this.facts(group);
+    facts.isOver ||= isOver;
+    const { voters = [], votersOutgoing = [] } = facts.configuration ?? {};
+    const log = this.hosts.get(member)?.image.durable(group);
+    if (log !== undefined && (facts.isOver || ![...voters, ...votersOutgoing].includes(member)))
+      facts.retiredLogs.push({ member, log });
   }
 
   /** Whether a member has deleted the group because no namespace uses it. */
@@ -161,6 +168,11 @@ export class SafetyRules {
     const { group, role, term, commit, applied } = status;
     const key = `${host.member} ${group}`;
     const before = this.seen.get(key);
+    const wasLeading = before?.role === 'leader' && before.term === term;
+    // A leader that is not in a new configuration steps down in the same step that commits it.
+    const hasLed = role === 'leader' || wasLeading;
+    const configuration = (hasLed ? host.raftConfiguration(group) : undefined) ?? status.configuration;
+    this.seen.set(key, { role, term, commit, applied, configuration });
     const isSame = before?.role === role && before.term === term && before.commit === commit;
     if (isSame && before.applied === applied) return false;
     const who = `node ${host.member}, group ${group}:`;
@@ -172,13 +184,10 @@ export class SafetyRules {
         fail(`${who} the applied index went back from ${before.applied} to ${applied}`);
     }
     if (applied > commit) fail(`${who} the applied index ${applied} exceeds the commit index ${commit}`);
-    this.seen.set(key, { role, term, commit, applied, configuration: status.configuration });
-    const wasLeading = before?.role === 'leader' && before.term === term;
     this.noteConfiguration(status);
     if (role === 'leader' && !wasLeading) this.onElected(host, status);
-    // A leader that is not in a new configuration steps down in the same step that commits it.
-    const hasLed = role === 'leader' || wasLeading;
-    if (hasLed && commit > (before?.commit ?? 0)) this.onCommitted(host, status, before);
+    if (hasLed && commit > (before?.commit ?? 0))
+      this.onCommitted(host, { group, term, commit, configuration }, before);
     this.checkApplied(host, status, before?.applied ?? applied);
     return true;
   }
@@ -212,10 +221,7 @@ export class SafetyRules {
   ): void {
     const wasLeading = before?.role === 'leader' && before.term === term;
     const { terms } = host.image.view(group);
-    const { decidedTerms, decidedIn, configurationBefore } = this.facts(group);
-    // If the new configuration was applied in the same step, the previous one committed it. The same is true for a
-    // single voter that commits while it opens, before its status is visible.
-    const counted = before?.configuration ?? configurationBefore ?? configuration;
+    const { decidedTerms, decidedIn, configurationBefore, entries } = this.facts(group);
     const committedTerm = terms[commit];
     if (committedTerm === undefined)
       fail(
@@ -235,15 +241,29 @@ export class SafetyRules {
         `leader ${host.member} committed entry ${committedTerm}/${commit} of group ${group}, but ${decidedTerms[commit]}/${commit} was committed before`,
       );
     }
-    const holding = this.holders(group, commit);
-    if (isQuorum(configuration, holding) || isQuorum(counted, holding)) return;
-    // A leader that is slow to apply still counts voters that have left, and that may erase their log after responding.
-    const { configuration: newest, configurationSince } = this.facts(group);
-    if (newest !== undefined && configurationSince < commit && isQuorum(newest, holding)) return;
-    const { voters, votersOutgoing } = configuration;
-    const of = [...voters, ...votersOutgoing].join(' ');
+    // A single voter commits while it opens, before its status is visible.
+    const previous = before?.configuration ?? configurationBefore ?? configuration;
+    // A change takes effect once the previous configuration has committed it, which may happen within this step.
+    for (let index = (before?.commit ?? commit) + 1; index <= commit; index++) {
+      if (entries.get(entryKey(index, terms[index] ?? 0))?.isConfChange)
+        this.checkQuorum(host, group, index, [previous]);
+    }
+    this.checkQuorum(host, group, commit, [previous, configuration]);
+  }
+
+  /**
+   * Checks that a quorum of one of the configurations has made an entry durable. A leader that is slow to apply still
+   * counts voters that have left the group, and their acknowledgements stay valid when they delete their logs.
+   */
+  private checkQuorum(host: RuledHost, group: GroupId, index: number, counted: readonly ConfState[]): void {
+    const { decidedTerms, retiredLogs } = this.facts(group);
+    const retired = retiredLogs.filter(({ log }) => contains(log, index, decidedTerms[index]));
+    const holding = [...this.holders(group, index), ...retired.map(({ member }) => member)];
+    if (counted.some((configuration) => isQuorum(configuration, holding))) return;
+    const { voters = [], votersOutgoing = [] } = counted.at(-1) ?? {};
+    const of = [voters, votersOutgoing].flatMap((half) => half.join(' ') || []).join(' and ');
     fail(
-      `leader ${host.member} committed entry ${committedTerm}/${commit} of group ${group} without a quorum: it is durable on nodes ${holding.join(' ') || 'none'}, the voters are ${of}`,
+      `leader ${host.member} committed entry ${decidedTerms[index]}/${index} of group ${group} without a quorum: it is durable on nodes ${holding.join(' ') || 'none'}, the voters are ${of}`,
     );
   }
 
@@ -274,11 +294,11 @@ export class SafetyRules {
 
   private checkEntry(host: RuledHost, group: GroupId, entry: LogEntry, previousTerm: number): void {
     const { entries } = this.facts(group);
-    const key = entry.index * TERM_SPAN + entry.term;
+    const key = entryKey(entry.index, entry.term);
     const hash = hashBytes(entry.data, entry.kind);
     const known = entries.get(key);
     if (known === undefined) {
-      entries.set(key, { hash, previousTerm });
+      entries.set(key, { hash, previousTerm, isConfChange: entry.kind === EntryKind.confChange });
       return;
     }
     if (known.hash !== hash || known.previousTerm !== previousTerm) {
@@ -376,8 +396,7 @@ export class SafetyRules {
     const term = this.facts(group).decidedTerms[index];
     const holding: MemberId[] = [];
     for (const { member, image } of this.hosts.values()) {
-      const { terms, floorIndex } = image.durable(group);
-      if (floorIndex > index || terms[index] === term) holding.push(member);
+      if (contains(image.durable(group), index, term)) holding.push(member);
     }
     return holding;
   }
@@ -390,6 +409,14 @@ export class SafetyRules {
     }
     return facts;
   }
+}
+
+function entryKey(index: number, term: number): number {
+  return index * TERM_SPAN + term;
+}
+
+function contains({ terms, floorIndex }: GroupImage, index: number, term: number | undefined): boolean {
+  return floorIndex > index || terms[index] === term;
 }
 
 function fail(what: string): never {

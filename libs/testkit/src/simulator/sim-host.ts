@@ -1,5 +1,6 @@
 import { deflateRawSync } from 'node:zlib';
 import type { GroupId, MemberId, NodeName } from '#contracts';
+import type { ConfState } from '#raft';
 import {
   Node,
   cannotBegin,
@@ -170,6 +171,10 @@ export class SimHost {
 
   statuses(): readonly ReplicaStatus[] {
     return this.isUp ? (this.node as Node).replicas() : [];
+  }
+
+  raftConfiguration(group: GroupId): ConfState | undefined {
+    return this.node?.raftConfiguration(group);
   }
 
   leads(group: GroupId): boolean {
