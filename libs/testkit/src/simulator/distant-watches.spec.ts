@@ -89,7 +89,7 @@ async function watchedFromAfar(seed: number, settings: Partial<NamespaceSettings
     );
     for (const [{ isUp }, ids] of streams) if (isUp) expect(ids).toEqual(written);
   };
-  return { cluster, crossings, streams, writeAndReceive };
+  return { cluster, crossings, writeAndReceive };
 }
 
 describe.each(['links', 'bus'] as const)('over the %s, an event crosses once', (path) => {
@@ -113,14 +113,6 @@ describe.each(['links', 'bus'] as const)('over the %s, an event crosses once', (
     120_000,
   );
 });
-
-test('watches receive a burst that exceeds a page', async () => {
-  const { cluster, streams } = await watchedFromAfar(SEEDS.links, { replicas: 1 });
-  const ids = Array.from({ length: 12 }, (_, at) => `event-${at}`);
-  for (const id of ids) await cluster.response(cluster.write(cluster.hostIn('ap'), id, 400_000, NS));
-  await cluster.wait(20 * DISTANCE.oneWayMs);
-  for (const received of streams.values()) expect(received).toEqual(ids);
-}, 120_000);
 
 test('watches continue when the relay of their region is lost', async () => {
   const { cluster, writeAndReceive } = await watchedFromAfar(SEEDS.links, { replicas: 1 });

@@ -2,6 +2,7 @@
  * Goal: a node without a replica reads the same changes as a node with one, even if a commit exceeds a frame. Method: both
  * ends of the `changes` request, joined by a link that has the frame limit of the transport.
  */
+import { setImmediate } from 'node:timers/promises';
 import { encodeChangeBatches } from '#codec';
 import {
   type ChangeBatch,
@@ -13,13 +14,16 @@ import {
   ReplacedDetail,
 } from '#contracts';
 import { readApplied, readChanges } from '#state-machine';
-import { applyNext, MemoryStateStore, SimClock } from '#testkit';
-import type { Clock, Network } from '../../ports';
+import { applyNext, MemoryStateStore, RecordingSink, SimClock } from '#testkit';
+import { WatchHub, type WatchLimits, type WatchObserver } from '#watch';
+import type { Network } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { ChangesService } from './changes-service';
 import { fetchPage } from './fetch-page';
+import { HISTORY_LIMITS } from './history-limits';
 import { decodeChangesRequest, encodeChangesResponse } from './history-messages';
 import { RemoteHistory } from './remote-history';
+import { RemoteTailer } from './remote-tailer';
 import { ReplicaClient } from './replica-client';
 import { partOf, SharedTails } from './shared-tails';
 
@@ -28,6 +32,16 @@ const FRAME_BYTES = 16_777_216;
 const IDS = Array.from({ length: 17 }, (_, at) => `${at}`);
 const DELETIONS = { ns, from: commitSeq(IDS.length + 1), maxBytes: 1, detail: ReplacedDetail.objects };
 const NOW = { waitMs: 0, seen: commitSeq(0) };
+const WATCH_LIMITS: WatchLimits = {
+  maxWatchers: 1,
+  maxWatchersPerOwner: 1,
+  bufferEvents: 100,
+  bufferBytes: FRAME_BYTES,
+  bookmarkMs: 5_000,
+  keepAliveMs: 15_000,
+  stallMs: 60_000,
+};
+const SILENT = new Proxy({}, { get: () => () => undefined }) as WatchObserver;
 
 let store: MemoryStateStore;
 const write = (operations: readonly Operation[]) => applyNext(store, { kind: 'write', ns, operations }, 1);
@@ -52,7 +66,7 @@ const [READER, HOLDER, RELAY] = [memberId(1), memberId(2), memberId(3)];
 
 function clientOf(afterResponse = (): unknown => undefined): ReplicaClient {
   const service = new ChangesService({
-    clock: {} as Clock,
+    clock: new SimClock(),
     replica: () => ({ store, commitSeq: readApplied(store).commitSeq }) as unknown as Replica,
   });
   const tails = new SharedTails(new SimClock(), (request) => fetchPage(client, request));
@@ -93,6 +107,44 @@ it.each([
   const local = readChanges(store, ns, DELETIONS.from, 1, DELETIONS.detail);
   expect([through, batches.map(({ events }) => events.map(({ id }) => id))]).toEqual([local.through, [IDS]]);
   expect(Buffer.compare(encodeChangeBatches(batches), encodeChangeBatches(local.batches))).toBe(0);
+});
+
+it.each([
+  { source: 'a replica', relay: undefined },
+  { source: 'a relay', relay: RELAY },
+])('delivers a burst of several pages from $source without waiting for a timer', async ({ relay }) => {
+  const [clock, client, sink] = [new SimClock(), clientOf(), new RecordingSink()];
+  const source = new RemoteHistory(client, () => groupId(1));
+  const tailer = new RemoteTailer({
+    clock,
+    random: { below: () => 0 },
+    page: async (request, waitMs) => {
+      const page = await fetchPage(client, { group: groupId(1), ...request, ...NOW, waitMs }, relay);
+      source.learn(ns, page);
+      return page;
+    },
+    isLocal: () => false,
+    isCarried: () => false,
+    isDistant: () => false,
+  });
+  const hub = new WatchHub({
+    source,
+    clock,
+    limits: WATCH_LIMITS,
+    observer: SILENT,
+    onWatched: (name, isWatched) => tailer.set(name, isWatched),
+  });
+  tailer.feed(hub);
+  await source.open(ns, commitSeq(0));
+  sink.attach(hub.subscribe({ ns, filter: {}, from: undefined, initial: false }, sink));
+  const burst = IDS.slice(0, 9);
+  for (const id of burst) put(id, 'x'.repeat(HISTORY_LIMITS.pageBytes / 3));
+  // The time stands still, so neither a bookmark nor the end of a wait can make up for a missing request.
+  while (clock.nextDueMs() === 0) {
+    clock.advance(0);
+    await setImmediate();
+  }
+  expect(sink.events().flatMap(({ data }) => (JSON.parse(data) as { id?: string }).id ?? [])).toEqual(burst);
 });
 
 it('returns no part of a commit that is compacted between two requests', async () => {
