@@ -96,6 +96,8 @@ def text(client: agentstate.Client) -> bytes:
         (ok(headers=b"Connection: close\r\n"), 2),
         ((b"HTTP/1.0 200 OK\r\n\r\nhello",), 2),
         (ok() + ok(b"stray"), 2),
+        (ok(headers=b"A: \xc3\xbc\r\n"), 1),
+        (ok(headers=b"CONNECTION: x, CLOSE\r\n"), 2),
     ],
 )
 def test_forms_of_a_response(node: Server, connect: Connect, response: bytes, connections: int) -> None:
@@ -104,6 +106,15 @@ def test_forms_of_a_response(node: Server, connect: Connect, response: bytes, co
         assert [text(client), text(client)] == [b"hello", b"next"]
     assert len(set(node.ports)) == connections
     assert b"agentstate-python" in node.requests[0]
+
+
+@pytest.mark.parametrize("status", [b"200 OK", b"201 Created"])
+def test_forms_of_a_header(node: Server, connect: Connect, status: bytes) -> None:
+    lines = b"A: 1\r\nX-A:Mixed: Case \t\r\nEmpty:\r\na:  2\r\n"
+    node.responses = [ok(headers=lines).replace(b"200 OK", status)]
+    with connect() as client:
+        headers = dict(client.request("GET", "/x").headers)
+    assert headers == {"a": "1, 2", "x-a": "Mixed: Case", "empty": "", "content-length": "5"}
 
 
 def test_the_response_to_head_has_no_body(node: Server, connect: Connect) -> None:
@@ -133,8 +144,9 @@ def test_a_closed_idle_connection_costs_no_attempt(node: Server, connect: Connec
         (ok(gzip.compress(b"hello")[:-9], b"Content-Encoding: gzip\r\n"), agentstate.ConnectionError),
         (ok(gzip.compress(bytes(101)), b"Content-Encoding: gzip\r\n"), agentstate.ProtocolError),
         (ok(bytes(101)), agentstate.ProtocolError),
+        (ok(headers=b"Content-Length: 9\r\n"), agentstate.ConnectionError),
     ],
-    ids=["short", "short chunks", "none", "not HTTP", "long header", "corrupt", "large when plain", "large"],
+    ids=["short", "short chunks", "none", "not HTTP", "long header", "corrupt", "large when plain", "large", "lengths"],
 )
 def test_a_bad_response_fails_only_its_call(node: Server, connect: Connect, response: bytes, error: type) -> None:
     node.responses = [response, ok()]

@@ -270,7 +270,7 @@ def test_ctrl_c_leaves_the_calls_of_other_threads_alone(gateway: Gateway, ns: st
 
 
 def test_slow_requests_hold_up_no_other_call(gateway: Gateway, ns: str) -> None:
-    proceed, slow = threading.Event(), _REQUESTS_BEFORE_GATHERING
+    proceed, slow = threading.Event(), _REQUESTS_BEFORE_GATHERING + 1
     with agentstate.Client(gateway.url, timeout=2 * DEADLINE_SECONDS) as client, ThreadPoolExecutor(9) as threads:
         client.count(ns)
         gateway.on_response = lambda seen: not seen.path.endswith("/slow") or proceed.wait()

@@ -40,10 +40,12 @@ def busy(client: Any, ns: str) -> Iterator[Callable[[], int]]:
         patch.setattr(_gathering, "_WAIT_PER_REQUEST", 600)
         patch.setattr(_gathering, "_MAX_WAIT", 600)
         patch.setattr(gathering, "join", counting)
+        client._transport._under_way.append(None)
         assert all(gathering.start_alone(one) for one in senders)
         try:
             yield joined.__len__
         finally:
+            client._transport._under_way.pop()
             for one in senders:
                 gathering.leave(one)
 

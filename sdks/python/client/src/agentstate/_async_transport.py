@@ -29,7 +29,7 @@ from ._open_streams import AsyncOpenStream
 from ._outage import Outage
 from ._per_loop import PerLoop, within
 from ._shared_request import Outcome, failures, outcomes_of, part_of
-from ._tilde_paths import Spelling
+from ._tilde_paths import first_path, next_path
 from ._wire import ResponseReader
 from .errors import AgentStateError, ApiError, ProtocolError, ServerError
 from .options import Retry, Settings
@@ -52,6 +52,8 @@ class AsyncTransport:
         self._probes = AsyncProbes(self._probe)
         self._support = Support()
         self._gatherings = PerLoop(Gathering)
+        # One entry for each call under way that could share a request. Unlike a counter, a list needs no lock.
+        self._under_way: list[None] = []
 
     async def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
@@ -67,20 +69,16 @@ class AsyncTransport:
 
     async def send(self, request: Request) -> Answer:
         """Sends a request, with retries where they are safe. Concurrent calls can share a request."""
-        if request.op is None or not self.settings.share_requests or not self._support.allows(request):
+        if request.op is None or not self.settings.share_requests:
             return await self._send(request)
-        gathering, member = self._gatherings.get(), Member(request)
+        is_only_call = not self._under_way
+        self._under_way.append(None)
         try:
-            if gathering.start_alone(member):
+            if is_only_call or not self._support.allows(request):
                 return await self._send(request)
-            outcome = await self._share(gathering, member, request)
+            return await self._send_or_share(request)
         finally:
-            gathering.leave(member)
-        if isinstance(outcome, Answer):
-            return outcome
-        if outcome is not None and not member.may_repeat:
-            raise outcome
-        return await self._send(request, outcome)
+            self._under_way.pop()
 
     async def once(self, request: Request, timeout: float) -> Answer:
         """Sends a request to one node, once, with a timeout in seconds."""
@@ -103,6 +101,23 @@ class AsyncTransport:
                 pauses = attempts.pauses(endpoint, error, self._outage)
             for pause in pauses:
                 await asyncio.sleep(pause)
+
+    async def _send_or_share(self, request: Request) -> Answer:
+        gathering, member = self._gatherings.get(), Member(request)
+        try:
+            if gathering.start_alone(member):
+                return await self._send(request)
+            outcome = await self._share(gathering, member, request)
+        finally:
+            gathering.leave(member)
+        if isinstance(outcome, Answer):
+            return outcome
+        if outcome is None:
+            return await self._send(request)
+        if not member.may_repeat:
+            raise outcome
+        # The result in the shared request counts as the first attempt.
+        return await self._retry(request, self._pool.best(), outcome, time.monotonic())
 
     async def _share(self, gathering: Gathering, member: Member, request: Request) -> Outcome:
         # An instrumentation adds the trace of the caller to its request, so each call needs its own.
@@ -139,18 +154,25 @@ class AsyncTransport:
             member.may_repeat = isinstance(outcome, ApiError) and (delivery.is_read or outcome.status in (429, 503))
         gathering.finish(group, outcomes)
 
-    async def _send(self, request: Request, failure: AgentStateError | None = None) -> Answer:
-        """``failure`` is the result of the call in a shared request, which counts as its first attempt."""
-        attempts = Attempts(self._pool, self.settings.retry)
-        pauses = () if failure is None else attempts.pauses(attempts.endpoint(), failure, self._outage)
+    async def _send(self, request: Request) -> Answer:
+        endpoint, started = self._pool.best(), time.monotonic()
+        try:
+            return await self._attempt_leader_first(endpoint, request)
+        except AgentStateError as error:
+            failure = error
+        return await self._retry(request, endpoint, failure, started)
+
+    async def _retry(self, request: Request, endpoint: PooledEndpoint, failure: AgentStateError, started: float) -> Answer:
+        """Continues after the failure of the first attempt, or raises it."""
+        attempts = Attempts(self._pool, self.settings.retry, started)
         while True:
-            for pause in pauses:
+            for pause in attempts.pauses(endpoint, failure, self._outage):
                 await asyncio.sleep(pause)
             endpoint = attempts.endpoint()
             try:
                 return await self._attempt_leader_first(endpoint, request)
             except AgentStateError as error:
-                pauses = attempts.pauses(endpoint, error, self._outage)
+                failure = error
 
     async def _attempt_leader_first(self, endpoint: PooledEndpoint, request: Request) -> Answer:
         """Falling back to the endpoint is part of one attempt, so a leader's address never fails a write."""
@@ -173,23 +195,23 @@ class AsyncTransport:
             leader.probed({})
 
     async def _attempt(self, endpoint: PooledEndpoint, request: Request, timeout: float) -> Answer:
-        spelling = Spelling(endpoint, request)
+        path = first_path(endpoint, request)
         while True:
             try:
-                return self._accept(endpoint, request, await self._exchange(endpoint, spelling.path, request, timeout))
+                return self._accept(endpoint, request, await self._exchange(endpoint, path, request, timeout))
             except AgentStateError as error:
-                spelling.fall_back(error)
+                path = next_path(endpoint, request, path, error)
 
     async def _attempt_open(self, endpoint: PooledEndpoint, request: Request, silence: float) -> AsyncOpenStream:
-        spelling = Spelling(endpoint, request)
+        path = first_path(endpoint, request)
         while True:
             try:
-                response = await self._start(endpoint.url, spelling.path, request, self._headers(request), silence)
+                response = await self._start(endpoint.url, path, request, self._headers(request), silence)
                 content = b"" if response.is_success else await self._content(endpoint.url, response, 0, silence)
                 self._accept(endpoint, request, Answer(response.status_code, response.headers, content))
                 return AsyncOpenStream(response, endpoint, self._pool)
             except AgentStateError as error:
-                spelling.fall_back(error)
+                path = next_path(endpoint, request, path, error)
 
     def _accept(self, endpoint: PooledEndpoint, request: Request, response: Answer) -> Answer:
         """Returns a successful response, and raises the error of any other."""

@@ -34,20 +34,18 @@ def is_transient(error: Exception) -> bool:
 class Attempts:
     """The attempts of one request."""
 
-    def __init__(self, pool: EndpointPool, retry: Retry) -> None:
+    def __init__(self, pool: EndpointPool, retry: Retry, started: float | None = None) -> None:
         self._pool = pool
         self._retry = retry
         self._retries = 0
-        self._started = time.monotonic()
+        self._started = time.monotonic() if started is None else started
         self._rejected_by: set[PooledEndpoint] = set()
         self._allowed_regions: Collection[str] | None = None
 
     def endpoint(self) -> PooledEndpoint:
         """Returns the endpoint for the next attempt."""
         # If no endpoint qualifies, the best of all is used.
-        endpoint = self._pool.pick(self._rejected_by, self._allowed_regions) or self._pool.pick()
-        assert endpoint is not None, "a client has at least one endpoint"
-        return endpoint
+        return self._pool.pick(self._rejected_by, self._allowed_regions) or self._pool.best()
 
     def pauses(self, endpoint: PooledEndpoint, error: Exception, outage: Outage) -> Iterator[float]:
         """Like ``failed``, but returns the delay in parts, so that a warning can appear between them."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 import os
-import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache, lru_cache
+from string import ascii_letters, digits
 from typing import Any, Generic, Optional, TypeVar, cast
 from urllib.parse import quote, urlencode
 
@@ -55,7 +55,7 @@ _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
 # Additional time for the response to a fork or merge, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
 _REQUEST_OPTIONS = frozenset({"at", "at_seq", "idempotency_key", "min_seq", "request_id"})
-_UNRESERVED = re.compile(r"[\w.~-]+", re.ASCII)
+_UNRESERVED = f"{ascii_letters}{digits}_.~-".encode()
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
 
@@ -97,14 +97,16 @@ class Positions:
 
 def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -> Call[StoredObject]:
     """Without an id, the server generates one; the idempotency key prevents a retry from creating a second object."""
-    content = {name: value for name, value in object.items() if name != "id"}
-    id_ = object.get("id")
+    content = {**object}
+    id_ = content.pop("id", None)
     method, path = ("POST", "/objects") if id_ is None else ("PUT", _object_path(str(id_)))
     return _write(ns, method, path, content, options, _model(StoredObject), op="put")
 
 
 def get(ns: str, id: str, options: GetOptions, session: Positions | None) -> Call[StoredObject]:
     """Reads the current version of an object, or an earlier one."""
+    if not options and session is None:
+        return Call(ns, Request("GET", ns_path(ns) + _object_path(id), {}, op="get"), _model(StoredObject))
     op = _shared("get", options)
     return _read(ns, "GET", _object_path(id), _at(options), options, session, _model(StoredObject), op=op)
 
@@ -376,7 +378,8 @@ def _write(
     content_type: str = "application/json",
     op: str | None = None,
 ) -> Call[Result]:
-    headers = {**_write_headers(options), "content-type": content_type}
+    headers = _write_headers(options)
+    headers["content-type"] = content_type
     return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content), op=_shared(op, options)), parse)
 
 
@@ -435,7 +438,7 @@ def _object_path(id: str) -> str:
 
 def encoded_id(id: str) -> str:
     """Encodes an id for a path. The transport protects the ids ``.`` and ``..`` from URL parsers."""
-    if isinstance(id, str) and _UNRESERVED.fullmatch(id):
+    if isinstance(id, str) and id and id.isascii() and not id.encode().translate(None, _UNRESERVED):
         return id
     if id == "":
         raise ConfigurationError(f"{id!r} cannot be used as an id in a request path; use another id")
@@ -452,6 +455,8 @@ def _call_headers(options: CallOptions) -> dict[str, str]:
 
 
 def _write_headers(options: WriteOptions) -> dict[str, str]:
+    if not options:
+        return {"idempotency-key": random_name()}
     headers = _call_headers(options)
     headers["idempotency-key"] = options.get("idempotency_key") or random_name()
     check_version(options)
@@ -513,7 +518,7 @@ def _model(model: type[Any]) -> Callable[[Answer], Any]:
 def _page(items: TypeAdapter[list[Item]]) -> Callable[[Answer], Page[Item]]:
     def parse(response: Answer) -> Page[Item]:
         try:
-            found = items.validate_json(response.content)
+            found = items.validator.validate_json(response.content)
         except ValidationError as error:
             raise _invalid_response(error) from None
         return Page(found, response.headers.get("x-next-cursor"))

@@ -11,6 +11,7 @@ import time
 import urllib.request
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 from typing import Generic, TypeVar, cast
 
 from ._answers import Answer
@@ -236,4 +237,4 @@ def _input_check(descriptor: int) -> Callable[[], object]:
         return lambda: select.select([descriptor], [], [], 0)[0]
     poll = select.poll()
     poll.register(descriptor, select.POLLIN)
-    return lambda: poll.poll(0)
+    return partial(poll.poll, 0)

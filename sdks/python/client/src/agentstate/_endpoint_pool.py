@@ -38,13 +38,15 @@ class EndpointPool:
     def __len__(self) -> int:
         return len(self._endpoints)
 
+    def best(self) -> PooledEndpoint:
+        """Returns the best of all endpoints."""
+        first = self._endpoints[0]
+        return first if not first.failures and self._region in (None, first.region) else self.pick() or first
+
     def pick(
         self, excluded: Collection[PooledEndpoint] = (), allowed_regions: Collection[str] | None = None
     ) -> PooledEndpoint | None:
         """Returns the best endpoint that is not excluded, or the one with the shortest remaining cooldown."""
-        first = self._endpoints[0]
-        if not first.failures and not excluded and allowed_regions is None and self._region in (None, first.region):
-            return first
         now = self._now()
 
         def rank(endpoint: PooledEndpoint) -> tuple[float, bool]:

@@ -1,8 +1,10 @@
 """Decides which calls share a request, without I/O. Both clients share it.
 
-A call is sent at once while few requests of its namespace are under way. Otherwise it joins a group, which is sent when
-one of them ends. No thread or task runs in the background: the first caller of a group sends its request. If that
-caller is cancelled or interrupted, the next one sends the same request again.
+A client's only call doesn't come here. Another call is sent at once while few requests of its namespace are under way.
+Otherwise it joins a group, which is sent when one of them ends.
+
+No thread or task runs in the background: the first caller of a group sends its request. If that caller is cancelled or
+interrupted, the next one sends the same request again.
 """
 
 from __future__ import annotations

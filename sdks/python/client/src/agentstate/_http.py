@@ -40,12 +40,24 @@ def _certificates() -> ssl.SSLContext:
     return contexts[settings]
 
 
-def _is_replaced(*methods: object) -> bool:
-    """Whether tracing or a mock has wrapped a method of httpx2. It then has to see every call, in its context."""
-    for method in methods:
-        if type(method) is not FunctionType or not method.__globals__.get("__name__", "").startswith("httpx2."):
-            return True
-    return False
+class _Instrumentation:
+    """Detects whether tracing or a mock has wrapped a method of httpx2. It then has to see every call, in its context."""
+
+    def __init__(self) -> None:
+        self._originals: tuple[object, object] = (None, None)
+
+    def has_replaced(self, send: object, handle: object) -> bool:
+        # By identity, because a wrapper can compare equal to its function.
+        if send is self._originals[0] and handle is self._originals[1]:
+            return False
+        for method in (send, handle):
+            if type(method) is not FunctionType or not method.__globals__.get("__name__", "").startswith("httpx2."):
+                return True
+        self._originals = send, handle
+        return False
+
+
+_of_threads, _of_loops = _Instrumentation(), _Instrumentation()
 
 
 @dataclass
@@ -90,7 +102,7 @@ class Connections:
     @staticmethod
     def is_instrumented() -> bool:
         """Whether the program observes the requests of httpx2."""
-        return _is_replaced(httpx2.Client.send, httpx2.HTTPTransport.handle_request)
+        return _of_threads.has_replaced(httpx2.Client.send, httpx2.HTTPTransport.handle_request)
 
     def direct(self) -> Direct | None:
         """Returns the direct connections of this process, or ``None`` if every request needs httpx2."""
@@ -165,7 +177,7 @@ class AsyncConnections:
     @staticmethod
     def is_instrumented() -> bool:
         """Whether the program observes the requests of httpx2."""
-        return _is_replaced(httpx2.AsyncClient.send, httpx2.AsyncHTTPTransport.handle_async_request)
+        return _of_loops.has_replaced(httpx2.AsyncClient.send, httpx2.AsyncHTTPTransport.handle_async_request)
 
     async def direct(self) -> AsyncDirect | None:
         """Returns the direct connections of the running loop, or ``None`` if every request needs httpx2."""

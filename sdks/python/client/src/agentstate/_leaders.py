@@ -72,7 +72,7 @@ class Leaders:
 
     def pick(self, request: Request, start_probe: Callable[[Leader], None]) -> Leader | None:
         """Returns the verified leader for a write. ``start_probe`` verifies an address in the background."""
-        leader = self._by_namespace.get(_namespace(request)) if _is_write(request) else None
+        leader = self._by_namespace.get(_namespace(request)) if self._by_namespace and _is_write(request) else None
         if leader is None:
             return None
         now = time.monotonic()
@@ -85,7 +85,8 @@ class Leaders:
 
     def learn(self, request: Request, source: PooledEndpoint, headers: Mapping[str, str]) -> None:
         """Records the leader that a successful response names."""
-        if not self._is_enabled or not _is_write(request):
+        has_news = self._by_namespace or "x-agentstate-leader" in headers
+        if not has_news or not self._is_enabled or not _is_write(request):
             return
         ns = _namespace(request)
         url = headers.get("x-agentstate-leader", "")

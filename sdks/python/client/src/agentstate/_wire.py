@@ -4,23 +4,26 @@ from __future__ import annotations
 
 import re
 import zlib
+from functools import lru_cache
+from string import ascii_letters, ascii_lowercase, digits
 from urllib.parse import urlsplit
 
 import httptools
 
 from ._answers import MAX_PROBLEM_BYTES, Answer, size_error
+from ._plain_response import plain_response
 
 # The most bytes of headers, trailers or chunk extensions in a row.
 _MAX_FRAMING_BYTES = 512 * 1024
 _PLAIN_URL = re.compile(r"https?://(?:[\w.-]+|\[[\da-fA-F:.]+\])(?::\d+)?(?:/[\w~-][\w.~-]*)*", re.ASCII)
-_PLAIN_HEAD = re.compile(
-    rb"[A-Z]+ (?:/(?!\.\.?[/? ])[\w.~%:@!$&'()*+,;=-]*)+(?:\?[!$-;=?-~]*)? HTTP/1\.1\r\n"
-    rb"(?:[a-z0-9-]+: (?! )[ -~\x80-\xff]*(?<! )\r\n)*"
-)
+_PATH_BYTES = f"{ascii_letters}{digits}_.~%:@!$&'()*+,;=-/?".encode()
+_DOT_SEGMENT = re.compile(r"[^?]*/\.\.?(?:[/?]|$)")
+_NAME_CHARACTERS = f"{ascii_lowercase}{digits}-"
 _OWN_HEADERS = frozenset(
     {"accept-encoding", "connection", "content-length", "expect", "host", "transfer-encoding", "upgrade", "user-agent"}
 )
 _METHODS_WITH_CONTENT = frozenset({"PATCH", "POST", "PUT"})
+_METHODS = _METHODS_WITH_CONTENT | {"DELETE", "GET", "HEAD"}
 
 
 class InvalidResponse(OSError):
@@ -37,7 +40,7 @@ class Origin:
         self.port = parts.port or (443 if self.is_secure else 80)
         self._prefix = parts.path
         host = parts.netloc.lower().removesuffix(":443" if self.is_secure else ":80")
-        self._headers = f"host: {host}\r\nuser-agent: agentstate-python\r\naccept-encoding: gzip\r\n".encode()
+        self._headers = f"host: {host}\r\nuser-agent: agentstate-python\r\naccept-encoding: gzip\r\n"
 
     @staticmethod
     def is_plain(url: str) -> bool:
@@ -46,40 +49,57 @@ class Origin:
 
     def encode(self, method: str, path: str, headers: dict[str, str], content: bytes | None) -> bytes | None:
         """Returns the bytes of a request, or ``None`` if any part of it has to be escaped, merged or rejected."""
-        try:
-            lines = [f"{method} {self._prefix}{path} HTTP/1.1", *map(": ".join, headers.items()), ""]
-            head = "\r\n".join(lines).encode()
-        except (TypeError, UnicodeEncodeError):
+        if method not in _METHODS or not _is_plain_path(path):
             return None
-        has_injected_line = head.count(b"\n") != len(headers) + 1
-        if has_injected_line or _PLAIN_HEAD.fullmatch(head) is None or not _OWN_HEADERS.isdisjoint(headers):
+        head = f"{method} {self._prefix}{path} HTTP/1.1\r\n"
+        for name, value in headers.items():
+            if not (_is_plain_name(name) and isinstance(value, str) and value.isprintable() and value == value.strip()):
+                return None
+            head += name + ": " + value + "\r\n"
+        if content is None:
+            length = "content-length: 0\r\n" if method in _METHODS_WITH_CONTENT else ""
+            return f"{head}{self._headers}{length}\r\n".encode()
+        if not isinstance(content, bytes):
             return None
-        if content is None and method not in _METHODS_WITH_CONTENT:
-            return head + self._headers + b"\r\n"
-        if not isinstance(content, (bytes, type(None))):
-            return None
-        return b"%b%bcontent-length: %d\r\n\r\n%b" % (head, self._headers, len(content or b""), content or b"")
+        return f"{head}{self._headers}content-length: {len(content)}\r\n\r\n".encode() + content
+
+
+def _is_plain_path(path: str) -> bool:
+    if path[:1] != "/" or not path.isascii() or path.encode().translate(None, _PATH_BYTES):
+        return False
+    return "/." not in path or _DOT_SEGMENT.match(path) is None
+
+
+@lru_cache(maxsize=256)
+def _is_plain_name(name: object) -> bool:
+    return isinstance(name, str) and name != "" and not name.strip(_NAME_CHARACTERS) and name not in _OWN_HEADERS
 
 
 class ResponseReader:
     """Reads one response. The parser calls the methods ``on_…``."""
 
+    is_reusable = False
+    """Whether the connection can carry another request."""
+    _has_parser = False
+    _status = 0
+    _size = 0
+    _framing_bytes = 0
+    _keeps_alive = False
+    _is_complete = False
+
     def __init__(self, method: str, limit: int) -> None:
-        self.is_reusable = False
-        """Whether the connection can carry another request."""
         self._is_head = method == "HEAD"
         self._limit = limit
-        self._parser = httptools.HttpResponseParser(self)
-        self._status = 0
-        self._headers: dict[str, str] = {}
-        self._chunks: list[bytes] = []
-        self._size = 0
-        self._framing_bytes = 0
-        self._keeps_alive = False
-        self._is_complete = False
 
     def feed(self, data: bytes) -> Answer | None:
         """Takes received bytes, or none at the end of the connection. Returns the response once it is complete."""
+        if not self._has_parser:
+            if not self._is_head and len(data) <= self._limit and (response := plain_response(data)) is not None:
+                self.is_reusable = True
+                return response
+            self._parser, self._has_parser = httptools.HttpResponseParser(self), True
+            self._headers: dict[str, str] = {}
+            self._chunks: list[bytes] = []
         if not data:
             is_framed = "content-length" in self._headers or "transfer-encoding" in self._headers
             if is_framed or self._status == 0:

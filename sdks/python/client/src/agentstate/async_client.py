@@ -81,7 +81,10 @@ class AsyncNamespace:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        [object] = await self._embedder.complete_async([object])
+        if self._embedder.embed is not None:
+            [object] = await self._embedder.complete_async([object])
+        if self._fence is None and "lease" not in options:
+            return await self._transport.run(_calls.put(self.name, object, options))
         described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
         return await write_async(self._transport, self.name, *described)
 

@@ -83,7 +83,10 @@ class Namespace:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        [object] = self._embedder.complete([object])
+        if self._embedder.embed is not None:
+            [object] = self._embedder.complete([object])
+        if self._fence is None and "lease" not in options:
+            return self._transport.run(_calls.put(self.name, object, options))
         described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
         return write(self._transport, self.name, *described)
 
