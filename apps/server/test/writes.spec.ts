@@ -194,6 +194,18 @@ describe('POST /batch', () => {
   });
 
   it.each([
+    ['return=minimal', ['commit_seq']],
+    ['wait=5, Return="minimal"; a=b', ['commit_seq']],
+    ['return=representation', ['commit_seq', 'results']],
+  ])('omits the results only if the client prefers that: %s', async (prefer, fields) => {
+    const response = await batch([{ op: 'put', id: 'preferred', body: prefer }], { headers: { prefer } });
+    const stored = (await test.send('GET', `${OBJECTS}/preferred`)).json<{ commit_seq: number }>();
+    expect(Object.keys(response.json<object>())).toEqual(fields);
+    expect(response.json()).toMatchObject({ commit_seq: stored.commit_seq });
+    expect(response.headers['x-commit-seq']).toBe(String(stored.commit_seq));
+  });
+
+  it.each([
     [[{ op: 'delete', id: 'none' }], 404, 'not_found'],
     [[{ op: 'check', id: 'none' }], 412, 'precondition_failed'],
     [[{ op: 'check', id: 'kept', if_match: 1_000_000 }], 412, 'precondition_failed'],

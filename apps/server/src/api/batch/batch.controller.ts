@@ -43,7 +43,9 @@ class BatchView {
 
   @ApiProperty({
     type: 'array',
-    description: 'One result per operation, in order: the object, or its id with deleted or checked',
+    required: false,
+    description:
+      'One result per operation, in order: the object, or its id with deleted or checked. Omitted with Prefer: return=minimal',
     items: {
       oneOf: [
         { $ref: getSchemaPath(WrittenView) },
@@ -59,7 +61,7 @@ class BatchView {
       ],
     },
   })
-  results!: readonly unknown[];
+  results?: readonly unknown[];
 }
 
 @ApiTags('objects')
@@ -74,7 +76,11 @@ export class BatchController {
     status: 200,
     response: BatchView,
     body: BatchDto,
-    headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
+    headers: [
+      ...FENCE_HEADERS,
+      ...IDEMPOTENCY_HEADERS,
+      { name: 'Prefer', description: 'return=minimal: omit the results', example: 'return=minimal' },
+    ],
     errors: [...BODY_ERRORS, ...WRITE_ERRORS, 'not_found', 'conflict'],
   })
   batch(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {

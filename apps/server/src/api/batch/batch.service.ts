@@ -3,9 +3,12 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { accessOf } from '../../auth';
 import { ObjectsService } from '../objects/objects.service';
 import { refuseConditions } from '../requests/conditions';
-import { sendBatch } from '../responses/responses';
+import { sendBatch, sendMinimalBatch } from '../responses/responses';
 import { EngineWrites } from '../writes/engine-writes';
 import { NOT_FOR_BATCHES, readBatch } from './read-batch';
+
+/** RFC 7240, section 4.2. */
+const PREFERS_MINIMAL = /(?:^|,)[ \t]*return="?minimal"?[ \t]*(?:[,;]|$)/i;
 
 /** Converts a batch into one write, and sends its results. */
 @Injectable()
@@ -21,6 +24,8 @@ export class BatchService {
       makeId: this.objects.makeId,
       limitBytes: accessOf(request).bodyLimitBytes,
     });
-    sendBatch(reply, operations, await this.writes.write({ request, reply }, operations, requested));
+    const done = await this.writes.write({ request, reply }, operations, requested);
+    if (PREFERS_MINIMAL.test(String(request.headers['prefer']))) sendMinimalBatch(reply, done.commitSeq);
+    else sendBatch(reply, operations, done);
   }
 }

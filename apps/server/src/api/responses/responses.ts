@@ -42,6 +42,13 @@ export function sendBatch(reply: FastifyReply, operations: readonly Operation[],
   reply.code(200).send(batchJson(operations, done));
 }
 
+/** Sends only the commit position of a batch. */
+export function sendMinimalBatch(reply: FastifyReply, position: CommitSeq): void {
+  reply.header('content-type', JSON_CONTENT_TYPE);
+  reply.header('x-commit-seq', String(position));
+  reply.code(200).send(`{"commit_seq":${position}}`);
+}
+
 /** Joins the result of each operation of a batch: objects as their stored bytes, the others as small JSON objects. */
 export function batchJson(operations: readonly Operation[], { commitSeq, results }: Done): Buffer {
   const parts: Uint8Array[] = [Buffer.from(`{"commit_seq":${commitSeq},"results":[`)];
