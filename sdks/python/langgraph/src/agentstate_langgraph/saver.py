@@ -34,6 +34,7 @@ from ._filters import contains
 from ._heads import Heads
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
+from ._messages import dumps, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
 from ._summaries import WrittenMessages, readable_news
@@ -254,7 +255,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         def serialize(channel: str) -> Serialized | None:
             if channel not in values:
                 return None
-            type, content = self.serde.dumps_typed(values[channel])
+            type, content = dumps(self.serde, values[channel])
             # The serializer returns a bytearray as it is, and the caller may modify it later.
             return type, bytes(content)
 
@@ -300,7 +301,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         if not checkpoint_id:
             raise ValueError("the config has no checkpoint_id; pass the config that put returns")
         serialized = [
-            (channel, WRITES_IDX_MAP.get(channel, index), self.serde.dumps_typed(value))
+            (channel, WRITES_IDX_MAP.get(channel, index), dumps(self.serde, value))
             for index, (channel, value) in enumerate(writes)
         ]
         self._written.add(scope.thread_id, checkpoint_id, task, writes)
@@ -422,11 +423,11 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     async def _values_of(self, found: Found, tails: Sequence[bytes] | None = None) -> dict[str, Any]:
         values = (await self._checkpoints.load(found, tails)).values
-        return {name: self.serde.loads_typed((one.layout["type"], one.content)) for name, one in values.items()}
+        return {name: loads(self.serde, (one.layout["type"], one.content)) for name, one in values.items()}
 
     async def _writes_of(self, found: Found) -> builtins.list[PendingWrite]:
         writes = await self._checkpoints.writes_of(found)
-        return [(task_id, channel, self.serde.loads_typed(value)) for task_id, channel, value in writes]
+        return [(task_id, channel, loads(self.serde, value)) for task_id, channel, value in writes]
 
 
 def _checked(ids: Iterable[str], name: str) -> list[str]:

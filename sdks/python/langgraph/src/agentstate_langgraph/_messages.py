@@ -1,0 +1,92 @@
+"""Serializes lists of LangChain messages to the same bytes as LangGraph's serializer, in a third of its time.
+
+Every step serializes all messages of a conversation, and every load validates them. The serializer does that through
+several layers of Python for each message. Any other value, and any unusual message, still goes through them.
+"""
+
+from contextlib import suppress
+from typing import Any
+
+import ormsgpack
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
+from langgraph.checkpoint.serde.base import SerializerProtocol
+from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
+
+from ._values import Serialized
+
+# LangGraph's extension type for a pydantic model: [module, class, fields, method].
+_MODEL = 5
+_METHOD = "model_validate_json"
+_MODULES = b"langchain_core.messages."
+# The headers of a list and of its first member end within this many bytes.
+_FIRST_MODULE_BYTES = 64
+# With these options and without a default, anything but plain data raises an error.
+_PLAIN = (
+    ormsgpack.OPT_PASSTHROUGH_DATACLASS
+    | ormsgpack.OPT_PASSTHROUGH_DATETIME
+    | ormsgpack.OPT_PASSTHROUGH_ENUM
+    | ormsgpack.OPT_PASSTHROUGH_SUBCLASS
+    | ormsgpack.OPT_PASSTHROUGH_UUID
+)
+
+
+def dumps(serde: SerializerProtocol, value: object) -> Serialized:
+    """Returns the same as ``serde.dumps_typed``."""
+    if type(value) is list and value and type(value[0]) in _KINDS and _is_standard(serde):
+        value = [_packed(one) if type(one) in _KINDS else one for one in value]
+    return serde.dumps_typed(value)
+
+
+def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
+    """Returns the same as ``serde.loads_typed``."""
+    type, content = serialized
+    if type != "msgpack" or _MODULES not in content[:_FIRST_MODULE_BYTES] or not _is_standard(serde):
+        return serde.loads_typed(serialized)
+
+    def unpack(code: int, data: bytes) -> object:
+        if code == _MODEL:
+            try:
+                module, name, fields, _ = ormsgpack.unpackb(data)
+                return _validated(_KINDS_BY_NAME[module, name], fields)
+            except Exception:  # The serializer has rules for other classes, nested objects and invalid fields.
+                pass
+        return serde.loads_typed((type, ormsgpack.packb(ormsgpack.Ext(code, data))))
+
+    return ormsgpack.unpackb(content, ext_hook=unpack, option=ormsgpack.OPT_NON_STR_KEYS)
+
+
+def _is_standard(serde: SerializerProtocol) -> bool:
+    # Pickle can't store packed messages.
+    is_default = type(serde) is JsonPlusSerializer and not serde.pickle_fallback
+    return is_default and not getattr(serde, "_custom_unpack_ext_hook", True)
+
+
+def _packed(message: BaseMessage) -> object:
+    """Returns the message itself if its fields differ from the result of ``model_dump``."""
+    kind, fields = type(message), message.__dict__
+    if message.__pydantic_extra__ or fields.keys() != kind.__pydantic_fields__.keys():
+        return message
+    try:
+        return ormsgpack.Ext(_MODEL, ormsgpack.packb((kind.__module__, kind.__name__, fields, _METHOD), option=_PLAIN))
+    except ormsgpack.MsgpackEncodeError:
+        return message
+
+
+def _validated(kind: type[BaseMessage], fields: object) -> object:
+    """Runs all validators of the class, as ``BaseModel.__init__`` does."""
+    return kind.__pydantic_validator__.validate_python(fields, self_instance=object.__new__(kind))
+
+
+def _agrees(sample: BaseMessage) -> bool:
+    """Whether the installed versions of LangGraph and LangChain treat a class as this module does."""
+    with suppress(Exception):
+        kind, serde = type(sample), JsonPlusSerializer()
+        stored = serde.dumps_typed(sample)
+        is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed(sample)))
+        return is_packed_alike and _validated(kind, sample.model_dump()) == serde.loads_typed(stored)
+    return False
+
+
+_SAMPLES = (AIMessage("a"), HumanMessage("a"), SystemMessage("a"), ToolMessage("a", tool_call_id="b"))
+_KINDS = frozenset(type(one) for one in _SAMPLES if _agrees(one))
+_KINDS_BY_NAME = {(kind.__module__, kind.__name__): kind for kind in _KINDS}
