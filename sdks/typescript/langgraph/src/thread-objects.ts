@@ -59,6 +59,7 @@ export class ThreadObjects {
       const headers = {
         'idempotency-key': randomUUID(),
         'x-actor': 'langgraph',
+        prefer: 'return=minimal',
         ...(fence && fenceHeaders(fence)),
       };
       const path = `/v1/${encodeURIComponent(this.namespace.name)}/batch`;

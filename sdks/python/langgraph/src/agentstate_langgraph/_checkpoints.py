@@ -87,21 +87,23 @@ class RecentCheckpoints:
     """The last used checkpoint of each scope. It saves a read before each write; reads never use it."""
 
     def __init__(self) -> None:
-        self._entries: dict[Scope, Base] = {}
+        self._entries: dict[Scope, tuple[Base, int]] = {}
         self._bytes = 0
         # A forked child must not inherit a lock that another thread holds.
         self._lock = PerProcess(threading.Lock)
 
     def get(self, scope: Scope) -> Base | None:
-        return self._entries.get(scope)
+        entry = self._entries.get(scope)
+        return entry[0] if entry else None
 
     def set(self, scope: Scope, base: Base) -> None:
+        size = base.size
         with self._lock.get():
             replaced = self._entries.pop(scope, None)
-            self._bytes += base.size - (replaced.size if replaced else 0)
+            self._bytes += size - (replaced[1] if replaced else 0)
             while self._entries and self._bytes > _CACHE_BYTES:
-                self._bytes -= self._entries.pop(next(iter(self._entries))).size
-            self._entries[scope] = base
+                self._bytes -= self._entries.pop(next(iter(self._entries)))[1]
+            self._entries[scope] = base, size
 
 
 def scope_of(fields: Mapping[str, Any]) -> Scope:

@@ -11,6 +11,7 @@ from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from agentstate import AsyncClient, Client, Query, StoredObject
+from agentstate._calls import Page, query_page
 from agentstate._per_process import PerProcess
 
 T = TypeVar("T")
@@ -85,9 +86,17 @@ class Connection:
         return await result(self.namespace.get_many(ids, consistency="linearizable")) if ids else []
 
     async def query(self, query: Mapping[str, Any], limit: int = 2**53) -> list[StoredObject]:
-        return await items(
-            self.namespace.query(cast(Query, query), limit=limit, page_size=PAGE_OBJECTS, consistency="linearizable")
-        )
+        """Sends plain calls, because the generators of ``Namespace.query`` would slow every load."""
+        found: list[StoredObject] = []
+        cursor = None
+        while len(found) < limit:
+            size = min(limit - len(found), PAGE_OBJECTS)
+            call = query_page(self.namespace.name, cast(Query, query), size, cursor, {}, None)
+            page: Page[StoredObject] = await result(self.client._transport.run(call))
+            found += page.items
+            if (cursor := page.next_cursor) is None:
+                break
+        return found
 
     async def count(self, filter: Mapping[str, Any]) -> int:
         return await result(self.namespace.count(cast(Query, filter), consistency="linearizable"))

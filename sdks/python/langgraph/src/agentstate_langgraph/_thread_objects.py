@@ -24,6 +24,7 @@ BATCH_OPERATIONS = 124
 STREAM = "langgraph.stream"
 CONFLICTS = (NotFoundError, PreconditionFailedError)
 """The errors of a write to an object that another client has changed or deleted."""
+_WRITE_HEADERS = {"prefer": "return=minimal", "x-actor": "langgraph"}
 
 Operation = dict[str, Any]
 Streams = dict[str, bytes]
@@ -62,9 +63,9 @@ class ThreadObjects:
     async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
         """Applies a batch, and returns its commit position.
 
-        A plain request, because ``batch`` parses the stored objects in the response and cannot name a default author.
+        A plain request, because ``batch`` receives all stored objects again, and cannot name a default author.
         """
-        headers = {"content-type": "application/json", "idempotency-key": random_name(), "x-actor": "langgraph"}
+        headers = {"content-type": "application/json", "idempotency-key": random_name(), **_WRITE_HEADERS}
         try:
             if self.ownership:
                 headers.update(await self.ownership.headers(thread_id))

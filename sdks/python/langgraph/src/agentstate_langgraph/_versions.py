@@ -16,10 +16,10 @@ class _Count(int):
     """
 
     def __lt__(self, other: Any) -> bool:
-        return as_text(self) < other if isinstance(other, str) else bool(int(self) < other)
+        return as_text(self) < other if isinstance(other, str) else int.__lt__(self, other)
 
     def __gt__(self, other: Any) -> bool:
-        return as_text(self) > other if isinstance(other, str) else bool(int(self) > other)
+        return as_text(self) > other if isinstance(other, str) else int.__gt__(self, other)
 
 
 def next_version(current: Version | None) -> Version:
