@@ -195,6 +195,8 @@ export type Channel = 'messages' | 'bulk';
 export interface Network {
   /** Queues one frame made of `parts`; returns `false` if it was dropped at once. Never blocks or throws. */
   send(to: MemberId, kind: number, parts: readonly Uint8Array[], channel?: Channel): boolean;
+  /** Sends the queued frames now. Otherwise they may wait until the caller's task ends. */
+  flush?(): void;
   request(
     to: MemberId,
     kind: number,

@@ -37,6 +37,19 @@ function readFrames(): Buffer[] {
 }
 
 describe('frame queue', () => {
+  test('a flush passes frames to the socket before the tick ends, but not during a write', async () => {
+    const queue = new FrameQueue(writer, { bytes: 1 << 20, frames: 10 }, () => undefined);
+    const bodies = readFrames();
+    const pushAndFlush = (text: string): boolean => {
+      const ordinal = queue.push(message, [Buffer.from(text)], text.length);
+      queue.flush();
+      return queue.mayHaveLeft(ordinal);
+    };
+    expect([pushAndFlush('first'), pushAndFlush('second')]).toEqual([true, false]);
+    await until('both arrived', () => bodies.length === 2);
+    expect(bodies.map(String)).toEqual(['first', 'second']);
+  });
+
   test('frames of all sizes, in several parts, arrive complete and in order', async () => {
     const queue = new FrameQueue(writer, { bytes: 1 << 26, frames: 10_000 }, () => undefined);
     const bodies = readFrames();

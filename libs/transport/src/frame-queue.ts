@@ -37,7 +37,10 @@ export class FrameQueue {
   private flushScheduled = false;
   private writing = false;
   private closed = false;
-  private readonly flushNow = (): void => this.flush();
+  private readonly onTickEnd = (): void => {
+    this.flushScheduled = false;
+    this.flush();
+  };
 
   constructor(
     private readonly socket: Socket,
@@ -87,9 +90,14 @@ export class FrameQueue {
     this.pushedFrames++;
     if (!this.flushScheduled && !this.writing) {
       this.flushScheduled = true;
-      process.nextTick(this.flushNow);
+      process.nextTick(this.onTickEnd);
     }
     return this.pushedFrames;
+  }
+
+  /** Doesn't wait for the end of the tick. Still waits for a pending write, so that the socket holds one batch at a time. */
+  flush(): void {
+    if (!this.writing) this.handOver();
   }
 
   /** Returns whether any byte of the frame with this ordinal may have reached the peer. */
@@ -131,12 +139,6 @@ export class FrameQueue {
   private addChunk(chunk: Uint8Array, ordinal: number): void {
     this.chunks.push(chunk);
     this.chunkOrdinals.push(ordinal);
-  }
-
-  /** Scheduled only while no write is pending, so that the socket holds one batch at a time. */
-  private flush(): void {
-    this.flushScheduled = false;
-    this.handOver();
   }
 
   private handOver(): void {

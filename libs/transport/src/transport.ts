@@ -148,6 +148,10 @@ class SocketTransport implements Transport {
     return false;
   }
 
+  flush(): void {
+    for (const { queue } of this.context.openSockets) queue.flush();
+  }
+
   request(
     to: MemberId,
     kind: number,

@@ -61,3 +61,11 @@ test('messages before a large entry are sent before the end of the turn', () => 
   const frames = framesOf([append(2, 1, 300), append(2, 2, 8 * MIB), append(2, 3, 300)]);
   expect(frames.map(({ body }) => [...readRaftFrame(body)].length)).toEqual([2, 1]);
 });
+
+test('the network sends the frames of a turn at once', () => {
+  const calls: string[] = [];
+  const outbox = new Outbox({ send: (to) => calls.push(`to ${to}`) > 0, flush: () => calls.push('flush') });
+  for (const to of [2, 3]) outbox.add(GROUP, append(to, 1, 300));
+  outbox.flush();
+  expect(calls).toEqual(['to 2', 'to 3', 'flush']);
+});

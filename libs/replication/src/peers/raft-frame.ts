@@ -65,7 +65,7 @@ const FULL_BYTES = 1_048_576;
 export class Outbox {
   private readonly frames = new Map<MemberId, RaftFrame>();
 
-  constructor(private readonly network: Pick<Network, 'send'>) {}
+  constructor(private readonly network: Pick<Network, 'send' | 'flush'>) {}
 
   add(group: GroupId, message: Message): void {
     let frame = this.frames.get(message.to);
@@ -83,5 +83,7 @@ export class Outbox {
     if (this.frames.size === 0) return;
     for (const [member, frame] of this.frames) this.network.send(member, PeerKind.raft, frame.finish());
     this.frames.clear();
+    // The caller may apply entries next, and the peers should not wait for that.
+    this.network.flush?.();
   }
 }
