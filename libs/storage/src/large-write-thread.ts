@@ -18,7 +18,7 @@ export function storeLargeWrite(
   writes: WriteSet,
 ): Promise<Error | undefined> {
   const worker = (thread ??= startThread());
-  const [rows, labels] = [encodeRows(writes), new Uint8Array(writes.labels ?? [])];
+  const [rows, labels] = [encodeRows(writes).slice(), new Uint8Array(writes.labels ?? [])];
   worker.postMessage({ folder, memory, rows, labels } satisfies LargeJob, [rows.buffer, labels.buffer]);
   worker.ref();
   return new Promise((resolve) => running.push(resolve));

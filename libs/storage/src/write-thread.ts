@@ -38,6 +38,12 @@ export interface LargeResult {
   readonly failure?: string;
 }
 
+/**
+ * The batches of a state pass through one buffer of this size, unless they are larger. With a new buffer for each, both
+ * threads ran more garbage collections, and the kernel cleared new pages all the time.
+ */
+const SHARED_BYTES = 524_288;
+
 /** All states of a process share one thread. It starts with the first batch, so a quiet node has none. */
 let thread: Worker | undefined;
 let isReady = false;
@@ -48,10 +54,17 @@ export function backgroundWriter(folder: string, memory: StateMemory): Backgroun
   const status = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   const tables = new GrowingTables(folder);
   let isOpen = false;
-  const post = (rows?: Uint8Array<ArrayBuffer>): void => {
+  let shared: SharedArrayBuffer | undefined;
+  const post = (rows?: Uint8Array): void => {
     isOpen = rows !== undefined;
     Atomics.store(status, 0, JobStatus.running);
-    thread?.postMessage({ folder, memory, rows, status } satisfies Job, rows ? [rows.buffer] : []);
+    thread?.postMessage({ folder, memory, rows, status } satisfies Job);
+  };
+  const share = (rows: Uint8Array): Uint8Array => {
+    if (rows.length > SHARED_BYTES) return rows.slice();
+    const copy = new Uint8Array((shared ??= new SharedArrayBuffer(SHARED_BYTES)), 0, rows.length);
+    copy.set(rows);
+    return copy;
   };
   const finish = (): boolean => {
     // The notification of the previous job may arrive late.
@@ -62,7 +75,7 @@ export function backgroundWriter(folder: string, memory: StateMemory): Backgroun
     start: (writes) => {
       thread ??= startThread();
       tables.step();
-      if (isReady) post(encodeRows(writes));
+      if (isReady) post(share(encodeRows(writes)));
       return isReady;
     },
     finish,
@@ -87,7 +100,8 @@ export function startWorker(): Worker {
   return new Worker(createRequire(__filename).resolve('#write-worker'));
 }
 
-export function encodeRows({ puts, deletes }: WriteSet): Uint8Array<ArrayBuffer> {
+/** The result is valid until the next call. */
+export function encodeRows({ puts, deletes }: WriteSet): Uint8Array {
   encoded.reset();
   encoded.varint(puts.length);
   for (const [key, value] of puts) {
@@ -95,5 +109,5 @@ export function encodeRows({ puts, deletes }: WriteSet): Uint8Array<ArrayBuffer>
     encoded.sized(value);
   }
   for (const key of deletes) encoded.sized(key);
-  return encoded.view().slice();
+  return encoded.view();
 }
