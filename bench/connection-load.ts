@@ -1,6 +1,15 @@
-import type { LoadResult, LoadRun } from './load-generator';
+import type { LoadResult } from './load-result';
 import { Latencies } from './percentiles';
 import { RawConnection, requestBytes } from './raw-connection';
+import type { LoadRequest } from './workload';
+
+interface LoadRun {
+  readonly port: number;
+  /** Sent in order, repeatedly. */
+  readonly requests: readonly LoadRequest[];
+  readonly connections: number;
+  readonly seconds: number;
+}
 
 /** Keeps every connection busy for the given time. */
 export async function connectionLoad({

@@ -1,21 +1,12 @@
-import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
-import path from 'node:path';
 import { parseArgs } from 'node:util';
-import { Program } from '../tools/launcher/program';
-import { AGENTSTATE, ServerProcess } from '../tools/launcher/server-process';
-import { residentMib } from '../tools/launcher/usage';
-import { clusterBench } from './cluster/cluster-bench';
+import { failoverBench } from './cluster/failover';
 import { moveBench } from './cluster/move-bench';
-import { connectionLoad } from './connection-load';
 import { consoleBench } from './console';
 import { conversationsBench } from './conversations';
 import { forksBench } from './forks';
 import { langgraphBench } from './langgraph';
-import type { LoadGenerator } from './load-generator';
-import { measureManyObjects } from './many-objects';
+import { nodeBench } from './many-objects';
 import { queriesBench } from './queries/queries-bench';
 import { scaleBench } from './scale/scale-bench';
 import { sdkBench } from './sdk/sdk-bench';
@@ -23,16 +14,11 @@ import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
 import { streamsBench } from './streams/streams-bench';
-import { measureThroughput } from './throughput';
 import { distanceBench } from './watch/distance-bench';
-import { natsBench } from './watch/nats-bench';
 import { watchBench } from './watch/watch-bench';
-import { measureWatchLag } from './watch/watch-lag';
 import { CONNECTIONS } from './workload';
-import { wrkLoad } from './wrk-load';
 
 interface Settings {
-  readonly generator: LoadGenerator;
   readonly rounds: number;
   readonly seconds: number;
   /** `undefined` if `--objects` is missing; each benchmark has its own default. */
@@ -46,9 +32,8 @@ interface Settings {
 
 interface Bench {
   readonly about: string;
-  /** Replace the defaults. */
+  /** Replaces the default. */
   readonly seconds?: number;
-  readonly generator?: LoadGenerator;
   readonly run: (settings: Settings) => Promise<void>;
 }
 
@@ -57,29 +42,28 @@ const MOVED_OBJECTS = 100_000;
 const FORKED_OBJECTS = 100_000;
 const MEMORIES = 100_000;
 
-/** The benchmarks by their name on the command line. The default is `node`. */
+/** The benchmarks by their name on the command line. The default is `sdk`. */
 const BENCHES: Readonly<Record<string, Bench>> = {
-  node: {
-    about: 'one node compared with a handler without storage (default)',
-    run: singleNodeBench,
-  },
   sdk: {
     about:
-      'the TypeScript SDK compared with the clients of etcd, and a Python agent compared with PostgreSQL',
+      'the TypeScript SDK compared with the clients of etcd, and a Python agent compared with PostgreSQL (default)',
     seconds: 3,
     run: async (settings) => {
       await sdkBench(settings);
       await langgraphBench({ ...settings, rounds: 1 });
     },
   },
+  node: {
+    about: 'memory of a node with a million objects, and its restart after a crash',
+    run: ({ objects = MANY_OBJECTS, print }) => nodeBench(objects, print),
+  },
   cluster: {
-    about: 'three nodes compared with three etcd nodes',
-    run: clusterBench,
+    about: 'the pause of writes after the leader of three nodes is killed, compared with etcd',
+    run: failoverBench,
   },
   scale: {
     about: '1, 3 and 5 nodes with 1, 2 and 4 shards',
     seconds: 2,
-    generator: { name: 'raw sockets', run: connectionLoad },
     run: (settings) => scaleBench({ ...settings, objects: settings.objects ?? MANY_OBJECTS }),
   },
   move: {
@@ -126,17 +110,13 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     about: 'latency of watch events in a distant region, with and without NATS and a replica',
     run: distanceBench,
   },
-  nats: {
-    about: 'writes with and without a NATS server, without watchers',
-    run: natsBench,
-  },
   watch: {
     about: 'latency of watch events with and without NATS, and memory of idle watchers',
     run: ({ seconds, print }) => watchBench({ seconds: 2 * seconds, print }),
   },
 };
 
-const USAGE = `usage: npm run bench -- [BENCHMARK] [--rounds N] [--seconds N] [--full] [--objects N]
+const USAGE = `usage: npm run bench -- [BENCHMARK] [--rounds N] [--seconds N] [--objects N]
 
 ${Object.entries(BENCHES)
   .map(([name, { about }]) => `  ${name.padEnd(12)}  ${about}`)
@@ -144,59 +124,17 @@ ${Object.entries(BENCHES)
 
   --rounds N    rounds of each comparison (default 3)
   --seconds N   seconds of each run (default 5; sdk: 3; scale: 2)
-  --full        node and scale: also measure a node with a million objects (minutes)
   --objects N   number of objects to store first, in benchmarks that do so
 
 Options of scale:
   --rows A,B        only these rows, for example 1x1,3x1
   --connections N   connections in total (default ${CONNECTIONS})
+  --full            also compares a node with a million objects to one with few
 
 Options of stalls:
-  --rows A,B        only these of tags, objects, large, json, operands, streams
+  --rows A,B        only these of tags, objects, large, json, operands, streams, calls
   --baseline PATH   measures bin/agentstate of another build instead
 `;
-
-/** The bare handler runs with the Node flags in the second line of bin/agentstate. */
-function startBareHandler(): Promise<Program> {
-  const flags = readFileSync(AGENTSTATE, 'utf8').split('\n')[1]?.match(/--\S+/g) ?? [];
-  return new Program(process.execPath, [...flags, path.join(__dirname, 'bare-handler.js')], {}).started();
-}
-
-async function singleNodeBench({
-  generator,
-  rounds,
-  seconds,
-  objects,
-  full,
-  print,
-}: Settings): Promise<void> {
-  const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
-  const bare = await startBareHandler();
-  const server = await ServerProcess.start({ dataDir: path.join(folder, 'first') });
-  try {
-    print(
-      `memory idle: bare handler ${residentMib(bare).toFixed(0)} MiB, server ${residentMib(server).toFixed(0)} MiB`,
-    );
-    for (const line of await measureThroughput({ generator, bare, server, rounds, secondsPerRun: seconds }))
-      print(line);
-    for (const line of await measureWatchLag(server, 2 * seconds)) print(line);
-    await server.stop();
-    if (!full) return;
-    const many = await measureManyObjects(path.join(folder, 'many'), objects ?? MANY_OBJECTS);
-    for (const line of many) print(line);
-  } finally {
-    await Promise.all([bare.stop(), server.kill()]);
-    await rm(folder, { recursive: true, force: true });
-  }
-}
-
-/** Prefers wrk, which takes the least CPU from the server under test, and falls back to raw sockets. */
-function chooseLoadGenerator(): LoadGenerator {
-  const installed = spawnSync('wrk', ['--version']).error === undefined;
-  return installed
-    ? { name: 'wrk', run: wrkLoad }
-    : { name: 'raw sockets (install wrk for a cheaper generator)', run: connectionLoad };
-}
 
 /** Parses the command line into a benchmark run; returns `undefined` if it is invalid. */
 function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
@@ -214,7 +152,7 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         full: { type: 'boolean', default: false },
       },
     });
-    const [name = 'node', ...more] = positionals;
+    const [name = 'sdk', ...more] = positionals;
     const bench = Object.hasOwn(BENCHES, name) ? BENCHES[name] : undefined;
     if (bench === undefined || more.length > 0) return undefined;
     const [rounds, connections] = [Number(values.rounds), Number(values.connections)];
@@ -226,12 +164,11 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
       process.stdout.write(`${line}\n`);
     };
     return async () => {
-      const generator = bench.generator ?? chooseLoadGenerator();
       const cpu = os.cpus()[0]?.model ?? 'unknown processor';
-      print(`Node ${process.version}, ${os.cpus().length} x ${cpu}, load from ${generator.name}`);
+      print(`Node ${process.version}, ${os.cpus().length} x ${cpu}`);
       const { full, baseline } = values;
       const rows = values.rows?.split(',');
-      await bench.run({ generator, rounds, seconds, objects, full, rows, baseline, connections, print });
+      await bench.run({ rounds, seconds, objects, full, rows, baseline, connections, print });
     };
   } catch {
     return undefined;

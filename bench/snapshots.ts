@@ -6,9 +6,8 @@ import type { Program } from '../tools/launcher/program';
 import { ServerProcess } from '../tools/launcher/server-process';
 import { residentMib } from '../tools/launcher/usage';
 import { loadWhile } from './connection-load';
-import type { LoadResult } from './load-generator';
+import { type LoadResult, row } from './load-result';
 import { storeObjects } from './store-objects';
-import { row } from './throughput';
 import { CONNECTIONS, forEachKey, putObject } from './workload';
 
 const PROGRAM = path.join(__dirname, '../../bin/agentstate');

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { freePorts } from '../../tools/launcher/free-ports';
 import type { Program } from '../../tools/launcher/program';
 import { ServerProcess } from '../../tools/launcher/server-process';
-import { getObject, putObject } from '../workload';
+import { putObject } from '../workload';
 import { agreedLeader, type ThreeNodes } from './three-nodes';
 
 /** The group that holds the namespace of the workload. */
@@ -48,7 +48,6 @@ export async function agentstateNodes(
     name: 'agentstate',
     nodes,
     put: putObject,
-    get: getObject,
     leader: () => agreedLeader(leaderSeenBy),
     restart: async (at) => {
       nodes[at] = await start(at);

@@ -21,13 +21,6 @@ const put = (key: number): LoadRequest => ({
   body: JSON.stringify({ key: keyOf(key), value: base64(requestBody(key)) }),
 });
 
-/** A linearizable read, because `serializable` is not set. */
-const get = (key: number): LoadRequest => ({
-  method: 'POST',
-  path: '/v3/kv/range',
-  body: JSON.stringify({ key: keyOf(key) }),
-});
-
 /** Starts three etcd nodes with default settings (heartbeat 100 ms, election 1 s) and their data under `folder`. */
 export async function etcdNodes(folder: string): Promise<ThreeNodes> {
   const ports = await freePorts(6);
@@ -64,7 +57,6 @@ export async function etcdNodes(folder: string): Promise<ThreeNodes> {
     name: 'etcd',
     nodes,
     put,
-    get,
     leader: () =>
       agreedLeader(async (at) => {
         const index = memberIds.indexOf((await status(at)).leader);

@@ -6,8 +6,6 @@ export interface ThreeNodes {
   readonly name: string;
   readonly nodes: readonly Program[];
   readonly put: (key: number) => LoadRequest;
-  /** A linearizable read. */
-  readonly get: (key: number) => LoadRequest;
   /** Waits until all nodes agree on a leader, and returns its index in `nodes`. */
   leader(): Promise<number>;
   /** Restarts a killed node with its data, and resolves once it is ready. */

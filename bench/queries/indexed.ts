@@ -2,9 +2,8 @@ import { Client } from '#client';
 import { ServerProcess } from '../../tools/launcher/server-process';
 import { residentMib } from '../../tools/launcher/usage';
 import { connectionLoad } from '../connection-load';
-import type { LoadResult } from '../load-generator';
+import { type LoadResult, row } from '../load-result';
 import { storeObjects } from '../store-objects';
-import { row } from '../throughput';
 import { CONNECTIONS, type LoadRequest, NAMESPACE, forEachKey, getObject, putObject } from '../workload';
 
 const BATCH = 125;

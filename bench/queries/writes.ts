@@ -1,10 +1,9 @@
 import { ServerProcess } from '../../tools/launcher/server-process';
 import { cpuMsOf } from '../../tools/launcher/usage';
 import { connectionLoad } from '../connection-load';
-import type { LoadResult } from '../load-generator';
+import { type LoadResult, row } from '../load-result';
 import { median } from '../percentiles';
 import { storeObjects } from '../store-objects';
-import { row } from '../throughput';
 import {
   CONNECTIONS,
   KEYS,
