@@ -175,6 +175,19 @@ describe('with the real thread and RocksDB', () => {
     expect(textOf(store.scan(ALL))).toBe(textOf(model.scan(ALL)));
   }, 120_000);
 
+  it('stores batches of any size, one after another', () => {
+    const sizes = [400_000, 3, 700_000, 3];
+    const keyOf = (at: number) => Uint8Array.of(1, at);
+    for (const [at, size] of sizes.entries()) {
+      thread.start({ puts: [[keyOf(at), new Uint8Array(size).fill(at + 1)]], deletes: [] });
+      expect(thread.finish()).toBe(true);
+    }
+    const stored = sizes.map((_, at) => store.get(keyOf(at)) ?? []);
+    expect(stored.map((value) => [value.length, value.at(-1)])).toEqual(
+      sizes.map((size, at) => [size, at + 1]),
+    );
+  });
+
   it('reports a batch that RocksDB rejects, and stores none of it', () => {
     thread.start({ puts: [[ALL.gte, ALL.gte]], deletes: [new Uint8Array(0)] });
     expect(thread.finish()).toBe(false);
