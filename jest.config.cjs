@@ -7,9 +7,6 @@ module.exports = {
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/sdks/typescript/client', '<rootDir>/tools'],
   testEnvironment: '<rootDir>/tools/jest/environment.cjs',
   setupFilesAfterEnv: ['<rootDir>/tools/jest/clean-up.ts'],
-  // Jest's sandbox makes every use of a global slow. These become local variables of each module.
-  sandboxInjectedGlobals:
-    'Array ArrayBuffer BigInt DataView JSON Map Math Number Object Set String Uint8Array'.split(' '),
   // By default Jest leaves one core idle, which halves the speed on a machine with two.
   maxWorkers: '100%',
   // The modules of finished test files stay in memory, and make garbage collection slow. This restarts the worker.
@@ -31,7 +28,7 @@ module.exports = {
   transformIgnorePatterns: ['/node_modules/(?!content-disposition/|watr/)'],
   transform: {
     '^.+\\.[tj]s$': [
-      '@swc/jest',
+      '<rootDir>/tools/jest/transformer.cjs',
       {
         jsc: {
           target: 'es2023',
