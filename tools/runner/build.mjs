@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'no
 import path from 'node:path';
 import { Failure } from './failure.mjs';
 import { inRoot } from './root.mjs';
-import { report, step } from './step.mjs';
+import { nodeStep, report } from './step.mjs';
 
 const STAMP = 'dist/.sources';
 /** The programs are compiled into dist/. The TypeScript SDK has its own dist/, which its npm package contains. */
@@ -51,7 +51,7 @@ async function build() {
 }
 
 async function run({ label, args }) {
-  const { code, output, took } = await step(label, process.execPath, args);
+  const { code, output, took } = await nodeStep(label, args);
   report(label, code === 0, took);
   if (code !== 0) throw new Failure(`The step "${label}" failed:\n${output.trim()}`);
 }

@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { inRoot, ROOT } from './root.mjs';
-import { report, step } from './step.mjs';
+import { nodeStep, report } from './step.mjs';
 
 const E2E = '--config=jest.e2e.config.cjs';
 /** Tests of whole processes that `npm test` includes: a node, and a cluster under `npm run cluster`. */
@@ -145,7 +145,7 @@ function parse(args) {
 }
 
 async function toolStep({ label, tool, args }) {
-  const { code, output, took } = await step(label, process.execPath, [inRoot('node_modules', tool), ...args]);
+  const { code, output, took } = await nodeStep(label, [inRoot('node_modules', tool), ...args]);
   report(label, code === 0, took);
   if (code !== 0) console.log(indent(output));
   if (code === 0) return { passed: 1, failed: 0, leftOut: 0, failures: [] };
@@ -158,7 +158,7 @@ async function jestStep({ label, jest, env, workers }, folder, shard) {
   const args = [inRoot('node_modules/jest/bin/jest.js'), '--ci', '--json', `--outputFile=${file}`, ...jest];
   if (shard !== undefined) args.push(`--shard=${shard}`, '--maxWorkers=1');
   else if (workers !== undefined) args.push(`--maxWorkers=${workers}`);
-  const { code, output, took } = await step(label, process.execPath, args, {
+  const { code, output, took } = await nodeStep(label, args, {
     NESTED_SUMMARIES: summaries,
     ...env,
   });
