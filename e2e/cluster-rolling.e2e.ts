@@ -26,7 +26,7 @@ describe('a rolling restart', () => {
       const clients = new SteadyClients(cluster, { ns: NS });
       await clients.furtherWrites(200);
       for (const node of cluster.nodes) {
-        await restart(cluster, node);
+        await restart(cluster, clients, node);
         await clients.furtherWrites(200);
       }
       expect(await clients.check()).toEqual([]);
@@ -46,7 +46,7 @@ describe('a rolling restart', () => {
       token = signed(second);
       await clients.furtherWrites(100);
       for (const node of cluster.nodes) {
-        await restart(cluster, node, after);
+        await restart(cluster, clients, node, after);
         await clients.furtherWrites(100);
       }
       expect(await clients.check()).toEqual([]);
@@ -70,9 +70,16 @@ describe('a rolling restart', () => {
 /** Restarts a node as Kubernetes does: preStop hook, not ready, stopped, started, ready. */
 async function restart(
   cluster: Cluster,
+  clients: SteadyClients,
   node: ClusterNode,
   environment: Readonly<Record<string, string>> = {},
 ): Promise<void> {
+  await clients.pace.atFullSpeed(() => drainAndStop(node));
+  await node.start(environment);
+  await cluster.ready();
+}
+
+async function drainAndStop(node: ClusterNode): Promise<void> {
   execFileSync('/bin/sh', ['-c', `${PRE_STOP ?? 'false'} ${node.processId}`]);
   await until(`${node.name} to report that it is draining`, async () => {
     const { status, headers } = await fetch(`${node.url}/ready`);
@@ -83,8 +90,6 @@ async function restart(
     return groups.every((metrics) => metrics?.isLeader === false);
   });
   expect(await node.terminate()).toEqual({ code: 0, signal: null });
-  await node.start(environment);
-  await cluster.ready();
 }
 
 interface Key {

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { freePorts } from '../../tools/launcher/free-ports';
 import { until } from '../../tools/launcher/until';
 import { ClusterNode } from './cluster-node';
@@ -22,6 +23,9 @@ export interface ClusterOptions {
   readonly isStartedByTest?: boolean;
 }
 
+/** A node needs several milliseconds to write its metrics, so a search for the leader without pauses would take a core. */
+const SEARCH_PAUSE_MS = 100;
+
 /**
  * Real processes that form a cluster on the loopback interface. Each node reaches the others through its own relays, so
  * that any link can be cut in either direction.
@@ -32,6 +36,7 @@ export class Cluster {
   private readonly relays = new Map<string, LinkRelay>();
   private readonly cleanups: (() => void)[] = [];
   private readonly secret = randomBytes(24).toString('base64');
+  private nextSearchMs = 0;
 
   private constructor(
     readonly folder: string,
@@ -82,9 +87,11 @@ export class Cluster {
   /** Returns the leader of a group: the node with the newest term among those that report to lead it. */
   async leader(group = 1, among: () => readonly ClusterNode[] = () => this.up): Promise<ClusterNode> {
     return until('a leader', async () => {
+      await delay(Math.max(0, this.nextSearchMs - performance.now()));
       const statuses = await Promise.all(
         among().map(async (node) => ({ node, status: await node.group(group) })),
       );
+      this.nextSearchMs = performance.now() + SEARCH_PAUSE_MS;
       const leaders = statuses.filter(({ status }) => status?.isLeader);
       leaders.sort((left, right) => (right.status?.term ?? 0) - (left.status?.term ?? 0));
       return leaders[0]?.node;

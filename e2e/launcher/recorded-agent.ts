@@ -13,6 +13,7 @@ import { commandOutcome, leaseOf } from './command-outcome';
 import type { ClusterNode } from './cluster-node';
 import { type NodeChoice, pick } from './node-choice';
 import type { NodeRequest, NodeRequests, Reply } from './node-requests';
+import type { Pace } from './pace';
 import type { RecordedHistory } from './recorded-history';
 
 export interface RecordedAgentOptions {
@@ -22,6 +23,7 @@ export interface RecordedAgentOptions {
   readonly requests: NodeRequests;
   readonly choice: NodeChoice;
   readonly history: RecordedHistory;
+  readonly pace: Pace;
   /** Whether the agent must start no new command; pending ones are completed. */
   readonly isStopping: () => boolean;
   /** Whether the cluster is gone, so that no request can succeed. */
@@ -70,9 +72,11 @@ export class RecordedAgent {
   constructor(private readonly options: RecordedAgentOptions) {}
 
   async run(): Promise<void> {
-    const { name, history, isStopping } = this.options;
-    while (!isStopping())
+    const { name, history, pace, isStopping } = this.options;
+    while (!isStopping()) {
       await this.act().catch((error: unknown) => history.addFault(`${name}: ${String(error)}`));
+      await pace.turn();
+    }
   }
 
   private act(): Promise<void> {

@@ -5,6 +5,7 @@ import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
 import { NodeChoice, pick } from './node-choice';
 import { NodeRequests, type NodeRequest, type Reply } from './node-requests';
+import { Pace } from './pace';
 import { RecordedAgent } from './recorded-agent';
 import { RecordedHistory } from './recorded-history';
 import { type Outcome, RecordedSdk } from './recorded-sdk';
@@ -33,6 +34,7 @@ const REFUSED_PAUSE_MS = 20;
  * because at the end every object is read through every node. Some of them share requests through the SDK.
  */
 export class RecordedClients {
+  readonly pace = new Pace();
   private readonly history = new RecordedHistory();
   private readonly requests: NodeRequests;
   private readonly sdk: RecordedSdk;
@@ -70,7 +72,7 @@ export class RecordedClients {
   /** Resolves after this many more writes were acknowledged. */
   async writes(count: number): Promise<void> {
     const target = this.acknowledged + count;
-    await until(`${count} more writes`, () => this.acknowledged >= target);
+    await this.pace.atFullSpeed(() => until(`${count} more writes`, () => this.acknowledged >= target));
   }
 
   /** Returns the longest time without an acknowledged write since a time of `performance.now()`. */
@@ -100,7 +102,9 @@ export class RecordedClients {
    * Stops the clients, reads every object and every change through every running node, and returns all errors found.
    */
   async check(): Promise<readonly string[]> {
-    await until('the retry of a shared request with a lost response', () => this.sdk.replays > 0);
+    await this.pace.atFullSpeed(() =>
+      until('the retry of a shared request with a lost response', () => this.sdk.replays > 0),
+    );
     await this.stop();
     const readers = this.cluster.up;
     for (const node of readers) {
@@ -138,6 +142,7 @@ export class RecordedClients {
       requests: this.requests,
       choice: this.choice(agent),
       history: this.history,
+      pace: this.pace,
       isStopping: () => this.stopping,
       isOver: () => this.isClosed,
     });
@@ -164,6 +169,7 @@ export class RecordedClients {
   private async pause(isDone: boolean): Promise<void> {
     const pauseMs = isDone ? this.options.thinkMs : REFUSED_PAUSE_MS;
     if (pauseMs !== undefined) await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await this.pace.turn();
   }
 
   private operation(): ObjectInput {

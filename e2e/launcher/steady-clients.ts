@@ -2,6 +2,7 @@ import { Client, type Namespace } from '../../sdks/typescript/client/src';
 import { until } from '../../tools/launcher/until';
 import { Client as PlainClient } from './client';
 import type { Cluster } from './cluster';
+import { Pace } from './pace';
 
 export interface SteadyClientsOptions {
   readonly ns: string;
@@ -22,6 +23,7 @@ const KEYS_PER_CLIENT = 10;
  * retrying.
  */
 export class SteadyClients {
+  readonly pace = new Pace();
   /** The last acknowledged value of each key. */
   private readonly acknowledged = new Map<string, number>();
   private readonly errors = new Map<string, number>();
@@ -42,7 +44,9 @@ export class SteadyClients {
 
   async furtherWrites(count: number): Promise<void> {
     const target = this.writeCount + count;
-    await until(`${count} more writes`, () => this.writeCount >= target || this.wrong.length > 0);
+    await this.pace.atFullSpeed(() =>
+      until(`${count} more writes`, () => this.writeCount >= target || this.wrong.length > 0),
+    );
   }
 
   /** Errors before a retry, for example `503 draining` or `ECONNREFUSED`, with their number. */
@@ -102,6 +106,7 @@ export class SteadyClients {
         this.wrong.push(`${key}=${value} failed after ${attempts} attempts: ${String(error)}`);
         return;
       }
+      await this.pace.turn();
     }
   }
 

@@ -63,7 +63,7 @@ describe('a cluster with random faults', () => {
           const node = randomInt(2) === 0 ? await cluster.leader() : pick(cluster.nodes);
           const other = pick(cluster.others(node));
           done.push(`${name} ${node.name}/${other.name}`);
-          await fault?.(cluster, node, other);
+          await clients.pace.atFullSpeed(async () => fault?.(cluster, node, other));
         }
         await cluster.ready();
         expect(await clients.check()).toEqual([]);

@@ -46,8 +46,7 @@ describe('a node after a long absence', () => {
       const clients = new RecordedClients(cluster, { ns: NS });
       await clients.writes(50);
       const startedAtMs = performance.now();
-      await follower.start();
-      await follower.reaches(commit);
+      await clients.pace.atFullSpeed(() => follower.start().then(() => follower.reaches(commit)));
       console.log(
         `${ENTRIES_BEHIND} entries written in ${(writtenMs / 1_000).toFixed(1)} s; ${follower.name} caught up ` +
           `${(performance.now() - startedAtMs).toFixed(0)} ms after its start; ` +

@@ -6,6 +6,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 /** Long, because the machine may be busy. Limits a hang; not a performance requirement. */
 const START_DEADLINE_MS = 60_000;
 const READY_POLL_MS = 10;
+/** Each request takes CPU time from the start, so the pause between two grows up to this limit. */
+const READY_POLL_MAX_MS = 100;
 /** A clean stop takes at most 10 s. */
 const STOP_DEADLINE_MS = 10_000;
 /** Number of output lines kept for error messages. */
@@ -93,9 +95,11 @@ export class Program {
   /** Resolves when the program is ready. If it ends or takes too long, kills it and rejects with its output. */
   async started(): Promise<this> {
     const deadline = AbortSignal.timeout(this.options.deadlineMs ?? START_DEADLINE_MS);
+    let pauseMs = READY_POLL_MS;
     while (this.isRunning && !deadline.aborted) {
       if (await this.isReady(deadline)) return this;
-      await delay(READY_POLL_MS);
+      await delay(pauseMs);
+      if (this.knownPort !== undefined) pauseMs = Math.min(1.3 * pauseMs, READY_POLL_MAX_MS);
     }
     const cause = this.isRunning ? 'too slow' : JSON.stringify(await this.exit);
     await this.kill();
