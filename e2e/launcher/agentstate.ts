@@ -23,21 +23,21 @@ export interface RunOptions {
 /** Runs a command of `bin/agentstate` until it ends. */
 export function agentstate(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
   const { environment, before, killAfterMs } = options;
-  // Started directly, the program has its own Node flags, and starts faster.
-  const [program, ...first] =
-    before === undefined ? [PROGRAM] : [process.execPath, '--import', before, PROGRAM];
+  const env = {
+    ...process.env,
+    // Loading the machine's certificates takes a fifth of a short command's time.
+    NODE_EXTRA_CA_CERTS: undefined,
+    // Started directly, the program has its own Node flags, without which it can't use its stored code.
+    ...(before !== undefined && { NODE_OPTIONS: `--import=${JSON.stringify(before)}` }),
+    ...environment,
+  };
   return new Promise((resolve) => {
-    const child = execFile(
-      program,
-      [...first, ...args],
-      { env: { ...process.env, ...environment }, maxBuffer: 64 * 1024 * 1024 },
-      (error, out, err) => {
-        clearTimeout(timer);
-        const signal = error?.signal ?? undefined;
-        const code = error === null ? 0 : signal === undefined ? Number(error.code) : -1;
-        resolve({ code, signal, out, err });
-      },
-    );
+    const child = execFile(PROGRAM, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
+      clearTimeout(timer);
+      const signal = error?.signal ?? undefined;
+      const code = error === null ? 0 : signal === undefined ? Number(error.code) : -1;
+      resolve({ code, signal, out, err });
+    });
     const kill = (): void => void child.kill('SIGKILL');
     const timer = killAfterMs === undefined ? undefined : setTimeout(kill, killAfterMs);
   });

@@ -9,7 +9,7 @@ const run = promisify(execFile);
 
 /** Returns the commands and options that `--help` lists, at any depth. */
 export async function commandNames(root: string, words: readonly string[] = []): Promise<Name[]> {
-  const { stdout } = await run(process.execPath, [path.join(root, 'bin/agentstate'), ...words, '--help']);
+  const { stdout } = await run(path.join(root, 'bin/agentstate'), [...words, '--help']);
   const entries = (heading: string): string[] =>
     new RegExp(`^${heading}:\\n((?: .*\\n)+)`, 'm').exec(stdout)?.[1]?.match(/(?<=^ {2})\S+( \S+)*/gm) ?? [];
   const group = ['command agentstate', ...words].join(' ');
