@@ -14,7 +14,9 @@ const print = (line: string): void => void process.stdout.write(`${line}\n`);
 /** Runs seeds in worker processes. Resolves with the exit code: 0 if all passed, otherwise 1. */
 function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: RunArguments): Promise<number> {
   const startedMs = Date.now();
-  const count = Math.min(MOST_WORKERS, availableParallelism(), seeds);
+  // The first seeds usually find a planted bug. A second worker, or inlining, would cost more CPU time than it saves.
+  const count = bug === undefined ? Math.min(MOST_WORKERS, availableParallelism(), seeds) : 1;
+  const execArgv = bug === undefined ? WORKER_FLAGS : [...WORKER_FLAGS, '--no-turbo-inlining'];
   let nextSeed = firstSeed;
   let totalSteps = 0;
   const failed: number[] = [];
@@ -74,9 +76,7 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: Run
     });
 
   const workers = Array.from({ length: count }, () =>
-    serve(
-      fork(path.join(__dirname, 'worker.js'), bug === undefined ? [] : [bug], { execArgv: WORKER_FLAGS }),
-    ),
+    serve(fork(path.join(__dirname, 'worker.js'), bug === undefined ? [] : [bug], { execArgv })),
   );
   return Promise.all(workers).then(() => {
     clearInterval(progress);
