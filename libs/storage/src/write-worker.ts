@@ -1,12 +1,19 @@
 // The program of the threads that write-thread.ts and large-write-thread.ts start. All threads that open a folder share its database.
 import { parentPort } from 'node:worker_threads';
-import { RocksDatabase } from '@harperfast/rocksdb-js';
+import { type Key, RocksDatabase, Store, type StoreContext } from '@harperfast/rocksdb-js';
 import { ByteReader } from '#codec';
 import { labelRows } from '#state-machine';
 import { NO_SNAPSHOT, openOptions } from './rocks-options';
 import { type Job, JobStatus, type LargeJob, type LargeResult } from './write-thread';
 
 RocksDatabase.config({ shutdownOnExit: false });
+
+/** The keys and values of a batch are already bytes outside of V8's heap. Not encoding them saves a tenth of a write. */
+class BytesStore extends Store {
+  override putSync(context: StoreContext, key: Key, value: Uint8Array): void {
+    context.putSync(key as ReturnType<Store['encodeKey']> & Uint8Array, value);
+  }
+}
 
 const databases = new Map<string, RocksDatabase>();
 
@@ -17,7 +24,7 @@ function run({ folder, memory, rows }: Job): void {
     opened?.close();
     return;
   }
-  const database = opened ?? RocksDatabase.open(folder, openOptions(memory));
+  const database = opened ?? RocksDatabase.open(new BytesStore(folder, openOptions(memory)));
   databases.set(folder, database);
   write(database, rows);
 }
