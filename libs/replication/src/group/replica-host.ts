@@ -1,5 +1,4 @@
 import {
-  StateError,
   type ChangeBatch,
   type ErrorCode,
   type GroupId,
@@ -8,6 +7,7 @@ import {
   type Term,
 } from '#contracts';
 import { readApplied } from '#state-machine';
+import { moved } from '../errors';
 import { alignLog, bootstrapReplica } from './bootstrap';
 import type { Driver } from './driver';
 import type { LogStore, StateStore, StateStores } from '../ports';
@@ -84,7 +84,7 @@ export class ReplicaHost {
     this.options.driver.remove(replica.group);
     // Called in the same turn, so that nothing looks up the replica in between.
     const gone = this.options.onGone(replica.group);
-    replica.rejectWaiting(movedAway);
+    replica.rejectWaiting(moved);
     await Promise.all([gone, this.removeData(replica)]);
   }
 
@@ -158,10 +158,4 @@ export class ReplicaHost {
     });
     return replica;
   }
-}
-
-function movedAway(): StateError {
-  return new StateError('not_ready', 'The namespace has moved to other nodes; try again.', {
-    retry_after: 1,
-  });
 }
