@@ -53,11 +53,13 @@ export class Shutdown {
   }
 
   private async drain(): Promise<void> {
-    const { driver, router } = this.options.context;
+    const { driver, router, forwarding } = this.options.context;
     router.drain();
     for (const part of this.options.parts) part.drain?.();
     const hasClients = (): boolean =>
-      [...driver.all()].some(({ waitingClients }) => waitingClients > 0) || !driver.pageTurns.isEmpty;
+      [...driver.all()].some(({ waitingClients }) => waitingClients > 0) ||
+      !driver.pageTurns.isEmpty ||
+      !forwarding.pending.isEmpty;
     await this.whileWithinGrace(() => this.giveLeadershipAway() || hasClients());
     driver.stop();
     driver.pageTurns.rejectAll(drainingError);

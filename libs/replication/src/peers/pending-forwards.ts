@@ -24,6 +24,10 @@ export class PendingForwards {
 
   constructor(private readonly options: PendingForwardsOptions) {}
 
+  get isEmpty(): boolean {
+    return this.forwards.size === 0;
+  }
+
   /** Settles like `response`, or rejects with `error` when the request is abandoned. */
   add(
     group: GroupId,
