@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
-import { appendFile, mkdir } from 'node:fs/promises';
+import { appendFile, mkdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { expectOutput, type ProgramInDocument } from '../docs/program-output';
 import type { DocumentedProgram } from '../docs/programs';
@@ -47,6 +47,14 @@ export class Project {
 
   path(file: string): string {
     return path.join(this.folder, file);
+  }
+
+  /** Installs the project's packages. With `ADAPTER_REUSE`, a complete installation of an earlier run is kept. */
+  async prepare(install: () => Promise<unknown>): Promise<void> {
+    const mark = this.path('.prepared');
+    if (process.env['ADAPTER_REUSE'] && existsSync(mark)) return;
+    await install();
+    await writeFile(mark, '');
   }
 
   /** Runs a command in the project and returns its standard output. If it fails, the error contains all output. */

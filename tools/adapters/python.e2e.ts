@@ -43,7 +43,7 @@ else test.skip('left out: no Python 3 with venv here (Debian: python3-venv)', ()
 function describeAdapters(newest: Interpreter): void {
   const scratch = new Scratch();
   let tools: Project;
-  let clientWheel: string;
+  let clientWheel: string | undefined;
   let repository: string;
 
   const uv = (project: Project, ...args: string[]): Promise<string> =>
@@ -77,9 +77,10 @@ function describeAdapters(newest: Interpreter): void {
 
   beforeAll(async () => {
     tools = await Project.create(scratch, 'uv');
-    if (!existsSync(tools.path('.venv/bin/uv'))) await tools.run(newest.program, ['-m', 'venv', '.venv']);
-    await tools.run(PYTHON, ['-m', 'pip', 'install', UV]);
-    clientWheel = await buildWheel('client');
+    await tools.prepare(async () => {
+      if (!existsSync(tools.path('.venv/bin/uv'))) await tools.run(newest.program, ['-m', 'venv', '.venv']);
+      await tools.run(PYTHON, ['-m', 'pip', 'install', UV]);
+    });
     repository = await commitSdks();
   });
   afterAll(() => scratch.clear());
@@ -94,16 +95,18 @@ function describeAdapters(newest: Interpreter): void {
     let project: Project;
 
     /** Installs the packages with only their declared dependencies. */
-    async function install(name: string, { program }: Interpreter, packages: string[]): Promise<Project> {
-      const empty = await Project.create(scratch, `${adapter}-${name}`);
+    async function install(empty: Project, { program }: Interpreter, packages: string[]): Promise<void> {
       await uv(empty, 'venv', '--allow-existing', '--python', program);
       await uv(empty, 'pip', 'install', '--constraints', pinned, ...packages);
-      return empty;
     }
 
     beforeAll(async () => {
-      project = await install('wheel', newest, [clientWheel, await buildWheel(adapter)]);
-      await uv(project, 'pip', 'install', '--requirements', pinned, ...TEST_TOOLS);
+      project = await Project.create(scratch, `${adapter}-wheel`);
+      await project.prepare(async () => {
+        clientWheel ??= await buildWheel('client');
+        await install(project, newest, [clientWheel, await buildWheel(adapter)]);
+        await uv(project, 'pip', 'install', '--requirements', pinned, ...TEST_TOOLS);
+      });
     });
 
     staticChecks(() => {
@@ -124,7 +127,8 @@ function describeAdapters(newest: Interpreter): void {
 
       test(`installation from git and documents on Python ${oldest.version}`, async () => {
         const urls = ['client', adapter].map((name) => `${repository}#subdirectory=sdks/python/${name}`);
-        const target = await install('git', oldest, urls);
+        const target = await Project.create(scratch, `${adapter}-git`);
+        await install(target, oldest, urls);
         await target.run(PYTHON, ['-c', `import ${moduleOf(adapter)}`]);
         await uv(target, 'pip', 'install', '--requirements', pinned);
         await target.runPrograms(await ownPrograms(adapter, 'python'), target.path(PYTHON));

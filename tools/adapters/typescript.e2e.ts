@@ -32,10 +32,15 @@ let tools: Project;
 const node = (version: string): string => tools.path(`node_modules/node-${version}/bin/node`);
 
 beforeAll(async () => {
-  tools = await emptyProject('node');
-  const nodes = [OLDEST_NODE, NEWEST_NODE].map((version) => `node-${version}@npm:${NODE_PACKAGE}@${version}`);
-  await tools.run('npm', [...INSTALL, '--no-bin-links', ...nodes]);
-  await tools.run(process.execPath, [path.join(SDKS, 'build-adapters.mjs')]);
+  tools = await Project.create(scratch, 'node');
+  await tools.prepare(async () => {
+    await resetManifest(tools);
+    const nodes = [OLDEST_NODE, NEWEST_NODE].map(
+      (version) => `node-${version}@npm:${NODE_PACKAGE}@${version}`,
+    );
+    await tools.run('npm', [...INSTALL, '--no-bin-links', ...nodes]);
+    await tools.run(process.execPath, [path.join(SDKS, 'build-adapters.mjs')]);
+  });
 });
 afterAll(() => scratch.clear());
 
@@ -46,27 +51,29 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
   const source = path.join(SDKS, adapter);
   const manifest = JSON.parse(readFileSync(path.join(source, 'package.json'), 'utf8')) as Manifest;
   const pinned = Object.entries(manifest.devDependencies);
-  let tarballs: string[];
+  const projectOn = (version: string) => Project.create(scratch, `${adapter}-node-${version}`);
   let project: Project;
 
   /** Installs the adapter with only its peers, and loads it in both module formats. */
-  async function install(version: string): Promise<Project> {
-    const empty = await emptyProject(`${adapter}-node-${version}`);
+  async function install(empty: Project, version: string): Promise<void> {
+    await resetManifest(empty);
+    const packed = await tools.run('npm', ['pack', '--silent', path.join(SDKS, 'client'), source]);
+    const tarballs = packed
+      .trim()
+      .split('\n')
+      .map((file) => tools.path(file));
     const peers = pinned.filter(([name]) => name in manifest.peerDependencies).map((pin) => pin.join('@'));
     const PATH = `${path.dirname(node(version))}${path.delimiter}${process.env['PATH']}`;
     await empty.run('npm', [...INSTALL, ...tarballs, ...peers], { PATH });
     await empty.run(node(version), ['--eval', `require('${manifest.name}'); import('${manifest.name}');`]);
-    return empty;
   }
 
   beforeAll(async () => {
-    const packed = await tools.run('npm', ['pack', '--silent', path.join(SDKS, 'client'), source]);
-    tarballs = packed
-      .trim()
-      .split('\n')
-      .map((file) => tools.path(file));
-    project = await install(OLDEST_NODE);
-    await project.run('npm', [...INSTALL, ...TEST_TOOLS, ...pinned.map((pin) => pin.join('@'))]);
+    project = await projectOn(OLDEST_NODE);
+    await project.prepare(async () => {
+      await install(project, OLDEST_NODE);
+      await project.run('npm', [...INSTALL, ...TEST_TOOLS, ...pinned.map((pin) => pin.join('@'))]);
+    });
     for (const folder of ['src', 'test']) {
       await rm(project.path(folder), { recursive: true, force: true });
       await cp(path.join(source, folder), project.path(folder), { recursive: true, dereference: true });
@@ -107,7 +114,7 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
     });
 
     test(`installation on Node ${NEWEST_NODE}`, async () => {
-      await install(NEWEST_NODE);
+      await install(await projectOn(NEWEST_NODE), NEWEST_NODE);
     });
 
     test.each([OLDEST_NODE, NEWEST_NODE])('documents on Node %s', async (version) =>
@@ -116,8 +123,6 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
   });
 });
 
-async function emptyProject(name: string): Promise<Project> {
-  const project = await Project.create(scratch, name);
+async function resetManifest(project: Project): Promise<void> {
   await writeFile(project.path('package.json'), '{"private":true,"type":"module"}');
-  return project;
 }

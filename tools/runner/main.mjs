@@ -11,6 +11,7 @@ const USAGE = `usage: node tools/run.mjs <task> [arguments]
   start     run one node on http://127.0.0.1:8080 with data in ./data
   test      run the quick checks: format, lint, types, unit tests, a node and a cluster
   test-all  also run all tests of whole processes, documented commands and long faults
+  prepare   install and build, unless that is up to date
   build     build everything into dist/
   program   build only the server, as its packages contain it
   release   build the packages of a release into dist/release
@@ -48,6 +49,9 @@ export async function main([task, ...rest]) {
       case 'test-all':
         await prepare();
         return await runTests(rest, { all: true });
+      case 'prepare':
+        await prepare();
+        return 0;
       case 'build':
         await installIfNeeded();
         await rebuild();
