@@ -123,7 +123,8 @@ describe('a single node', () => {
     const node = await scratch.start({ dataDir });
     const client = new Client(node.url, NS);
     for (let at = 0; at < 50; at++) await client.put(`key-${at}`, { body: 'x'.repeat(100) });
-    await node.kill();
+    // A kill would lose the rows that a busy state has not stored yet, and the state could end before the log.
+    await node.stop();
     await loseLogTail(dataDir, 2_000);
     await expect(scratch.start({ dataDir })).rejects.toThrow('but its log ends at');
     expect((await readdir(dataDir)).filter((name) => name.startsWith('quarantine-'))).toEqual([]);
