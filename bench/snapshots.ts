@@ -113,7 +113,7 @@ async function restoreBoth(
     `${seconds.toFixed(1)} s (goal < 60), memory ${peakMib.toFixed(0)} MiB`;
   print(`restore, exactly          ${figures(exact)}`);
   print(`restore, to the log's end ${figures(latest)}`);
-  const entries = [...latest.out.matchAll(/(\d+) entries of the log/g)].reduce(
+  const entries = [...latest.out.matchAll(/applied (\d+) log entries/g)].reduce(
     (sum, found) => sum + Number(found[1]),
     0,
   );
