@@ -39,8 +39,8 @@ export interface LargeResult {
 }
 
 /**
- * The batches of a state pass through one buffer of this size, unless they are larger. With a new buffer for each, both
- * threads ran more garbage collections, and the kernel cleared new pages all the time.
+ * The batches of a state pass through one buffer of this size, unless they are larger. A new buffer for each batch would
+ * cost page faults, and garbage collections in both threads.
  */
 const SHARED_BYTES = 524_288;
 
