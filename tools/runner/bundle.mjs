@@ -6,6 +6,7 @@ import { createRequire } from 'node:module';
 import path from 'node:path';
 import { build } from 'esbuild';
 import ts from 'typescript';
+import { flatCore } from './flat-core.mjs';
 import { bundledPackages, licensesOf } from './licenses.mjs';
 import { inRoot, ROOT } from './root.mjs';
 import { storeCompiledCode } from './store-code.mjs';
@@ -50,18 +51,10 @@ const smallProgram = {
   },
 };
 
-const { metafile } = await build({
+const OPTIONS = {
   absWorkingDir: ROOT,
   metafile: true,
-  entryPoints: [
-    { out: 'agentstate', in: inRoot('dist/apps/cli/src/main.js') },
-    { out: 'testing', in: inRoot('dist/apps/testing/src/main.js') },
-    { out: 'write-worker', in: inRoot('dist/libs/storage/src/write-worker.js') },
-    { out: 'search-worker', in: inRoot('dist/libs/search/src/search-worker.js') },
-    ...Object.values(SEPARATE),
-  ],
   outdir: inProgram(),
-  plugins: [smallProgram],
   bundle: true,
   platform: 'node',
   target: 'node20',
@@ -71,7 +64,26 @@ const { metafile } = await build({
   // The RocksDB package works without the native part of its encoder.
   external: ['msgpackr-extract', ...UNUSED],
   logLevel: 'warning',
-});
+};
+
+const builds = await Promise.all([
+  build({
+    ...OPTIONS,
+    entryPoints: [{ out: 'agentstate', in: inRoot('dist/apps/cli/src/main.js') }],
+    plugins: [smallProgram, await flatCore()],
+    legalComments: 'inline',
+  }),
+  build({
+    ...OPTIONS,
+    entryPoints: [
+      { out: 'testing', in: inRoot('dist/apps/testing/src/main.js') },
+      { out: 'write-worker', in: inRoot('dist/libs/storage/src/write-worker.js') },
+      { out: 'search-worker', in: inRoot('dist/libs/search/src/search-worker.js') },
+      ...Object.values(SEPARATE),
+    ],
+    plugins: [smallProgram],
+  }),
+]);
 
 // bin/agentstate reads the file as Latin-1, which takes half the memory and a fraction of the time of UTF-8. esbuild has
 // escaped all other characters, except in comments and regular expressions.
@@ -91,7 +103,9 @@ for (const file of readdirSync(inProgram())) if (file.endsWith('.cache')) rmSync
 const testing = readFileSync(inRoot('apps/testing/src/main.ts'), 'utf8');
 writeFileSync(inProgram('testing.d.ts'), ts.transpileDeclaration(testing, {}).outputText);
 
-const packages = bundledPackages(metafile);
+const packages = bundledPackages({
+  inputs: Object.assign({}, ...builds.map(({ metafile }) => metafile.inputs)),
+});
 writeFileSync(inProgram('licenses.txt'), licensesOf(packages.map((folder) => inRoot(folder))));
 // tools/packages checks their licenses and known vulnerabilities.
 writeFileSync(inRoot('dist/bundled-packages.json'), JSON.stringify(packages));
