@@ -7,7 +7,7 @@ import type { GroupLog, Place } from './group-log';
 import { hardStateFields } from './hard-state';
 import type { LogTail } from './log-tail';
 import { RecordKind } from './record';
-import type { Segment, SegmentTable } from './segment';
+import { firstSegmentBytes, type Segment, type SegmentTable } from './segment';
 
 /** Bytes rewritten in one step, so that no append waits behind a whole segment. */
 const REWRITE_BYTES = 1024 * 1024;
@@ -110,7 +110,8 @@ export class Cleaner {
   /** Rewriting pays off when few bytes are copied, or when over half of the log (and two segments) is garbage. */
   private isWorthRewriting(oldest: Segment): boolean {
     const { segments, segmentBytes } = this.options;
-    if (oldest.liveBytes <= segmentBytes * SPARSE_SHARE) return true;
+    const sizeBytes = oldest.firstSequence === 1 ? firstSegmentBytes(segmentBytes) : segmentBytes;
+    if (oldest.liveBytes <= sizeBytes * SPARSE_SHARE) return true;
     if (oldest.firstSequence < this.emptiedBelow) return !this.options.isSpaceLow();
     let usedBytes = 0;
     for (const segment of segments.all()) usedBytes += segment.usedBytes;

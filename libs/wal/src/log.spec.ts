@@ -29,6 +29,18 @@ describe('Log', () => {
   const durable = (log: Awaited<ReturnType<typeof open>>): Promise<void> =>
     new Promise((resolve) => log.append([], resolve));
 
+  it('does not copy the short first segment while all its entries are needed', async () => {
+    const disk = new SimDisk();
+    const log = await open(disk, 32 * 1024 * 1024);
+    const entries = [1, 2, 3, 4, 5].map((at) => entry(1, at, 'x'.repeat(1_000_000)));
+    log.append([{ group: group(7), hardState: hardState(1, 1, 0), entries }], ignore);
+    // The copies would be written within these rounds.
+    for (let round = 0; round < 3; round++) await durable(log);
+    expect(disk.list('wal')).toContain('0000000000000001.wal');
+    expect(log.stats().bytes).toBeLessThan(5_010_000);
+    await log.close();
+  });
+
   it('returns appended entries before and after a restart', async () => {
     const disk = new SimDisk();
     const log = await open(disk);
