@@ -93,7 +93,7 @@ function dropStartGarbage(): void {
 }
 
 /**
- * Makes V8 optimize a function after a seventh of the usual work. Most functions run once per request, so the default
+ * Makes V8 optimize a function after a thirtieth of the usual work. Most functions run once per request, so the default
  * leaves them unoptimized for many thousand requests, and each of those takes a fifth longer.
  *
  * A function that runs for the first time also gets inline caches and machine code at once, instead of after about ten
@@ -104,7 +104,7 @@ function dropStartGarbage(): void {
  */
 function optimizeSooner(): void {
   if (!process.versions.node.startsWith('20.')) return;
-  setFlagsFromString('--interrupt-budget=10000');
+  setFlagsFromString('--interrupt-budget=2000');
   setFlagsFromString('--no-lazy-feedback-allocation');
   setFlagsFromString('--always-sparkplug');
 }
