@@ -142,10 +142,11 @@ export class RocksStateStore implements StateStore {
   }: KeyRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
     const snapshot = this.commit?.before;
     const rows = this.guard(() => {
-      const [start, end] = reverse ? [lt, gte] : [gte, lt];
-      const bounds = { start, end, exclusiveStart: false, inclusiveEnd: false };
       const range = (snapshot?.rows ?? this.database).getRange({
-        ...bounds,
+        start: reverse ? lt : gte,
+        end: reverse ? gte : lt,
+        exclusiveStart: false,
+        inclusiveEnd: false,
         reverse,
         limit,
         fillCache: true,

@@ -15,6 +15,10 @@ class BytesStore extends Store {
   }
 }
 
+/** The binding searches each array for `start` and `end`. Without inherited properties, that saves a tenth of a write. */
+class BareBytes extends Uint8Array {}
+Object.setPrototypeOf(BareBytes.prototype, null);
+
 const databases = new Map<string, RocksDatabase>();
 
 function run({ folder, memory, rows }: Job): void {
@@ -43,9 +47,16 @@ function runLarge({ folder, memory, rows, labels }: LargeJob): LargeResult {
 }
 
 function write(database: RocksDatabase, rows: Uint8Array, labels?: Uint8Array): void {
+  const Bytes = database.store instanceof BytesStore ? BareBytes : Uint8Array;
+  const { byteOffset } = rows;
+  const buffer = rows.buffer as ArrayBuffer;
   database.transactionSync((batch) => {
     const reader = new ByteReader(rows);
-    for (let puts = reader.varint(); puts > 0; puts--) batch.putSync(reader.sized(), reader.sized());
+    const next = (): Uint8Array => {
+      const length = reader.varint();
+      return new Bytes(buffer, byteOffset + reader.advance(length), length);
+    };
+    for (let puts = reader.varint(); puts > 0; puts--) batch.putSync(next(), next());
     while (reader.remaining > 0) batch.removeSync(reader.sized());
     for (const [key, value] of labels ? labelRows(labels) : []) {
       if (value) batch.putSync(key, value);
