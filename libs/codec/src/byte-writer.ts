@@ -193,7 +193,7 @@ function checkRange(value: number, maximum: number): void {
 const SLAB_BYTES = 65_536;
 /** Up to this size, the engine stores typed arrays on its own heap, which is cheaper still. */
 const SMALL_BYTES = 64;
-const LARGE_BYTES = 4_096;
+const LARGE_BYTES = 16_384;
 
 let slab = new ArrayBuffer(SLAB_BYTES);
 let used = 0;

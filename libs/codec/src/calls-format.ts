@@ -11,7 +11,7 @@ import {
   writeGuards,
 } from './command-format';
 import { decodeOutcome, encodeOutcome } from './messages';
-import { decodeOperation, viewOperations, type WriteView } from './operation-decoder';
+import { decodeOperation, type WriteView, writeView } from './operation-decoder';
 import { sizeOperations, writeOperations } from './operation-encoder';
 import { FIELD_BYTES, readAppend, writeAppend } from './streams-format';
 
@@ -91,13 +91,7 @@ function viewWrite(reader: ByteReader, ns: string, tsMs: number): WriteView {
   const flags = reader.u8();
   if (flags & ~WRITE_FLAGS) throw new CodecError(`unknown flags 0x${flags.toString(16)} of a call`);
   const { fence, provenance } = readGuards(flags, reader);
-  // The fields have the order of those of a lone write, so that both share their optimized code.
-  return {
-    kind: 'write',
-    tsMs,
-    ns,
-    bytes: reader.bytes,
-    operations: viewOperations(reader),
+  const guards: Guards = {
     idempotency: undefined,
     fence,
     budgetBytes: BUDGET_BYTES,
@@ -106,6 +100,7 @@ function viewWrite(reader: ByteReader, ns: string, tsMs: number): WriteView {
     provenance,
     merge: undefined,
   };
+  return writeView(reader, { tsMs, ns }, guards, false);
 }
 
 export function decodeCalls({ ns, calls, idempotency }: CallsView): CallsCommand {

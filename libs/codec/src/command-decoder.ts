@@ -32,7 +32,7 @@ import {
 } from './command-format';
 import { readFork } from './forks-format';
 import { readStreams } from './streams-format';
-import { decodeOperation, refuseExtensions, viewOperations, type WriteView } from './operation-decoder';
+import { decodeOperation, refuseExtensions, writeView, type WriteView } from './operation-decoder';
 import { type HistoryCommand, readHistoryCommand } from './history-commands';
 
 /** A command as the state machine reads it. Strings that the state machine may not need stay encoded. */
@@ -102,15 +102,7 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   let view: CommandView;
   if (kind === CommandKind.write || kind === CommandKind.writeWithShortRecord) {
     const ns = reader.string();
-    const write: WriteView = {
-      kind: 'write',
-      tsMs,
-      ns,
-      bytes,
-      operations: viewOperations(reader),
-      ...guards,
-    };
-    view = kind === CommandKind.write ? write : { ...write, withShortRecord: true };
+    view = writeView(reader, { tsMs, ns }, guards, kind === CommandKind.writeWithShortRecord);
   } else if (kind === CommandKind.calls) {
     view = viewCalls(reader, tsMs, guards);
   } else if (kind === CommandKind.lease) {

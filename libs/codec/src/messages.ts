@@ -16,7 +16,7 @@ import type {
 import { ByteReader } from './byte-reader';
 import { CodecError } from './codec-error';
 import { ByteWriter, sizedLength } from './byte-writer';
-import { encodeUtf8 } from './utf8';
+import { utf8Length } from './utf8';
 
 const OBJECT = { kind: 'object' } as const;
 const NO_BLOBS: readonly Uint8Array[] = [];
@@ -163,15 +163,14 @@ export const MessageKind = {
 
 /** Encodes a message: its head as JSON, then its blobs. Each blob is copied once. */
 export function pack(kind: number, head: object, blobs: readonly Uint8Array[]): Uint8Array {
-  const headBytes = encodeUtf8(JSON.stringify(head));
-  const total = blobs.reduce(
-    (sum, blob) => sum + sizedLength(blob.length),
-    2 + sizedLength(headBytes.length),
-  );
+  const text = JSON.stringify(head);
+  const textBytes = utf8Length(text);
+  let total = 2 + sizedLength(textBytes);
+  for (const blob of blobs) total += sizedLength(blob.length);
   const writer = new ByteWriter(total);
   writer.u8(MESSAGE_VERSION);
   writer.u8(kind);
-  writer.sized(headBytes);
+  writer.string(text, textBytes);
   for (const blob of blobs) writer.sized(blob);
   return writer.finish();
 }

@@ -63,7 +63,7 @@ export interface WriteView extends Guards {
   readonly ns: string;
   readonly bytes: Uint8Array;
   readonly operations: readonly OperationView[];
-  readonly withShortRecord?: true;
+  readonly withShortRecord: true | undefined;
 }
 
 /** Reads a tags section. The result has no prototype, because a key may be `__proto__`. */
@@ -79,7 +79,31 @@ export function readTags(reader: ByteReader): Tags {
 const CONDITION_FLAGS = OperationFlag.ifMatch | OperationFlag.ifNoneMatch;
 const PUT_FLAGS = CONDITION_FLAGS | OperationFlag.notBefore | OperationFlag.attempts;
 
-export function viewOperations(reader: ByteReader): readonly OperationView[] {
+/** Reads the operations of a write. All views come from one literal, so that they share their optimized code. */
+export function writeView(
+  reader: ByteReader,
+  { tsMs, ns }: Pick<WriteView, 'tsMs' | 'ns'>,
+  guards: Guards,
+  hasShortRecord: boolean,
+): WriteView {
+  return {
+    kind: 'write',
+    tsMs,
+    ns,
+    bytes: reader.bytes,
+    operations: viewOperations(reader),
+    idempotency: guards.idempotency,
+    fence: guards.fence,
+    budgetBytes: guards.budgetBytes,
+    withCreatedAt: guards.withCreatedAt,
+    countsHistory: guards.countsHistory,
+    provenance: guards.provenance,
+    merge: guards.merge,
+    withShortRecord: hasShortRecord || undefined,
+  };
+}
+
+function viewOperations(reader: ByteReader): readonly OperationView[] {
   const operations: OperationView[] = [];
   for (let count = reader.varint(); count > 0; count--) operations.push(viewOperation(reader));
   return operations;

@@ -33,7 +33,7 @@ type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 export interface OpenNamespace extends Mutable<NamespaceRow> {
   readonly name: string;
   /** Set once they have been read. */
-  fieldIndexes?: readonly FieldIndex[];
+  fieldIndexes?: readonly FieldIndex[] | undefined;
   /** Bytes of the versions that the current command has ended. */
   endedBytes?: number;
 }
@@ -97,7 +97,7 @@ export class BatchState {
     if (open) return open;
     const row = readNamespace(this.rows, name);
     if (!row) return undefined;
-    const namespace = { name, ...row };
+    const namespace = opened(name, row);
     this.namespaces.set(name, namespace);
     return namespace;
   }
@@ -291,13 +291,23 @@ function addLabelChanges(changes: LabelChange[], { ns, id, previous, version }: 
 
 export function emptyNamespace(name: string, number: number): OpenNamespace {
   const none = 0 as CommitSeq;
+  return opened(name, { number, commitSeq: none, compactedThrough: none, objects: 0, bytes: 0, changes: 0 });
+}
+
+/** Lists every field, so that all open namespaces share their optimized code. */
+function opened(name: string, row: NamespaceRow): OpenNamespace {
   return {
     name,
-    number,
-    commitSeq: none,
-    compactedThrough: none,
-    objects: 0,
-    bytes: 0,
-    changes: 0,
-  };
+    number: row.number,
+    commitSeq: row.commitSeq,
+    compactedThrough: row.compactedThrough,
+    objects: row.objects,
+    bytes: row.bytes,
+    changes: row.changes,
+    historyBytes: row.historyBytes,
+    trimmedThrough: row.trimmedThrough,
+    erasedThrough: row.erasedThrough,
+    fieldIndexes: undefined,
+    endedBytes: 0,
+  } satisfies Record<keyof OpenNamespace, unknown>;
 }

@@ -22,16 +22,22 @@ export class ObjectFilter {
   readonly tags: LabelBytes['tags'];
 
   constructor(conditions: ObjectConditions) {
-    const { prefix = '', ids = {} } = conditions;
-    const lowest = [prefix, ids.gte, successor(ids.gt)].flatMap(bytesOf).sort(compareBytes);
-    const ends = [ids.lt, successor(ids.lte)].flatMap(bytesOf);
-    if (prefix !== '') ends.push(...bytesOf(prefix).map(prefixEnd));
-    this.first = lowest.at(-1) ?? encodeUtf8('');
-    this.end = ends.sort(compareBytes)[0];
-    [this.type] = bytesOf(conditions.type);
-    this.tags = Object.entries(conditions.tags ?? {})
-      .sort(([left], [right]) => compareUtf8(left, right))
-      .map(([key, value]) => [encodeUtf8(key), encodeUtf8(value)] as const);
+    const { prefix, ids, type, tags } = conditions;
+    this.first = bytesOf(prefix ?? '');
+    this.end = prefix ? prefixEnd(this.first) : undefined;
+    if (ids !== undefined) {
+      for (const first of [ids.gte, successor(ids.gt)])
+        if (first !== undefined) this.first = greatest(this.first, bytesOf(first));
+      for (const end of [ids.lt, successor(ids.lte)])
+        if (end !== undefined) this.end = least(bytesOf(end), this.end);
+    }
+    this.type = type === undefined ? undefined : bytesOf(type);
+    this.tags =
+      tags === undefined
+        ? []
+        : Object.entries(tags)
+            .sort(([left], [right]) => compareUtf8(left, right))
+            .map(([key, value]) => [encodeUtf8(key), encodeUtf8(value)] as const);
   }
 
   /** Whether the conditions exclude some ids. */
@@ -80,8 +86,9 @@ export class ObjectFilter {
  * Cuts text that is longer than any id or type. The rest makes no difference to a comparison with them, and stores
  * limit the length of keys.
  */
-function bytesOf(text: string | undefined): readonly Uint8Array[] {
-  return text === undefined ? [] : [encodeUtf8(text).subarray(0, LIMITS.idBytes + 1)];
+function bytesOf(text: string): Uint8Array {
+  const bytes = encodeUtf8(text);
+  return bytes.length > LIMITS.idBytes ? bytes.subarray(0, LIMITS.idBytes + 1) : bytes;
 }
 
 /** Returns the text that follows `text` directly in the order of bytes. */
@@ -89,6 +96,10 @@ function successor(text: string | undefined): string | undefined {
   return text === undefined ? undefined : `${text}\0`;
 }
 
-function least(left: Uint8Array, right: Uint8Array): Uint8Array {
-  return compareBytes(left, right) < 0 ? left : right;
+function least(left: Uint8Array, right: Uint8Array | undefined): Uint8Array {
+  return right === undefined || compareBytes(left, right) < 0 ? left : right;
+}
+
+function greatest(left: Uint8Array, right: Uint8Array): Uint8Array {
+  return compareBytes(left, right) > 0 ? left : right;
 }

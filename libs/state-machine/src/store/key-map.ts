@@ -26,12 +26,12 @@ interface Link<Value> {
 
 /** The hash has no secret, so a client can choose ids that share a bucket. Further keys go to a `Map`, whose hash has one. */
 const LONGEST_CHAIN = 8;
-const FIRST_BUCKETS = 32;
+const FIRST_BUCKETS = 4;
 
 /** A map whose keys are bytes. Unlike a `Map`, it needs no string for each key. */
 export class KeyMap<Value> {
   private readonly links: Link<Value>[] = [];
-  private buckets = new Array<Link<Value> | undefined>(FIRST_BUCKETS).fill(undefined);
+  private buckets = new Array<Link<Value> | undefined>(FIRST_BUCKETS);
   private overflow: Map<string, Link<Value>> | undefined;
 
   /** In the order in which their keys were first set. */
@@ -81,7 +81,7 @@ export class KeyMap<Value> {
   }
 
   private grow(): void {
-    this.buckets = new Array<Link<Value> | undefined>(this.buckets.length * 4).fill(undefined);
+    this.buckets = new Array<Link<Value> | undefined>(this.buckets.length * 4);
     this.overflow = undefined;
     for (const link of this.links) this.link(link);
   }
