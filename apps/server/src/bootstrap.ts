@@ -1,6 +1,7 @@
 import { NestFactory } from '@nestjs/core';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Engine } from '#replication';
+import { CHANNEL_HANDLERS } from './api/channels/channels.module';
 import { registerOpenApi } from './api/openapi';
 import { RequestValidationPipe } from './api/requests/validation';
 import { AppModule, type EngineModule } from './app.module';
@@ -106,5 +107,6 @@ async function createApplication(
   serveResourceMetadata(servers.fastify, edge.config.oidcIssuers);
   await nest.init();
   await servers.fastify.ready();
+  servers.channelRequests.serve(nest.get(CHANNEL_HANDLERS));
   return nest;
 }

@@ -11,6 +11,7 @@ import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
 import { serve, type RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
 import { MemoryEngine } from './memory-engine';
+import { frameOf, TestChannel } from './test-channel';
 import { engineModule } from './test-server';
 
 // Goal: HTTPS listeners serve HTTP/2 like HTTP/1.1, and one connection can't exhaust the server.
@@ -112,6 +113,15 @@ describeTls('HTTP/2', () => {
   const until = async (condition: () => boolean): Promise<void> => {
     while (!condition()) await new Promise((resolve) => setImmediate(resolve));
   };
+
+  it('opens a channel only on a connection of HTTP/1.1', async () => {
+    const channel = await TestChannel.open(
+      tls.connect({ port: server.httpPort, host: '127.0.0.1', ca: certificate.ca }),
+    );
+    expect((await channel.send(frameOf(['GET', `${NS}/objects/a`, {}]))).status).toBe(404);
+    const tunnel = open().request({ ':method': 'CONNECT', ':authority': 'agentstate-channel:1' });
+    expect(await new Promise((resolve) => tunnel.on('response', resolve))).toMatchObject({ ':status': 405 });
+  });
 
   it('reads and writes objects, also with bodies of unknown length', async () => {
     const session = open();

@@ -2,6 +2,7 @@ import { Module } from '@nestjs/common';
 import { AdminModule } from './admin/admin.module';
 import { BatchModule } from './batch/batch.module';
 import { CallsModule } from './calls/calls.module';
+import { ChannelsModule } from './channels/channels.module';
 import { ClaimsModule } from './claims/claims.module';
 import { ClusterModule } from './cluster/cluster.module';
 import { DeletionsModule } from './deletions/deletions.module';
@@ -30,6 +31,7 @@ import { WatchModule } from './watch/watch.module';
     ObjectsModule,
     BatchModule,
     CallsModule,
+    ChannelsModule,
     DeletionsModule,
     ErasuresModule,
     QueryModule,

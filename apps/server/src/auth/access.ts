@@ -1,6 +1,6 @@
-import type { FastifyRequest } from 'fastify';
 import { StateError } from '#contracts';
 import { CLOCK_SKEW_SECONDS, type Grant, type Operation, type VerifiedToken } from '#tokens';
+import type { ApiRequest } from '../http/exchange';
 
 /** Result of authorizing a request, available before its body is read. */
 export interface Access {
@@ -15,7 +15,7 @@ export interface Access {
 }
 
 /** Returns the result of authorizing a request. Every API route declares a capability, so it always exists. */
-export function accessOf(request: FastifyRequest): Access {
+export function accessOf(request: ApiRequest): Access {
   if (!request.access) throw new Error('an API route declares no capability in its RouteConfig');
   return request.access;
 }

@@ -1,7 +1,7 @@
-import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
 import { ADMIN_NAMESPACE, type ErrorCode, NAMESPACE_PATTERN } from '#contracts';
 import type { AuditLevel } from '#replication';
+import type { ApiRequest } from '../http/exchange';
 import type { Logger } from '../logging';
 import { SharedBudget } from '../telemetry/shared-budget';
 import type { Credentials } from '.';
@@ -63,7 +63,7 @@ export class AuditLog {
   }
 
   /** Called once for each request, when its response begins. */
-  record(request: FastifyRequest, status: number): void {
+  record(request: ApiRequest, status: number): void {
     const { access } = request;
     if (access && request.calls?.length) {
       for (const call of request.calls) this.recordCall(request, access, call);
@@ -93,7 +93,7 @@ export class AuditLog {
     this.dropped.clear();
   }
 
-  private recordCall(request: FastifyRequest, { ns }: Access, call: AuditedCall): void {
+  private recordCall(request: ApiRequest, { ns }: Access, call: AuditedCall): void {
     const { route, id, status, code } = call;
     if (isDenied(code, status)) this.write('denied', request, status, { ns }, call);
     else if (this.isAudited(route, { ns, operation: route.capability }))
@@ -109,13 +109,7 @@ export class AuditLog {
     return method !== 'GET' && operation !== 'GET' && operation !== 'WATCH';
   }
 
-  private write(
-    kind: Kind,
-    request: FastifyRequest,
-    status: number,
-    target: Target,
-    call?: AuditedCall,
-  ): void {
+  private write(kind: Kind, request: ApiRequest, status: number, target: Target, call?: AuditedCall): void {
     const code = call ? call.code : request.errorCode;
     const capability = (request.raw as Credentials).verified;
     const actor = shortened(capability?.actor ?? capability?.owner) ?? null;
@@ -161,7 +155,7 @@ function isDenied(code: ErrorCode | undefined, status: number): boolean {
   return status === 401 || status === 451 || (status === 403 && code !== 'producer_fenced');
 }
 
-function adminTargetOf(request: FastifyRequest): Target {
+function adminTargetOf(request: ApiRequest): Target {
   const [path, search] = (request.raw.url ?? '').split('?', 2);
   const query = new URLSearchParams(search);
   return {
@@ -172,11 +166,11 @@ function adminTargetOf(request: FastifyRequest): Target {
 }
 
 /** A denied request has no parsed query. */
-function mcpNamespaceOf({ raw, routeOptions }: FastifyRequest): string | null {
+function mcpNamespaceOf({ raw, routeOptions }: ApiRequest): string | null {
   return routeOptions.config?.isMcp ? new URLSearchParams(raw.url?.split('?')[1]).get('ns') : null;
 }
 
-function parametersOf({ params }: FastifyRequest): { readonly ns?: string; readonly id?: string } {
+function parametersOf({ params }: ApiRequest): { readonly ns?: string; readonly id?: string } {
   return params ?? {};
 }
 

@@ -14,6 +14,9 @@ export const SERVER_LIMITS = {
   checkIntervalMs: 5_000,
   /** Request line and headers; fits a percent-encoded id of 512 bytes and a token. */
   headerBytes: 32_768,
+  /** Open channels of a process, and the size of a request on one. Together they limit the memory of partial frames. */
+  channels: 1_024,
+  frameBytes: 65_536,
   /** Requests at a time on a connection of HTTP/2: enough for all watches and requests of a web page. */
   streamsPerConnection: 256,
   /** Buffers of a connection of HTTP/2, in MB. */

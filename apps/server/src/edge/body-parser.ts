@@ -1,4 +1,5 @@
-import type { FastifyInstance, FastifyRequest } from 'fastify';
+import type { IncomingHttpHeaders } from 'node:http';
+import type { FastifyContextConfig, FastifyInstance, FastifyRequest } from 'fastify';
 import { LIMITS, mediaTypeOf, StateError } from '#contracts';
 import { bodyTooLarge } from '../auth';
 import { unsupportedMediaType } from '../http/errors';
@@ -41,11 +42,12 @@ export function registerBodyParser(
     fastify.addHttpMethod(method, { hasBody: false, overrideExisting: true });
   }
   fastify.addHook('preValidation', (request, reply, done) => {
-    const { mediaTypes = JSON_ALONE, emptyBody, hasRawBody, hasCalls } = request.routeOptions.config;
+    const { config } = request.routeOptions;
+    const { emptyBody, hasRawBody, hasCalls } = config;
     request.body = hasRawBody ? NO_BYTES : emptyBody;
     if (!hasBody(request) || !METHODS_WITH_BODY.includes(request.method)) return done();
-    if (!hasRawBody && !mediaTypes.includes(mediaTypeOf(request.headers['content-type'] ?? '')))
-      return done(unsupportedMediaType(mediaTypes));
+    const unsupported = hasRawBody ? undefined : mediaTypeError(request.headers, config);
+    if (unsupported !== undefined) return done(unsupported);
     // Fastify's `onResponse` isn't called if the client disconnects.
     reply.raw.once('close', () => bodies.release(request));
     const { access } = request;
@@ -60,6 +62,17 @@ export function registerBodyParser(
       setImmediate(() => setImmediate(done));
     });
   });
+}
+
+/** Returns an error unless the route accepts the content type of a body. */
+export function mediaTypeError(
+  headers: IncomingHttpHeaders,
+  { mediaTypes = JSON_ALONE }: FastifyContextConfig,
+): StateError | undefined {
+  const type = headers['content-type'] ?? '';
+  return mediaTypes.includes(type) || mediaTypes.includes(mediaTypeOf(type))
+    ? undefined
+    : unsupportedMediaType(mediaTypes);
 }
 
 /** The smallest of the limits that apply to a request. */

@@ -19,20 +19,29 @@ export function respondToClientError(
   standing: StandingHeaders,
   onTlsFailure: () => void,
 ): void {
-  const pendingResponse = (socket as Socket & { _httpMessage?: ServerResponse })._httpMessage;
   if (/^ERR_(?:SSL|TLS)_/.test(error.code ?? '')) {
     onTlsFailure();
     socket.destroy();
     return;
   }
-  if (error.code === 'ECONNRESET' || !socket.writable || pendingResponse?.headersSent) {
+  if (error.code === 'ECONNRESET' || !socket.writable || pendingResponseOf(socket)?.headersSent) {
     socket.destroy();
     return;
   }
   const detail =
     DETAILS[error.code ?? ''] ?? 'The request is not valid HTTP. Check the client and the URL scheme.';
+  endWithProblem(socket, new StateError('invalid_request', detail), standing);
+}
+
+/** The response that Node is sending on a connection. */
+export function pendingResponseOf(socket: Socket): ServerResponse | null | undefined {
+  return (socket as Socket & { _httpMessage?: ServerResponse | null })._httpMessage;
+}
+
+/** Responds without Node's HTTP server, and ends the connection. */
+export function endWithProblem(socket: Socket, error: StateError, standing: StandingHeaders): void {
   const requestId = requestIdOf({ headers: {} });
-  const { status, headers, json } = problemOf(new StateError('invalid_request', detail), requestId);
+  const { status, headers, json } = problemOf(error, requestId);
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
     ...[...headers, ...Object.entries(standing)].map(([name, value]) => `${name}: ${value}`),

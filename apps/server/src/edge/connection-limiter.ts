@@ -41,11 +41,14 @@ export class ConnectionLimiter {
       oldest.destroy();
     });
     // With TLS, the request's socket wraps the connection's socket; both have the same remote address and port.
-    server.on('request', ({ socket }: IncomingMessage) => {
+    const onRequest = ({ socket }: IncomingMessage): void => {
       if (active.has(socket)) return;
       active.add(socket);
       silent.delete(remoteEndOf(socket));
-    });
+    };
+    server.on('request', onRequest);
+    // Node closes the connection of a `CONNECT` only if that event has no listener.
+    if (server.listenerCount('connect') > 0) server.on('connect', onRequest);
   }
 
   destroyAll(): void {

@@ -47,6 +47,8 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
     });
     this.servers = createHttpServers(config, {
       tls: this.tls?.material,
+      logger,
+      onRequest: (request, route) => this.telemetry?.tracing?.requestBegan(request, route),
       onResponse: (request, status) => {
         this.audit.record(request, status);
         this.telemetry?.tracing?.responseBegan(request, status);
@@ -128,7 +130,8 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   /** Stops accepting connections; resolves once the existing ones have ended. */
   private async close(): Promise<void> {
     this.tls?.close();
-    const { apiServer, adminServer } = this.servers;
+    const { apiServer, adminServer, channels } = this.servers;
+    channels.close();
     await Promise.all([closeServer(apiServer), closeServer(adminServer), this.sharedPort?.close()]);
   }
 }

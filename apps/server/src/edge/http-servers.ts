@@ -12,6 +12,8 @@ import { nativeStreamUrl } from '../http/stream-urls';
 import type { TlsMaterial } from '../http/tls';
 import type { Lifecycle } from '../process/lifecycle';
 import { registerBodyParser } from './body-parser';
+import { ChannelRequests, type ChannelRequestsOptions } from './channels/channel-requests';
+import { Channels } from './channels/channels';
 import { respondToClientError, requestIdOf } from './client-errors';
 import { ConnectionLimiter } from './connection-limiter';
 import { closeWithConnection } from './pipelining';
@@ -27,16 +29,16 @@ export interface HttpServers {
   readonly fastify: FastifyInstance;
   readonly apiServer: Server;
   readonly adminServer: Server;
+  readonly channels: Channels;
+  readonly channelRequests: ChannelRequests;
   /** Closes all remaining connections, including those in a TLS handshake. */
   destroyConnections(): void;
   /** Applies new certificates to new connections; existing ones keep theirs. */
   useTls(material: TlsMaterial): void;
 }
 
-export interface HttpServersHost extends Pick<
-  RequestHookOptions,
-  'authorizer' | 'leaderHint' | 'sharesCalls' | 'onResponse' | 'onOperation'
-> {
+export interface HttpServersHost
+  extends Pick<RequestHookOptions, 'sharesCalls'>, Omit<ChannelRequestsOptions, 'config'> {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */
   readonly tls: TlsMaterial | undefined;
@@ -49,17 +51,23 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
   const connections = new ConnectionLimiter(config.maxConnectionsPerAddress, host.onConnectionRefused);
   const tlsServers: TlsServer[] = [];
   const { lifecycle } = host;
-  const serverOf = (whenStarted: Handler, rejectUnauthorized: boolean): Server => {
+  const channels = new Channels({
+    lifecycle,
+    standing,
+    onFrame: (frame, channel) => channelRequests.receive(frame, channel),
+  });
+  const serverOf = (whenStarted: Handler, isForApi: boolean): Server => {
     const handler: Handler = (message, response) => {
       if (response.socket === null) closeWithConnection(response, message.socket);
       if (lifecycle.isStarting) respondWhileStarting(message, response, { lifecycle, standing, whenStarted });
       else whenStarted(message, response);
     };
     const server = host.tls
-      ? createHttp2Server(tlsOptions(host.tls, rejectUnauthorized), handler)
+      ? createHttp2Server(tlsOptions(host.tls, isForApi), handler)
       : createServer(HTTP_SERVER_OPTIONS, handler);
     if (host.tls) tlsServers.push(server as unknown as TlsServer);
     limitServer(server);
+    if (isForApi) channels.acceptOn(server);
     connections.watch(server, config.maxWatchers + SERVER_LIMITS.requestConnections);
     return server;
   };
@@ -97,6 +105,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     isDraining: () => lifecycle.isDraining,
     isOnAdminPort: (message) => onAdminPort.has(message),
   });
+  const channelRequests = new ChannelRequests(fastify, { config, ...host });
   // Health probes have no client certificate. On the admin port the request hooks require one for all others.
   const adminServer = serverOf((message, response) => {
     onAdminPort.add(message);
@@ -108,6 +117,8 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     fastify,
     apiServer: fastify.server,
     adminServer,
+    channels,
+    channelRequests,
     destroyConnections: () => connections.destroyAll(),
     useTls: (material) => {
       for (const server of tlsServers) server.setSecureContext(tlsContext(material));

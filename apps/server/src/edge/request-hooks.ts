@@ -8,10 +8,12 @@ import type { Authorizer, CapabilityOperation } from '../auth';
 import type { AuditedCall } from '../auth/audit-log';
 import type { Access } from '../auth/access';
 import type { ServerConfig } from '../config';
-import { MethodNotAllowed, invalidField, unknownRoute } from '../http/errors';
+import { MethodNotAllowed, unknownRoute } from '../http/errors';
+import type { ApiReply, ApiRequest } from '../http/exchange';
 import { writableOf } from '../http/http2';
 import type { ApiOperation } from '../metrics';
 import { LocalRequests } from './local-requests';
+import { queryParameters } from './query-string';
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -69,7 +71,7 @@ export interface RequestHookOptions {
   /** Called after every run of an API operation; `errorCode` is undefined if it succeeded. */
   readonly onOperation: (operation: ApiOperation, errorCode: string | undefined, seconds: number) => void;
   /** Called when a response begins, even if its client has disconnected. */
-  readonly onResponse: (request: FastifyRequest, status: number) => void;
+  readonly onResponse: (request: ApiRequest, status: number) => void;
 }
 
 /**
@@ -130,7 +132,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
         return done(error as Error);
       }
       if (request.access?.ns && options.sharesCalls()) reply.header('x-agentstate-calls', SHARED_CALLS);
-      if (WRITES.has(capability)) nameLeader(request, reply, options);
+      nameLeader(capability, request, reply, options);
       done(isCatchAll ? wrongMethod(routes, request) : undefined);
     };
     if (operation !== undefined) route.handler = measured(route.handler, operation, options.onOperation);
@@ -141,8 +143,13 @@ const SHARED_CALLS = String(LIMITS.sharedCalls);
 const WRITES: ReadonlySet<CapabilityOperation> = new Set(['PUT', 'DELETE', 'LEASE']);
 
 /** Lets the client send its next writes to the leader, which saves forwarding them. */
-function nameLeader({ access }: FastifyRequest, reply: FastifyReply, options: RequestHookOptions): void {
-  const hint = access && options.leaderHint(access.ns);
+export function nameLeader(
+  capability: CapabilityOperation,
+  { access }: ApiRequest,
+  reply: ApiReply,
+  { leaderHint }: Pick<RequestHookOptions, 'leaderHint'>,
+): void {
+  const hint = access && WRITES.has(capability) ? leaderHint(access.ns) : undefined;
   if (hint === undefined) return;
   reply.header('x-agentstate-leader', hint.url);
   reply.header('x-agentstate-leader-instance', hint.instance);
@@ -178,50 +185,17 @@ function measured(
   };
 }
 
-/**
- * Parses the query string of a URL. A bad escape or a repeated name is `invalid_request`. The values of names such as
- * `tag.priority` are collected in one object, `tag.`.
- */
-function queryParameters(url: string): object {
-  const question = url.indexOf('?');
-  if (question === -1) return NO_PARAMETERS;
-  const parameters = Object.create(null) as Record<string, unknown>;
-  for (const part of url.slice(question + 1).split('&')) {
-    if (part === '') continue;
-    const equals = part.indexOf('=');
-    const name = decode(equals === -1 ? part : part.slice(0, equals));
-    const isTag = name.startsWith(TAG);
-    if (isTag) parameters[TAG] ??= Object.create(null);
-    const target = isTag ? (parameters[TAG] as Record<string, unknown>) : parameters;
-    const key = isTag ? name.slice(TAG.length) : name;
-    if (key in target) throw invalidField(name, 'is given more than once');
-    target[key] = equals === -1 ? '' : decode(part.slice(equals + 1));
-  }
-  return parameters;
-}
-
-const NO_PARAMETERS: object = Object.freeze({});
-const TAG = 'tag.';
-
-function decode(text: string): string {
-  try {
-    return decodeURIComponent(text.replaceAll('+', ' '));
-  } catch {
-    throw new StateError('invalid_request', 'The query string is malformed. Percent-encode it as UTF-8.');
-  }
-}
-
-function accessOf(
+export function accessOf(
   authorizer: Authorizer,
   operation: CapabilityOperation,
-  request: FastifyRequest,
-): FastifyRequest['access'] {
+  request: ApiRequest,
+): Access {
   if (operation === 'ADMIN') return authorizer.authorizeAdmin(request.raw);
   const { ns } = request.params as { readonly ns?: string };
-  if (ns !== undefined && request.routeOptions.config.hasCalls)
+  if (ns !== undefined && request.routeOptions.config?.hasCalls)
     return authorizer.authorizeCalls(ns, request.raw);
   if (ns !== undefined) return authorizer.authorize(operation, ns, request.raw);
-  return request.routeOptions.config.acceptsAnyToken
+  return request.routeOptions.config?.acceptsAnyToken
     ? authorizer.authorizeAnyToken(request.raw)
     : authorizer.authorizeToken(operation, request.raw);
 }

@@ -9,6 +9,7 @@ import {
   stringifyExactJson,
 } from '#contracts';
 import { LOGGER, type Logger } from '../logging';
+import type { ApiReply, ApiRequest } from './exchange';
 import { http2StreamOf } from './http2';
 
 export const PROBLEM_CONTENT_TYPE = 'application/problem+json';
@@ -171,7 +172,25 @@ function statusOf(error: unknown): number | undefined {
   return isFastify ? (error as { statusCode?: number }).statusCode : undefined;
 }
 
-/** Converts every error into a response and logs the cause of internal errors once. */
+/** Records the error of a request for the metrics and the audit log, and logs the cause of an internal one. */
+export function noteError(thrown: unknown, request: ApiRequest, logger: Logger): StateError {
+  const error = stateErrorOf(thrown);
+  request.errorCode = error.code;
+  if (error.code === 'internal')
+    logger.error(
+      { request_id: request.id, err: error.cause ?? error },
+      'request failed with an internal error',
+    );
+  return error;
+}
+
+export function sendProblem(error: StateError, request: ApiRequest, reply: ApiReply): void {
+  const problem = problemOf(error, request.id);
+  for (const [name, value] of problem.headers) reply.header(name, value);
+  reply.code(problem.status).send(problem.json);
+}
+
+/** Converts every error into a response. */
 @Catch()
 export class ProblemFilter implements ExceptionFilter {
   constructor(@Inject(LOGGER) private readonly logger: Logger) {}
@@ -179,18 +198,9 @@ export class ProblemFilter implements ExceptionFilter {
   catch(thrown: unknown, host: ArgumentsHost): void {
     const request = host.switchToHttp().getRequest<FastifyRequest>();
     const reply = host.switchToHttp().getResponse<FastifyReply>();
-    const error = stateErrorOf(thrown);
-    request.errorCode = error.code;
-    if (error.code === 'internal') {
-      this.logger.error(
-        { request_id: request.id, err: error.cause ?? error },
-        'request failed with an internal error',
-      );
-    }
+    const error = noteError(thrown, request, this.logger);
     if (reply.sent || reply.raw.headersSent) return;
-    const problem = problemOf(error, request.id);
-    for (const [name, value] of problem.headers) reply.header(name, value);
-    reply.status(problem.status).send(problem.json);
+    sendProblem(error, request, reply);
     discardRestOfBody(request.raw);
   }
 }

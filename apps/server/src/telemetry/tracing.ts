@@ -1,9 +1,9 @@
-import type { FastifyRequest } from 'fastify';
 import { Counter, type Registry } from 'prom-client';
 import type { CallOutcome, ChangeBatch, CommandOutcome, GroupId } from '#contracts';
 import type { TracedCommand, WriteTracer } from '#replication';
 import type { OtlpExport, SampledSpan } from '#telemetry';
 import { stateErrorOf } from '../http/errors';
+import type { ApiRequest } from '../http/exchange';
 import { traceOf } from '../http/identifiers';
 import { SharedBudget } from './shared-budget';
 
@@ -12,7 +12,7 @@ import { SharedBudget } from './shared-budget';
  * error messages. Clients decide which of their traces are sampled, so each actor has a budget of spans.
  */
 export class Tracing implements WriteTracer {
-  private readonly requests = new WeakMap<FastifyRequest, SampledSpan>();
+  private readonly requests = new WeakMap<ApiRequest, SampledSpan>();
   private readonly budget: SharedBudget;
   private readonly dropped: Counter;
   private readonly startedMs = Date.now();
@@ -31,7 +31,7 @@ export class Tracing implements WriteTracer {
   }
 
   /** Called after authorization, so that anonymous clients cause no spans. */
-  requestBegan(request: FastifyRequest, route: string): void {
+  requestBegan(request: ApiRequest, route: string): void {
     const { access } = request;
     if (access === undefined) return;
     const trace = traceOf(request.headers);
@@ -42,7 +42,7 @@ export class Tracing implements WriteTracer {
     if (trace === undefined) request.headers['traceparent'] = span.traceparent;
   }
 
-  responseBegan(request: FastifyRequest, status: number): void {
+  responseBegan(request: ApiRequest, status: number): void {
     this.requests.get(request)?.end(
       {
         'http.request.method': request.method,

@@ -4,5 +4,10 @@ import { WritesModule } from '../writes/writes.module';
 import { BatchController } from './batch.controller';
 import { BatchService } from './batch.service';
 
-@Module({ imports: [ObjectsModule, WritesModule], controllers: [BatchController], providers: [BatchService] })
+@Module({
+  imports: [ObjectsModule, WritesModule],
+  controllers: [BatchController],
+  providers: [BatchService],
+  exports: [BatchService],
+})
 export class BatchModule {}

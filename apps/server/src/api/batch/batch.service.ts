@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import { accessOf } from '../../auth';
+import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { ObjectsService } from '../objects/objects.service';
 import { refuseConditions } from '../requests/conditions';
 import { sendBatch, sendMinimalBatch } from '../responses/responses';
@@ -18,7 +18,7 @@ export class BatchService {
     private readonly writes: EngineWrites,
   ) {}
 
-  async batch(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async batch(request: ApiRequest, reply: ApiReply): Promise<void> {
     refuseConditions(request.headers, ['if-match', 'if-none-match'], NOT_FOR_BATCHES);
     const { operations, requested } = readBatch(request.body, {
       makeId: this.objects.makeId,

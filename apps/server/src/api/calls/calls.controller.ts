@@ -1,4 +1,4 @@
-import { Controller, Post, Query, Req, Res } from '@nestjs/common';
+import { Controller, Post, Req, Res } from '@nestjs/common';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiBody, ApiConsumes, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -26,14 +26,11 @@ export class CallsController {
     summary: 'Run several independent gets, or several independent writes; each has its own result',
     status: 200,
     contentType: CALLS_MEDIA_TYPE,
+    query: ReadParameters,
     headers: IDEMPOTENCY_HEADERS,
     errors: [...BODY_ERRORS, 'idempotency_key_reused', 'storage_full', 'unknown_route'],
   })
-  run(
-    @Query() parameters: ReadParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    return this.calls.run(parameters, request, reply);
+  run(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
+    return this.calls.run(request, reply);
   }
 }

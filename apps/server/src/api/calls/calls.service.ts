@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import {
   type Call,
   type CallsCommand,
@@ -12,15 +11,16 @@ import type { Engine } from '#replication';
 import { Authorizer, bodyTooLarge } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, stateErrorOf, STATUS_TABLE, unsupportedMediaType } from '../../http/errors';
+import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { CALLS_MEDIA_TYPE } from '../../http/stream-urls';
 import { ServerMetrics } from '../../metrics';
 import { ENGINE } from '../../replication';
 import { noSuchObject, ObjectsService } from '../objects/objects.service';
 import { refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
-import { type ReadParameters, readOptions } from '../requests/parameters';
+import { READ_FIELDS, ReadParameters, readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { refuseParameters } from '../requests/validation';
+import { refuseParameters, typedParameters } from '../requests/validation';
 import { rejection } from '../responses/responses';
 import { WRITE_TIMEOUT } from '../writes/engine-writes';
 import { joinResponses, splitCalls } from './call-frames';
@@ -45,7 +45,8 @@ export class CallsService {
     private readonly objects: ObjectsService,
   ) {}
 
-  async run(parameters: ReadParameters, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async run(request: ApiRequest, reply: ApiReply): Promise<void> {
+    const parameters: ReadParameters = READ_FIELDS.read(typedParameters(request.query, ReadParameters));
     const startMs = performance.now();
     const shared = this.open(request);
     let failure: StateError | undefined;
@@ -63,7 +64,7 @@ export class CallsService {
     reply.header('content-type', CALLS_MEDIA_TYPE).code(200).send(joinResponses(shared.ends()));
   }
 
-  private open(request: FastifyRequest): SharedRequest {
+  private open(request: ApiRequest): SharedRequest {
     if (this.engine.commandLevel < CALLS_LEVEL)
       throw new StateError(
         'unknown_route',
@@ -104,7 +105,7 @@ export class CallsService {
     }
   }
 
-  private async write(shared: SharedRequest, reply: FastifyReply): Promise<void> {
+  private async write(shared: SharedRequest, reply: ApiReply): Promise<void> {
     const { request, access } = shared;
     refuseParameters(request);
     const idempotency = idempotencyKeyOf(request.headers, () => request.body as Buffer);

@@ -1,6 +1,6 @@
-import type { FastifyRequest } from 'fastify';
 import { StateError } from '#contracts';
 import { type Access, accessOf, type Authorizer, type CapabilityOperation } from '../../auth';
+import type { ApiRequest } from '../../http/exchange';
 import type { CallFrame } from './call-frames';
 import { type CallEnd, failed } from './call-responses';
 import { type CallHead, type CallRoute, readHead, routeOf } from './read-call';
@@ -23,7 +23,7 @@ export class SharedRequest {
   private hasCounted = false;
 
   constructor(
-    readonly request: FastifyRequest,
+    readonly request: ApiRequest,
     frames: readonly CallFrame[],
     private readonly authorizer: Authorizer,
   ) {

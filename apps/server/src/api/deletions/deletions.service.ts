@@ -1,10 +1,10 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type CommitSeq, LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
 import type { Engine } from '#replication';
 import { isUnfiltered } from '#state-machine';
 import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
+import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { ENGINE } from '../../replication';
 import { type FilterDto, queryRequest } from '../query/query.dto';
 import { fenceOf, refuseConditions } from '../requests/conditions';
@@ -12,7 +12,7 @@ import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { refuseParameters } from '../requests/validation';
-import { rejection } from '../responses/responses';
+import { JSON_CONTENT_TYPE, rejection } from '../responses/responses';
 import { EngineWrites, type Exchange, WRITE_TIMEOUT } from '../writes/engine-writes';
 import { denied } from '../writes/permissions';
 
@@ -133,12 +133,12 @@ export class DeletionsService {
   }
 }
 
-function refusePreconditions({ headers }: FastifyRequest): void {
+function refusePreconditions({ headers }: ApiRequest): void {
   refuseConditions(headers, ['if-match', 'if-none-match'], 'does not apply to several objects');
 }
 
 /** Checks the filter of a request that deletes or erases objects. */
-export function deletionQuery(filter: FilterDto, request: FastifyRequest): QueryRequest {
+export function deletionQuery(filter: FilterDto, request: ApiRequest): QueryRequest {
   for (const name of ['tags', 'type', 'prefix', 'id', 'where'] as const)
     if (filter[name] === null) throw invalidField(name, 'must not be null; set or omit it');
   const { ns, capability } = accessOf(request);
@@ -152,7 +152,8 @@ export function deletionQuery(filter: FilterDto, request: FastifyRequest): Query
   return query;
 }
 
-function send(reply: FastifyReply, { deleted, commitSeq, more }: Removed): void {
+function send(reply: ApiReply, { deleted, commitSeq, more }: Removed): void {
   reply.header('x-commit-seq', String(commitSeq));
-  reply.code(200).send({ deleted, commit_seq: commitSeq, more });
+  reply.header('content-type', JSON_CONTENT_TYPE);
+  reply.code(200).send(JSON.stringify({ deleted, commit_seq: commitSeq, more }));
 }

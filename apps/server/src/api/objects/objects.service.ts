@@ -1,9 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import { monotonicFactory } from 'ulid';
 import { LIMITS, mediaTypeOf, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
+import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
 import { preconditionsOf } from '../requests/conditions';
@@ -34,7 +34,7 @@ export class ObjectsService {
   ) {}
 
   /** Handles `POST` (the id is in the body or generated) and `PUT` (the id is in the path). */
-  async put(request: FastifyRequest, reply: FastifyReply, pathId?: string): Promise<void> {
+  async put(request: ApiRequest, reply: ApiReply, pathId?: string): Promise<void> {
     let isIdGenerated = false;
     const operation = readPutObject(request.body, {
       pathId: pathId === undefined ? undefined : checkId(pathId),
@@ -51,7 +51,7 @@ export class ObjectsService {
     sendObject(reply, { json: result.json, version: commitSeq, position: commitSeq });
   }
 
-  async get(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async get(request: ApiRequest, reply: ApiReply): Promise<void> {
     const parameters: GetParameters = GET_FIELDS.read(typedParameters(request.query, GetParameters));
     const at = momentOf(parameters);
     const { ns } = accessOf(request);
@@ -69,20 +69,20 @@ export class ObjectsService {
   async getMany(
     ids: readonly string[],
     parameters: ReadParameters,
-    { request, reply }: { readonly request: FastifyRequest; readonly reply: FastifyReply },
+    { request, reply }: { readonly request: ApiRequest; readonly reply: ApiReply },
   ): Promise<void> {
     const { ns } = accessOf(request);
     sendPage(reply, await this.engine.read({ kind: 'objects', ns, ids }, readOptions(parameters)));
   }
 
-  async prefixes(parameters: PrefixParameters, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async prefixes(parameters: PrefixParameters, request: ApiRequest, reply: ApiReply): Promise<void> {
     const { prefix = '', delimiter = '/', limit = LIMITS.pageRowsDefault, cursor } = parameters;
     const { ns } = accessOf(request);
     const page = { kind: 'segments', ns, prefix, delimiter, limit, cursor } as const;
     sendPage(reply, await this.engine.read(page, readOptions(parameters)));
   }
 
-  async delete(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async delete(request: ApiRequest, reply: ApiReply): Promise<void> {
     const id = checkId(pathParameter(request.params, 'id'));
     const { ifMatch, ifNoneMatch } = preconditionsOf(request.headers);
     const operation = { op: 'delete', id, ifMatch, ifNoneMatch } as const;
@@ -90,7 +90,7 @@ export class ObjectsService {
     sendDeleted(reply, commitSeq);
   }
 
-  async patch(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async patch(request: ApiRequest, reply: ApiReply): Promise<void> {
     const id = checkId(pathParameter(request.params, 'id'));
     const isMerge = mediaTypeOf(request.headers['content-type'] ?? '') !== PATCH_MEDIA_TYPES.json;
     const format = isMerge ? 'merge' : 'json';
@@ -104,7 +104,7 @@ export class ObjectsService {
     sendObject(reply, { json: result.json, version: commitSeq, position: commitSeq });
   }
 
-  async list(parameters: ListParameters, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async list(parameters: ListParameters, request: ApiRequest, reply: ApiReply): Promise<void> {
     const page = await this.engine.read(
       {
         kind: 'list',
@@ -119,7 +119,7 @@ export class ObjectsService {
     sendPage(reply, page);
   }
 
-  async history(parameters: PageParameters, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async history(parameters: PageParameters, request: ApiRequest, reply: ApiReply): Promise<void> {
     const page = await this.engine.read(
       {
         kind: 'history',

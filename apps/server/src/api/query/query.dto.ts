@@ -200,20 +200,20 @@ function fieldsError(fields: unknown): string | undefined {
     : `must be a list of at most ${LIMITS.queryFields} strings`;
 }
 
-/** Converts a validated query for the engine. */
-export function queryRequest(ns: string, query: QueryDto): QueryRequest {
+/** Converts a validated query for the engine. A parameter in the URL overrides the field of the same name. */
+export function queryRequest(ns: string, query: QueryDto, parameters: QueryParameters = {}): QueryRequest {
   const where = query.where ? parseWhere(query.where) : undefined;
   if (where?.kind === 'malformed') throw new Error('malformed where after successful validation');
   return {
     kind: 'query',
     ns,
-    at: momentOf(query),
+    at: momentOf({ at: parameters.at ?? query.at, at_seq: parameters.at_seq ?? query.at_seq }),
     tags: query.tags ?? undefined,
     type: query.type ?? undefined,
     prefix: query.prefix ?? undefined,
     ids: query.id ?? undefined,
     where: where?.conditions,
-    allowScan: query.allow_scan ?? undefined,
+    allowScan: parameters.allow_scan ?? query.allow_scan ?? undefined,
     fields: query.fields ?? undefined,
     order: query.order ?? 'id',
     limit: query.limit ?? LIMITS.pageRowsDefault,

@@ -8,5 +8,6 @@ import { QueryService } from './query.service';
   imports: [AuthModule],
   controllers: [QueryController, ExplainController],
   providers: [QueryService],
+  exports: [QueryService],
 })
 export class QueryModule {}

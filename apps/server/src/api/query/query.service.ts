@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
+import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { ENGINE } from '../../replication';
 import { readOptions } from '../requests/parameters';
 import { pauseIfSlow, typedParameters } from '../requests/validation';
@@ -13,17 +13,15 @@ import { QUERY_FIELDS, QUERY_PARAMETERS, type QueryDto, QueryParameters, queryRe
 export class QueryService {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
-  async query(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async query(request: ApiRequest, reply: ApiReply): Promise<void> {
     const startMs = performance.now();
     const parameters: QueryParameters = QUERY_PARAMETERS.read(
       typedParameters(request.query, QueryParameters),
     );
     const query: QueryDto = QUERY_FIELDS.read(request.body);
     await pauseIfSlow(startMs);
-    const allowScan = parameters.allow_scan ?? query.allow_scan;
     const { ns } = accessOf(request);
-    const moment = { at: parameters.at ?? query.at, at_seq: parameters.at_seq ?? query.at_seq };
-    const search = queryRequest(ns, { ...query, ...moment, allow_scan: allowScan });
+    const search = queryRequest(ns, query, parameters);
     const options = readOptions(parameters);
     const page = await this.engine.read(search, options);
     if (parameters.count ?? query.count) {

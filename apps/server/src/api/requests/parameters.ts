@@ -106,9 +106,13 @@ export class GetParameters extends ReadParameters {
   at?: string;
 }
 
+const READ_FIELD_RULES = { consistency: consistencyError, min_seq: POSITION };
+
+/** Validates {@link ReadParameters} fast. */
+export const READ_FIELDS = new FastValidator(READ_FIELD_RULES);
+
 export const GET_FIELD_RULES = {
-  consistency: consistencyError,
-  min_seq: POSITION,
+  ...READ_FIELD_RULES,
   at_seq: PAST_POSITION,
   at: (value: unknown) => (typeof value === 'string' ? undefined : TIME_REASON),
 };

@@ -1,12 +1,12 @@
 import { isUtf8 } from 'node:buffer';
-import type { FastifyRequest } from 'fastify';
 import { LIMITS, type Provenance } from '#contracts';
 import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
+import type { ApiRequest } from '../../http/exchange';
 import { traceOf } from '../../http/identifiers';
 
 /** Returns the author and the trace of a request. With a token, `X-Actor` has no effect: any client can send it. */
-export function provenanceOf(request: FastifyRequest, headers = request.headers): Provenance | undefined {
+export function provenanceOf(request: ApiRequest, headers = request.headers): Provenance | undefined {
   const { capability } = accessOf(request);
   const { 'x-actor': actor } = headers;
   const by = capability ? storable(capability.actor) : declaredActor(actor);
@@ -19,11 +19,13 @@ function storable(name: string | undefined): string | undefined {
   return name ? name.slice(0, LIMITS.actorCharacters).replace(/\p{Surrogate}/gu, '\ufffd') : undefined;
 }
 
+const NOT_ASCII = /[\u0080-\uffff]/;
+
 function declaredActor(header: string | readonly string[] | undefined): string | undefined {
   if (typeof header !== 'string' || header === '') return undefined;
   // Node exposes header bytes as Latin-1. That is the encoding of `fetch`, while curl sends UTF-8.
-  const bytes = Buffer.from(header, 'latin1');
-  const name = isUtf8(bytes) ? bytes.toString() : header;
+  const bytes = NOT_ASCII.test(header) ? Buffer.from(header, 'latin1') : undefined;
+  const name = bytes && isUtf8(bytes) ? bytes.toString() : header;
   if (name.length > LIMITS.actorCharacters)
     throw invalidField('x-actor', `must have at most ${LIMITS.actorCharacters} characters`);
   return name;

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type ArgumentMetadata, type Type, ValidationPipe } from '@nestjs/common';
 import { ValidateBy, type ValidationError } from 'class-validator';
-import type { FastifyRequest } from 'fastify';
 import { type FieldError, StateError } from '#contracts';
 import { invalidField, invalidFields } from '../../http/errors';
+import type { ApiRequest } from '../../http/exchange';
 
 /** Describes why a value is invalid; returns `undefined` if it is valid. */
 export type FieldRule = (value: unknown) => string | undefined;
@@ -168,6 +168,6 @@ export class FastValidator {
 const NO_ERRORS: readonly FieldError[] = Object.freeze([]);
 
 /** Writes have no query parameters. */
-export function refuseParameters({ query }: FastifyRequest): void {
+export function refuseParameters({ query }: ApiRequest): void {
   for (const name in query as object) throw invalidField(name, UNKNOWN_FIELD);
 }

@@ -1,4 +1,3 @@
-import type { FastifyReply } from 'fastify';
 import {
   type CommandOutcome,
   type CommitSeq,
@@ -8,8 +7,9 @@ import {
   StateError,
 } from '#contracts';
 import type { ReadResponse } from '#replication';
+import type { ApiReply } from '../../http/exchange';
 
-const JSON_CONTENT_TYPE = 'application/json; charset=utf-8';
+export const JSON_CONTENT_TYPE = 'application/json; charset=utf-8';
 const OPEN = Buffer.from('[');
 const COMMA = Buffer.from(',');
 const CLOSE = Buffer.from(']');
@@ -20,7 +20,7 @@ const NEXT_OBJECT = Buffer.from(',{"object":');
  * Sends an object's stored bytes unchanged. `position` is the current commit position, `version` the object's own.
  */
 export function sendObject(
-  reply: FastifyReply,
+  reply: ApiReply,
   object: { readonly json: Uint8Array; readonly version: CommitSeq; readonly position: CommitSeq },
 ): void {
   reply.header('content-type', JSON_CONTENT_TYPE);
@@ -30,20 +30,20 @@ export function sendObject(
   reply.code(200).send(object.json);
 }
 
-export function sendDeleted(reply: FastifyReply, position: CommitSeq): void {
-  reply.status(204).header('x-commit-seq', String(position)).send();
+export function sendDeleted(reply: ApiReply, position: CommitSeq): void {
+  reply.code(204).header('x-commit-seq', String(position)).send();
 }
 
 type Done = Pick<Extract<CommandOutcome, { kind: 'done' }>, 'commitSeq' | 'results'>;
 
-export function sendBatch(reply: FastifyReply, operations: readonly Operation[], done: Done): void {
+export function sendBatch(reply: ApiReply, operations: readonly Operation[], done: Done): void {
   reply.header('content-type', JSON_CONTENT_TYPE);
   reply.header('x-commit-seq', String(done.commitSeq));
   reply.code(200).send(batchJson(operations, done));
 }
 
 /** Sends only the commit position of a batch. */
-export function sendMinimalBatch(reply: FastifyReply, position: CommitSeq): void {
+export function sendMinimalBatch(reply: ApiReply, position: CommitSeq): void {
   reply.header('content-type', JSON_CONTENT_TYPE);
   reply.header('x-commit-seq', String(position));
   reply.code(200).send(`{"commit_seq":${position}}`);
@@ -64,7 +64,7 @@ export function batchJson(operations: readonly Operation[], { commitSeq, results
   return Buffer.concat(parts);
 }
 
-export function sendLease(reply: FastifyReply, lease: Lease, position: CommitSeq): void {
+export function sendLease(reply: ApiReply, lease: Lease, position: CommitSeq): void {
   reply.header('content-type', JSON_CONTENT_TYPE);
   reply.header('x-commit-seq', String(position));
   reply.code(200).send(leaseJson(lease));
@@ -75,11 +75,7 @@ function leaseJson({ key, owner, token, expiresAtMs }: Lease): string {
 }
 
 /** Sends claimed objects as their stored bytes, each with its lease. Responds with 204 if there are none. */
-export function sendClaimed(
-  reply: FastifyReply,
-  results: readonly OperationResult[],
-  position: CommitSeq,
-): void {
+export function sendClaimed(reply: ApiReply, results: readonly OperationResult[], position: CommitSeq): void {
   if (results.length === 0) return sendDeleted(reply, position);
   const parts: Uint8Array[] = [];
   for (const result of results) {
@@ -93,7 +89,7 @@ export function sendClaimed(
 }
 
 /** Sends a page of a list or query as one JSON array, without parsing any object. */
-export function sendPage(reply: FastifyReply, { outcome, commitSeq }: ReadResponse): void {
+export function sendPage(reply: ApiReply, { outcome, commitSeq }: ReadResponse): void {
   if (outcome.kind === 'rejected') throw rejection(outcome);
   if (outcome.kind !== 'page') throw new Error(`expected a page from the engine, got ${outcome.kind}`);
   const parts: Uint8Array[] = [OPEN];

@@ -1,8 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { ClientCommand, CommandOutcome, Operation, WriteCommand } from '#contracts';
 import type { Engine } from '#replication';
 import { accessOf } from '../../auth';
+import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { ENGINE } from '../../replication';
 import { fenceOf } from '../requests/conditions';
 import { idempotencyOf } from '../requests/idempotency-key';
@@ -15,8 +15,8 @@ import { grantedOperations, rejectionOf, visibleResults } from './permissions';
 export const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;
 
 export interface Exchange {
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
+  readonly request: ApiRequest;
+  readonly reply: ApiReply;
 }
 
 export type Done = Extract<CommandOutcome, { kind: 'done' }>;
@@ -56,18 +56,18 @@ export class EngineWrites {
   }
 
   /** Sends any command, and throws the rejection of the state machine. */
-  async commit(reply: FastifyReply, command: ClientCommand): Promise<Done> {
+  async commit(reply: ApiReply, command: ClientCommand): Promise<Done> {
     return doneOf(reply, await this.engine.write(command, WRITE_TIMEOUT));
   }
 }
 
 /** Marks the response to a retry as replayed, and throws a rejection. */
-export function doneOf(reply: FastifyReply, outcome: CommandOutcome): Done {
+export function doneOf(reply: ApiReply, outcome: CommandOutcome): Done {
   markReplayed(reply, outcome);
   if (outcome.kind === 'rejected') throw rejection(outcome);
   return outcome;
 }
 
-function markReplayed(reply: FastifyReply, { replayed }: CommandOutcome): void {
+function markReplayed(reply: ApiReply, { replayed }: CommandOutcome): void {
   if (replayed) reply.header('idempotency-replayed', 'true');
 }
