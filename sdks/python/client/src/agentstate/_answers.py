@@ -71,6 +71,8 @@ class Request(NamedTuple):
     """Seconds that the server may wait before it responds, in addition to the timeout."""
     op: str | None = None
     """The name of the call in a shared request; ``None`` if it needs a request of its own."""
+    fits_channel: bool = False
+    """Whether channels serve its route."""
     delivery: Delivery | None = None
     """Only a shared request has one."""
 

@@ -22,6 +22,7 @@ from ._attempts import Attempts
 from ._calls import Call, Positions
 from ._concurrency import AsyncProbes, AsyncWaiter
 from ._endpoint_pool import EndpointPool, PooledEndpoint
+from ._frames import frame_of
 from ._gathering import Gathering, Group, Member, Support
 from ._http import AsyncConnections, AsyncHttpOption
 from ._leaders import LEADER_TIMEOUT, Leader, Leaders
@@ -235,27 +236,30 @@ class AsyncTransport:
         return headers
 
     async def _exchange(self, endpoint: PooledEndpoint, path: str, request: Request, timeout: float) -> Answer:
-        """Returns the response, with any status. Uses a direct connection unless the request needs httpx2."""
+        """Returns the response, with any status. Prefers a channel, then a direct connection, then httpx2."""
         url, headers, limit = endpoint.url, self._headers(request), self.settings.max_response_bytes
         if request.delivery is not None:
             request.delivery.start()
             limit += _SHARED_RESPONSE_BYTES
         direct = await self._connections.direct()
         origin = None if direct is None else direct.origin(url)
-        message = None if origin is None else origin.encode(request.method, path, headers, request.content)
-        if direct is None or origin is None or message is None:
-            try:
-                return await within(timeout, self._exchange_by_httpx(url, path, request, headers, limit, timeout))
-            except TimeoutError:
-                raise timeout_error(url, timeout) from None
         try:
-            return await direct.exchange(origin, message, ResponseReader(request.method, limit), timeout)
+            if direct is not None and origin is not None:
+                frame = frame_of(request, headers) if request.fits_channel and origin.has_channels else None
+                if frame is not None and (response := await direct.exchange_frame(origin, frame, limit, timeout)):
+                    return response
+                if (message := origin.encode(request.method, path, headers, request.content)) is not None:
+                    return await direct.exchange(origin, message, ResponseReader(request.method, limit), timeout)
         except TimeoutError:
             raise timeout_error(url, timeout) from None
         except OSError as error:
             if request.delivery is not None and isinstance(error, ConnectionRefusedError):
                 request.delivery.unknown_attempts -= 1
             raise connection_error(url, error) from error
+        try:
+            return await within(timeout, self._exchange_by_httpx(url, path, request, headers, limit, timeout))
+        except TimeoutError:
+            raise timeout_error(url, timeout) from None
 
     async def _exchange_by_httpx(
         self, url: str, path: str, request: Request, headers: dict[str, str], limit: int, timeout: float

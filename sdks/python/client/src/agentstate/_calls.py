@@ -13,11 +13,10 @@ from typing import Any, Generic, Optional, TypeVar, cast
 from urllib.parse import quote, urlencode
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
-from pydantic_core import to_json
 
 from ._answers import Answer, Request
 from ._conditions import check_filter, check_read_filter, check_version, missing
-from ._numbers import refuse_non_finite
+from ._numbers import finite_json
 from ._unicode import check_characters, well_formed_json
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
@@ -100,15 +99,14 @@ def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -
     content = {**object}
     id_ = content.pop("id", None)
     method, path = ("POST", "/objects") if id_ is None else ("PUT", _object_path(str(id_)))
-    return _write(ns, method, path, content, options, _model(StoredObject), op="put")
+    return _write(ns, method, path, content, options, _OBJECT, op="put")
 
 
 def get(ns: str, id: str, options: GetOptions, session: Positions | None) -> Call[StoredObject]:
     """Reads the current version of an object, or an earlier one."""
     if not options and session is None:
-        return Call(ns, Request("GET", ns_path(ns) + _object_path(id), {}, op="get"), _model(StoredObject))
-    op = _shared("get", options)
-    return _read(ns, "GET", _object_path(id), _at(options), options, session, _model(StoredObject), op=op)
+        return Call(ns, Request("GET", ns_path(ns) + _object_path(id), {}, op="get", fits_channel=True), _OBJECT)
+    return _read(ns, "GET", _object_path(id), _at(options), options, session, _OBJECT, op="get")
 
 
 def id_parts(ids: Sequence[str], size: int = _IDS_PER_REQUEST) -> list[Sequence[str]]:
@@ -142,12 +140,13 @@ def patch(ns: str, id: str, patch: Patch, options: WriteOptions) -> Call[StoredO
     """Sends a mapping as a merge patch and a list as a JSON patch."""
     kind = "merge-patch" if isinstance(patch, (Mapping, BaseModel)) else "json-patch"
     content_type = f"application/{kind}+json"
-    return _write(ns, "PATCH", _object_path(id), patch, options, _model(StoredObject), content_type, op="patch")
+    return _write(ns, "PATCH", _object_path(id), patch, options, _OBJECT, content_type, op="patch")
 
 
 def delete(ns: str, id: str, options: WriteOptions) -> Call[Deleted]:
     """Deletes an object. The response has no body, only the commit position in a header."""
-    request = Request("DELETE", ns_path(ns) + _object_path(id), _write_headers(options), op=_shared("delete", options))
+    path, op = ns_path(ns) + _object_path(id), _shared("delete", options)
+    request = Request("DELETE", path, _write_headers(options), op=op, fits_channel=True)
     return Call(ns, request, lambda response: Deleted(commit_seq=response.position or 0))
 
 
@@ -380,7 +379,8 @@ def _write(
 ) -> Call[Result]:
     headers = _write_headers(options)
     headers["content-type"] = content_type
-    return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content), op=_shared(op, options)), parse)
+    shared = _shared(op, options) if options else op
+    return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content), 0.0, shared, op is not None), parse)
 
 
 def _read(
@@ -400,7 +400,8 @@ def _read(
     if content is not None:
         headers["content-type"] = "application/json"
     full_path = f"{ns_path(ns)}{path}{'?' if query else ''}{query}"
-    return Call(ns, Request(method, full_path, headers, None if content is None else json_of(content), op=op), parse)
+    body, fits_channel = None if content is None else json_of(content), op is not None or path == "/query"
+    return Call(ns, Request(method, full_path, headers, body, op=_shared(op, options), fits_channel=fits_channel), parse)
 
 
 def _shared(op: str | None, options: Mapping[str, Any]) -> str | None:
@@ -413,7 +414,7 @@ def _shared(op: str | None, options: Mapping[str, Any]) -> str | None:
 
 def json_of(content: Any) -> bytes:
     """Encodes the body of a request."""
-    return well_formed_json(content, lambda value: refuse_non_finite(value, to_json(value)))
+    return well_formed_json(content, finite_json)
 
 
 def _consistency(ns: str, options: ReadOptions, session: Positions | None) -> dict[str, str]:
@@ -533,3 +534,4 @@ def _invalid_response(error: ValidationError) -> ProtocolError:
     return ProtocolError(f"invalid response ({text}); check that the endpoint is an AgentState node")
 
 
+_OBJECT: Callable[[Answer], StoredObject] = _model(StoredObject)

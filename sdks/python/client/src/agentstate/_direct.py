@@ -15,6 +15,7 @@ from functools import partial
 from typing import Generic, TypeVar, cast
 
 from ._answers import Answer
+from ._frames import OPEN_CHANNEL, FrameReader, OpeningReader, offers_channels
 from ._per_loop import within
 from ._wire import Origin, ResponseReader
 
@@ -23,6 +24,11 @@ _MAX_IDLE_CONNECTIONS = 20
 _MAX_IDLE_SECONDS = 5.0
 _MAX_ORIGINS = 1000
 _RECEIVE_BYTES = 64 * 1024
+# Turning a connection into a channel takes a round trip, which only a busy connection repays.
+_REQUESTS_BEFORE_CHANNEL = 16
+_REFUSAL_SECONDS = 600.0
+
+Reader = ResponseReader | FrameReader | OpeningReader
 
 
 class _Connection:
@@ -30,6 +36,7 @@ class _Connection:
 
     def __init__(self, origin: Origin, tls: ssl.SSLContext, timeout: float) -> None:
         self.idle_since = 0.0
+        self.requests = 0
         self._socket = socket.create_connection((origin.host, origin.port), timeout)
         try:
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -43,7 +50,7 @@ class _Connection:
     def is_usable(self) -> bool:
         return not self._has_input()
 
-    def exchange(self, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+    def exchange(self, message: bytes, reader: Reader, timeout: float) -> Answer:
         connection, deadline = self._socket, time.monotonic() + timeout
         if connection.gettimeout() != timeout:
             connection.settimeout(timeout)
@@ -67,8 +74,9 @@ class _AsyncConnection(asyncio.Protocol):
 
     def __init__(self) -> None:
         self.idle_since = 0.0
+        self.requests = 0
         self._loop = asyncio.get_running_loop()
-        self._pending: tuple[ResponseReader, asyncio.Future[Answer]] | None = None
+        self._pending: tuple[Reader, asyncio.Future[Answer]] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
@@ -97,7 +105,7 @@ class _AsyncConnection(asyncio.Protocol):
         # The loop may not have run since the server closed the connection.
         return self._is_open and not self._transport.is_closing() and not self._has_input()
 
-    async def exchange(self, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+    async def exchange(self, message: bytes, reader: Reader, timeout: float) -> Answer:
         if not self._is_open:
             raise ConnectionResetError("the connection was closed before the request")
         result: asyncio.Future[Answer] = self._loop.create_future()
@@ -125,13 +133,14 @@ Connection = TypeVar("Connection", _Connection, _AsyncConnection)
 
 
 class _Pool(Generic[Connection]):
-    """The idle connections of each origin. Threads share it without a lock, because each step is atomic."""
+    """The idle connections and channels of each origin. Threads share it without a lock, because each step is atomic."""
 
     def __init__(self, tls: ssl.SSLContext) -> None:
         self._tls = tls
         self._proxies = urllib.request.getproxies()
         self._origins: dict[str, Origin | None] = {}
         self._idle: dict[Origin, deque[Connection]] = {}
+        self._channels: dict[Origin, deque[Connection]] = {}
         self._is_closed = False
 
     def origin(self, url: str) -> Origin | None:
@@ -144,7 +153,7 @@ class _Pool(Generic[Connection]):
     def close(self) -> None:
         """Closes the idle connections at once, and the others after their responses."""
         self._is_closed = True
-        for idle in list(self._idle.values()):
+        for idle in [*self._idle.values(), *self._channels.values()]:
             with contextlib.suppress(IndexError):
                 while True:
                     idle.pop().close()
@@ -158,8 +167,8 @@ class _Pool(Generic[Connection]):
             entry in ("*", origin.host) or (entry.startswith(".") and origin.host.endswith(entry)) for entry in entries
         )
 
-    def _take(self, origin: Origin) -> Connection | None:
-        while idle := self._idle.get(origin):
+    def _take(self, idle: deque[Connection] | None) -> Connection | None:
+        while idle:
             try:
                 connection = idle.pop()
             except IndexError:  # Another thread took the last one.
@@ -169,13 +178,33 @@ class _Pool(Generic[Connection]):
             connection.close()
         return None
 
-    def _release(self, origin: Origin, connection: Connection, response: Answer, is_reusable: bool) -> None:
+    def _take_busy(self, origin: Origin) -> Connection | None:
+        """Returns a connection that should become a channel."""
+        connection = self._take(self._idle.get(origin))
+        if connection is None or connection.requests >= _REQUESTS_BEFORE_CHANNEL:
+            return connection
+        self._release(self._idle, origin, connection, True)
+        return None
+
+    def _note_response(self, origin: Origin, connection: Connection, response: Answer) -> None:
         if "set-cookie" in response.headers:
             # httpx2 has the cookie jar that the sticky sessions of a gateway need.
             self._origins = {url: None if one is origin else one for url, one in list(self._origins.items())}
-        idle = self._idle.get(origin)
+        connection.requests += 1
+        if connection.requests >= _REQUESTS_BEFORE_CHANNEL and not origin.has_channels:
+            origin.has_channels = offers_channels(response.headers) and time.monotonic() >= origin.refused_until
+
+    def _note_opening(self, origin: Origin, connection: Connection, is_accepted: bool) -> None:
+        if not is_accepted:
+            origin.has_channels, origin.refused_until = False, time.monotonic() + _REFUSAL_SECONDS
+            connection.close()
+
+    def _release(
+        self, pools: dict[Origin, deque[Connection]], origin: Origin, connection: Connection, is_reusable: bool
+    ) -> None:
+        idle = pools.get(origin)
         if idle is None:
-            idle = self._idle.setdefault(origin, deque())
+            idle = pools.setdefault(origin, deque())
         if not is_reusable or len(idle) >= _MAX_IDLE_CONNECTIONS:
             connection.close()
             return
@@ -190,14 +219,37 @@ class Direct(_Pool[_Connection]):
 
     def exchange(self, origin: Origin, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
         """Returns the response, with any status. Raises ``OSError``, which includes the built-in ``TimeoutError``."""
-        connection = self._take(origin) or _Connection(origin, self._tls, timeout)
+        connection = self._take(self._idle.get(origin)) or _Connection(origin, self._tls, timeout)
         try:
             response = connection.exchange(message, reader, timeout)
         except BaseException:
             connection.close()
             raise
-        self._release(origin, connection, response, reader.is_reusable)
+        self._note_response(origin, connection, response)
+        self._release(self._idle, origin, connection, reader.is_reusable)
         return response
+
+    def exchange_frame(self, origin: Origin, frame: bytes, limit: int, timeout: float) -> Answer | None:
+        """Like ``exchange``, on a channel. Returns ``None``, and sends nothing, if there is none."""
+        channel = self._take(self._channels.get(origin)) or self._open_channel(origin, timeout)
+        if channel is None:
+            return None
+        reader = FrameReader(limit)
+        try:
+            return channel.exchange(frame, reader, timeout)
+        finally:
+            self._release(self._channels, origin, channel, reader.is_reusable)
+
+    def _open_channel(self, origin: Origin, timeout: float) -> _Connection | None:
+        connection, reader = self._take_busy(origin), OpeningReader()
+        if connection is None:
+            return None
+        try:
+            with contextlib.suppress(ConnectionError):
+                connection.exchange(OPEN_CHANNEL, reader, timeout)
+        finally:
+            self._note_opening(origin, connection, reader.is_reusable)
+        return connection if reader.is_reusable else None
 
 
 class AsyncDirect(_Pool[_AsyncConnection]):
@@ -205,7 +257,7 @@ class AsyncDirect(_Pool[_AsyncConnection]):
 
     async def exchange(self, origin: Origin, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
         """Returns the response, with any status. Raises ``OSError``, which includes the built-in ``TimeoutError``."""
-        connection = self._take(origin)
+        connection = self._take(self._idle.get(origin))
         if connection is None:
             started = time.monotonic()
             connection = await within(timeout, self._connect(origin))
@@ -215,8 +267,31 @@ class AsyncDirect(_Pool[_AsyncConnection]):
         except BaseException:
             connection.close()
             raise
-        self._release(origin, connection, response, reader.is_reusable)
+        self._note_response(origin, connection, response)
+        self._release(self._idle, origin, connection, reader.is_reusable)
         return response
+
+    async def exchange_frame(self, origin: Origin, frame: bytes, limit: int, timeout: float) -> Answer | None:
+        """Like ``exchange``, on a channel. Returns ``None``, and sends nothing, if there is none."""
+        channel = self._take(self._channels.get(origin)) or await self._open_channel(origin, timeout)
+        if channel is None:
+            return None
+        reader = FrameReader(limit)
+        try:
+            return await channel.exchange(frame, reader, timeout)
+        finally:
+            self._release(self._channels, origin, channel, reader.is_reusable)
+
+    async def _open_channel(self, origin: Origin, timeout: float) -> _AsyncConnection | None:
+        connection, reader = self._take_busy(origin), OpeningReader()
+        if connection is None:
+            return None
+        try:
+            with contextlib.suppress(ConnectionError):
+                await connection.exchange(OPEN_CHANNEL, reader, timeout)
+        finally:
+            self._note_opening(origin, connection, reader.is_reusable)
+        return connection if reader.is_reusable else None
 
     async def _connect(self, origin: Origin) -> _AsyncConnection:
         tls = self._tls if origin.is_secure else None

@@ -13,6 +13,13 @@ from .errors import ConfigurationError
 _ANY: TypeAdapter[Any] = TypeAdapter(Any)
 
 
+def finite_json(value: object) -> bytes:
+    """Returns the JSON of a value, unless it contains NaN or an infinity."""
+    content = to_json(value)
+    is_suspect = b"null" in content or b"NaN" in content or b"Infinity" in content
+    return refuse_non_finite(value, content) if is_suspect else content
+
+
 def refuse_non_finite(value: object, content: bytes) -> bytes:
     """Returns `content`, the JSON of `value`, unless `value` contains NaN or an infinity."""
     _refuse_constants(content)

@@ -74,7 +74,7 @@ def shared_request(ns_segment: str, is_read: bool, parts: Sequence[Part]) -> Req
         path += f"?consistency=stale&min_seq={min_seq}" if min_seq else "?consistency=stale"
     heads = b"[%b]" % b",".join([part.head for part in parts])
     content = heads if is_read else b"\n".join([heads, *(part.body for part in parts)])
-    return Request("POST", path, headers, content, delivery=Delivery(is_read))
+    return Request("POST", path, headers, content, fits_channel=True, delivery=Delivery(is_read))
 
 
 def outcomes_of(response: Answer, count: int, max_bytes: int) -> list[Outcome]:

@@ -11,7 +11,6 @@ from urllib.parse import urlsplit
 import httptools
 
 from ._answers import MAX_PROBLEM_BYTES, Answer, size_error
-from ._plain_response import plain_response
 
 # The most bytes of headers, trailers or chunk extensions in a row.
 _MAX_FRAMING_BYTES = 512 * 1024
@@ -38,6 +37,9 @@ class Origin:
         self.is_secure = parts.scheme == "https"
         self.host = parts.hostname or ""
         self.port = parts.port or (443 if self.is_secure else 80)
+        self.has_channels = False
+        """Whether the node is reached without a gateway, and has not refused a channel recently."""
+        self.refused_until = float("inf") if parts.path else 0.0
         self._prefix = parts.path
         host = parts.netloc.lower().removesuffix(":443" if self.is_secure else ":80")
         self._headers = f"host: {host}\r\nuser-agent: agentstate-python\r\naccept-encoding: gzip\r\n"
@@ -49,12 +51,10 @@ class Origin:
 
     def encode(self, method: str, path: str, headers: dict[str, str], content: bytes | None) -> bytes | None:
         """Returns the bytes of a request, or ``None`` if any part of it has to be escaped, merged or rejected."""
-        if method not in _METHODS or not _is_plain_path(path):
+        if method not in _METHODS or not _is_plain_path(path) or not has_plain_headers(headers):
             return None
         head = f"{method} {self._prefix}{path} HTTP/1.1\r\n"
         for name, value in headers.items():
-            if not (_is_plain_name(name) and isinstance(value, str) and value.isprintable() and value == value.strip()):
-                return None
             head += name + ": " + value + "\r\n"
         if content is None:
             length = "content-length: 0\r\n" if method in _METHODS_WITH_CONTENT else ""
@@ -62,6 +62,14 @@ class Origin:
         if not isinstance(content, bytes):
             return None
         return f"{head}{self._headers}content-length: {len(content)}\r\n\r\n".encode() + content
+
+
+def has_plain_headers(headers: dict[str, str]) -> bool:
+    """Whether no header has to be escaped, merged or rejected."""
+    for name, value in headers.items():
+        if not (_is_plain_name(name) and isinstance(value, str) and value.isprintable() and value == value.strip()):
+            return False
+    return True
 
 
 def _is_plain_path(path: str) -> bool:
@@ -80,7 +88,6 @@ class ResponseReader:
 
     is_reusable = False
     """Whether the connection can carry another request."""
-    _has_parser = False
     _status = 0
     _size = 0
     _framing_bytes = 0
@@ -90,16 +97,12 @@ class ResponseReader:
     def __init__(self, method: str, limit: int) -> None:
         self._is_head = method == "HEAD"
         self._limit = limit
+        self._parser = httptools.HttpResponseParser(self)
+        self._headers: dict[str, str] = {}
+        self._chunks: list[bytes] = []
 
     def feed(self, data: bytes) -> Answer | None:
         """Takes received bytes, or none at the end of the connection. Returns the response once it is complete."""
-        if not self._has_parser:
-            if not self._is_head and len(data) <= self._limit and (response := plain_response(data)) is not None:
-                self.is_reusable = True
-                return response
-            self._parser, self._has_parser = httptools.HttpResponseParser(self), True
-            self._headers: dict[str, str] = {}
-            self._chunks: list[bytes] = []
         if not data:
             is_framed = "content-length" in self._headers or "transfer-encoding" in self._headers
             if is_framed or self._status == 0:

@@ -381,6 +381,8 @@ class AsyncClient:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
+        if "lease" not in options:
+            return await self._transport.run(_calls.put(ns, object, options))
         return await self.namespace(ns).put(object, **options)
 
     async def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:

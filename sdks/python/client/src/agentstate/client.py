@@ -377,6 +377,8 @@ class Client:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
+        if "lease" not in options:
+            return self._transport.run(_calls.put(ns, object, options))
         return self.namespace(ns).put(object, **options)
 
     def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:

@@ -69,7 +69,7 @@ class ThreadObjects:
         try:
             if self.ownership:
                 headers.update(await self.ownership.headers(thread_id))
-            request = Request("POST", f"{self._path}/batch", headers, to_json({"ops": operations}))
+            request = Request("POST", f"{self._path}/batch", headers, to_json({"ops": operations}), fits_channel=True)
             return (await result(self.connection.client._transport.send(request))).position or 0
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error

@@ -1,0 +1,88 @@
+"""The frames of a channel, without I/O. A channel is a connection to a node that carries requests without HTTP."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Mapping
+
+from pydantic_core import from_json, to_json
+
+from ._answers import MAX_PROBLEM_BYTES, Answer, Request, size_error
+from ._wire import InvalidResponse, has_plain_headers
+
+OPEN_CHANNEL = b"CONNECT agentstate-channel:1 HTTP/1.1\r\nhost: agentstate-channel:1\r\n\r\n"
+# The lengths of the head and of the body.
+_PREFIX = struct.Struct(">II")
+_PREFIX_BYTES = _PREFIX.size
+_MAX_FRAME_BYTES = 65_536
+
+
+def offers_channels(headers: Mapping[str, str]) -> bool:
+    """Whether a response has come straight from a node that has channels. A gateway drops or adds the other headers."""
+    return "x-agentstate-calls" in headers and "keep-alive" in headers and not ("server" in headers or "via" in headers)
+
+
+def frame_of(request: Request, headers: dict[str, str]) -> bytes | None:
+    """Returns ``None`` if the request needs HTTP."""
+    content = request.content or b""
+    if len(content) > _MAX_FRAME_BYTES or (headers and not has_plain_headers(headers)):
+        return None
+    head = to_json((request.method, request.path, headers))
+    frame = _PREFIX.pack(len(head), len(content)) + head + content
+    return frame if len(frame) <= _MAX_FRAME_BYTES else None
+
+
+class OpeningReader:
+    """Reads the response to ``OPEN_CHANNEL``. The connection is reusable only if it has become a channel."""
+
+    is_reusable = False
+
+    def feed(self, data: bytes) -> Answer:
+        """Takes the first received bytes."""
+        is_accepted = data.startswith(b"HTTP/1.1 200 ") and b"\r\nx-agentstate-channel: 1\r\n" in data
+        self.is_reusable = is_accepted and data.endswith(b"\r\n\r\n")
+        return Answer(0, {}, b"")
+
+
+class FrameReader:
+    """Reads one response."""
+
+    is_reusable = False
+    """Whether the channel can carry another request."""
+    _received: bytearray | None = None
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
+
+    def feed(self, data: bytes | bytearray) -> Answer | None:
+        """Takes received bytes, or none at the end of the connection. Returns the response once it is complete."""
+        if not data:
+            raise InvalidResponse("the connection was closed before the response was complete")
+        if self._received is not None:
+            self._received += data
+            data = self._received
+        if len(data) >= _PREFIX_BYTES:
+            head_bytes, body_bytes = _PREFIX.unpack_from(data)
+            if head_bytes > _MAX_FRAME_BYTES:
+                raise InvalidResponse("the headers of the response are too long")
+            if body_bytes > self._limit and body_bytes > MAX_PROBLEM_BYTES:
+                raise size_error(self._limit)
+            start = _PREFIX_BYTES + head_bytes
+            if len(data) >= start + body_bytes:
+                response = self._response(data[_PREFIX_BYTES:start], bytes(data[start : start + body_bytes]))
+                self.is_reusable = len(data) == start + body_bytes
+                return response
+        if self._received is None:
+            self._received = bytearray(data)
+        return None
+
+    def _response(self, head: bytes | bytearray, content: bytes) -> Answer:
+        try:
+            status, headers = from_json(head)
+        except (ValueError, TypeError):
+            status = headers = None
+        if type(status) is not int or type(headers) is not dict:
+            raise InvalidResponse("invalid response on a channel")
+        if status < 300 and len(content) > self._limit:
+            raise size_error(self._limit)
+        return Answer(status, headers, content)
