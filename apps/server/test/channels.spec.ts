@@ -192,7 +192,7 @@ it('refuses gateways, other targets and the admin port', async () => {
 });
 
 it('limits the number of channels', async () => {
-  jest.replaceProperty(SERVER_LIMITS, 'channels', 1);
+  jest.replaceProperty(SERVER_LIMITS, 'channels', 1 as never);
   const { test, channel } = await open();
   await expect(TestChannel.open(test.server.httpPort)).rejects.toThrow('overloaded');
   expect((await channel.send(PUT)).status).toBe(200);

@@ -1,6 +1,7 @@
 import { AgentStateError, apiError, ConnectionError, ProtocolError } from '../errors.js';
 import type { Settings } from '../options.js';
 import { certificateError } from './certificates.js';
+import { Channels } from './channels.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
 import { sendWithFetch } from './fetch-client.js';
 import { type HttpResponse, isRedirect, isSuccess, type OutgoingRequest, type Reception } from './http.js';
@@ -42,11 +43,14 @@ async function send(
   if (deadline.reason !== undefined) throw deadline.reason;
   const dispatcher = streams || settings.hasOwnFetch ? undefined : nodeDispatcher();
   const url = endpoint.url + path;
+  const channels = dispatcher && Channels.for(dispatcher, endpoint.url, request);
   let response: HttpResponse;
   try {
+    const onChannel = channels?.send(request, reception);
     response = await (dispatcher === undefined
       ? sendWithFetch(settings.fetch, url, request, reception)
-      : sendWithDispatcher(dispatcher, url, request, reception));
+      : (onChannel ?? sendWithDispatcher(dispatcher, url, request, reception)));
+    if (dispatcher && !onChannel) channels?.respondedByHttp(dispatcher, response.headers);
   } catch (error) {
     throw reception.deadline.reason ?? connectionError(endpoint, error);
   }

@@ -1,6 +1,7 @@
 // Node's `fetch` is a layer over a dispatcher of undici, and that layer costs more than the request itself. This client
 // uses the same dispatcher directly, so proxies, certificates, instrumentations and idle connections behave as with
 // `fetch`. It imports nothing, so bundlers for other runtimes have nothing to resolve.
+import type { NodeSocket } from './channel.js';
 import { bodyLimit, HeaderMap, type HttpResponse, type OutgoingRequest, type Reception } from './http.js';
 import { joinedBytes } from './response-body.js';
 
@@ -23,6 +24,21 @@ export interface Dispatcher {
   dispatch(options: object, handler: DispatchHandler): unknown;
 }
 
+interface TunnelHandler extends Pick<DispatchHandler, 'onConnect' | 'onError'> {
+  onUpgrade(status: number, namesAndValues: readonly NodeBuffer[], socket: NodeSocket): void;
+}
+
+/** Turns a connection into a tunnel. Failures are ignored. */
+export function connectWithDispatcher(
+  dispatcher: Dispatcher,
+  options: object,
+  onUpgrade: TunnelHandler['onUpgrade'],
+): void {
+  const ignore = (): void => undefined;
+  const handler: TunnelHandler = { onConnect: ignore, onUpgrade, onError: ignore };
+  dispatcher.dispatch({ ...options, method: 'CONNECT' }, handler as unknown as DispatchHandler);
+}
+
 type Decompress = (
   bytes: Uint8Array,
   options: { readonly maxOutputLength: number },
@@ -32,6 +48,7 @@ type Decompress = (
 interface NodeGlobals {
   readonly [GLOBAL_DISPATCHER]?: Dispatcher;
   readonly process?: {
+    getBuiltinModule?(name: 'node:diagnostics_channel'): { hasSubscribers(name: string): boolean };
     getBuiltinModule?(name: 'node:zlib'): Record<'unzip' | 'inflateRaw' | 'brotliDecompress', Decompress>;
   };
 }
@@ -59,6 +76,24 @@ export const hasBuiltInFetch = (): boolean => originOfFetch() !== 'program';
 /** Returns the dispatcher that the global `fetch` would use, or `undefined` unless that is Node's own. */
 export const nodeDispatcher = (): Dispatcher | undefined =>
   originOfFetch() === 'node' && host.process?.getBuiltinModule ? host[GLOBAL_DISPATCHER] : undefined;
+
+let lastDispatcher: Dispatcher | undefined;
+let diagnostics: { hasSubscribers(name: string): boolean } | undefined;
+
+/** Whether a dispatcher is the one that Node creates, which has no proxy or interceptor, and no tracer subscribes to it. */
+export function isUnobserved(dispatcher: Dispatcher): boolean {
+  if (dispatcher !== lastDispatcher) {
+    lastDispatcher = dispatcher;
+    // Only the copy of undici in Node is bundled, which leaves this call in the class.
+    const isOfNode = String(dispatcher.constructor).includes('__name(this, "Agent")');
+    const isUnchanged = dispatcher.dispatch === (dispatcher.constructor.prototype as Dispatcher).dispatch;
+    diagnostics =
+      isOfNode && isUnchanged ? host.process?.getBuiltinModule?.('node:diagnostics_channel') : undefined;
+  }
+  return (
+    diagnostics?.hasSubscribers('undici:request:create') === false && !Object.hasOwn(dispatcher, 'dispatch')
+  );
+}
 
 /** The headers that `fetch` adds. Some firewalls refuse requests without them. */
 const DEFAULT_HEADERS = { accept: '*/*', 'accept-encoding': 'gzip, deflate, br', 'user-agent': 'node' };
