@@ -151,8 +151,9 @@ describe('with the real thread and RocksDB', () => {
   let store: BufferedStateStore;
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), 'buffered-state-'));
-    thread = backgroundWriter(folder, memory);
-    store = new BufferedStateStore(await RocksStateStore.open(folder, { memory, create: true }), thread);
+    const rocks = await RocksStateStore.open(folder, { memory, create: true });
+    thread = backgroundWriter(folder, memory, rocks.log);
+    store = new BufferedStateStore(rocks, thread);
     while (!thread.start({ puts: [[ALL.lt, ALL.lt]], deletes: [] })) await nextTurn();
     expect(thread.finish()).toBe(true);
   }, 120_000);

@@ -1,6 +1,5 @@
 import type { Worker } from 'node:worker_threads';
 import type { WriteSet } from '#state-machine';
-import type { StateMemory } from './rocks-options';
 import { encodeRows, type LargeJob, type LargeResult, startWorker } from './write-thread';
 
 /**
@@ -13,13 +12,12 @@ const running: ((failure: Error | undefined) => void)[] = [];
 
 /** Stores writes atomically in a database that this process has opened. Resolves with the failure, if any. */
 export function storeLargeWrite(
-  folder: string,
-  memory: StateMemory,
+  target: Omit<LargeJob, 'rows' | 'labels'>,
   writes: WriteSet,
 ): Promise<Error | undefined> {
   const worker = (thread ??= startThread());
   const [rows, labels] = [encodeRows(writes).slice(), new Uint8Array(writes.labels ?? [])];
-  worker.postMessage({ folder, memory, rows, labels } satisfies LargeJob, [rows.buffer, labels.buffer]);
+  worker.postMessage({ ...target, rows, labels } satisfies LargeJob, [rows.buffer, labels.buffer]);
   worker.ref();
   return new Promise((resolve) => running.push(resolve));
 }

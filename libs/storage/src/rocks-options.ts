@@ -28,7 +28,10 @@ const MIN_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 const MEMORY_TABLES = 2;
 
 /** Options of one replica's instance; docs/adr/0080-rocksdb-on-all-platforms.md gives the reasons. */
-export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDatabaseOptions {
+export function openOptions(
+  { writeBufferBytes, shares }: StateMemory,
+  skipsLog = false,
+): RocksDatabaseOptions {
   const share = Math.max(MIN_WRITE_BUFFER_BYTES, Math.floor(writeBufferBytes / shares));
   return {
     encoding: 'binary',
@@ -43,6 +46,8 @@ export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDat
       },
     },
     pessimistic: true,
+    // Applies only to the writes through this handle.
+    disableWAL: skipsLog,
     parallelismThreads: 2,
     writeBufferSize: share / MEMORY_TABLES,
     maxWriteBufferNumber: MEMORY_TABLES,

@@ -9,6 +9,7 @@ import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 import { DeletionCompaction } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
 import { hasEndlessManifest } from './manifest-check';
+import { RocksLog } from './rocks-log';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { copyOf, NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
 
@@ -75,9 +76,12 @@ export function limitCache(bytes: number): void {
  * on the caller's thread.
  *
  * Invariant: RocksDB's own log is written in order and replayed up to the first corrupt record, so after a crash the
- * state is a prefix of the written batches. Only {@link flush} syncs that log.
+ * state is a prefix of the written batches; see also {@link RocksLog}. Only {@link flush} syncs that log.
  */
 export class RocksStateStore implements StateStore {
+  readonly log = new RocksLog();
+  /** A second handle of the database, whose writes skip the log. */
+  private unlogged: RocksDatabase | undefined;
   private closed = false;
   /** Set after a failed sync: written data may be missing from the disk, even if later syncs succeed. */
   private syncFailure: Error | undefined;
@@ -163,11 +167,16 @@ export class RocksStateStore implements StateStore {
   write(writes: WriteSet): void {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     this.guard(() =>
-      this.database.transactionSync((batch) => {
+      this.writeHandle().transactionSync((batch) => {
         for (const [key, value] of writes.puts) batch.putSync(key, outsideHeap(value));
         for (const key of writes.deletes) batch.removeSync(key);
       }, NO_SNAPSHOT),
     );
+  }
+
+  private writeHandle(): RocksDatabase {
+    if (!this.log.skipsWrite()) return this.database;
+    return (this.unlogged ??= RocksDatabase.open(this.folder, openOptions(this.options.memory, true)));
   }
 
   /** Lets another thread store the rows. */
@@ -177,7 +186,8 @@ export class RocksStateStore implements StateStore {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     const before = this.snapshot();
     let result: { readonly failure: Error | undefined } | undefined;
-    const ended = storeLargeWrite(this.folder, this.options.memory, writes).then((failure) => {
+    const target = { folder: this.folder, memory: this.options.memory, skipsLog: this.log.skipsWrite() };
+    const ended = storeLargeWrite(target, writes).then((failure) => {
       result = { failure };
       wake();
     });
@@ -199,7 +209,9 @@ export class RocksStateStore implements StateStore {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     if (this.closed) throw this.closedError();
     try {
-      await this.database.syncWal();
+      if (!this.log.isSkipped) await this.database.syncWal();
+      else if (this.commit) await this.database.flush();
+      else await this.log.resumeAfter(() => this.database.flush());
     } catch (cause) {
       const error = toStateError(this.location, cause);
       // The kernel has marked the pages clean, so the next sync could report success without writing them.
@@ -236,6 +248,7 @@ export class RocksStateStore implements StateStore {
     // Closing writes the tables in memory to disk on this thread, so do it in the background first.
     await this.database.flush().catch(() => undefined);
     try {
+      this.unlogged?.close();
       this.database.close();
     } catch {
       // The binding prints the failure.

@@ -101,7 +101,7 @@ export class RocksStateStores implements StateStores {
     const { memory, onCorruption } = this;
     const store = await RocksStateStore.open(location, { memory, onCorruption, create });
     this.opened = [...this.opened, store];
-    return new BufferedStateStore(store, backgroundWriter(resolve(location), memory));
+    return new BufferedStateStore(store, backgroundWriter(resolve(location), memory, store.log));
   }
 
   private async makeGroupFolder(group: GroupId): Promise<string> {

@@ -4,6 +4,7 @@ import { Worker } from 'node:worker_threads';
 import { ByteWriter } from '#codec';
 import type { WriteSet } from '#state-machine';
 import { GrowingTables } from './growing-tables';
+import type { RocksLog } from './rocks-log';
 import type { StateMemory } from './rocks-options';
 
 /** Writes to one state from another thread, one batch at a time. */
@@ -21,6 +22,7 @@ export const JobStatus = { running: 0, done: 1, failed: 2 } as const;
 export interface Job {
   readonly folder: string;
   readonly memory: StateMemory;
+  readonly skipsLog: boolean;
   /** The number of puts, their keys and values, then the keys to delete. Without rows, the job closes the database. */
   readonly rows: Uint8Array | undefined;
   /** One {@link JobStatus} in shared memory. */
@@ -28,7 +30,7 @@ export interface Job {
 }
 
 /** A write for which the thread opens the database and closes it again. It responds with a {@link LargeResult}. */
-export interface LargeJob extends Pick<Job, 'folder' | 'memory'> {
+export interface LargeJob extends Pick<Job, 'folder' | 'memory' | 'skipsLog'> {
   readonly rows: Uint8Array;
   readonly labels: Uint8Array;
 }
@@ -50,15 +52,15 @@ let isReady = false;
 const encoded = new ByteWriter(0);
 
 /** Returns a writer for a database that this process has opened. */
-export function backgroundWriter(folder: string, memory: StateMemory): BackgroundWriter {
+export function backgroundWriter(folder: string, memory: StateMemory, log: RocksLog): BackgroundWriter {
   const status = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   const tables = new GrowingTables(folder);
   let isOpen = false;
   let shared: SharedArrayBuffer | undefined;
-  const post = (rows?: Uint8Array): void => {
+  const post = (rows?: Uint8Array, skipsLog = false): void => {
     isOpen = rows !== undefined;
     Atomics.store(status, 0, JobStatus.running);
-    thread?.postMessage({ folder, memory, rows, status } satisfies Job);
+    thread?.postMessage({ folder, memory, skipsLog, rows, status } satisfies Job);
   };
   const share = (rows: Uint8Array): Uint8Array => {
     if (rows.length > SHARED_BYTES) return rows.slice();
@@ -75,7 +77,7 @@ export function backgroundWriter(folder: string, memory: StateMemory): Backgroun
     start: (writes) => {
       thread ??= startThread();
       tables.step();
-      if (isReady) post(share(encodeRows(writes)));
+      if (isReady) post(share(encodeRows(writes)), log.skipsWrite(writes.puts.length));
       return isReady;
     },
     finish,

@@ -19,24 +19,28 @@ class BytesStore extends Store {
 class BareBytes extends Uint8Array {}
 Object.setPrototypeOf(BareBytes.prototype, null);
 
-const databases = new Map<string, RocksDatabase>();
+const databases = new Map<string, { readonly database: RocksDatabase; readonly skipsLog: boolean }>();
 
-function run({ folder, memory, rows }: Job): void {
-  const opened = databases.get(folder);
-  if (rows === undefined) {
+function run({ folder, memory, skipsLog, rows }: Job): void {
+  let opened = databases.get(folder);
+  if (opened && (rows === undefined || opened.skipsLog !== skipsLog)) {
     databases.delete(folder);
-    opened?.close();
-    return;
+    opened.database.close();
+    opened = undefined;
   }
-  const database = opened ?? RocksDatabase.open(new BytesStore(folder, openOptions(memory)));
-  databases.set(folder, database);
-  write(database, rows);
+  if (rows === undefined) return;
+  opened ??= {
+    database: RocksDatabase.open(new BytesStore(folder, openOptions(memory, skipsLog))),
+    skipsLog,
+  };
+  databases.set(folder, opened);
+  write(opened.database, rows);
 }
 
-function runLarge({ folder, memory, rows, labels }: LargeJob): LargeResult {
+function runLarge({ folder, memory, skipsLog, rows, labels }: LargeJob): LargeResult {
   let database: RocksDatabase | undefined;
   try {
-    database = RocksDatabase.open(folder, openOptions(memory));
+    database = RocksDatabase.open(folder, openOptions(memory, skipsLog));
     write(database, rows, labels);
     return {};
   } catch (error) {
