@@ -22,7 +22,7 @@ export * from './erasure/snapshot-erasure';
 export { wasWritten } from './moves/written-namespace';
 export { isCompactedVersion } from './forks/unmerged-changes';
 export { hasIdempotencyRecord } from './batch/idempotency';
-export { STATE_FORMAT_VERSION, UnknownStateFormat } from './store/format';
+export { Table, STATE_FORMAT_VERSION, UnknownStateFormat } from './store/format';
 export { type NamespaceRow, namespacesAfter, readNamespace } from './rows/namespaces';
 export { exportRows, type PagePlace, type PortablePage } from './moves/portable-rows';
 export { TouchedRows, exportPlaces, readBack } from './moves/touched-rows';

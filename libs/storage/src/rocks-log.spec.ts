@@ -50,8 +50,8 @@ async function afterCrash(): Promise<number[]> {
 }
 
 it('keeps no write behind a batch that has skipped the log, until a flush', async () => {
-  await writeInThread(numbered(1, 999));
-  await writeInThread(numbered(2, 1_000));
+  await writeInThread(numbered(1, 699));
+  await writeInThread(numbered(2, 700));
   store.write(numbered(3));
   await writeInThread(numbered(4));
   await writeLarge(numbered(5));
@@ -64,7 +64,7 @@ it('keeps no write behind a batch that has skipped the log, until a flush', asyn
 }, 120_000);
 
 it('does not resume the log after a flush that may lack a write', async () => {
-  await writeInThread(numbered(1, 1_000));
+  await writeInThread(numbered(1, 700));
   const flushed = store.flush();
   store.write(numbered(2));
   await flushed;

@@ -1,5 +1,5 @@
 /** A batch with this many rows shows that a state is under heavy load. */
-const HEAVY_ROWS = 1_000;
+const HEAVY_ROWS = 700;
 
 /**
  * Decides whether the writes of a state pass through RocksDB's own log. That log only shortens the start after a crash,

@@ -4,6 +4,7 @@ import type { GroupId } from '#contracts';
 import type { NextGeneration, StateCorruption, StateStore, StateStores } from '#replication';
 import { BufferedStateStore } from './buffered-state-store';
 import { readPointer, removePointer, syncFolder, writePointer } from './generation-pointer';
+import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
 import { backgroundWriter } from './write-thread';
@@ -101,7 +102,12 @@ export class RocksStateStores implements StateStores {
     const { memory, onCorruption } = this;
     const store = await RocksStateStore.open(location, { memory, onCorruption, create });
     this.opened = [...this.opened, store];
-    return new BufferedStateStore(store, backgroundWriter(resolve(location), memory, store.log));
+    const packed = new PackedStateStore(store);
+    const thread = backgroundWriter(resolve(location), memory, store.log);
+    return new BufferedStateStore(packed, {
+      ...thread,
+      start: (writes) => thread.start(packed.packed(writes)),
+    });
   }
 
   private async makeGroupFolder(group: GroupId): Promise<string> {

@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path';
 import type { GroupId } from '#contracts';
 import type { StateReader } from '#state-machine';
 import { readPointer } from './generation-pointer';
+import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY } from './rocks-options';
 import { RocksStateStore } from './rocks-state-store';
 import { groupsIn } from './rocks-state-stores';
@@ -48,7 +49,7 @@ export class RocksStateViews {
         await state.close();
         await clone.remove();
       };
-      return { state, close };
+      return { state: new PackedStateStore(state), close };
     } catch (error) {
       await clone.remove();
       throw error;
