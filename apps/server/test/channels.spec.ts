@@ -88,7 +88,7 @@ const REQUESTS: readonly Request[] = [
   ['DELETE', '/v1/demo/objects/a', bearer({ ops: ['GET'] })],
   ['DELETE', '/v1/demo/objects/a', ALICE],
 ];
-const ONLY_HTTP = /^(?:connection|content-length|date|keep-alive|vary|x-agentstate-calls)$/;
+const ONLY_HTTP = /^(?:connection|content-length|date|keep-alive|vary)$/;
 
 it('gives each request the response, audit line and metrics of HTTP', async () => {
   jest.spyOn(Date, 'now').mockReturnValue(Date.now());

@@ -17,7 +17,7 @@ import { Channels } from './channels/channels';
 import { respondToClientError, requestIdOf } from './client-errors';
 import { ConnectionLimiter } from './connection-limiter';
 import { closeWithConnection } from './pipelining';
-import { type RequestHookOptions, registerRequestHooks } from './request-hooks';
+import { registerRequestHooks } from './request-hooks';
 import { respondWhileStarting } from './starting-responses';
 import { percentEncodedUrl } from './tilde-paths';
 
@@ -37,8 +37,7 @@ export interface HttpServers {
   useTls(material: TlsMaterial): void;
 }
 
-export interface HttpServersHost
-  extends Pick<RequestHookOptions, 'sharesCalls'>, Omit<ChannelRequestsOptions, 'config'> {
+export interface HttpServersHost extends Omit<ChannelRequestsOptions, 'config'> {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */
   readonly tls: TlsMaterial | undefined;

@@ -131,8 +131,7 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
         if (error instanceof Pending) return resume(error, reply, () => check(request, reply, done));
         return done(error as Error);
       }
-      if (request.access?.ns && options.sharesCalls()) reply.header('x-agentstate-calls', SHARED_CALLS);
-      nameLeader(capability, request, reply, options);
+      addHints(capability, request, reply, options);
       done(isCatchAll ? wrongMethod(routes, request) : undefined);
     };
     if (operation !== undefined) route.handler = measured(route.handler, operation, options.onOperation);
@@ -142,13 +141,14 @@ export function registerRequestHooks(fastify: FastifyInstance, options: RequestH
 const SHARED_CALLS = String(LIMITS.sharedCalls);
 const WRITES: ReadonlySet<CapabilityOperation> = new Set(['PUT', 'DELETE', 'LEASE']);
 
-/** Lets the client send its next writes to the leader, which saves forwarding them. */
-export function nameLeader(
+/** Lets the client share its next requests, and send its writes to the leader, which saves forwarding them. */
+export function addHints(
   capability: CapabilityOperation,
   { access }: ApiRequest,
   reply: ApiReply,
-  { leaderHint }: Pick<RequestHookOptions, 'leaderHint'>,
+  { leaderHint, sharesCalls }: Pick<RequestHookOptions, 'leaderHint' | 'sharesCalls'>,
 ): void {
+  if (access?.ns && sharesCalls()) reply.header('x-agentstate-calls', SHARED_CALLS);
   const hint = access && WRITES.has(capability) ? leaderHint(access.ns) : undefined;
   if (hint === undefined) return;
   reply.header('x-agentstate-leader', hint.url);

@@ -7,7 +7,7 @@ import type { ApiReply, ApiRequest } from '../../http/exchange';
 import { parseJsonBytes } from '../../http/json-text';
 import { mediaTypeError } from '../body-parser';
 import { queryParameters } from '../query-string';
-import { accessOf, nameLeader, type RequestHookOptions } from '../request-hooks';
+import { accessOf, addHints, type RequestHookOptions } from '../request-hooks';
 import type { Channel } from './channel';
 import { Exchange, type ExchangeOptions } from './exchange';
 import { decodeRequest, type RequestFrame } from './frames';
@@ -18,7 +18,9 @@ export type ChannelHandler = (request: ApiRequest, reply: ApiReply) => Promise<v
 export type ChannelHandlers = Readonly<Record<string, ChannelHandler>>;
 
 export interface ChannelRequestsOptions
-  extends ExchangeOptions, Pick<RequestHookOptions, 'authorizer' | 'leaderHint' | 'onOperation'> {
+  extends
+    ExchangeOptions,
+    Pick<RequestHookOptions, 'authorizer' | 'leaderHint' | 'sharesCalls' | 'onOperation'> {
   /** Called once a request is authorized. */
   readonly onRequest: (request: ApiRequest, route: string) => void;
 }
@@ -92,7 +94,7 @@ export class ChannelRequests {
     try {
       exchange.access = accessOf(options.authorizer(), capability, exchange);
       exchange.query = queryParameters(exchange.url);
-      nameLeader(capability, exchange, exchange, options);
+      addHints(capability, exchange, exchange, options);
       options.onRequest(exchange, route.url);
       exchange.body = this.bodyOf(exchange, route.config, body);
       startMs = performance.now();
