@@ -8,9 +8,8 @@ import {
   withLabelRows,
   type WriteSet,
 } from '#state-machine';
+import { DerivedScan, type Row } from './derived-scan';
 import type { BackgroundWriter } from './write-thread';
-
-type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 /**
  * A state is busy if a write has this many rows, or follows the previous one within this time. The transaction for a
@@ -187,40 +186,20 @@ export class BufferedStateStore implements StateStore {
   }
 }
 
-/** Stored rows with buffered writes on top. A generator couldn't close the stored rows before its first step. */
-class MergedScan implements IterableIterator<Row> {
+/** Stored rows with buffered writes on top. */
+class MergedScan extends DerivedScan {
   /** The next one is the last. */
   private readonly writes: PendingWrite[];
   private readonly direction: 1 | -1;
-  private rowsLeft: number;
   private ahead: IteratorResult<Row> | undefined;
 
-  constructor(
-    private readonly stored: Iterator<Row>,
-    ascending: readonly PendingWrite[],
-    { reverse, limit = Infinity }: KeyRange,
-  ) {
+  constructor(stored: Iterator<Row>, ascending: readonly PendingWrite[], { reverse, limit }: KeyRange) {
+    super(stored, limit);
     this.writes = reverse ? [...ascending] : [...ascending].reverse();
     this.direction = reverse ? -1 : 1;
-    this.rowsLeft = limit;
   }
 
-  [Symbol.iterator](): this {
-    return this;
-  }
-
-  next(): IteratorResult<Row> {
-    const value = this.rowsLeft-- > 0 ? this.nextRow() : undefined;
-    return value ? { done: false, value } : this.return();
-  }
-
-  return(): IteratorReturnResult<undefined> {
-    this.rowsLeft = 0;
-    this.stored.return?.();
-    return { done: true, value: undefined };
-  }
-
-  private nextRow(): Row | undefined {
+  protected nextRow(): Row | undefined {
     for (;;) {
       this.ahead ??= this.stored.next();
       const row = this.ahead.done ? undefined : this.ahead.value;

@@ -1,8 +1,7 @@
 // The rows of 16 consecutive commit positions share one row of RocksDB; README.md describes it.
 import { ByteReader, ByteWriter, compareBytes, sizedLength } from '#codec';
 import { type PendingWrite, Table } from '#state-machine';
-
-export type Row = readonly [key: Uint8Array, value: Uint8Array];
+import type { Row } from './derived-scan';
 
 /** The table and a commit position. The key of a commit continues with its namespace. */
 const BLOCK_KEY_BYTES = 9;

@@ -9,8 +9,8 @@ import {
   isBlockKey,
   isCommitKey,
   isInBlock,
-  type Row,
 } from './commit-blocks';
+import { DerivedScan, type Row } from './derived-scan';
 
 const COMMITS = { gte: Uint8Array.of(Table.commits), lt: Uint8Array.of(Table.commits + 1) } as const;
 
@@ -123,35 +123,19 @@ function isWithin(key: Uint8Array, { gte, lt }: Pick<KeyRange, 'gte' | 'lt'>): b
   return compareBytes(key, gte) >= 0 && compareBytes(key, lt) < 0;
 }
 
-/** Replaces each block by its rows. A generator couldn't close the stored rows before its first step. */
-class UnpackedScan implements IterableIterator<Row> {
+/** Replaces each block by its rows. */
+class UnpackedScan extends DerivedScan {
   /** The rest of the current block. The next row is the last. */
   private rows: Row[] = [];
-  private rowsLeft: number;
 
   constructor(
-    private readonly stored: Iterator<Row>,
+    stored: Iterator<Row>,
     private readonly range: KeyRange,
   ) {
-    this.rowsLeft = range.limit ?? Infinity;
+    super(stored, range.limit);
   }
 
-  [Symbol.iterator](): this {
-    return this;
-  }
-
-  next(): IteratorResult<Row> {
-    const value = this.rowsLeft-- > 0 ? this.nextRow() : undefined;
-    return value ? { done: false, value } : this.return();
-  }
-
-  return(): IteratorReturnResult<undefined> {
-    this.rowsLeft = 0;
-    this.stored.return?.();
-    return { done: true, value: undefined };
-  }
-
-  private nextRow(): Row | undefined {
+  protected nextRow(): Row | undefined {
     for (;;) {
       const row = this.rows.pop() ?? (this.stored.next().value as Row | undefined);
       if (row === undefined || row[0][0] !== Table.commits) return row;

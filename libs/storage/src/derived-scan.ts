@@ -1,0 +1,27 @@
+export type Row = readonly [key: Uint8Array, value: Uint8Array];
+
+/** A scan whose rows are computed from stored ones. A generator couldn't close the stored rows before its first step. */
+export abstract class DerivedScan implements IterableIterator<Row> {
+  constructor(
+    protected readonly stored: Iterator<Row>,
+    private rowsLeft = Infinity,
+  ) {}
+
+  [Symbol.iterator](): this {
+    return this;
+  }
+
+  next(): IteratorResult<Row> {
+    const value = this.rowsLeft-- > 0 ? this.nextRow() : undefined;
+    return value ? { done: false, value } : this.return();
+  }
+
+  return(): IteratorReturnResult<undefined> {
+    this.rowsLeft = 0;
+    this.stored.return?.();
+    return { done: true, value: undefined };
+  }
+
+  /** Returns `undefined` after the last row. */
+  protected abstract nextRow(): Row | undefined;
+}
