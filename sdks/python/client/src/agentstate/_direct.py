@@ -133,7 +133,7 @@ Connection = TypeVar("Connection", _Connection, _AsyncConnection)
 
 
 class _Pool(Generic[Connection]):
-    """The idle connections and channels of each origin. Threads share it without a lock, because each step is atomic."""
+    """The idle connections and channels. Threads share them without a lock, because each step is atomic."""
 
     def __init__(self, tls: ssl.SSLContext) -> None:
         self._tls = tls
