@@ -59,7 +59,7 @@ export class EventStream implements WatchSink {
     response.flushHeaders();
   }
 
-  write(chunk: Uint8Array): boolean {
+  write(chunk: Uint8Array | string): boolean {
     this.open();
     return this.reply.raw.write(chunk);
   }

@@ -1,37 +1,31 @@
-import { type CommitSeq, type StreamAppend, streamOffset, type StreamPage } from '#contracts';
+import type { CommitSeq, StreamAppend } from '#contracts';
 import { StreamChanges } from './stream-changes';
 
-// Goal: a live reader skips the read only if the appends are exactly the rest of its stream.
+// Goal: a reader gets appends directly only while it has missed no change and may still read.
 
-const EPOCH = 5;
-const append = (data: string | Buffer, tail: number, epoch = EPOCH): StreamAppend => ({
-  data: Buffer.from(data),
-  tail,
-  epoch,
-});
+type Step = number | 'other' | 'end';
+const REFUSED = 0;
 
-/** Returns the text and the end of the page after one that ends with `last` at position 10. */
-function after(appends: readonly (StreamAppend | undefined)[], last = 'a'): unknown {
+/** Reports the steps, of which a number is the tail of an append. Returns the offered appends, and the change to read. */
+async function after(before: readonly Step[], during: readonly Step[]): Promise<unknown> {
   const changes = new StreamChanges();
-  appends.forEach((one, at) => changes.changed((at + 1) as CommitSeq, one));
-  const data = last === '' ? [] : [Buffer.from(last)];
-  const page = changes.pageAfter({ next: streamOffset(10, EPOCH), data } as unknown as StreamPage, true);
-  return page && [Buffer.concat(page.data).toString(), page.next];
+  let seq = 0;
+  const report = (step: Step): void => {
+    if (step === 'end') return changes.end();
+    changes.changed(++seq as CommitSeq, step === 'other' ? undefined : ({ tail: step } as StreamAppend));
+  };
+  const offered: number[] = [];
+  before.forEach(report);
+  const next = changes.next(({ tail }) => offered.push(tail) > 0 && tail !== REFUSED);
+  during.forEach(report);
+  return { offered, seq: await next };
 }
 
-test('joins the appends that the last page lacks', () => {
-  expect(after([append('a', 10), append('é', 12), append('c', 13)])).toEqual(['éc', streamOffset(13, EPOCH)]);
-  expect(after([append('old', 99, EPOCH - 1), append('a', 10)])).toEqual(['', streamOffset(10, EPOCH)]);
-});
-
-test.each<[string, readonly (StreamAppend | undefined)[], string?]>([
-  ['a gap', [append('b', 12)]],
-  ['another change', [append('b', 11), undefined, append('c', 12)]],
-  ['a stream that was created again', [append('b', 11, EPOCH + 1)]],
-  ['a part of a character', [append(Buffer.from('€').subarray(0, 2), 12)]],
-  ['a page without data', [append('b', 11)], ''],
-  ['a large append', [append('b'.repeat(9_000), 9_010)]],
-  ['many appends', Array.from({ length: 33 }, (_, at) => append('b', 11 + at))],
-])('needs a read after %s', (...[, appends, last]) => {
-  expect(after(appends, last)).toBeUndefined();
+test.each<[string, Step[], Step[], number[], number]>([
+  ['another change', [], [1, 2, 'other', 3], [1, 2], 4],
+  ['a refused append', [], [1, REFUSED, 2], [1, REFUSED], 3],
+  ['a change before the wait', [1], [2], [], 1],
+  ['the end of the wait', [], [1, 'end', 2], [1], 2],
+])('offers no append after %s', async (...[, before, during, offered, seq]) => {
+  expect(await after(before, during)).toEqual({ offered, seq });
 });

@@ -2,7 +2,6 @@ import type { FastifyReply } from 'fastify';
 import {
   type AppendToStream,
   isJsonStream,
-  isPlainText,
   StateError,
   streamOffset,
   type StreamPage,
@@ -20,7 +19,7 @@ export const PROTECTIVE_HEADERS = {
 } as const;
 
 /** The content of a page as clients receive it: the bytes, or an array of JSON messages. */
-export function contentOf({ contentType, data }: StreamPage): Buffer {
+export function contentOf({ contentType, data }: Pick<StreamPage, 'contentType' | 'data'>): Buffer {
   if (!isJsonStream(contentType)) return Buffer.concat(data);
   const messages = Buffer.concat([OPEN, ...data, CLOSE]);
   if (data.length === 0) return messages;
@@ -52,31 +51,9 @@ const JITTER_INTERVALS = 180;
  */
 export function nextCursor(given: string | undefined, nowMs: number): string {
   const current = Math.floor((nowMs - EPOCH_MS) / INTERVAL_MS);
-  const before = /^\d{1,15}$/.test(given ?? '') ? Number(given) : -1;
+  const before = given !== undefined && /^\d{1,15}$/.test(given) ? Number(given) : -1;
   const isAhead = before >= current;
   return String(isAhead ? before + 1 + Math.floor(Math.random() * JITTER_INTERVALS) : current);
-}
-
-/** Encodes a page as server-sent events: its data, if any, and its position. */
-export function eventsOf(page: StreamPage, cursor: string, encoding: 'utf8' | 'base64'): Buffer {
-  const position = {
-    streamNextOffset: page.next,
-    ...(page.isLast ? { streamClosed: true } : { streamCursor: cursor }),
-    ...(page.isAtEnd ? { upToDate: true } : {}),
-  };
-  const control = `event: control\ndata:${JSON.stringify(position)}\n\n`;
-  let content = page.data.length === 0 ? '' : contentOf(page).toString(encoding);
-  // The carriage return has already ended this line.
-  if (page.followsCarriageReturn && content.startsWith('\n')) content = content.slice(1);
-  if (content === '') return Buffer.from(control);
-  // A line break would end the field, and could begin an event that the server has not sent. Clients remove one space.
-  const lines = `data:${content.split(/\r\n?|\n/).join('\ndata:')}`.replace(/(^|\n)data: /g, '$1data:  ');
-  return Buffer.from(`event: data\n${lines}\n\n${control}`);
-}
-
-/** Whether events can carry the content as text. Other content is encoded in base64. */
-export function isTextStream(contentType: string): boolean {
-  return isPlainText(contentType) || isJsonStream(contentType);
 }
 
 type Written = Extract<StreamResult, { kind: 'stream' }>;

@@ -2,7 +2,6 @@ import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { encodeCommand } from '#codec';
 import {
-  isPlainText,
   LIMITS,
   RETRIES_LEVEL,
   StateError,
@@ -11,6 +10,7 @@ import {
   type CommandOutcome,
   type CommitSeq,
   type ReadRequest,
+  type StreamAppend,
   type StreamOperation,
   type StreamPage,
   type StreamRequest,
@@ -26,14 +26,13 @@ import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { EventStream } from '../responses/event-stream';
 import { rejection } from '../responses/responses';
 import { StreamChanges } from './stream-changes';
+import { isTextStream, StreamEvents } from './stream-events';
 import { readAppend, readCreate, refuseStreamConditions, type StreamName } from './stream-requests';
 import {
   appendResponse,
   contentOf,
   describePage,
   etagOf,
-  eventsOf,
-  isTextStream,
   nextCursor,
   PROTECTIVE_HEADERS,
   refuse,
@@ -183,8 +182,8 @@ export class StreamsService {
   }
 
   /**
-   * Sends pages as events while the client reads them. Between them it only has a position and a few small appends,
-   * so a slow client needs little more memory than one page.
+   * Sends events while the client reads them. Between them it only has a position, so a slow client needs no more memory
+   * than one page. A client at the end of the stream gets small appends as they are applied, without a read.
    */
   private async sendEvents(
     name: Readable,
@@ -192,21 +191,27 @@ export class StreamsService {
     { request, reply }: Exchange,
     cursor: string | undefined,
   ): Promise<void> {
-    const encoding = name.wholeCharacters && isTextStream(first.contentType) ? 'utf8' : 'base64';
+    const { contentType } = first;
+    const encoding = name.wholeCharacters && isTextStream(contentType) ? 'utf8' : 'base64';
     if (encoding === 'base64') reply.header('stream-sse-data-encoding', encoding);
     const stream = new EventStream(reply, { 'content-type': 'text/event-stream' });
+    const events = new StreamEvents({ contentType, encoding, cursor });
     const changes = new StreamChanges();
     const stop = await this.follow(name, changes, { request, reply }, EVENTS_MS);
+    const push = (append: StreamAppend): boolean => {
+      const text = stream.needsDrain ? undefined : events.ofAppend(append);
+      if (text) stream.write(text);
+      return text !== undefined;
+    };
     const send = async (): Promise<void> => {
       // Read again, because the stream may have changed before this node followed it.
       let page: StreamPage | undefined = first.isAtEnd ? await this.read(name, first.start) : first;
       while (page !== undefined) {
-        const isFlushed = stream.write(eventsOf(page, nextCursor(cursor, Date.now()), encoding));
+        stream.write(events.ofPage(page));
         if (page.isLast) return;
-        if (!isFlushed) await drained(stream, reply);
-        page = await (page.isAtEnd
-          ? this.livePage(name, page, changes)
-          : this.nextPage(name, page.next, changes));
+        const seq: CommitSeq | undefined = page.isAtEnd ? await changes.next(push) : undefined;
+        await drained(stream, reply);
+        page = await this.nextPage(name, events.next, changes, seq);
       }
     };
     stream.open();
@@ -217,21 +222,6 @@ export class StreamsService {
         stop();
         stream.end();
       });
-  }
-
-  /** Like `nextPage`, after a page that has reached the end of the stream. */
-  private async livePage(
-    name: Readable,
-    last: StreamPage,
-    changes: StreamChanges,
-  ): Promise<StreamPage | undefined> {
-    const isText = name.wholeCharacters === true && isPlainText(last.contentType);
-    for (await changes.next(); !changes.isOver; await changes.next()) {
-      const page = changes.pageAfter(last, isText);
-      if (page === undefined) return this.nextPage(name, last.next, changes, changes.newest);
-      if (page.data.length > 0) return page;
-    }
-    return undefined;
   }
 
   /**
