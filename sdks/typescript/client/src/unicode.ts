@@ -22,3 +22,19 @@ export const endsInsideCharacter = (text: string): boolean => /[\ud800-\udbff]/.
 export function beginningOf(text: string, bytes: number): string {
   return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(bytes)).read);
 }
+
+const ENCODER = new TextEncoder();
+/** V8 keeps arrays up to this length on its own heap. */
+const SHORT_TEXT = 64;
+
+/** Encodes text as UTF-8. For a model's token, the encoder would spend most of its time on allocating the result. */
+export function utf8Of(text: string): Uint8Array {
+  if (text.length > SHORT_TEXT) return ENCODER.encode(text);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return ENCODER.encode(text);
+    bytes[at] = code;
+  }
+  return bytes;
+}

@@ -1,7 +1,7 @@
 import { PayloadTooLargeError } from '../errors.js';
 import { randomId } from '../ids.js';
 import { joinedBytes } from '../transport/response-body.js';
-import { endsInsideCharacter } from '../unicode.js';
+import { endsInsideCharacter, utf8Of } from '../unicode.js';
 import type { AppendWindow } from './append-window.js';
 
 /** The size of a request, within the default limit of the server. */
@@ -16,7 +16,6 @@ const COMMA = Uint8Array.of(0x2c);
 const OPEN = Uint8Array.of(0x5b);
 const CLOSE = Uint8Array.of(0x5d);
 const EMPTY = new Uint8Array();
-const ENCODER = new TextEncoder();
 
 interface QueuedAppend {
   readonly data: Uint8Array;
@@ -68,19 +67,20 @@ export class Appends {
         void this.enqueue(data.subarray(start, start + PART_BYTES), false, start === 0 ? heldBefore : '');
     }
     if (data.length === 0 && !isLast) return this.queue.at(-1)?.done ?? Promise.resolve();
-    return this.enqueue(data.subarray(start), isLast, start === 0 ? heldBefore : '');
+    return start === 0
+      ? this.enqueue(data, isLast, heldBefore)
+      : this.enqueue(data.subarray(start), isLast, '');
   }
 
   /** A half of a character that never gets its other half becomes U+FFFD. */
   private bytesOf(content: Uint8Array | string, isLast: boolean): Uint8Array {
     const { held } = this;
     this.held = '';
-    if (typeof content !== 'string')
-      return held === '' ? content : joinedBytes([ENCODER.encode(held), content]);
+    if (typeof content !== 'string') return held === '' ? content : joinedBytes([utf8Of(held), content]);
     const text = held + content;
-    if (isLast || !endsInsideCharacter(text)) return ENCODER.encode(text);
+    if (isLast || !endsInsideCharacter(text)) return utf8Of(text);
     this.held = text.slice(-1);
-    return ENCODER.encode(text.slice(0, -1));
+    return utf8Of(text.slice(0, -1));
   }
 
   /** Appends everything that a source yields, and reads it only as fast as the server accepts the data. */

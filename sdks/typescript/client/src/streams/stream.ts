@@ -225,15 +225,11 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
     const appends = new Appends(kind === 'json', this.client.appendWindow, async ({ headers, body }) => {
       const { signal } = this.options;
       if (signal?.aborted) throw reasonOf(signal);
-      const request = { method: 'POST', path: this.path, headers };
+      const { path } = this;
       if (body.length > 0) headers['content-type'] = contentType;
-      const operation = { op: 'append', id: this.id } as const;
-      await this.client.requests.send(
-        this.ns,
-        operation,
-        body.length > 0 ? { ...request, body } : request,
-        signal,
-      );
+      const request =
+        body.length > 0 ? { method: 'POST', path, headers, body } : { method: 'POST', path, headers };
+      await this.client.requests.send(this.ns, { op: 'append', id: this.id }, request, signal);
     });
     return { kind, appends };
   }
