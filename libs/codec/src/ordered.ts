@@ -50,10 +50,10 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array {
   return end;
 }
 
-/** Compares bytewise. A prefix sorts before longer keys that begin with it. */
-export function compareBytes(left: Uint8Array, right: Uint8Array): number {
+/** Compares bytewise, ignoring the bytes before `from`. A prefix sorts before longer keys that begin with it. */
+export function compareBytes(left: Uint8Array, right: Uint8Array, from = 0): number {
   const length = Math.min(left.length, right.length);
-  for (let index = 0; index < length; index++) {
+  for (let index = from; index < length; index++) {
     const difference = (left[index] as number) - (right[index] as number);
     if (difference !== 0) return difference;
   }

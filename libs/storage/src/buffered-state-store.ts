@@ -56,11 +56,9 @@ export class BufferedStateStore implements StateStore {
   }
 
   scan(range: KeyRange): Iterable<Row> {
-    const writes = this.bufferedIn(range)?.within(range);
-    if (writes === undefined) return this.store.scan(range);
-    // Each buffered deletion may hide one stored row.
-    const wider = range.limit === undefined ? range : { ...range, limit: range.limit + writes.length };
-    return new MergedScan(this.store.scan(wider)[Symbol.iterator](), writes, range);
+    return scanWith(this.collected, range, (wider) =>
+      scanWith(this.batch, wider, (widest) => this.store.scan(widest)),
+    );
   }
 
   pin(range: Pick<KeyRange, 'gte' | 'lt'>): PinnedRows {
@@ -184,6 +182,19 @@ export class BufferedStateStore implements StateStore {
     if (!isStored) this.store.write(this.batch.writeSet());
     this.batch = undefined;
   }
+}
+
+/** Scans the rows `below` a layer of writes, with those writes on top. */
+function scanWith(
+  layer: Overlay | undefined,
+  range: KeyRange,
+  below: (range: KeyRange) => Iterable<Row>,
+): Iterable<Row> {
+  const writes = layer?.within(range) ?? [];
+  if (writes.length === 0) return below(range);
+  // Each buffered deletion may hide one stored row.
+  const wider = range.limit === undefined ? range : { ...range, limit: range.limit + writes.length };
+  return new MergedScan(below(wider)[Symbol.iterator](), writes, range);
 }
 
 /** Stored rows with buffered writes on top. */

@@ -102,14 +102,20 @@ export class Overlay implements StateReader {
   /** Returns the pending writes in a range, in order. */
   within({ gte, lt }: KeyRange): readonly PendingWrite[] {
     const own: PendingWrite[] = [];
+    // Every key in the range begins like both of its bounds, so only the rest needs to be compared.
+    let shared = 0;
+    while (shared < gte.length && gte[shared] === lt[shared]) shared++;
     for (let table = gte[0] ?? 0; table <= (lt[0] ?? 0); table++) {
       const writes = this.indexed(table)?.entries ?? [];
       // Passing a pending write costs about as much as parsing a byte.
       this.workBytes += writes.length;
-      for (const write of writes)
-        if (compareBytes(write.key, gte) >= 0 && compareBytes(write.key, lt) < 0) own.push(write);
+      for (const write of writes) {
+        const { key } = write;
+        if (!beginsAlike(key, gte, shared)) continue;
+        if (compareBytes(key, gte, shared) >= 0 && compareBytes(key, lt, shared) < 0) own.push(write);
+      }
     }
-    return own.sort((left, right) => compareBytes(left.key, right.key));
+    return own.sort((left, right) => compareBytes(left.key, right.key, shared));
   }
 
   /** A command looks for its idempotency record, and again before it stores one. The row cache has no missing rows. */
@@ -134,6 +140,12 @@ export class Overlay implements StateReader {
     this.unindexed[table] = undefined;
     return (this.tables[table] = writes);
   }
+}
+
+/** Compares backwards, because the keys of a table rarely differ in their first bytes. */
+function beginsAlike(left: Uint8Array, right: Uint8Array, length: number): boolean {
+  for (let at = length - 1; at >= 0; at--) if (left[at] !== right[at]) return false;
+  return true;
 }
 
 function isHistory(table: number): boolean {
