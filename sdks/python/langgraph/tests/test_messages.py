@@ -68,7 +68,7 @@ def test_the_results_equal_those_of_the_serializer(member: object, options: dict
 
 
 def test_the_installed_versions_allow_the_fast_path() -> None:
-    assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == _messages._KINDS
+    assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == _messages._KINDS.keys()
     assert _messages._is_standard(JsonPlusSerializer())
 
 

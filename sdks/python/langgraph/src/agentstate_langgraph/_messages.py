@@ -4,8 +4,9 @@ Every step serializes all messages of a conversation, and every load validates t
 several layers of Python for each message. Any other value, and any unusual message, still goes through them.
 """
 
+from collections.abc import Callable, Mapping, Set
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 import ormsgpack
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
@@ -30,10 +31,25 @@ _PLAIN = (
 )
 
 
+class _Kind(NamedTuple):
+    """A class of messages. Reading these attributes from a pydantic class takes longer than packing a message."""
+
+    model: type[BaseMessage]
+    module: str
+    name: str
+    fields: Set[str]
+    validate: Callable[..., object]
+
+    @staticmethod
+    def of(model: type[BaseMessage]) -> "_Kind":
+        fields, validate = frozenset(model.__pydantic_fields__), model.__pydantic_validator__.validate_python
+        return _Kind(model, model.__module__, model.__name__, fields, validate)
+
+
 def dumps(serde: SerializerProtocol, value: object) -> Serialized:
     """Returns the same as ``serde.dumps_typed``."""
     if type(value) is list and value and type(value[0]) in _KINDS and _is_standard(serde):
-        value = [_packed(one) if type(one) in _KINDS else one for one in value]
+        value = _packed(value, _KINDS)
     return serde.dumps_typed(value)
 
 
@@ -61,32 +77,35 @@ def _is_standard(serde: SerializerProtocol) -> bool:
     return is_default and not getattr(serde, "_custom_unpack_ext_hook", True)
 
 
-def _packed(message: BaseMessage) -> object:
-    """Returns the message itself if its fields differ from the result of ``model_dump``."""
-    kind, fields = type(message), message.__dict__
-    if message.__pydantic_extra__ or fields.keys() != kind.__pydantic_fields__.keys():
-        return message
-    try:
-        return ormsgpack.Ext(_MODEL, ormsgpack.packb((kind.__module__, kind.__name__, fields, _METHOD), option=_PLAIN))
-    except ormsgpack.MsgpackEncodeError:
-        return message
+def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
+    """Packs each message whose fields equal the result of ``model_dump``. A call for each would double the time."""
+    packed = members.copy()
+    for at, one in enumerate(members):
+        kind = kinds.get(type(one))
+        if kind and not one.__pydantic_extra__ and (fields := one.__dict__).keys() == kind.fields:
+            try:
+                content = ormsgpack.packb((kind.module, kind.name, fields, _METHOD), option=_PLAIN)
+            except ormsgpack.MsgpackEncodeError:
+                continue
+            packed[at] = ormsgpack.Ext(_MODEL, content)
+    return packed
 
 
-def _validated(kind: type[BaseMessage], fields: object) -> object:
+def _validated(kind: _Kind, fields: object) -> object:
     """Runs all validators of the class, as ``BaseModel.__init__`` does."""
-    return kind.__pydantic_validator__.validate_python(fields, self_instance=object.__new__(kind))
+    return kind.validate(fields, self_instance=object.__new__(kind.model))
 
 
 def _agrees(sample: BaseMessage) -> bool:
     """Whether the installed versions of LangGraph and LangChain treat a class as this module does."""
     with suppress(Exception):
-        kind, serde = type(sample), JsonPlusSerializer()
+        kind, serde = _Kind.of(type(sample)), JsonPlusSerializer()
         stored = serde.dumps_typed(sample)
-        is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed(sample)))
+        is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0]))
         return is_packed_alike and _validated(kind, sample.model_dump()) == serde.loads_typed(stored)
     return False
 
 
 _SAMPLES = (AIMessage("a"), HumanMessage("a"), SystemMessage("a"), ToolMessage("a", tool_call_id="b"))
-_KINDS = frozenset(type(one) for one in _SAMPLES if _agrees(one))
-_KINDS_BY_NAME = {(kind.__module__, kind.__name__): kind for kind in _KINDS}
+_KINDS = {type(one): _Kind.of(type(one)) for one in _SAMPLES if _agrees(one)}
+_KINDS_BY_NAME = {(kind.module, kind.name): kind for kind in _KINDS.values()}

@@ -93,6 +93,9 @@ def _common_length(a: bytes, b: bytes) -> int:
     """Counts the equal bytes after the head. Bisects, because native comparisons are much faster than a loop."""
     view = memoryview(b)
     low, high = _HEAD_BYTES, min(len(a), len(b))
+    # Most versions only append.
+    if low < high and a.startswith(view[low:high], low):
+        low = high
     while low < high:
         middle = (low + high + 1) // 2
         if a.startswith(view[low:middle], low):
