@@ -1,5 +1,9 @@
 import { type ChangeEvent, Client, type Namespace } from '../sdks/typescript/client/src';
-import { observeSharedRequests } from '../sdks/typescript/client/testing/node-dispatcher';
+import { Channel } from '../sdks/typescript/client/src/transport/channel';
+import {
+  exposeNodeDispatcher,
+  observeSharedRequests,
+} from '../sdks/typescript/client/testing/node-dispatcher';
 import { Cluster } from './launcher/cluster';
 
 const NS = 'agent://sdk';
@@ -11,18 +15,22 @@ const KILLED_AT = Math.floor((WRITERS * WRITES) / 3);
 /**
  * Goal: a program that uses the SDK is not affected when a node is killed. Method: three nodes; several writers and a
  * watch all use one node, which is killed. If it is the leader, interrupted writes may or may not have happened. If it
- * is not, other writes happen while the watch is disconnected. The writers share requests, and some responses to
- * those are lost.
+ * is not, other writes happen while the watch is disconnected. The writers share requests, over HTTP or on
+ * channels, and some responses to those are lost.
  */
-test.each(['leader', 'follower'])(
-  'writes, appends and a watch continue when the %s that they use is killed',
-  async (role) => {
+test.each([
+  ['HTTP', 'leader', loseOverHttp],
+  ['HTTP', 'follower', loseOverHttp],
+  ['channels', 'leader', loseOnChannels],
+])(
+  'writes and appends over %s, and a watch, continue when the %s that they use is killed',
+  async (_, role, loseResponses) => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       await cluster.ready();
       const leader = await cluster.leader();
       const killed = role === 'leader' ? leader : (cluster.others(leader)[0] ?? leader);
       const endpoints = [killed, ...cluster.others(killed)].map(({ url }) => url);
-      const shared = observeSharedRequests(LOST_EVERY);
+      const expectLosses = loseResponses();
       const tasks = new Client({ endpoints, token: null, timeoutMs: 5_000 }).namespace<number>(NS);
       const stop = new AbortController();
       cluster.atEnd(() => stop.abort());
@@ -59,12 +67,37 @@ test.each(['leader', 'follower'])(
         for await (const n of tasks.stream(`log-${name}`).read({ live: false })) appended.push(n);
         expect(appended).toEqual(numbers);
       }
-      expect(shared.calls).toBeGreaterThan(WRITERS * WRITES);
-      expect(shared.replays).toBeGreaterThan(0);
+      expectLosses();
     });
   },
   180_000,
 );
+
+afterEach(() => jest.restoreAllMocks());
+
+/** Returns a check that the faults have happened. */
+function loseOverHttp(): () => void {
+  const shared = observeSharedRequests(LOST_EVERY);
+  return () => {
+    expect(shared.calls).toBeGreaterThan(WRITERS * WRITES);
+    expect(shared.replays).toBeGreaterThan(0);
+  };
+}
+
+/** Like `loseOverHttp`. That function observes the dispatcher, which makes the SDK avoid channels. */
+function loseOnChannels(): () => void {
+  exposeNodeDispatcher();
+  const send = Reflect.get(Channel.prototype, 'send');
+  let responses = 0;
+  jest.spyOn(Channel.prototype, 'send').mockImplementation(async function (this: Channel, frame, reception) {
+    const response = await send.call(this, frame, reception);
+    const isShared = response.status === 200 && Buffer.from(frame).includes('/calls"');
+    if (!isShared || responses++ % LOST_EVERY > 0) return response;
+    this.close();
+    throw new Error('the response was lost');
+  });
+  return () => expect(responses).toBeGreaterThan(0);
+}
 
 const idOf = (at: number): string => `${Math.floor(at / WRITES)}-${at % WRITES}`;
 
