@@ -30,9 +30,9 @@ def bookmark(seq: int) -> dict[str, Any]:
     return {"id": seq, "event": {"type": "BOOKMARK", "ns": NS, "commit_seq": seq}}
 
 
-def play(server: ScriptedServer, *answers: dict[str, Any]) -> tuple[Script, agentstate.Client]:
+def play(server: ScriptedServer, *answers: dict[str, Any], **options: Any) -> tuple[Script, agentstate.Client]:
     script = server.play({"steps": [{"answer": answer} for answer in answers]})
-    return script, agentstate.Client(script.urls, retry=agentstate.Retry(base_delay=0.001))
+    return script, agentstate.Client(script.urls, retry=agentstate.Retry(base_delay=0.001), **options)
 
 
 def test_a_waiting_watch_can_be_closed_from_another_thread(server: ScriptedServer) -> None:
@@ -78,10 +78,18 @@ def test_a_watching_task_can_be_cancelled(server: ScriptedServer) -> None:
 
 
 def test_a_mirror_is_complete_when_ready_and_applies_later_changes(server: ScriptedServer) -> None:
+    subscribed = threading.Event()
+
+    def token_once_subscribed() -> str:
+        """Holds the mirror's thread, which could otherwise apply every change before there is a listener."""
+        assert subscribed.wait(30)
+        return "token"
+
     script, client = play(
         server,
         {"stream": [put("a", 1, False), put("b", 2, False), bookmark(2), CUT]},
         {"stream": [bookmark(2), deletion("a", 3), put("c", 4)]},
+        token=token_once_subscribed,
     )
     seen: list[tuple[str, str]] = []
     saw_c = threading.Event()
@@ -93,12 +101,13 @@ def test_a_mirror_is_complete_when_ready_and_applies_later_changes(server: Scrip
 
     with client, client.mirror(NS) as mirror:
         mirror.subscribe(listen)
+        subscribed.set()
         assert mirror.wait_ready(30)
         assert saw_c.wait(30)
         assert ("a" in mirror, len(mirror), mirror.position) == (False, 2, 4)
         found = mirror.get("c")
         assert found is not None and found.body == 4
-    assert seen[-2:] == [("DELETE", "a"), ("PUT", "c")]
+    assert seen == [("PUT", "a"), ("PUT", "b"), ("DELETE", "a"), ("PUT", "c")]
     script.close()
 
 

@@ -63,7 +63,10 @@ class _Copy(ABC):
         return self._position
 
     def subscribe(self, listener: MirrorListener) -> Callable[[], None]:
-        """Calls the listener for each further change, in the mirror's thread or task. The result removes it."""
+        """Calls the listener for each further change, in the mirror's thread or task. The result removes it.
+
+        A ``Mirror`` may load its objects before this call. To miss none, read ``entries()`` after it.
+        """
         self._listeners.append(listener)
         self._keep_following()
         return lambda: self._listeners.remove(listener) if listener in self._listeners else None
