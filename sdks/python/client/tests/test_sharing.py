@@ -286,21 +286,29 @@ def test_slow_requests_hold_up_no_other_call(gateway: Gateway, ns: str) -> None:
 def test_many_threads_and_tasks_count_exactly_despite_lost_responses(gateway: Gateway, ns: str) -> None:
     workers, rounds, step = 24, 10, [{"op": "add", "path": "/body/-", "value": 1}]
 
+    def first_calls(ids: list[str]) -> list[Callable]:
+        """These are made to share a request. Whether the later calls do depends on the scheduler."""
+        return [lambda client, id_=id_: client.put(ns, {"id": id_, "body": []}, if_none_match="*") for id_ in ids]
+
     def in_thread(id_: str) -> list[int]:
-        client.put(ns, {"id": id_, "body": []})
         return [len(client.patch(ns, id_, step).body) for _ in range(rounds)]
 
     async def in_tasks() -> list[list[int]]:
         async def count(id_: str) -> list[int]:
-            await client.put(ns, {"id": id_, "body": []})
             return [len((await client.patch(ns, id_, step)).body) for _ in range(rounds)]
 
         async with agentstate.AsyncClient(gateway.url, retry=PATIENT) as client:
-            return await asyncio.gather(*(count(f"task-{at}") for at in range(workers)))
+            ids = [f"task-{at}" for at in range(workers)]
+            await client.put(ns, {"id": "warm-up"})
+            await asyncio.gather(*await gathered_tasks(client, ns, first_calls(ids)))
+            return await asyncio.gather(*map(count, ids))
 
     gateway.on_response = lambda seen: sum(one.key == seen.key for one in gateway.seen) > 1
     with agentstate.Client(gateway.url, retry=PATIENT) as client, ThreadPoolExecutor(workers) as threads:
-        counts = list(threads.map(in_thread, map(str, range(workers))))
+        ids = [f"thread-{at}" for at in range(workers)]
+        client.put(ns, {"id": "warm-up"})
+        assert not any(error for _, error in together(client, ns, first_calls(ids)))
+        counts = list(threads.map(in_thread, ids))
     of_threads = len(gateway.shared)
     assert counts + asyncio.run(in_tasks()) == [list(range(1, rounds + 1))] * 2 * workers
     assert 0 < of_threads < len(gateway.shared)
