@@ -44,7 +44,10 @@ export async function flipByteInLog(dataDir: string): Promise<void> {
   }
 }
 
-/** Deletes the newest records although they were synced, like a faulty disk or an older copy of the folder. */
+/**
+ * Deletes the newest records although they were synced, like a faulty disk or an older copy of the folder. The log then ends
+ * before the state only if the node was stopped cleanly, because a kill loses the rows that a busy state has not stored yet.
+ */
 export async function loseLogTail(dataDir: string, bytes: number): Promise<void> {
   const segment = (await segments(dataDir)).at(-1) ?? '';
   const end = await writtenBytes(segment);

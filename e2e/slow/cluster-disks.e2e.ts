@@ -69,7 +69,7 @@ describe('a node of a cluster that has lost acknowledged entries', () => {
       const [node] = await cluster.followers();
       if (node === undefined) throw new Error('a follower expected');
       const before = await memberOn(node);
-      await node.kill();
+      await node.terminate();
       await loseLogTail(node.dataDir, 2_000);
       await expectNewMember(cluster, node, before);
       expect(node.output).toContain('was moved aside');
@@ -123,7 +123,6 @@ describe('a single node', () => {
     const node = await scratch.start({ dataDir });
     const client = new Client(node.url, NS);
     for (let at = 0; at < 50; at++) await client.put(`key-${at}`, { body: 'x'.repeat(100) });
-    // A kill would lose the rows that a busy state has not stored yet, and the state could end before the log.
     await node.stop();
     await loseLogTail(dataDir, 2_000);
     await expect(scratch.start({ dataDir })).rejects.toThrow('but its log ends at');
