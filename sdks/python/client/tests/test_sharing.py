@@ -283,6 +283,40 @@ def test_slow_requests_hold_up_no_other_call(gateway: Gateway, ns: str) -> None:
             proceed.set()
 
 
+@pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
+def test_calls_share_a_request_while_others_are_under_way(
+    gateway: Gateway, ns: str, kind: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # A group is then sent when it has two calls, and no earlier.
+    for name, value in {"_MAX_CALLS": 2, "_WAIT_PER_REQUEST": 600, "_MAX_WAIT": 600}.items():
+        monkeypatch.setattr(f"agentstate._gathering.{name}", value)
+    proceed, slow = threading.Event(), _REQUESTS_BEFORE_GATHERING + 1
+    client = getattr(agentstate, kind)(gateway.url, timeout=2 * DEADLINE_SECONDS)
+
+    async def run(threads: ThreadPoolExecutor) -> None:
+        def start(method: Callable, *args: object) -> asyncio.Future:
+            if kind == "Client":
+                return asyncio.wrap_future(threads.submit(method, *args))
+            return asyncio.ensure_future(method(*args))
+
+        await start(client.count, ns)
+        gateway.on_response = lambda seen: not seen.path.endswith("/slow") or proceed.wait()
+        held = []
+        try:
+            while len(held) < slow:
+                held.append(start(client.put, ns, {"id": "slow"}))
+                await asyncio.to_thread(until, "the slow request", lambda: len(gateway.seen) == len(held) + 1)
+            await asyncio.gather(*(start(client.put, ns, {"id": id_}) for id_ in "ab"))
+        finally:
+            proceed.set()
+            await asyncio.gather(*held)
+            await start(client.close if kind == "Client" else client.aclose)
+
+    with ThreadPoolExecutor(slow + 2) as threads:
+        asyncio.run(run(threads))
+    assert [sorted(one.ids) for one in gateway.shared] == [["a", "b"]]
+
+
 def test_many_threads_and_tasks_count_exactly_despite_lost_responses(gateway: Gateway, ns: str) -> None:
     workers, rounds, step = 24, 10, [{"op": "add", "path": "/body/-", "value": 1}]
 
