@@ -2,6 +2,7 @@ import type { Disk, DiskAccess, DiskDone, DiskFile } from '#wal';
 
 /** The unit in which the disk persists data. A crash may tear a sector nevertheless. */
 const SECTOR_BYTES = 512;
+const ZERO_BLOCK = new Uint8Array(4_096);
 
 export type SimOperationKind =
   'createFolder' | 'create' | 'write' | 'sync' | 'rename' | 'remove' | 'syncFolder' | 'freeBytes';
@@ -271,6 +272,16 @@ export class SimDisk implements Disk {
         done(error);
       });
     };
+    const write: DiskFile['write'] = (parts, position, done) => {
+      assertUsable();
+      if (access === 'read') throw new Error(`${inode.path} was opened for reading`);
+      const bytes = parts.reduce((sum, part) => sum + part.byteLength, 0);
+      const perform = (): void => this.writeInto(inode, parts, position, bytes);
+      // A synced write consists of two operations, so a crash can happen between them.
+      const synced: DiskDone = (error) => (error === null ? sync(done) : done(error));
+      const then = access === 'synced' ? synced : done;
+      this.start({ kind: 'write', path: inode.path, position, bytes }, perform, then);
+    };
     return {
       sizeBytes: () => inode.cached.byteLength,
       read: (into, position) => {
@@ -279,15 +290,14 @@ export class SimDisk implements Disk {
         into.set(bytes);
         return bytes.byteLength;
       },
-      write: (parts, position, done) => {
-        assertUsable();
-        if (access === 'read') throw new Error(`${inode.path} was opened for reading`);
-        const bytes = parts.reduce((sum, part) => sum + part.byteLength, 0);
-        const perform = (): void => this.writeInto(inode, parts, position, bytes);
-        // A synced write consists of two operations, so a crash can happen between them.
-        const synced: DiskDone = (error) => (error === null ? sync(done) : done(error));
-        const then = access === 'synced' ? synced : done;
-        this.start({ kind: 'write', path: inode.path, position, bytes }, perform, then);
+      write,
+      append: (parts, position, done) => {
+        // The real disk fills the last block with zeros.
+        const end = parts.reduce((sum, part) => sum + part.byteLength, position);
+        const behind = inode.cached.subarray(end, end + ZERO_BLOCK.length);
+        if (Buffer.compare(behind, ZERO_BLOCK.subarray(0, behind.length)) !== 0)
+          throw new Error(`an append to ${inode.path} at ${position} would overwrite data behind it`);
+        write(parts, position, done);
       },
       sync: (done) => {
         assertUsable();

@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
 import * as fs from 'node:fs';
+import { DirectWriter } from './direct-writer';
 
 /** Called once, on the event loop, never inside the call that started the operation. */
 export type DiskDone = (error: Error | null) => void;
@@ -19,6 +20,11 @@ export interface DiskFile {
    * otherwise only after {@link sync}.
    */
   write(parts: readonly Uint8Array[], position: number, done: DiskDone): void;
+  /**
+   * A faster {@link write}. The file must have only zeros from `position` on, no other write may be in progress, and only
+   * this handle may change the file.
+   */
+  append(parts: readonly Uint8Array[], position: number, done: DiskDone): void;
   /**
    * Makes every write that completed before the call durable, including the file's length. After an error, the state
    * of those writes is undefined, and a second call may wrongly succeed.
@@ -71,8 +77,8 @@ export const nodeDisk: Disk = {
     });
   },
   list: (folder) => fs.readdirSync(folder),
-  open: (path, access) => new NodeFile(fs.openSync(path, flags(access))),
-  create: (path, access = 'write') => new NodeFile(fs.openSync(path, flags(access) | O_CREAT | O_EXCL, MODE)),
+  open: (path, access) => new NodeFile(path, access, 0),
+  create: (path, access = 'write') => new NodeFile(path, access, O_CREAT | O_EXCL),
   rename: (from, to, done) => fs.rename(from, to, done),
   remove: (path, done) => fs.unlink(path, done),
   syncFolder,
@@ -99,7 +105,13 @@ function syncFolder(path: string, done: DiskDone): void {
 }
 
 class NodeFile implements DiskFile {
-  constructor(private readonly descriptor: number) {}
+  private readonly descriptor: number;
+  private readonly direct: DirectWriter | undefined;
+
+  constructor(path: string, access: DiskAccess, creationFlags: number) {
+    this.descriptor = fs.openSync(path, flags(access) | creationFlags, MODE);
+    this.direct = access === 'synced' ? DirectWriter.open(path, this) : undefined;
+  }
 
   sizeBytes(): number {
     return fs.fstatSync(this.descriptor).size;
@@ -116,6 +128,7 @@ class NodeFile implements DiskFile {
   }
 
   write(parts: readonly Uint8Array[], position: number, done: DiskDone): void {
+    this.direct?.forgetLastBlock();
     let bytes = 0;
     for (const part of parts) bytes += part.byteLength;
     const only = parts[0];
@@ -133,11 +146,17 @@ class NodeFile implements DiskFile {
     }
   }
 
+  append(parts: readonly Uint8Array[], position: number, done: DiskDone): void {
+    if (this.direct === undefined) this.write(parts, position, done);
+    else this.direct.append(parts, position, done);
+  }
+
   sync(done: DiskDone): void {
     fs.fdatasync(this.descriptor, (error) => done(error));
   }
 
   close(): void {
+    this.direct?.close();
     fs.closeSync(this.descriptor);
   }
 }
