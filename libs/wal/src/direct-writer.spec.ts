@@ -1,4 +1,4 @@
-// An append must leave the same bytes as a plain write, whichever way they take to the disk.
+// An append must leave the same bytes as a plain write, with direct I/O and without it.
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

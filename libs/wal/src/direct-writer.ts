@@ -19,8 +19,8 @@ export interface CachedFile {
 
 /**
  * Appends to a file with synced writes that bypass the page cache (`O_DIRECT`). They consist of whole blocks: the
- * bytes that the first block already has, the new bytes, and zeros. Whatever can't be written like this goes through the
- * page cache, with the same result.
+ * bytes that the first block already has, the new bytes, and zeros. If that is impossible, an append uses the page
+ * cache, with the same result.
  */
 export class DirectWriter {
   /** The beginning of the block in which the last write ended. */
