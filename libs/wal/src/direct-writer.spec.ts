@@ -72,7 +72,7 @@ test.each([1, 2, 3])(
   },
 );
 
-test('an append keeps what a plain write has changed in its block', async () => {
+test('an append keeps the bytes of a plain write in the same block', async () => {
   const { path, file } = fileOfZeros(8_192);
   await append(file, 'first', 0);
   await completed((done) => file.write([Buffer.from('F')], 0, done));
