@@ -72,6 +72,8 @@ export interface ReplicaOptions {
   readonly onChanges: (group: GroupId, changes: readonly ChangeBatch[]) => void;
   /** The replica has work for the next turn. */
   readonly onWork: (replica: Replica) => void;
+  /** The same, if that work is a client's proposal. */
+  readonly onProposal: (replica: Replica) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   /** Namespaces have moved to or from the group, or are about to. */
   readonly onOwnership: (replica: Replica) => void;
@@ -293,7 +295,7 @@ export class Replica {
         return;
       }
       this.pending.add(outcome.index, outcome.term, deadlineMs, resolve, reject);
-      this.options.onWork(this);
+      this.options.onProposal(this);
     });
   }
 
@@ -431,7 +433,7 @@ export class Replica {
     this.raft.applied((entries[entries.length - 1] as LogEntry).index);
     this.options.onWork(this);
     if (changes.length > 0) this.options.onChanges(this.group, changes);
-    for (const [at, entry] of entries.entries()) this.pending.settle(entry.index, entry.term, outcomes[at]);
+    entries.forEach(({ index, term }, at) => this.pending.settle(index, term, outcomes[at]));
     for (const reads of this.allReads) reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
     return isFull;
