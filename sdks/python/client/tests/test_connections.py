@@ -23,6 +23,7 @@ import pytest
 from blocking import blocking
 
 import agentstate
+from agentstate._wire import has_plain_headers
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 NO_RETRY = agentstate.Retry(max_retries=0)
@@ -204,6 +205,22 @@ def test_a_line_break_in_a_header_is_never_sent(node: Server, connect: Connect) 
     with connect() as client, pytest.raises(agentstate.AgentStateError):
         client.get("demo", "a", request_id="a\r\nx-actor: b")
     assert node.requests == []
+
+
+@pytest.mark.parametrize(
+    ("headers", "is_plain"),
+    [
+        ({"a": "b c", "d-1": "ü"}, True),
+        ({"a": "b ", "d": "e"}, False),
+        ({"a": "b", "d": " e"}, False),
+        ({"a": "b", "d": "e\tf"}, False),
+        ({"a": "b", "d": 1}, False),
+        ({"a": "b", "D": "e"}, False),
+        ({"a": "b", "host": "e"}, False),
+    ],
+)
+def test_each_header_is_checked_before_it_bypasses_httpx(headers, is_plain) -> None:
+    assert has_plain_headers(headers) == is_plain
 
 
 def test_a_path_is_escaped(node: Server, connect: Connect) -> None:

@@ -66,10 +66,14 @@ class Origin:
 
 def has_plain_headers(headers: dict[str, str]) -> bool:
     """Whether no header has to be escaped, merged or rejected."""
-    for name, value in headers.items():
-        if not (_is_plain_name(name) and isinstance(value, str) and value.isprintable() and value == value.strip()):
-            return False
-    return True
+    try:
+        values = "".join(headers.values())
+    except TypeError:
+        return False
+    if not (values.isprintable() and _are_plain_names(*headers)):
+        return False
+    # The space is the only printable whitespace.
+    return " " not in values or all(value == value.strip() for value in headers.values())
 
 
 def _is_plain_path(path: str) -> bool:
@@ -79,8 +83,11 @@ def _is_plain_path(path: str) -> bool:
 
 
 @lru_cache(maxsize=256)
-def _is_plain_name(name: object) -> bool:
-    return isinstance(name, str) and name != "" and not name.strip(_NAME_CHARACTERS) and name not in _OWN_HEADERS
+def _are_plain_names(*names: object) -> bool:
+    return all(
+        isinstance(name, str) and name != "" and not name.strip(_NAME_CHARACTERS) and name not in _OWN_HEADERS
+        for name in names
+    )
 
 
 class ResponseReader:
