@@ -13,6 +13,7 @@ from agentstate._answers import Request
 from agentstate._calls import random_name
 from pydantic_core import to_json
 
+from ._compression import compress
 from ._connection import Connection, items, result
 from ._ids import stream_prefix
 from ._ownership import Ownership, StaleWriteOwnerError
@@ -32,10 +33,7 @@ Streams = dict[str, bytes]
 
 def pack(content: bytes, streams: Streams) -> dict[str, str]:
     """Returns the fields of a body for this content. Adds large content to ``streams``."""
-    # Setting up the full window and hash table takes longer than compressing a message.
-    window_bits = min(max(len(content).bit_length(), 10), zlib.MAX_WBITS)
-    compressor = zlib.compressobj(1, zlib.DEFLATED, window_bits, window_bits - 7)
-    packed = compressor.compress(content) + compressor.flush()
+    packed = compress(content)
     if len(packed) <= _INLINE_BYTES:
         return {"data": b2a_base64(packed, newline=False).decode()}
     id = str(uuid4())
