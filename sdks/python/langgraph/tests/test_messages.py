@@ -9,7 +9,7 @@ import pytest
 from agentstate_langgraph import _messages
 from langchain_core.messages import AIMessage, AIMessageChunk, BaseMessage, HumanMessage, SystemMessage, ToolMessage
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
-from pydantic import BaseModel
+from pydantic import BaseModel, field_validator
 
 CALL = {"name": "search", "args": {"words": ["a", 1.5, None]}, "id": "1"}
 RAW_CALL = {"id": "1", "function": {"name": "search", "arguments": "{}"}}
@@ -36,6 +36,12 @@ def changed(message: BaseMessage, **fields: object) -> BaseMessage:
 
 MEMBERS: list[Any] = [
     SystemMessage("ü", id="1", name="a"),
+    AIMessage("a", id="1", response_metadata={"model": "m", "filters": [{"safe": True}]}),
+    HumanMessage("", id=""),
+    ToolMessage("a", id="1", tool_call_id="c"),
+    changed(AIMessage("a", id="1"), response_metadata=None),
+    changed(AIMessage("a", id="1"), content=b"a"),
+    changed(AIMessage("a"), id=None),
     HumanMessage([{"type": "text", "text": "a"}, "b"]),
     HumanMessage("half \ud83d"),
     HumanMessage("a", extra=1),
@@ -65,11 +71,33 @@ def test_the_results_equal_those_of_the_serializer(member: object, options: dict
     loaded, expected = _messages.loads(serde, stored), serde.loads_typed(stored)
     assert loaded == expected
     assert repr(loaded) == repr(expected)
+    if isinstance(expected[1], BaseModel):
+        assert loaded[1].__getstate__() == expected[1].__getstate__()
+
+
+def test_loaded_messages_share_no_fields() -> None:
+    serde = JsonPlusSerializer()
+    stored = serde.dumps_typed([AIMessage("a", id="1"), AIMessage("a", id="1")])
+    first, second = _messages.loads(serde, stored)
+    first.additional_kwargs["a"] = first.response_metadata["a"] = first.extra = 1
+    first.tool_calls.append(CALL)
+    assert [second, second] == _messages.loads(serde, stored) == serde.loads_typed(stored)
+
+
+def test_a_validator_of_a_later_langchain_still_runs() -> None:
+    class Trimmed(HumanMessage):
+        @field_validator("content")
+        @classmethod
+        def trim(cls, content: str) -> str:
+            return content.strip()
+
+    assert _messages._Kind.of(Trimmed("a", id="1")).defaults is None
 
 
 def test_the_installed_versions_allow_the_fast_path() -> None:
     assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == _messages._KINDS.keys()
-    assert _messages._is_standard(JsonPlusSerializer())
+    assert _messages._KINDS[AIMessage].defaults and _messages._KINDS[HumanMessage].defaults
+    assert _messages.is_standard(JsonPlusSerializer())
 
 
 def test_a_list_that_needs_pickle_is_stored() -> None:

@@ -30,7 +30,7 @@ _CACHE_ENTRY_BYTES = 2_048
 # Most reads need the head, two bundles, and one checkpoint with few writes. Later pages are larger.
 _FIRST_PAGE_OBJECTS = 6
 _PAGE_OBJECTS = 200
-# Smaller writes are packed by the thread that sends them. zlib and hashlib release the GIL, so the put of the same step
+# Smaller writes are packed by the thread that sends them. Compressing and hashing release the GIL, so the put of the same step
 # would otherwise overtake its writes, and each would need a request of its own.
 _DEFERRED_BYTES = 64 * 1024
 # An operation without its body.
@@ -172,7 +172,8 @@ class Checkpoints:
         values, first = self._values_of(base, draft, streams)
         body = {
             "format": FORMAT,
-            **scope._asdict(),
+            "thread_id": scope.thread_id,
+            "checkpoint_ns": scope.checkpoint_ns,
             "checkpoint_id": draft.checkpoint_id,
             **({"parent": draft.parent} if draft.parent else {}),
             "type": draft.state[0],

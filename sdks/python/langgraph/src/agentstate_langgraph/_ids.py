@@ -1,7 +1,8 @@
 """The ids of stored objects; see FORMAT.md of the TypeScript package."""
 
 import hashlib
-from base64 import urlsafe_b64encode
+import re
+from binascii import b2a_base64
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
@@ -15,16 +16,19 @@ ID_BYTES = 512
 # Leaves room for a digest, a key, and the rest of the id of a part.
 _LEADING_CHARACTERS = 352
 _PART_SUFFIX_CHARACTERS = 32
+_NEEDS_NO_ESCAPE = re.compile(rf"[\w.~-]{{0,{_SEGMENT_CHARACTERS}}}", re.ASCII)
 
 
 def digest(content: bytes) -> str:
     """Returns 132 bits of the SHA-256 digest."""
-    return urlsafe_b64encode(hashlib.sha256(content).digest())[:22].decode()
+    return b2a_base64(hashlib.sha256(content).digest())[:22].decode().replace("+", "-").replace("/", "_")
 
 
 @lru_cache(maxsize=256, typed=True)
 def segment(name: object) -> str:
     """Returns the part of an id for a name in a thread. Bodies repeat these names, so they must be well-formed."""
+    if type(name) is str and _NEEDS_NO_ESCAPE.fullmatch(name):
+        return name
     if not is_well_formed(str(name)):
         raise ValueError(f"the name {name!r} has half of a character (a lone surrogate); cut it elsewhere")
     return _escape(name)
@@ -66,6 +70,7 @@ def thread_prefix(thread_id: str) -> str:
     return f"thread/{segment(thread_id)}/"
 
 
+@lru_cache(maxsize=256, typed=True)
 def head_id(thread_id: str) -> str:
     """Sorts after the checkpoints of the root graph, so a query for the newest one also returns the head."""
     return f"{thread_prefix(thread_id)}c//~"
@@ -79,6 +84,11 @@ def stream_prefix(thread_id: str) -> str:
     return f"{thread_prefix(thread_id)}x/"
 
 
+@lru_cache(maxsize=256, typed=True)
+def _prefix(thread_id: str, kind: str, *names: str) -> str:
+    return "/".join([f"{thread_prefix(thread_id)}{kind}", *map(segment, names), ""])
+
+
 class Scope(NamedTuple):
     """The checkpoints of one graph or subgraph in a thread."""
 
@@ -87,11 +97,12 @@ class Scope(NamedTuple):
 
     def checkpoints(self, checkpoint_id: str | None = None) -> str:
         """Returns the prefix of all checkpoints, or the id of one, which is also the prefix of its writes."""
-        prefix = f"{thread_prefix(self.thread_id)}c/{segment(self.checkpoint_ns)}/"
+        prefix = _prefix(self.thread_id, "c", self.checkpoint_ns)
         # "!" sorts before all characters of a segment.
         return f"{prefix}{segment(checkpoint_id)}!" if checkpoint_id else prefix
 
     def values(self, channel: str | None = None) -> str:
         """Returns the prefix of all values, or of those of one channel."""
-        prefix = f"{thread_prefix(self.thread_id)}v/{segment(self.checkpoint_ns)}/"
-        return prefix if channel is None else f"{prefix}{segment(channel)}/"
+        if channel is None:
+            return _prefix(self.thread_id, "v", self.checkpoint_ns)
+        return _prefix(self.thread_id, "v", self.checkpoint_ns, channel)

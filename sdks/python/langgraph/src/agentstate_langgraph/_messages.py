@@ -1,12 +1,13 @@
 """Serializes lists of LangChain messages to the same bytes as LangGraph's serializer, in a third of its time.
 
-Every step serializes all messages of a conversation, and every load validates them. The serializer does that through
+Every step serializes all messages of a conversation, and every load rebuilds them. The serializer does that through
 several layers of Python for each message. Any other value, and any unusual message, still goes through them.
 """
 
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any, NamedTuple
+from dataclasses import dataclass
+from typing import Any
 
 import ormsgpack
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
@@ -29,26 +30,37 @@ _PLAIN = (
     | ormsgpack.OPT_PASSTHROUGH_SUBCLASS
     | ormsgpack.OPT_PASSTHROUGH_UUID
 )
+# The fields in which messages with only text differ.
+_BLANK = dict.fromkeys(("content", "id", "response_metadata"))
+# This validator only concerns tool calls. A class with any other one is always validated.
+_KNOWN_VALIDATORS = {"_backwards_compat_tool_calls"}
+_set = object.__setattr__
 
 
-class _Kind(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class _Kind:
     """A class of messages. Reading these attributes from a pydantic class takes longer than packing a message."""
 
     model: type[BaseMessage]
     module: str
     name: str
-    fields: Set[str]
+    field_count: int
     validate: Callable[..., object]
+    defaults: Mapping[str, object] | None
+    """The fields of a message with only text, overlaid with ``_BLANK``; ``None`` if every message is validated."""
 
     @staticmethod
-    def of(model: type[BaseMessage]) -> "_Kind":
-        fields, validate = frozenset(model.__pydantic_fields__), model.__pydantic_validator__.validate_python
-        return _Kind(model, model.__module__, model.__name__, fields, validate)
+    def of(sample: BaseMessage) -> "_Kind":
+        model = type(sample)
+        validators = {*model.__pydantic_decorators__.model_validators, *model.__pydantic_decorators__.field_validators}
+        defaults = {**sample.model_dump(), **_BLANK} if validators <= _KNOWN_VALIDATORS else None
+        count, validate = len(model.__pydantic_fields__), model.__pydantic_validator__.validate_python
+        return _Kind(model, model.__module__, model.__name__, count, validate, defaults)
 
 
 def dumps(serde: SerializerProtocol, value: object) -> Serialized:
     """Returns the same as ``serde.dumps_typed``."""
-    if type(value) is list and value and type(value[0]) in _KINDS and _is_standard(serde):
+    if type(value) is list and value and type(value[0]) in _KINDS and is_standard(serde):
         value = _packed(value, _KINDS)
     return serde.dumps_typed(value)
 
@@ -56,14 +68,14 @@ def dumps(serde: SerializerProtocol, value: object) -> Serialized:
 def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
     """Returns the same as ``serde.loads_typed``."""
     type, content = serialized
-    if type != "msgpack" or _MODULES not in content[:_FIRST_MODULE_BYTES] or not _is_standard(serde):
+    if type != "msgpack" or _MODULES not in content[:_FIRST_MODULE_BYTES] or not is_standard(serde):
         return serde.loads_typed(serialized)
 
     def unpack(code: int, data: bytes) -> object:
         if code == _MODEL:
             try:
                 module, name, fields, _ = ormsgpack.unpackb(data)
-                return _validated(_KINDS_BY_NAME[module, name], fields)
+                return _message_of(_KINDS_BY_NAME[module, name], fields)
             except Exception:  # The serializer has rules for other classes, nested objects and invalid fields.
                 pass
         return serde.loads_typed((type, ormsgpack.packb(ormsgpack.Ext(code, data))))
@@ -71,7 +83,8 @@ def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
     return ormsgpack.unpackb(content, ext_hook=unpack, option=ormsgpack.OPT_NON_STR_KEYS)
 
 
-def _is_standard(serde: SerializerProtocol) -> bool:
+def is_standard(serde: SerializerProtocol) -> bool:
+    """Whether it is LangGraph's serializer, with neither a hook nor pickle."""
     # Pickle can't store packed messages.
     is_default = type(serde) is JsonPlusSerializer and not serde.pickle_fallback
     return is_default and not getattr(serde, "_custom_unpack_ext_hook", True)
@@ -82,7 +95,7 @@ def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
     packed = members.copy()
     for at, one in enumerate(members):
         kind = kinds.get(type(one))
-        if kind and not one.__pydantic_extra__ and (fields := one.__dict__).keys() == kind.fields:
+        if kind and not one.__pydantic_extra__ and len(fields := one.__dict__) == kind.field_count:
             try:
                 content = ormsgpack.packb((kind.module, kind.name, fields, _METHOD), option=_PLAIN)
             except ormsgpack.MsgpackEncodeError:
@@ -91,21 +104,36 @@ def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
     return packed
 
 
-def _validated(kind: _Kind, fields: object) -> object:
-    """Runs all validators of the class, as ``BaseModel.__init__`` does."""
-    return kind.validate(fields, self_instance=object.__new__(kind.model))
+def _message_of(kind: _Kind, fields: dict[str, Any]) -> Any:
+    """Returns the same as the constructor. A message with only text skips the validators, which don't change it."""
+    message = object.__new__(kind.model)
+    has_only_text = {**fields, **_BLANK} == kind.defaults and type(fields["content"]) is type(fields["id"]) is str
+    if not has_only_text:
+        return kind.validate(fields, self_instance=message)
+    _set(message, "__dict__", fields)
+    _set(message, "__pydantic_fields_set__", set(fields))
+    _set(message, "__pydantic_extra__", {})
+    _set(message, "__pydantic_private__", None)
+    return message
 
 
-def _agrees(sample: BaseMessage) -> bool:
-    """Whether the installed versions of LangGraph and LangChain treat a class as this module does."""
+def _kind_of(sample: BaseMessage) -> _Kind | None:
+    """Returns ``None`` unless the installed versions of LangGraph and LangChain treat a class as this module does."""
     with suppress(Exception):
-        kind, serde = _Kind.of(type(sample)), JsonPlusSerializer()
+        kind, serde = _Kind.of(sample), JsonPlusSerializer()
         stored = serde.dumps_typed(sample)
         is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0]))
-        return is_packed_alike and _validated(kind, sample.model_dump()) == serde.loads_typed(stored)
-    return False
+        loaded = _message_of(kind, sample.model_dump())
+        if is_packed_alike and loaded.__getstate__() == serde.loads_typed(stored).__getstate__():
+            return kind
+    return None
 
 
-_SAMPLES = (AIMessage("a"), HumanMessage("a"), SystemMessage("a"), ToolMessage("a", tool_call_id="b"))
-_KINDS = {type(one): _Kind.of(type(one)) for one in _SAMPLES if _agrees(one)}
+_SAMPLES = (
+    AIMessage("a", id="b"),
+    HumanMessage("a", id="b"),
+    SystemMessage("a", id="b"),
+    ToolMessage("a", id="b", tool_call_id="c"),
+)
+_KINDS = {kind.model: kind for one in _SAMPLES if (kind := _kind_of(one))}
 _KINDS_BY_NAME = {(kind.module, kind.name): kind for kind in _KINDS.values()}

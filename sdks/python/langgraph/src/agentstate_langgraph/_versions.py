@@ -47,9 +47,12 @@ def with_versions(checkpoint: Checkpoint, convert: Callable[[str, Version], Vers
     }
 
 
-def storable(checkpoint: Checkpoint) -> Checkpoint:
+def storable(checkpoint: Checkpoint, *, is_msgpack: bool) -> Checkpoint:
     """Gives the versions that ``next_version`` has started the kind of the others."""
     versions = checkpoint["channel_versions"].values()
+    # MessagePack stores a subclass of int as a plain integer.
+    if is_msgpack and {int, _Count}.issuperset(map(type, versions)):
+        return checkpoint
     seen = [one for node in checkpoint.get("versions_seen", {}).values() for one in node.values()]
     if not any(isinstance(one, _Count) for one in [*versions, *seen]):
         return checkpoint

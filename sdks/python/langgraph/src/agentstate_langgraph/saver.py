@@ -34,7 +34,7 @@ from ._filters import contains
 from ._heads import Heads
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
-from ._messages import dumps, loads
+from ._messages import dumps, is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
 from ._summaries import WrittenMessages, readable_news
@@ -249,7 +249,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         metadata: CheckpointMetadata,
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
-        checkpoint = storable(checkpoint)
+        checkpoint = storable(checkpoint, is_msgpack=is_standard(self.serde))
         values = checkpoint["channel_values"]
 
         def serialize(channel: str) -> Serialized | None:
@@ -261,16 +261,16 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
         metadata = get_checkpoint_metadata(config, metadata)
         versions = {**dict.fromkeys(values, ""), **new_versions, **checkpoint["channel_versions"]}
-        scope, step, messages = _scope(config), metadata.get("step"), values.get("messages")
+        scope, parent, step = _scope(config), get_checkpoint_id(config), metadata.get("step")
         # Any other serializer may encrypt.
         is_opaque = type(self.serde) is not JsonPlusSerializer
         is_readable = not is_opaque and not scope.checkpoint_ns
-        messages = self._written.after(scope.thread_id, get_checkpoint_id(config), messages)
+        messages = self._written.after(scope.thread_id, parent, values.get("messages"))
         news = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": is_opaque}
         draft = Draft(
             scope=scope,
             checkpoint_id=checkpoint["id"],
-            parent=get_checkpoint_id(config),
+            parent=parent,
             tags={"run_id": segment(metadata["run_id"])} if metadata.get("run_id") else {},
             state=self.serde.dumps_typed([{**checkpoint, "channel_values": {}}, metadata]),
             versions={channel: str(version) for channel, version in versions.items()},
@@ -443,7 +443,8 @@ def _scope(config: RunnableConfig) -> Scope:
 
 
 def _config(scope: Scope, checkpoint_id: str) -> RunnableConfig:
-    return {"configurable": {**scope._asdict(), "checkpoint_id": checkpoint_id}}
+    thread_id, checkpoint_ns = scope
+    return {"configurable": {"thread_id": thread_id, "checkpoint_ns": checkpoint_ns, "checkpoint_id": checkpoint_id}}
 
 
 def _channels_of(found: Found) -> set[str]:
