@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from binascii import b2a_base64
+from base64 import urlsafe_b64encode
 from collections.abc import Sequence
 from functools import lru_cache
 from typing import NamedTuple
@@ -21,7 +21,7 @@ _NEEDS_NO_ESCAPE = re.compile(rf"[\w.~-]{{0,{_SEGMENT_CHARACTERS}}}", re.ASCII)
 
 def digest(content: bytes) -> str:
     """Returns 132 bits of the SHA-256 digest."""
-    return b2a_base64(hashlib.sha256(content).digest())[:22].decode().replace("+", "-").replace("/", "_")
+    return urlsafe_b64encode(hashlib.sha256(content).digest())[:22].decode()
 
 
 @lru_cache(maxsize=256, typed=True)
