@@ -48,6 +48,7 @@ export class Driver {
   private appendsUnderWay = 0;
   /** Whether the last append with entries had only one, and found the log idle. */
   private wasLastEntryAlone = false;
+  /** Set within {@link guard}, so that a proposal from a callback doesn't start a nested append. */
   private isWorking = false;
   private running = true;
   private isHung = false;
@@ -158,12 +159,12 @@ export class Driver {
       }
     }
     this.options.flushSent();
-    // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
     if (handedOut.length === 0) return;
     let entryCount = 0;
     for (const { entries } of writes) entryCount += entries.length;
     if (entryCount > 0) this.wasLastEntryAlone = entryCount === 1 && this.appendsUnderWay === 0;
     this.appendsUnderWay += 1;
+    // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
     this.options.log.append(writes, () => this.durable(handedOut));
     for (const { group, entries } of writes) if (entries[0]) this.replicas.get(group)?.prepare(entries[0]);
   }

@@ -30,8 +30,8 @@ _CACHE_ENTRY_BYTES = 2_048
 # Most reads need the head, two bundles, and one checkpoint with few writes. Later pages are larger.
 _FIRST_PAGE_OBJECTS = 6
 _PAGE_OBJECTS = 200
-# Smaller writes are packed by the thread that sends them. Compressing and hashing release the GIL, so the put of the same step
-# would otherwise overtake its writes, and each would need a request of its own.
+# Smaller writes are packed by the thread that sends them. Compressing and hashing release the GIL, so the put of the
+# same step would otherwise overtake its writes, and each would need a request of its own.
 _DEFERRED_BYTES = 64 * 1024
 # An operation without its body.
 _OPERATION_BYTES = 1_024
