@@ -1,9 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { commitSeq, StateError } from '#contracts';
 import { Pending } from '#tokens';
 import { Authorizer } from '../src/auth';
 import { SERVER_LIMITS } from '../src/config/server-limits';
 import { CALLS_TYPE } from './shared-requests';
-import { frameOf, OPENING, TestChannel } from './test-channel';
+import { frameOf, OPENING, TestChannel, WITH_PREVIEWS } from './test-channel';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 // Goal: a request on a channel has the checks, effects and response of the same HTTP request, and a channel can't exhaust
@@ -90,11 +91,14 @@ const REQUESTS: readonly Request[] = [
 ];
 const ONLY_HTTP = /^(?:connection|content-length|date|keep-alive|vary)$/;
 
-it('gives each request the response, audit line and metrics of HTTP', async () => {
+it.each([
+  ['without previews', OPENING, 0],
+  ['with previews', WITH_PREVIEWS, 8],
+])('gives each request the response, audit line and metrics of HTTP, %s', async (_, opening, previews) => {
   jest.spyOn(Date, 'now').mockReturnValue(Date.now());
   const run = async (isOnChannel: boolean): Promise<Record<string, readonly unknown[]>> => {
     const test = await start({ LOG_LEVEL: 'error', AUDIT_DATA_ACCESS: 'all' });
-    const channel = await TestChannel.open(test.server.httpPort);
+    const channel = await TestChannel.open(test.server.httpPort, opening);
     const responses = [];
     output = '';
     for (const [at, [method, path, given, body]] of REQUESTS.entries()) {
@@ -106,6 +110,7 @@ it('gives each request the response, audit line and metrics of HTTP', async () =
       const text = JSON.stringify(Object.fromEntries(kept.sort())).replace('; charset=utf-8', '');
       responses.push([response.status, text, response.text]);
     }
+    expect(channel.previews).toHaveLength(isOnChannel ? previews : 0);
     const audit = output.split('\n').filter((line) => line.includes('"audit":true'));
     const metrics = (await test.send('GET', '/metrics')).text.split('\n');
     return { responses, audit, metrics: metrics.filter((line) => line.startsWith('agentstate_ops_total')) };
@@ -115,6 +120,30 @@ it('gives each request the response, audit line and metrics of HTTP', async () =
   const statuses = new Set(expected['responses']?.map((response) => (response as unknown[])[0]));
   expect([...statuses].sort()).toEqual([200, 204, 400, 401, 403, 404, 409, 412, 413, 415, 422, 429, 451]);
   expect(expected['audit']?.length).toBeGreaterThan(25);
+});
+
+it('replaces the preview of a write that is not committed by its error', async () => {
+  const test = await start();
+  const channel = await TestChannel.open(test.server.httpPort, WITH_PREVIEWS);
+  jest.spyOn(test.engine, 'write').mockImplementationOnce((_, options) => {
+    const results = [{ kind: 'object', json: Buffer.from('{}') }] as const;
+    options?.preview?.({ kind: 'done', commitSeq: commitSeq(9), results });
+    return Promise.reject(new StateError('no_leader', 'Leadership changed.'));
+  });
+  const { status, headers } = await channel.send(PUT);
+  expect(channel.previews).toMatchObject([{ status: 200, headers: { etag: '"9"' } }]);
+  expect([status, headers['etag'], headers['x-commit-seq']]).toEqual([503, undefined, undefined]);
+  expect((await channel.send(GET)).status).toBe(404);
+});
+
+it('sends no preview of a large response', async () => {
+  const test = await start();
+  const channel = await TestChannel.open(test.server.httpPort, WITH_PREVIEWS);
+  const body = 'x'.repeat(SERVER_LIMITS.frameBytes);
+  await test.send('PUT', '/v1/demo/objects/a', { headers: ALICE, json: { body } });
+  const headers = { ...ALICE, 'content-type': 'application/merge-patch+json' };
+  const { text } = await channel.send(frameOf(['PATCH', '/v1/demo/objects/a', headers], '{"type":"t"}'));
+  expect([text.includes(body), channel.previews]).toEqual([true, []]);
 });
 
 it('continues a request that has waited for keys', async () => {

@@ -62,12 +62,12 @@ export class MemoryEngine implements Engine {
     this.forks = new Forks({ ...defaultSettings(config), router: this, namespaces, random, digest: sha256 });
   }
 
-  write(command: ClientCommand): Promise<CommandOutcome> {
+  write(command: ClientCommand, options?: Parameters<Engine['write']>[1]): Promise<CommandOutcome> {
     if (this.failure) return Promise.reject(this.failure);
     this.commands.push(command);
-    return Promise.resolve(
-      this.run(command.kind === 'write' ? { ...command, withCreatedAt: true } : command),
-    );
+    const outcome = this.run(command.kind === 'write' ? { ...command, withCreatedAt: true } : command);
+    options?.preview?.(outcome)?.();
+    return Promise.resolve(outcome);
   }
 
   /** A claim without a free object waits until its client disconnects. */

@@ -11,6 +11,7 @@ import { drainingError, isMoved, overloaded, upgradePending } from '../errors';
 import { fitCommand } from '../group/command-rules';
 import type { Driver } from '../group/driver';
 import { isLeaderless } from '../group/leader-patience';
+import type { Preview } from '../group/pending-requests';
 import { readFrom } from '../group/replica-reads';
 import type { Forwarding } from '../peers/forwarding';
 import type { Clock } from '../ports';
@@ -72,7 +73,10 @@ export class Router {
   }
 
   /** See `Engine.write`. */
-  async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
+  async write(
+    command: ClientCommand,
+    { timeoutMs, preview }: { timeoutMs: number; preview?: Preview | undefined },
+  ): Promise<CommandOutcome> {
     this.refuseWhenDraining();
     const { routing, driver, clock, forwarding } = this.options;
     routing.refuseOutside(command.ns);
@@ -84,6 +88,7 @@ export class Router {
         return await replica.proposals.submit({
           command: fitCommand(command, this.commandLevel),
           deadlineMs,
+          preview,
         });
       } catch (error) {
         if (!isLeaderless(error) && !isMoved(error)) throw error;

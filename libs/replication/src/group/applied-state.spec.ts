@@ -83,6 +83,10 @@ test('an entry that cannot be applied is named in the error, and is a no-op if i
   expect(evaluateRead(state.reader, { kind: 'get', ns: 'a', id: 'b' })).toMatchObject({ kind: 'object' });
 });
 
+const rowsOf = (store: MemoryStateStore) => [
+  ...store.scan({ gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) }),
+];
+
 describe('a large entry', () => {
   const ids = (count: number): string[] => Array.from({ length: count }, (_, at) => `${at}`);
   const TAGS = Object.fromEntries(ids(64).map((key) => [key, 'v']));
@@ -107,9 +111,6 @@ describe('a large entry', () => {
   });
   const LARGE = { bodyJson: JSON.stringify('x'.repeat(600_000)), ttlSeconds: 1 };
   const count = ({ reader }: AppliedState) => evaluateRead(reader, { kind: 'timeline', ns: 'a' });
-  const rowsOf = (store: MemoryStateStore) => [
-    ...store.scan({ gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) }),
-  ];
 
   function storeAfter(commands: readonly Command[]): MemoryStateStore {
     const store = new MemoryStateStore();
@@ -179,9 +180,9 @@ describe('an entry that is prepared before its commit', () => {
   const first = log[0] as LogEntry;
   const read = ({ reader }: AppliedState) => evaluateRead(reader, { kind: 'get', ns: 'a', id: 'a' });
 
-  it('is invisible, and is not computed again', () => {
+  it.each([false, true])('is invisible, and is not computed again (alone: %s)', (isAlone) => {
     const [state, usual] = [stateWith(), stateWith()];
-    state.prepare(first);
+    state.prepare(first, isAlone);
     expect([state.index, read(state)]).toEqual([0, { kind: 'absent' }]);
     const expected = apply(usual, log);
     const steps = jest.spyOn(ApplyBatch.prototype, 'applyInSteps');
@@ -189,6 +190,14 @@ describe('an entry that is prepared before its commit', () => {
     expect(steps.mock.calls.map(([index]) => index)).toEqual([2]);
     steps.mockRestore();
     expect(read(state)).toEqual(read(usual));
+  });
+
+  it('has the announced outcome and the usual rows if it stays alone', () => {
+    const [state, usual] = [stateWith(), stateWith()];
+    const outcome = state.prepare(first, true);
+    expect(apply(state, [first]).outcomes[0]).toBe(outcome);
+    apply(usual, [first]);
+    expect(rowsOf(state.store as MemoryStateStore)).toEqual(rowsOf(usual.store as MemoryStateStore));
   });
 
   it.each([

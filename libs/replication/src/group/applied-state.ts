@@ -75,6 +75,8 @@ interface Prepared {
   readonly entry: LogEntry;
   readonly batch: ApplyBatch;
   readonly applied: Applied;
+  /** The rows of the batch, as long as no other entry is added to it. */
+  readonly writes: WriteSet | undefined;
 }
 
 /** A larger entry takes longer to apply than to sync, so it would delay the messages that commit it. */
@@ -165,16 +167,23 @@ export class AppliedState {
   /**
    * Computes the rows and the outcome of the next entry before it is committed, while the log syncs. Nothing can read
    * them. {@link apply} uses them if it gets an entry with the same index and term, which is the same entry.
+   * `isAlone` means that probably no other entry will join its batch. Returns the outcome, if it was computed.
    */
-  prepare(entry: LogEntry): void {
+  prepare(entry: LogEntry, isAlone = false): CommandOutcome | undefined {
     const { index, term, kind, data } = entry;
-    if (index !== this.at + 1 || kind === EntryKind.confChange || data.length > PREPARED_BYTES) return;
+    if (index !== this.at + 1 || kind === EntryKind.confChange || data.length > PREPARED_BYTES)
+      return undefined;
     try {
+      if (data.length === 0 || this.options.isSkipped(entry)) return undefined;
       const batch = this.newBatch();
       const step = batch.applyInSteps(index, term, data).next();
-      this.prepared = step.done ? { entry, batch, applied: step.value } : undefined;
+      this.prepared = step.done
+        ? { entry, batch, applied: step.value, writes: isAlone ? batch.finish() : undefined }
+        : undefined;
+      return this.prepared?.applied.outcome;
     } catch {
       // Only a committed entry may stop the replica. `apply` then meets the same error.
+      return undefined;
     }
   }
 
@@ -184,16 +193,15 @@ export class AppliedState {
    * while the disk is full; until the write, the state is unchanged and readable.
    */
   *apply(entries: readonly LogEntry[]): Generator<Pause, AppliedRun, void> {
-    const { prepared } = this;
-    this.prepared = undefined;
+    const prepared = this.takePrepared(entries[0]);
     let at = this.position;
-    let batch = this.newBatch();
+    let batch = prepared?.batch ?? this.newBatch();
     const outcomes: (CommandOutcome | undefined)[] = [];
     const changes: ChangeBatch[] = [];
     let confRow: Uint8Array | undefined;
     let snapshot: SnapshotCommand | undefined;
     for (const entry of entries) {
-      if (batch.workBytes >= this.stepBytes) break;
+      if (outcomes.length > 0 && batch.workBytes >= this.stepBytes) break;
       if (entry.index <= at.index) {
         // A snapshot that was installed in the meantime contains this entry, but the core still needs its
         // configuration.
@@ -211,9 +219,8 @@ export class AppliedState {
         batch.skip(entry.index, entry.term);
         outcomes.push(undefined);
       } else {
-        const isPrepared = prepared?.entry.index === entry.index && prepared.entry.term === entry.term;
-        if (isPrepared) batch = prepared.batch;
-        const applied = isPrepared ? prepared.applied : yield* this.applyEntry(batch, entry);
+        const applied =
+          prepared?.entry.index === entry.index ? prepared.applied : yield* this.applyEntry(batch, entry);
         if (!applied) return { outcomes: [...outcomes, undefined], changes: [], isFull: false };
         outcomes.push(applied.outcome);
         for (const change of applied.changes) changes.push(change);
@@ -231,8 +238,16 @@ export class AppliedState {
       confRow = undefined;
       snapshot = undefined;
     }
-    const isWritten = yield* this.write(batch, confRow, at);
+    const isOnlyPrepared = batch === prepared?.batch && outcomes.length === 1;
+    const isWritten = yield* this.write(batch, confRow, at, isOnlyPrepared ? prepared.writes : undefined);
     return { outcomes, changes: isWritten ? changes : [], isFull: batch.workBytes >= this.stepBytes };
+  }
+
+  private takePrepared(next: LogEntry | undefined): Prepared | undefined {
+    const { prepared } = this;
+    this.prepared = undefined;
+    const isNext = next?.index === this.at + 1 && prepared?.entry.index === next.index;
+    return isNext && prepared.entry.term === next.term ? prepared : undefined;
   }
 
   private get position(): Position {
@@ -301,8 +316,8 @@ export class AppliedState {
     batch: ApplyBatch,
     confRow: Uint8Array | undefined,
     at: Position,
+    writes = batch.finish(),
   ): Generator<Pause, boolean, void> {
-    const writes = batch.finish();
     const all =
       confRow === undefined
         ? writes

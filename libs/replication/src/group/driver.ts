@@ -166,7 +166,8 @@ export class Driver {
     this.appendsUnderWay += 1;
     // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
     this.options.log.append(writes, () => this.durable(handedOut));
-    for (const { group, entries } of writes) if (entries[0]) this.replicas.get(group)?.prepare(entries[0]);
+    for (const { group, entries } of writes)
+      if (entries[0]) this.replicas.get(group)?.prepare(entries[0], this.wasLastEntryAlone);
   }
 
   private durable(handedOut: readonly HandedOut[]): void {

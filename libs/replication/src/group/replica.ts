@@ -31,7 +31,13 @@ import { type AppliedRun, AppliedState, type Pause, type StateFollower } from '.
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { LeaderLease, type LeaseOptions } from './leader-lease';
 import { NamespaceOwnership } from './namespace-ownership';
-import { outcomeUnknown, PendingPositions, PendingProposals, PendingReads } from './pending-requests';
+import {
+  outcomeUnknown,
+  PendingPositions,
+  PendingProposals,
+  PendingReads,
+  type Preview,
+} from './pending-requests';
 import { Proposals, type Stage } from './proposals';
 import type { WriteTracer } from './write-tracer';
 
@@ -187,7 +193,7 @@ export class Replica {
       ...options,
       replica: this,
       stages: options.stagesOf(this),
-      append: (command, deadlineMs) => this.append(command, deadlineMs),
+      append: (command, deadlineMs, preview) => this.append(command, deadlineMs, preview),
     });
   }
 
@@ -275,7 +281,7 @@ export class Replica {
   }
 
   /** Appends a command to the log; resolves once it is committed and applied here. Leader only. */
-  private append(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
+  private append(command: Uint8Array, deadlineMs: number, preview?: Preview): Promise<CommandOutcome> {
     return new Promise((resolve, reject) => {
       if (this.isDiskFull) {
         reject(this.refused(diskFull()));
@@ -294,7 +300,7 @@ export class Replica {
         reject(this.refused(dropped(outcome.reason)));
         return;
       }
-      this.pending.add(outcome.index, outcome.term, deadlineMs, resolve, reject);
+      this.pending.add(outcome.index, { term: outcome.term, deadlineMs, preview, resolve, reject });
       this.options.onProposal(this);
     });
   }
@@ -408,9 +414,14 @@ export class Replica {
     this.options.onWork(this);
   }
 
-  /** Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. */
-  prepare(entry: LogEntry): void {
-    if (this.isLeader && this.applying === undefined) this.state.prepare(entry);
+  /**
+   * Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. A preview costs CPU time,
+   * so only an entry that is alone in the log's queue gets one.
+   */
+  prepare(entry: LogEntry, isAlone: boolean): void {
+    if (!this.isLeader || this.applying !== undefined) return;
+    const outcome = this.state.prepare(entry, isAlone);
+    if (isAlone && outcome !== undefined) this.pending.preview(entry.index, entry.term, outcome);
   }
 
   /**
@@ -429,11 +440,11 @@ export class Replica {
     const { outcomes, changes, isFull } = step.value;
     traceApplied?.(changes);
     const entries = this.queue.splice(0, outcomes.length);
+    entries.forEach(({ index, term }, at) => this.pending.settle(index, term, outcomes[at]));
     // Not the state's index: it is ahead if a snapshot that the core ignored has replaced the state.
     this.raft.applied((entries[entries.length - 1] as LogEntry).index);
     this.options.onWork(this);
     if (changes.length > 0) this.options.onChanges(this.group, changes);
-    entries.forEach(({ index, term }, at) => this.pending.settle(index, term, outcomes[at]));
     for (const reads of this.allReads) reads.appliedTo(this.state.index);
     this.positions.reached(this.state.commitSeq);
     return isFull;

@@ -17,10 +17,11 @@ from contextlib import AbstractContextManager
 
 import pytest
 from blocking import blocking
-from nodes import Node, cluster_of
+from nodes import Node, cluster_of, until
 
 import agentstate
 from agentstate._frames import FrameReader
+from agentstate._wire import InvalidResponse
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 
@@ -62,12 +63,20 @@ def node() -> Iterator[Node]:
         yield cluster.nodes[0]
 
 
-@pytest.fixture
-def relay(node: Node) -> Iterator[Relay]:
+@contextlib.contextmanager
+def relay_to(node: Node) -> Iterator[Relay]:
     with Relay(node) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
+@pytest.fixture
+def relay(node: Node) -> Iterator[Relay]:
+    with relay_to(node) as server:
         yield server
-        server.shutdown()
 
 
 @pytest.fixture
@@ -160,8 +169,74 @@ def test_an_endpoint_without_channels_costs_no_attempt(
     assert (relay.openings, relay.frames) == (openings, 0)
 
 
-def test_a_response_can_arrive_byte_by_byte() -> None:
-    head = b'[200,{"etag":"1"}]'
-    frame, reader = struct.pack(">II", len(head), 2) + head + b"{}", FrameReader(100)
-    *early, last = (reader.feed(bytes([byte])) for byte in frame)
-    assert (set(early), last, reader.is_reusable) == ({None}, (200, {"etag": "1"}, b"{}"), True)
+def frame_of(head: bytes, body: bytes = b"") -> bytes:
+    return struct.pack(">II", len(head), len(body)) + head + body
+
+
+RESPONSE = frame_of(b'[200,{"etag":"1"}]', b"{}")
+PREVIEW = frame_of(b'["preview",200,{"etag":"2"}]', b"[]")
+CONFIRMATION = frame_of(b"")
+
+
+def test_only_a_blocking_client_gets_previews(relay: Relay, connect: Connect, request: pytest.FixtureRequest) -> None:
+    received: list[bytes] = []
+    with connect() as client:
+        become_busy(client, relay)
+        relay.change = lambda response, _: received.append(response) or response
+        # A write that meets one of the node's own has no preview.
+        stored = [client.put("busy", {"id": "a", "body": number}) for number in range(20)]
+        assert client.get("busy", "a") == stored[-1]
+    assert (b'["preview",200,' in b"".join(received)) == (request.node.callspec.params["connect"] == "Client")
+
+
+def test_a_write_without_a_quorum_is_not_confirmed() -> None:
+    with cluster_of(3) as cluster, relay_to(leader := cluster.leader()) as relay:
+        with agentstate.Client(relay.url, retry=agentstate.Retry(max_retries=0)) as client:
+
+            def has_channel() -> bool | None:
+                with contextlib.suppress(agentstate.ApiError):  # The leader may change.
+                    become_busy(client, relay)
+                return relay.frames > 0 or None
+
+            until("a channel", has_channel)
+            for node in cluster.nodes:
+                if node is not leader:
+                    node.kill()
+            with pytest.raises((agentstate.ApiError, agentstate.TimeoutError)):
+                client.put("busy", {"id": "lost"})
+
+
+@pytest.mark.parametrize("size", [1, 7, 1000])
+@pytest.mark.parametrize(
+    ("frames", "expected"),
+    [
+        (RESPONSE, (200, {"etag": "1"}, b"{}")),
+        (PREVIEW + CONFIRMATION, (200, {"etag": "2"}, b"[]")),
+        (PREVIEW + frame_of(b"[503,{}]"), (503, {}, b"")),
+    ],
+    ids=["response", "confirmed", "replaced"],
+)
+def test_a_response_is_complete_with_its_last_byte(frames: bytes, expected: object, size: int) -> None:
+    reader = FrameReader(100)
+    *early, last = (reader.feed(frames[at : at + size]) for at in range(0, len(frames), size))
+    assert (any(early), last, reader.is_reusable) == (False, expected, True)
+
+
+@pytest.mark.parametrize(
+    "chunks",
+    [[PREVIEW, b""], [CONFIRMATION], [PREVIEW, PREVIEW], [frame_of(b'["other",200,{}]')]],
+    ids=["unconfirmed", "no preview", "two previews", "unknown kind"],
+)
+def test_frames_without_a_response_are_an_error(chunks: list[bytes]) -> None:
+    reader = FrameReader(100)
+    assert not any(reader.feed(chunk) for chunk in chunks[:-1])
+    with pytest.raises(InvalidResponse):
+        reader.feed(chunks[-1])
+    assert not reader.is_reusable
+
+
+def test_a_large_preview_is_an_error_only_once_it_is_confirmed() -> None:
+    reader = FrameReader(1)
+    assert reader.feed(PREVIEW) is None
+    with pytest.raises(agentstate.ProtocolError, match="max_response_bytes"):
+        reader.feed(CONFIRMATION)

@@ -24,8 +24,12 @@ export class BatchService {
       makeId: this.objects.makeId,
       limitBytes: accessOf(request).bodyLimitBytes,
     });
-    const done = await this.writes.write({ request, reply }, operations, requested);
-    if (PREFERS_MINIMAL.test(String(request.headers['prefer']))) sendMinimalBatch(reply, done.commitSeq);
-    else sendBatch(reply, operations, done);
+    const isMinimal = PREFERS_MINIMAL.test(String(request.headers['prefer']));
+    await this.writes.write(
+      { request, reply },
+      (to, done) => (isMinimal ? sendMinimalBatch(to, done.commitSeq) : sendBatch(to, operations, done)),
+      operations,
+      requested,
+    );
   }
 }

@@ -19,7 +19,7 @@ import {
 } from '../requests/parameters';
 import { typedParameters } from '../requests/validation';
 import { rejection, sendDeleted, sendObject, sendPage } from '../responses/responses';
-import { EngineWrites } from '../writes/engine-writes';
+import { type Done, EngineWrites } from '../writes/engine-writes';
 import { PATCH_MEDIA_TYPES, readPatch, readPutObject } from './read-object';
 
 /** Converts object requests into engine commands and reads, and sends the responses. */
@@ -45,10 +45,7 @@ export class ObjectsService {
       preconditions: preconditionsOf(request.headers),
     });
     const requested = isIdGenerated ? { ...operation, id: '' } : operation;
-    const { commitSeq, results } = await this.writes.write({ request, reply }, [operation], [requested]);
-    const result = results[0];
-    if (result?.kind !== 'object') throw new Error('the engine returned no object for a put');
-    sendObject(reply, { json: result.json, version: commitSeq, position: commitSeq });
+    await this.writes.write({ request, reply }, sendWritten, [operation], [requested]);
   }
 
   async get(request: ApiRequest, reply: ApiReply): Promise<void> {
@@ -86,8 +83,7 @@ export class ObjectsService {
     const id = checkId(pathParameter(request.params, 'id'));
     const { ifMatch, ifNoneMatch } = preconditionsOf(request.headers);
     const operation = { op: 'delete', id, ifMatch, ifNoneMatch } as const;
-    const { commitSeq } = await this.writes.write({ request, reply }, [operation]);
-    sendDeleted(reply, commitSeq);
+    await this.writes.write({ request, reply }, (to, done) => sendDeleted(to, done.commitSeq), [operation]);
   }
 
   async patch(request: ApiRequest, reply: ApiReply): Promise<void> {
@@ -98,10 +94,7 @@ export class ObjectsService {
     const limitBytes = accessOf(request).bodyLimitBytes;
     const { ifMatch, ifNoneMatch } = preconditionsOf(request.headers);
     const operation = { op: 'patch', id, format, patchJson, limitBytes, ifMatch, ifNoneMatch } as const;
-    const { commitSeq, results } = await this.writes.write({ request, reply }, [operation]);
-    const result = results[0];
-    if (result?.kind !== 'object') throw new Error('the engine returned no object for a patch');
-    sendObject(reply, { json: result.json, version: commitSeq, position: commitSeq });
+    await this.writes.write({ request, reply }, sendWritten, [operation]);
   }
 
   async list(parameters: ListParameters, request: ApiRequest, reply: ApiReply): Promise<void> {
@@ -132,6 +125,12 @@ export class ObjectsService {
     );
     sendPage(reply, page);
   }
+}
+
+function sendWritten(reply: ApiReply, { commitSeq, results }: Done): void {
+  const result = results[0];
+  if (result?.kind !== 'object') throw new Error('the engine returned no object for a put or patch');
+  sendObject(reply, { json: result.json, version: commitSeq, position: commitSeq });
 }
 
 export function noSuchObject(): StateError {

@@ -27,15 +27,16 @@ export class EngineWrites {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
   /**
-   * Writes and returns the results; throws the rejection of the state machine. `requested` holds the operations as
-   * the client sent them, without generated ids, so that a retry with other generated ids still matches its
-   * idempotency record.
+   * Writes and calls `respond` with the results, possibly also for a preview; throws the rejection of the state machine.
+   * `requested` holds the operations as the client sent them, without generated ids, so that a retry with other
+   * generated ids still matches its idempotency record.
    */
   async write(
     exchange: Exchange,
+    respond: (reply: ApiReply, done: Done) => void,
     operations: readonly Operation[],
     requested: readonly Operation[] = operations,
-  ): Promise<Done> {
+  ): Promise<void> {
     refuseParameters(exchange.request);
     const access = accessOf(exchange.request);
     const { ns } = access;
@@ -49,10 +50,21 @@ export class EngineWrites {
       fence: fenceOf(headers),
       provenance: provenanceOf(exchange.request),
     };
-    const outcome = await this.engine.write(command, WRITE_TIMEOUT);
-    markReplayed(exchange.reply, outcome);
-    if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted, ns);
-    return { kind: 'done', commitSeq: outcome.commitSeq, results: visibleResults(access, outcome) };
+    const send = (reply: ApiReply, outcome: CommandOutcome): void => {
+      markReplayed(reply, outcome);
+      if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted, ns);
+      respond(reply, {
+        kind: 'done',
+        commitSeq: outcome.commitSeq,
+        results: visibleResults(access, outcome),
+      });
+    };
+    const outcome = await this.engine.write(command, {
+      timeoutMs: WRITE_TIMEOUT.timeoutMs,
+      preview: (expected) =>
+        expected.kind === 'done' ? exchange.reply.preview?.((reply) => send(reply, expected)) : undefined,
+    });
+    send(exchange.reply, outcome);
   }
 
   /** Sends any command, and throws the rejection of the state machine. */

@@ -1,16 +1,17 @@
+import { SERVER_LIMITS } from '../../config/server-limits';
 import { noteError, sendProblem } from '../../http/errors';
 import type { ApiReply, ApiRequest } from '../../http/exchange';
 import type { Logger } from '../../logging';
 import { requestIdOf } from '../client-errors';
 import type { RequestHookOptions } from '../request-hooks';
 import type { Channel } from './channel';
-import { encodeResponse, type RequestFrame } from './frames';
+import { CONFIRMATION, encodePreview, encodeResponse, type RequestFrame } from './frames';
+import { CollectedResponse } from './response';
 
 export interface ExchangeOptions extends Pick<RequestHookOptions, 'config' | 'onResponse'> {
   readonly logger: Logger;
 }
 
-const NO_BODY = new Uint8Array(0);
 const NO_ROUTE: ApiRequest['routeOptions'] = { url: undefined };
 
 /** A request on a channel, and its response. */
@@ -26,8 +27,7 @@ export class Exchange implements ApiRequest, ApiReply {
   access: ApiRequest['access'] = undefined;
   errorCode: ApiRequest['errorCode'] = undefined;
   calls: ApiRequest['calls'] = undefined;
-  private status = 200;
-  private readonly responseHeaders: Record<string, string>;
+  private readonly response: CollectedResponse;
   private isSent = false;
 
   constructor(
@@ -40,11 +40,11 @@ export class Exchange implements ApiRequest, ApiReply {
     this.url = frame.url;
     this.headers = frame.headers;
     const { nodeId, region } = options.config;
-    this.responseHeaders = {
+    this.response = new CollectedResponse({
       'x-request-id': this.id,
       'x-agentstate-node': nodeId,
       'x-agentstate-region': region,
-    };
+    });
   }
 
   get raw(): this {
@@ -56,24 +56,45 @@ export class Exchange implements ApiRequest, ApiReply {
   }
 
   header(name: string, value: string): this {
-    this.responseHeaders[name] = value;
+    this.response.header(name, value);
     return this;
   }
 
   code(status: number): this {
-    this.status = status;
+    this.response.code(status);
     return this;
   }
 
-  send(body: Uint8Array | string = NO_BODY): void {
-    this.isSent = true;
-    const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-    this.channel.respond(encodeResponse(this.status, this.responseHeaders, bytes));
-    this.options.onResponse(this, this.status);
+  send(body?: Uint8Array | string): void {
+    const { response } = this;
+    if (!this.isSent) {
+      response.send(body);
+      this.respond(encodeResponse(response.status, response.headers, response.body));
+    }
+    this.options.onResponse(this, response.status);
+  }
+
+  preview(respond: (reply: ApiReply) => void): (() => void) | undefined {
+    if (!this.channel.acceptsPreviews) return undefined;
+    const preview = new CollectedResponse({ ...this.response.headers });
+    try {
+      respond(preview);
+    } catch {
+      // The response meets the same error, and reports it.
+      return undefined;
+    }
+    if (preview.body.length > SERVER_LIMITS.frameBytes) return undefined;
+    this.channel.preview(encodePreview(preview.status, preview.headers, preview.body));
+    return () => this.respond(CONFIRMATION);
   }
 
   fail(thrown: unknown): void {
     const error = noteError(thrown, this, this.options.logger);
     if (!this.isSent) sendProblem(error, this, this);
+  }
+
+  private respond(frame: Buffer): void {
+    this.isSent = true;
+    this.channel.respond(frame);
   }
 }

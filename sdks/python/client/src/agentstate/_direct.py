@@ -15,7 +15,7 @@ from functools import partial
 from typing import Generic, TypeVar, cast
 
 from ._answers import Answer
-from ._frames import OPEN_CHANNEL, FrameReader, OpeningReader, offers_channels
+from ._frames import OPEN_CHANNEL, OPEN_CHANNEL_WITH_PREVIEWS, FrameReader, OpeningReader, offers_channels
 from ._per_loop import within
 from ._wire import Origin, ResponseReader
 
@@ -246,7 +246,7 @@ class Direct(_Pool[_Connection]):
             return None
         try:
             with contextlib.suppress(ConnectionError):
-                connection.exchange(OPEN_CHANNEL, reader, timeout)
+                connection.exchange(OPEN_CHANNEL_WITH_PREVIEWS, reader, timeout)
         finally:
             self._note_opening(origin, connection, reader.is_reusable)
         return connection if reader.is_reusable else None

@@ -11,9 +11,12 @@ from ._answers import MAX_PROBLEM_BYTES, Answer, Request, size_error
 from ._wire import InvalidResponse, has_plain_headers
 
 OPEN_CHANNEL = b"CONNECT agentstate-channel:1 HTTP/1.1\r\nhost: agentstate-channel:1\r\n\r\n"
+# A blocked thread reads a preview while the node syncs. An event loop could use that time for other work.
+OPEN_CHANNEL_WITH_PREVIEWS = OPEN_CHANNEL[:-2] + b"x-agentstate-previews: 1\r\n\r\n"
 # The lengths of the head and of the body.
 _PREFIX = struct.Struct(">II")
 _PREFIX_BYTES = _PREFIX.size
+_CONFIRMATION = _PREFIX.pack(0, 0)
 _MAX_FRAME_BYTES = 65_536
 
 
@@ -45,11 +48,12 @@ class OpeningReader:
 
 
 class FrameReader:
-    """Reads one response."""
+    """Reads one response, and the preview that may precede it. A preview counts only once the node has confirmed it."""
 
     is_reusable = False
     """Whether the channel can carry another request."""
     _received: bytearray | None = None
+    _preview: Answer | None = None
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
@@ -60,7 +64,9 @@ class FrameReader:
             raise InvalidResponse("the connection was closed before the response was complete")
         if self._received is not None:
             self._received += data
-            data = self._received
+            data, self._received = self._received, None
+        if self._preview is not None and data.startswith(_CONFIRMATION):
+            return self._complete(self._preview, len(data) == _PREFIX_BYTES)
         if len(data) >= _PREFIX_BYTES:
             head_bytes, body_bytes = _PREFIX.unpack_from(data)
             if head_bytes > _MAX_FRAME_BYTES:
@@ -68,21 +74,30 @@ class FrameReader:
             if body_bytes > self._limit and body_bytes > MAX_PROBLEM_BYTES:
                 raise size_error(self._limit)
             start = _PREFIX_BYTES + head_bytes
-            if len(data) >= start + body_bytes:
-                response = self._response(data[_PREFIX_BYTES:start], bytes(data[start : start + body_bytes]))
-                self.is_reusable = len(data) == start + body_bytes
-                return response
-        if self._received is None:
-            self._received = bytearray(data)
+            if len(data) >= (end := start + body_bytes):
+                is_preview, response = _decoded(data[_PREFIX_BYTES:start], bytes(data[start:end]))
+                if not is_preview:
+                    return self._complete(response, len(data) == end)
+                if self._preview is not None:
+                    raise InvalidResponse("a request on a channel has two previews")
+                self._preview = response
+                return self.feed(data[end:]) if len(data) > end else None
+        self._received = data if isinstance(data, bytearray) else bytearray(data)
         return None
 
-    def _response(self, head: bytes | bytearray, content: bytes) -> Answer:
-        try:
-            status, headers = from_json(head)
-        except (ValueError, TypeError):
-            status = headers = None
-        if type(status) is not int or type(headers) is not dict:
-            raise InvalidResponse("invalid response on a channel")
-        if status < 300 and len(content) > self._limit:
+    def _complete(self, response: Answer, is_reusable: bool) -> Answer:
+        if response.status < 300 and len(response.content) > self._limit:
             raise size_error(self._limit)
-        return Answer(status, headers, content)
+        self.is_reusable = is_reusable
+        return response
+
+
+def _decoded(head: bytes | bytearray, content: bytes) -> tuple[bool, Answer]:
+    """Returns whether a frame is a preview, and its response."""
+    try:
+        *marks, status, headers = from_json(head)
+    except (ValueError, TypeError):
+        marks, status, headers = [], None, None
+    if type(status) is not int or type(headers) is not dict or (marks and marks != ["preview"]):
+        raise InvalidResponse("invalid response on a channel")
+    return bool(marks), Answer(status, headers, content)
