@@ -120,13 +120,16 @@ describe('with a simulated thread and disk', () => {
     expect(textOf(disk.scan(ALL))).toBe(textOf(store.scan(ALL)));
   });
 
-  it('stores a small write at once, unless it closely follows another', () => {
+  it('stores a small write after the current turn, unless it closely follows another', () => {
     const write = (byte: number): void =>
       store.write({ puts: [[Uint8Array.of(byte), Uint8Array.of(1)]], deletes: [] });
     write(1);
     jest.advanceTimersByTime(50);
     write(2);
+    expect(textOf(disk.scan(ALL))).toBe('01,01');
+    jest.advanceTimersByTime(1);
     write(3);
+    jest.advanceTimersByTime(1);
     expect(textOf(disk.scan(ALL))).toBe('01,01 02,01');
     expect(textOf(store.scan(ALL))).toBe('01,01 02,01 03,01');
   });
@@ -137,11 +140,15 @@ describe('with a simulated thread and disk', () => {
     expect(textOf(disk.scan(ALL))).toBe('');
   });
 
-  it('refuses writes once a batch has failed', () => {
+  it.each([1, 80])('keeps %i rows that did not fit, and refuses writes until they do', (rows) => {
+    const writes = { puts: ONE_BATCH.puts.slice(0, rows), deletes: [] };
     disk.isFull = true;
-    store.write(ONE_BATCH);
+    store.write(writes);
     jest.advanceTimersByTime(1_000);
-    expect(() => store.write(ONE_BATCH)).toThrow(StateDiskFull);
+    expect(() => store.write(writes)).toThrow(StateDiskFull);
+    disk.isFull = false;
+    store.write({ puts: [], deletes: [] });
+    expect(textOf(disk.scan(ALL))).toBe(textOf(writes.puts));
   });
 });
 

@@ -27,8 +27,8 @@ const BATCH_MS = 100;
 const LARGE_ROWS = 4_096;
 
 /**
- * Collects the writes of a busy state, and lets another thread store them in batches. Reads see the collected rows,
- * then the batch in progress, then the store. See docs/adr/0135-write-thread.md.
+ * Stores writes after their responses. Those of a busy state are collected, and another thread stores them in batches.
+ * Reads see the collected rows, then the batch in progress, then the store. See docs/adr/0135-write-thread.md.
  *
  * Invariant: a batch consists of whole writes, and starts only after the previous one was stored. So the store always
  * contains a prefix of the writes.
@@ -82,7 +82,7 @@ export class BufferedStateStore implements StateStore {
     this.writtenMs = nowMs;
     const hasFailed = this.batch !== undefined && !this.isInBackground;
     const isLarge = rows > LARGE_ROWS || bytes > BATCH_BYTES;
-    if (isQuiet || hasFailed || isLarge || this.isClosed) {
+    if (hasFailed || isLarge || this.isClosed) {
       this.storeAll();
       return this.store.write(writes);
     }
@@ -92,9 +92,9 @@ export class BufferedStateStore implements StateStore {
     for (const key of writes.deletes) this.collected.delete(key);
     this.collectedRows += rows;
     this.collectedBytes += bytes;
-    this.timer ??= setInterval(() => this.onTimer(), BATCH_MS).unref();
-    // Encoding the batch then delays neither the responses to this write nor those to the next.
-    if (this.isFull) setImmediate(() => this.isFull && this.onTimer());
+    if (!isQuiet) this.timer ??= setInterval(() => this.onTimer(), BATCH_MS).unref();
+    // Storing the rows then delays neither the responses to this write nor those to the next.
+    if (isQuiet || this.isFull) setImmediate(() => (isQuiet || this.isFull) && this.onTimer());
   }
 
   *writeInSteps(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {

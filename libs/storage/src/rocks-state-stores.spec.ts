@@ -17,6 +17,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { GroupId } from '#contracts';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import { describeStateStore } from '#testkit';
@@ -139,7 +140,7 @@ describe('generations', () => {
   });
 });
 
-/** Lets a second pass between two writes, so that the store buffers none of them. */
+/** Lets a second pass between two writes, so that each is stored in the next turn. */
 function withQuietWrites(): void {
   beforeEach(() => {
     let nowMs = 0;
@@ -154,7 +155,7 @@ describe('a crash', () => {
   /** Simulates the loss of unsynced bytes: copies the files and truncates RocksDB's log. */
   it('leaves a prefix of the writes that includes everything up to the last flush', async () => {
     const store = await stores.open(GROUP);
-    const write = (count: number): void =>
+    const write = async (count: number): Promise<void> => {
       store.write({
         puts: [
           [bytes(`k${count}`), Buffer.alloc(100)],
@@ -162,12 +163,14 @@ describe('a crash', () => {
         ],
         deletes: [],
       });
+      await nextTurn();
+    };
     const folder = firstGeneration();
     const log = (): string => readdirSync(folder).find((name) => name.endsWith('.log')) as string;
-    for (let count = 1; count <= 10; count++) write(count);
+    for (let count = 1; count <= 10; count++) await write(count);
     await store.flush();
     const syncedBytes = statSync(join(folder, log())).size;
-    for (let count = 11; count <= 40; count++) write(count);
+    for (let count = 11; count <= 40; count++) await write(count);
     const allBytes = statSync(join(folder, log())).size;
     const kept = new Set<number>();
     for (let cut = syncedBytes; cut <= allBytes; cut += 293) {
@@ -206,9 +209,12 @@ describe('a failed sync', () => {
   it('makes all later syncs fail, because the kernel would skip the lost pages and report success', async () => {
     const store = await stores.open(GROUP);
     store.write({ puts: [[bytes('k'), bytes('v')]], deletes: [] });
+    await nextTurn();
     replaceByNull(readdirSync(firstGeneration()).find((name) => name.endsWith('.log')) as string);
     await expect(store.flush()).rejects.toThrow('Invalid argument');
     await expect(store.flush()).rejects.toThrow('Invalid argument');
+    store.write({ puts: [], deletes: [bytes('k')] });
+    await nextTurn();
     expect(() => store.write({ puts: [], deletes: [bytes('k')] })).toThrow('Invalid argument');
     await store.close();
   });
