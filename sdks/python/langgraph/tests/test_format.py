@@ -64,6 +64,15 @@ async def test_a_step_and_a_load_take_one_request(ns: str, monkeypatch: pytest.M
         assert routes == ["query"]
 
 
+def test_a_step_without_a_new_part_restores_a_missing_bundle(saver: AgentStateSaver, client: Client, ns: str) -> None:
+    config = put(saver, thread(), data=LARGE[:9_000])
+    client.delete_matching(ns, {"type": "langgraph.bundle"})
+    put(AgentStateSaver(client, ns), config, data=LARGE[:9_100])
+    requests: list[httpx2.Request] = []
+    assert values(interleaved(ns, requests.append), thread()) == {"data": LARGE[:9_100]}
+    assert len(requests) == 1
+
+
 async def test_concurrent_writers_lose_nothing(either: Client | AsyncClient, saver: AgentStateSaver, ns: str) -> None:
     config = put(saver, thread())
     savers = [AgentStateSaver(either, ns) for _ in range(3)]

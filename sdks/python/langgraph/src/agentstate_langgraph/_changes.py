@@ -33,7 +33,7 @@ class Changes:
     async def store(self, change: Change) -> int:
         """Returns the commit position. Raises one of ``CONFLICTS`` if a check fails, or the upload was deleted."""
         operations = [*change.first, *change.last]
-        entry = Entry.of(operations, change.news)
+        entry = self._entry(operations, change.news)
         if change.streams or (change.first and (entry.size > BATCH_BYTES or len(operations) > BATCH_OPERATIONS)):
             upload = Upload(self, change.scope)
             await upload.add(change.first, change.streams)
@@ -41,7 +41,11 @@ class Changes:
         return await self.group.commit(change.scope.thread_id, entry)
 
     async def commit(self, thread_id: str, operations: Sequence[Operation], news: Mapping[str, Any]) -> int:
-        return await self.group.commit(thread_id, Entry.of(operations, news))
+        return await self.group.commit(thread_id, self._entry(operations, news))
+
+    def _entry(self, operations: Sequence[Operation], news: Mapping[str, Any]) -> Entry:
+        encoded = self.heads.encode(operations)
+        return Entry(encoded, {one["id"] for one in operations}, len(encoded), news)
 
 
 class Upload:

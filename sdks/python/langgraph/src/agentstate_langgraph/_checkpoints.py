@@ -2,7 +2,6 @@
 
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from typing import Any, NamedTuple
 
 from agentstate import IntegrityError, NotFoundError, StoredObject
@@ -73,7 +72,7 @@ class Base(NamedTuple):
     commit_seq: int
     values: dict[str, Value]
     parts: dict[str, str]
-    """The ``data`` of its parts; empty if they don't fit into bundles."""
+    """The ``data`` of its parts, and possibly of earlier ones; empty if they don't fit into bundles."""
     bundles: Bundles
     seen: Sequence[Any] | None
 
@@ -137,8 +136,10 @@ def _bundled(scope: Scope, body: Mapping[str, Any], known: Mapping[str, str | No
 async def _repeated(attempt: Callable[[bool], Awaitable[None]]) -> None:
     """Repeats a write after a conflict. The argument is true for the first attempt."""
     for number in range(_ATTEMPTS - 1):
-        with suppress(*CONFLICTS):
+        try:
             return await attempt(number == 0)
+        except CONFLICTS:
+            continue
     await attempt(False)
 
 
@@ -178,12 +179,15 @@ class Checkpoints:
             **({"parent": draft.parent} if draft.parent else {}),
             "type": draft.state[0],
             "values": [value.layout for value in values.values()],
-            **pack(b"".join([*(value.tail for value in values.values()), draft.state[1]]), streams),
+            **pack(b"".join([value.tail for value in values.values()] + [draft.state[1]]), streams),
             **(added_text(draft.messages, base.seen if base else None) if draft.messages is not None else {}),
         }
-        known = {**(base.parts if base else {}), **{one["id"]: one["body"].get("data") for one in first}}
-        parts = _bundled(scope, body, known)
-        bundles, puts = rebundled(scope.thread_id, base.bundles if base else NO_BUNDLES, parts)
+        parts, bundles = (base.parts, base.bundles) if base else ({}, NO_BUNDLES)
+        puts: Sequence[Operation] = ()
+        # Most steps store no part, and the bundles have all those of their parent.
+        if first or not parts.keys() <= bundles[0] | bundles[1]:
+            parts = _bundled(scope, body, {**parts, **{one["id"]: one["body"].get("data") for one in first}})
+            bundles, puts = rebundled(scope.thread_id, bundles, parts)
         id = scope.checkpoints(draft.checkpoint_id)
         last: list[Operation] = [{"op": "put", "id": id, "type": CHECKPOINT, "tags": draft.tags, "body": body}, *puts]
         if base:
@@ -215,7 +219,7 @@ class Checkpoints:
         self, scope: Scope, checkpoint_id: str, task: Mapping[str, str], writes: Sequence[tuple[str, int, Serialized]]
     ) -> None:
         """Stores the writes of one call as one object. Its checkpoint need not exist yet."""
-        content = b"".join(value[1] for _, _, value in writes)
+        content = b"".join([value[1] for _, _, value in writes])
         body = {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
         prefix = scope.checkpoints(checkpoint_id)
         described = to_json(body)
@@ -234,9 +238,11 @@ class Checkpoints:
             if packed and streams:
                 await self.changes.store(Change(scope, packed, (), streams, news))
                 return
-            size = len(to_json(packed)) if packed else len(described) + 2 * len(content) + _OPERATION_BYTES
+            encode = self.changes.heads.encode
+            encoded = encode(packed) if packed else None
+            size = len(encoded) if encoded else len(described) + 2 * len(content) + _OPERATION_BYTES
             keys = {f"{prefix} {task['task_id']}"}
-            entry = Entry(lambda: packed or operations({}), keys, size, news, True, expects_put)
+            entry = Entry(encoded or (lambda: encode(operations({}))), keys, size, news, True, expects_put)
             await self.changes.group.commit(scope.thread_id, entry)
 
         await _repeated(attempt)

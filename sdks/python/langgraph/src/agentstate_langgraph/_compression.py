@@ -2,6 +2,7 @@
 
 import zlib
 from collections.abc import Callable
+from functools import partial
 
 _LEVEL = 1
 
@@ -19,7 +20,7 @@ def _fastest() -> Callable[[bytes], bytes]:
         from isal import isal_zlib
     except ImportError:
         return _compress_with_zlib
-    return lambda content: isal_zlib.compress(content, _LEVEL)
+    return partial(isal_zlib.compress, level=_LEVEL)
 
 
 compress = _fastest()

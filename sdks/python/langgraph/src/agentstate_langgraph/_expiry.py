@@ -32,9 +32,10 @@ class Expiry:
         body = {"ttl_seconds": self.head}
         return {"op": "put", "id": renewal_id(thread_id), "type": _RENEWAL, "body": body, "ttl_seconds": self.period}
 
-    def applied_to(self, operations: Sequence[Operation]) -> list[Operation]:
-        ttl = self.objects
-        return [{**one, "ttl_seconds": ttl} if ttl and one["op"] == "put" else one for one in operations]
+    def applied_to(self, operations: Sequence[Operation]) -> Sequence[Operation]:
+        if not (ttl := self.objects):
+            return operations
+        return [{**one, "ttl_seconds": ttl} if one["op"] == "put" else one for one in operations]
 
 
 class Renewal:

@@ -13,11 +13,10 @@ from typing import Any
 from agentstate import ApiError
 from agentstate._concurrency import AsyncWaiter, Waiter
 from agentstate._per_process import PerProcess
-from pydantic_core import to_json
 
 from ._connection import result
 from ._heads import Heads
-from ._thread_objects import BATCH_OPERATIONS, Operation
+from ._thread_objects import BATCH_OPERATIONS
 
 # Leaves room below the server's default request limit of 1 MiB.
 BATCH_BYTES = 768 * 1024
@@ -31,8 +30,8 @@ _REJECTIONS = (400, 404, 412, 413)
 class Entry:
     """Operations that must be committed together."""
 
-    operations: Callable[[], Sequence[Operation]]
-    """Called by the sender, once for each attempt."""
+    encoded: bytes | Callable[[], bytes]
+    """The result of ``Heads.encode``. A function is called by the sender, once for each attempt."""
     keys: set[str]
     """One for each operation: its id or, for writes, their task. Two entries with the same key never share a commit."""
     size: int
@@ -41,10 +40,6 @@ class Entry:
     expects_put: bool = False
     is_alone: bool = False
     outcome: int | Exception | None = None
-
-    @staticmethod
-    def of(operations: Sequence[Operation], news: Mapping[str, Any]) -> "Entry":
-        return Entry(lambda: operations, {one["id"] for one in operations}, len(to_json(operations)), news)
 
 
 class _Queue:
@@ -92,7 +87,7 @@ class GroupCommit:
         waiter = AsyncWaiter() if loop else Waiter()
         with lock:
             queue = queues[loop, thread_id] = queues.get((loop, thread_id)) or _Queue()
-            if not entry.is_writes and any(other.expects_put for other in queue.entries):
+            if self._patience < _PATIENCE and not entry.is_writes and any(other.expects_put for other in queue.entries):
                 self._patience = _PATIENCE
             queue.entries.append(entry)
             queue.waiters.append(waiter)
@@ -127,10 +122,10 @@ class GroupCommit:
                     del queues[loop, thread_id]
 
     async def _send(self, thread_id: str, group: Sequence[Entry]) -> None:
-        operations = [one for entry in group for one in entry.operations()]
+        encoded = [entry.encoded() if callable(entry.encoded) else entry.encoded for entry in group]
         outcome: int | Exception | None
         try:
-            outcome = await self._heads.commit(thread_id, operations, [entry.news for entry in group])
+            outcome = await self._heads.commit(thread_id, encoded, [entry.news for entry in group])
         except Exception as error:
             # One rejected entry must not fail the others, so each is sent again alone.
             is_rejected = isinstance(error, ApiError) and error.status in _REJECTIONS

@@ -10,7 +10,7 @@ from ._deletion import DELETION, delete_thread, finish_deletion
 from ._expiry import Expiry, Renewal
 from ._ids import head_id, renewal_id, thread_prefix
 from ._summaries import tags_of, updated
-from ._thread_objects import CONFLICTS, Operation, ThreadObjects
+from ._thread_objects import CONFLICTS, Operation, ThreadObjects, encode
 
 FORMAT = 2
 THREAD = "langgraph.thread"
@@ -54,12 +54,16 @@ class Heads:
         [head] = await self.objects.connection.get([head_id(thread_id)])
         return head is not None and head.type == THREAD
 
-    async def commit(self, thread_id: str, operations: Sequence[Operation], news: Sequence[Mapping[str, Any]]) -> int:
+    def encode(self, operations: Sequence[Operation]) -> bytes:
+        """Returns the JSON of operations for ``commit``, with the time to live of the thread's objects."""
+        return encode(self.expiry.applied_to(operations))
+
+    async def commit(self, thread_id: str, encoded: Sequence[bytes], news: Sequence[Mapping[str, Any]]) -> int:
         """Applies operations together with the updated head, and returns their commit position."""
         head = self._known.get(thread_id) or await self._open_unknown(thread_id)
         while True:
             try:
-                return await self._commit_on(head, thread_id, operations, news)
+                return await self._commit_on(head, thread_id, encoded, news)
             except CONFLICTS:
                 self._known.pop(thread_id, None)
                 current = await self._open(thread_id)
@@ -68,20 +72,20 @@ class Heads:
                 head = current
 
     async def _commit_on(
-        self, head: Head, thread_id: str, operations: Sequence[Operation], news: Sequence[Mapping[str, Any]]
+        self, head: Head, thread_id: str, encoded: Sequence[bytes], news: Sequence[Mapping[str, Any]]
     ) -> int:
         body = updated({**head.body, "format": FORMAT, "thread_id": thread_id}, news)
         body["owner"] = self.objects.ownership and self.objects.ownership.name
         put: Operation = {"op": "put", "id": head_id(thread_id), "type": THREAD, "body": body}
         put["tags"] = tags_of(body)
         put.update({"if_match": head.commit_seq} if head.commit_seq else {"if_none_match": True})
-        batch = [*self.expiry.applied_to(operations), put]
+        batch = [put]
         if self.expiry.head:
             put["ttl_seconds"] = self.expiry.head
             renewed = body.setdefault("renewed", 0)
             check = {"op": "check", "id": renewal_id(thread_id), "if_match": renewed}
             batch.append(check if renewed else self.expiry.marker(thread_id))
-        commit_seq = await self.objects.write(thread_id, batch)
+        commit_seq = await self.objects.write(thread_id, batch, encoded)
         self._remember(thread_id, Head.stored(commit_seq, body))
         return commit_seq
 

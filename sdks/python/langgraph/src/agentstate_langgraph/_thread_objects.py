@@ -41,6 +41,11 @@ def pack(content: bytes, streams: Streams) -> dict[str, str]:
     return {"stream": id}
 
 
+def encode(operations: Sequence[Operation]) -> bytes:
+    """Returns the JSON of operations, separated by commas."""
+    return to_json(operations)[1:-1]
+
+
 def stream_markers(thread_id: str, streams: Streams) -> list[Operation]:
     """With these objects, deleting the thread also finds the streams of an interrupted upload."""
     return [{"op": "put", "id": stream_prefix(thread_id) + id, "type": STREAM} for id in streams]
@@ -58,16 +63,17 @@ class ThreadObjects:
             return zlib.decompress(a2b_base64(body["data"]))
         return zlib.decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
 
-    async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
-        """Applies a batch, and returns its commit position.
+    async def write(self, thread_id: str, operations: Sequence[Operation], encoded: Sequence[bytes] = ()) -> int:
+        """Applies a batch that begins with the ``encoded`` operations, and returns its commit position.
 
         A plain request, because ``batch`` receives all stored objects again, and cannot name a default author.
         """
         headers = {"content-type": "application/json", "idempotency-key": random_name(), **_WRITE_HEADERS}
+        content = b'{"ops":[%b]}' % b",".join(filter(None, [*encoded, encode(operations)]))
         try:
             if self.ownership:
                 headers.update(await self.ownership.headers(thread_id))
-            request = Request("POST", f"{self._path}/batch", headers, to_json({"ops": operations}), fits_channel=True)
+            request = Request("POST", f"{self._path}/batch", headers, content, fits_channel=True)
             return (await result(self.connection.client._transport.send(request))).position or 0
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error

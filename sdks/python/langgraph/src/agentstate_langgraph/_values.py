@@ -1,6 +1,6 @@
 """Splits a serialized channel value into parts, so that a version shares its beginning with the previous one."""
 
-from base64 import b64decode, b64encode
+from binascii import a2b_base64, b2a_base64
 from collections.abc import Iterator
 from typing import NamedTuple, TypedDict
 
@@ -53,7 +53,7 @@ def split(
     content = serialized[1]
     parts = _shared_parts(previous, content) if previous and previous.layout["parts"] else []
     tail = max(0, len(content) - _HEAD_BYTES - sum(part[1] for part in parts))
-    head = b64encode(content[:_HEAD_BYTES]).decode()
+    head = b2a_base64(content[:_HEAD_BYTES], newline=False).decode()
     layout = Layout(channel=channel, version=version, type=serialized[0], head=head, parts=parts, tail=tail)
     if tail <= _TAIL_BYTES and not settle:
         return Value(layout, content), None
@@ -71,7 +71,7 @@ def split(
 def join(layout: Layout, contents: Iterator[bytes], tail: bytes) -> Value:
     """Rebuilds a value from the next contents, one for each of its parts."""
     used = [next(contents)[: part[1]] for part in layout["parts"]]
-    return Value({**layout, "tail": len(tail)}, b"".join([b64decode(layout["head"]), *used, tail]))
+    return Value({**layout, "tail": len(tail)}, b"".join([a2b_base64(layout["head"]), *used, tail]))
 
 
 def _shared_parts(previous: Value, content: bytes) -> list[Part]:
