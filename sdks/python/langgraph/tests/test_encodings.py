@@ -18,13 +18,15 @@ CONTENTS = [b"", b"a", b"word " * 100_000, random.Random(1).randbytes(300_000)]
 
 @pytest.mark.parametrize("has_isal", [True, False])
 @pytest.mark.parametrize("content", CONTENTS, ids=len)
-def test_zlib_reads_the_compressed_content(content, has_isal, monkeypatch):
+def test_content_has_the_format_of_zlib(content, has_isal, monkeypatch):
     if not has_isal:
         monkeypatch.setitem(sys.modules, "isal", None)
-    compress = _compression._fastest()
+    compress, decompress = _compression._fastest()
     assert (compress is _compression._compress_with_zlib) != has_isal
-    # Renewing a stream appends a zero byte.
-    assert zlib.decompress(compress(content) + b"\0") == content
+    assert zlib.decompress(compress(content)) == content
+    for stored in (compress(content), zlib.compress(content, 9), _compression._compress_with_zlib(content)):
+        # Renewing a stream appends a zero byte.
+        assert decompress(stored) == decompress(stored + b"\0") == content
 
 
 def test_a_digest_is_base64url():

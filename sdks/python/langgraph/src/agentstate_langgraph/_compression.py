@@ -1,4 +1,4 @@
-"""Compresses content in the format of zlib."""
+"""Compresses and decompresses content in the format of zlib."""
 
 import zlib
 from collections.abc import Callable
@@ -14,13 +14,13 @@ def _compress_with_zlib(content: bytes) -> bytes:
     return compressor.compress(content) + compressor.flush()
 
 
-def _fastest() -> Callable[[bytes], bytes]:
+def _fastest() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
     """ISA-L reaches the same size in a third to two thirds of the time. It is installed only on x86-64 and ARM64."""
     try:
         from isal import isal_zlib
     except ImportError:
-        return _compress_with_zlib
-    return partial(isal_zlib.compress, level=_LEVEL)
+        return _compress_with_zlib, zlib.decompress
+    return partial(isal_zlib.compress, level=_LEVEL), isal_zlib.decompress
 
 
-compress = _fastest()
+compress, decompress = _fastest()

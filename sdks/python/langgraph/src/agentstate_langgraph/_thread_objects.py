@@ -1,6 +1,5 @@
 """Writes the objects of threads. Their content is compressed; large content goes to a stream."""
 
-import zlib
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -13,7 +12,7 @@ from agentstate._answers import Request
 from agentstate._calls import random_name
 from pydantic_core import to_json
 
-from ._compression import compress
+from ._compression import compress, decompress
 from ._connection import Connection, items, result
 from ._ids import stream_prefix
 from ._ownership import Ownership, StaleWriteOwnerError
@@ -60,8 +59,8 @@ class ThreadObjects:
 
     async def unpack(self, body: Mapping[str, Any]) -> bytes:
         if "data" in body:
-            return zlib.decompress(a2b_base64(body["data"]))
-        return zlib.decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
+            return decompress(a2b_base64(body["data"]))
+        return decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
 
     async def write(self, thread_id: str, operations: Sequence[Operation], encoded: Sequence[bytes] = ()) -> int:
         """Applies a batch that begins with the ``encoded`` operations, and returns its commit position.
