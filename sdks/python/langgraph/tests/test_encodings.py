@@ -23,10 +23,12 @@ def test_content_has_the_format_of_zlib(content, has_isal, monkeypatch):
         monkeypatch.setitem(sys.modules, "isal", None)
     compress, decompress = _compression._fastest()
     assert (compress is _compression._compress_with_zlib) != has_isal
-    assert zlib.decompress(compress(content)) == content
+    # Renewing a stream appends a zero byte.
+    assert zlib.decompress(compress(content) + b"\0") == content
     for stored in (compress(content), zlib.compress(content, 9), _compression._compress_with_zlib(content)):
-        # Renewing a stream appends a zero byte.
         assert decompress(stored) == decompress(stored + b"\0") == content
+        with pytest.raises(Exception, match="truncated"):
+            decompress(stored[:-1])
 
 
 def test_a_digest_is_base64url():
