@@ -80,7 +80,8 @@ export const nodeDisk: Disk = {
   open: (path, access) => new NodeFile(path, access, 0),
   create: (path, access = 'write') => new NodeFile(path, access, O_CREAT | O_EXCL),
   rename: (from, to, done) => fs.rename(from, to, done),
-  remove: (path, done) => fs.unlink(path, done),
+  // A segment that was deleted by mistake must not end the process when the log replaces it.
+  remove: (path, done) => fs.unlink(path, (error) => done(error?.code === 'ENOENT' ? null : error)),
   syncFolder,
   freeBytes(folder, done) {
     fs.statfs(folder, (error, stats) => {

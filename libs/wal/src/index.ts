@@ -5,6 +5,7 @@ export type { Log } from './log';
 export { openLogReader, type LogReader } from './log-reader';
 export { DEFAULT_SEGMENT_BYTES, openLog, type OpenLogOptions } from './open-log';
 export { FORMAT_VERSION } from './record';
+export { type SalvagedGroup, salvageLog } from './salvage';
 export {
   verifyLog,
   type LogDamage,

@@ -1,5 +1,6 @@
 import type { Disk, DiskAccess, DiskFile } from './disk';
 import { LogCorruption, LogFormatUnsupported } from './errors';
+import { readLogEnd } from './log-end';
 import type { TailPosition } from './log-tail';
 import {
   checksum,
@@ -14,7 +15,7 @@ import {
   type RecordHeader,
   RecordKind,
 } from './record';
-import { segmentSequence } from './segment';
+import { segmentName, segmentNames, segmentSequence } from './segment';
 
 export interface ScannedSegment {
   readonly name: string;
@@ -72,14 +73,17 @@ export class LogScan {
 
   /** Throws {@link LogCorruption} or {@link LogFormatUnsupported}; {@link segments} ends where the scan stopped. */
   run(): void {
-    const names = this.disk
-      .list(this.folder)
-      .filter((name) => segmentSequence(name) !== undefined)
-      .sort();
+    const names = segmentNames(this.disk, this.folder);
     for (const [position, name] of names.entries()) this.scanSegment(name, position === names.length - 1);
     const first = this.segments[0];
     if (first !== undefined && first.firstSequence > this.trimmedBelow) {
       throw new LogCorruption(first.name, 0, `segments from sequence ${this.trimmedBelow} on are missing`);
+    }
+    const { nextSequence: synced = 1 } = readLogEnd(this.disk, this.folder) ?? {};
+    if (this.nextSequence < synced) {
+      const { name = segmentName(1), usedBytes = 0 } = this.segments.at(-1) ?? {};
+      const reason = `the log ends at record ${this.nextSequence - 1}, but ${synced - 1} records had been synced`;
+      throw new LogCorruption(name, usedBytes, reason);
     }
   }
 
@@ -196,9 +200,12 @@ export class SegmentReader {
   private windowStart = 0;
   private windowEnd = 0;
 
-  constructor(private readonly file: DiskFile) {
+  constructor(
+    private readonly file: DiskFile,
+    windowBytes = WINDOW_BYTES,
+  ) {
     this.sizeBytes = file.sizeBytes();
-    this.window = Buffer.allocUnsafeSlow(Math.min(WINDOW_BYTES, Math.max(this.sizeBytes, 1)));
+    this.window = Buffer.allocUnsafeSlow(Math.min(windowBytes, Math.max(this.sizeBytes, 1)));
     this.view = new DataView(this.window.buffer);
   }
 

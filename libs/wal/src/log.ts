@@ -7,11 +7,13 @@ import { readEntry } from './entry-reader';
 import { GroupCommit, type LogObserver } from './group-commit';
 import { GroupLog } from './group-log';
 import { hardStateFields } from './hard-state';
+import { writeLogEnd } from './log-end';
 import { LogTail, type TailPosition } from './log-tail';
 import { RecordKind } from './record';
 import { firstSegmentBytes, type SegmentTable } from './segment';
 import { SegmentSupply } from './segment-supply';
 import { forgetTornTails, hasTornTails } from './torn-tail';
+import { verifySegment } from './verify-log';
 
 export interface LogSettings {
   readonly dir: string;
@@ -60,6 +62,8 @@ export class Log implements LogStore {
   holdsAside: boolean;
   /** Callbacks of appends that had nothing to sync. */
   private readonly unsyncedCallbacks: (() => void)[] = [];
+  private recordedSequence = 0;
+  private recording: Promise<void> | undefined;
   private failure: Error | undefined;
   private closing: Promise<void> | undefined;
   private onDrainFailed: ((error: Error) => void) | undefined;
@@ -254,9 +258,54 @@ export class Log implements LogStore {
     return true;
   }
 
+  *verify(stepBytes: number): Generator<void, string | undefined, void> {
+    const { disk, dir } = this.settings;
+    for (const segment of [...this.segmentTable.all()]) {
+      const { id, usedBytes } = segment;
+      const isNeeded = (): boolean =>
+        this.closing === undefined && segment.firstSequence >= this.tail.trimmedBelow;
+      const isSynced = (offset: number): boolean => offset < usedBytes && this.commit.isDurable(id, offset);
+      const damage = yield* verifySegment(
+        disk,
+        dir,
+        segment.name,
+        stepBytes,
+        (offset) => isNeeded() && isSynced(offset),
+      );
+      if (damage !== undefined) return damage.message;
+    }
+    return undefined;
+  }
+
+  /**
+   * Records the end of the log in separate files, once it is synced. A log that loses its newest records is otherwise
+   * taken for a complete one. No append waits for this. Does nothing while an earlier call is in progress.
+   */
+  recordEnd(): Promise<void> {
+    if (this.closing !== undefined || this.failure !== undefined) return Promise.resolve();
+    return (this.recording ??= this.writeEnd().finally(() => (this.recording = undefined)));
+  }
+
+  /** A log whose end was recorded also records its final end. */
   close(): Promise<void> {
-    this.closing ??= this.drain().finally(() => this.release());
+    this.closing ??= this.drain()
+      .then(() => this.recording?.catch(() => undefined))
+      .then(() => (this.recordedSequence > 0 ? this.writeEnd() : undefined))
+      .finally(() => this.release());
     return this.closing;
+  }
+
+  private async writeEnd(): Promise<void> {
+    const { nextSequence } = this.tail;
+    if (nextSequence === this.recordedSequence) return;
+    const groups = [...this.groupLogs.values()].map((log) => ({
+      group: log.id,
+      index: log.lastIndex as LogIndex,
+      term: termOf(log, log.lastIndex) as Term,
+    }));
+    await new Promise<void>((resolve) => this.tail.whenDurable(resolve) || resolve());
+    await writeLogEnd(this.settings.disk, this.settings.dir, { nextSequence, groups });
+    this.recordedSequence = nextSequence;
   }
 
   private beginSegment(): void {

@@ -1,4 +1,4 @@
-import type { DiskFile } from './disk';
+import type { Disk, DiskFile } from './disk';
 
 /** Name of the prepared next segment, a file of zeros. */
 export const PREPARED_NAME = 'next.prepared';
@@ -17,6 +17,14 @@ export const segmentName = (firstSequence: number): string =>
 export function segmentSequence(name: string): number | undefined {
   const match = SEGMENT_NAME.exec(name);
   return match === null ? undefined : Number(match[1]);
+}
+
+/** Returns the names of the segments in a folder, oldest first. */
+export function segmentNames(disk: Disk, folder: string): readonly string[] {
+  return disk
+    .list(folder)
+    .filter((name) => SEGMENT_NAME.test(name))
+    .sort();
 }
 
 /** A segment of the log. Records are assigned to a segment in memory before its file exists. */

@@ -1,7 +1,8 @@
 import type { GroupId, HardState } from '#contracts';
 import { type Disk, nodeDisk } from './disk';
 import { LogCorruption, LogFormatUnsupported } from './errors';
-import { LogScan } from './log-scan';
+import { LogScan, SegmentReader } from './log-scan';
+import { emptyHeader, PREAMBLE_BYTES, readPreamble, recordBytes } from './record';
 import { Replay } from './replay';
 
 export interface VerifiedSegment {
@@ -76,6 +77,40 @@ export function verifyLog(dir: string, disk: Disk = nodeDisk): LogReport {
     })),
     damage,
   };
+}
+
+/**
+ * Checks the file of an open log's segment, for as long as `isDue` accepts the offset. Yields after about `stepBytes`.
+ * It opens the file by its name, because an open file outlasts its deletion.
+ */
+export function* verifySegment(
+  disk: Disk,
+  dir: string,
+  name: string,
+  stepBytes: number,
+  isDue: (offset: number) => boolean,
+): Generator<void, LogCorruption | undefined, void> {
+  const header = emptyHeader();
+  for (let offset = PREAMBLE_BYTES; isDue(offset); yield) {
+    if (!disk.list(dir).includes(name)) return new LogCorruption(name, 0, 'the segment is missing');
+    const file = disk.open(`${dir}/${name}`, 'read');
+    try {
+      const reader = new SegmentReader(file, stepBytes);
+      const preamble = offset === PREAMBLE_BYTES && reader.bytes(0, PREAMBLE_BYTES);
+      if (preamble !== false && (preamble && readPreamble(preamble)) === undefined)
+        return new LogCorruption(name, 0, 'the segment has no valid preamble');
+      for (
+        const end = offset + stepBytes;
+        offset < end && isDue(offset);
+        offset += recordBytes(header.payloadBytes)
+      )
+        if (!reader.record(offset, header))
+          return new LogCorruption(name, offset, 'no record with a valid checksum');
+    } finally {
+      file.close();
+    }
+  }
+  return undefined;
 }
 
 function damageOf(error: unknown): LogDamage {
