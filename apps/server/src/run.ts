@@ -3,6 +3,7 @@ import { channel } from 'node:diagnostics_channel';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { unquoted } from '#contracts';
+import { StateCorruption } from '#replication';
 import { type RunningServer, serve } from './bootstrap';
 import { StartError, readConfig } from './config';
 import { endAtOnce } from './process/end-at-once';
@@ -34,6 +35,13 @@ export async function run(
     // Terminals and supervisors may signal all processes of a node. The first shard passes each signal on, once.
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGUSR2'] as const) process.on(signal, () => undefined);
   }
+  let logUncaught = (error: Error): void => void process.stderr.write(`agentstate: ${error.stack}\n`);
+  process.on('uncaughtException', (error) => {
+    // Background work has read a corrupt row. The store has reported that, and the other groups continue.
+    if (error instanceof StateCorruption) return;
+    logUncaught(error);
+    process.exit(1);
+  });
   try {
     // Windows can't sync a folder, which every acknowledged write depends on.
     if (process.platform === 'win32')
@@ -64,10 +72,7 @@ export async function run(
         },
       );
     };
-    process.once('uncaughtException', (error) => {
-      server.logger.fatal({ err: error }, 'uncaught exception; exiting');
-      process.exit(1);
-    });
+    logUncaught = (error) => server.logger.fatal({ err: error }, 'uncaught exception; exiting');
     server.shards.handle({ leave, stop: () => stop('SIGTERM') });
     await server.shards.call(0, 'report', server.shards.own, 'serving');
     return server;

@@ -5,7 +5,13 @@ export type { ClusterOperations, ClusterView, GroupView } from './cluster/cluste
 export type { ReadinessCheck } from './cluster/node-part';
 export type { AccessDocuments } from './features/access/access-operations';
 export type { NamespaceOperations, NamespaceView } from './features/namespaces/namespace-operations';
-export type { FoundingMember, IdentityStore, NodeIdentity } from './cluster/identity';
+export {
+  type FoundingMember,
+  hasOtherNodes,
+  type IdentityStore,
+  knownMembers,
+  type NodeIdentity,
+} from './cluster/identity';
 export { NO_PEERS } from './node/no-peers';
 export { DEFAULT_GROUP, homeGroupIds, homeOf } from './group/default-group';
 export { isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';
@@ -42,7 +48,8 @@ export { type Difference, PastReads } from './features/forks/past-reads';
 export type { QuotaReport } from './features/quotas/quotas';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';
-export { StateCorruption } from './group/state-corruption';
+export { OUTVOTED_KEY, readConfiguration } from './group/replica-rows';
+export { StateCorruption, Unreadable } from './group/state-corruption';
 export { UncertainInstall } from './group/uncertain-install';
 export { readRaftFrame } from './peers/raft-frame';
 export { COMMAND_LEVEL, SCALING_LEVEL } from './protocol/levels';

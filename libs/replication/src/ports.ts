@@ -73,6 +73,8 @@ export interface LogStore {
    * are gone: on a nearly full disk some may stay.
    */
   purge(): Promise<boolean>;
+  /** Checks the files against their checksums. Yields after about `stepBytes`, and returns the first corruption. */
+  verify?(stepBytes: number): Generator<void, string | undefined, void>;
   /** Syncs all appended writes, stops, and closes the files. */
   close(): Promise<void>;
 }
@@ -152,7 +154,13 @@ export interface NextGeneration {
 
 /** Opens and deletes the states of replicas. */
 export interface StateStores {
+  /** Set by the node. Receives the `StateCorruption` that any use of an open state detects; the user gets it, too. */
+  onCorruption?: ((group: GroupId, error: Error) => void) | undefined;
   open(group: GroupId): Promise<StateStore>;
+  /** Reads a closed state. Unlike {@link open}, this never deletes a file. A missing state has no rows. */
+  inspect?<Result>(group: GroupId, read: (state: StateReader) => Result): Promise<Result>;
+  /** Checks the open states against their checksums, and yields after about `stepBytes`. See {@link onCorruption}. */
+  verify?(stepBytes: number): Generator<void, void, void>;
   /** Starts a new state beside the current one; one at a time for each group. */
   begin(group: GroupId): Promise<NextGeneration>;
   /** Groups that have data on the disk. */

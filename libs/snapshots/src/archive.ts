@@ -84,7 +84,7 @@ export class Archive implements SnapshotArchive {
   ): Promise<boolean> {
     const { disk, dir } = this.options;
     const name = partName(snapshotId, part.group, part.revision);
-    if (!disk.list(dir).includes(name)) return false;
+    if (part.isOutvoted || !disk.list(dir).includes(name)) return false;
     try {
       return (await readPart({ disk, path: this.path(name), digest, onPiece })).part.digest === part.digest;
     } catch (error) {
@@ -96,15 +96,15 @@ export class Archive implements SnapshotArchive {
   replace(snapshotId: string, part: SnapshotPart): Promise<void> {
     return this.exclusively(async () => {
       await this.giveNames(snapshotId, [part]);
-      const replaced = (record: SnapshotRecord): SnapshotRecord => ({
-        ...record,
-        parts: record.parts.map((one) => (one.group === part.group ? part : one)),
-      });
-      await this.replaceManifest(
-        this.named.map((one) => (one.snapshotId === snapshotId ? replaced(one) : one)),
-      );
+      await this.changePart(snapshotId, part.group, () => part);
       await this.removeUnnamed();
     });
+  }
+
+  markOutvoted(snapshotId: string, group: GroupId): Promise<void> {
+    return this.exclusively(() =>
+      this.changePart(snapshotId, group, (part) => ({ ...part, isOutvoted: true })),
+    );
   }
 
   discard(snapshotId: string): Promise<void> {
@@ -131,6 +131,20 @@ export class Archive implements SnapshotArchive {
 
   bytes(): number {
     return this.named.flatMap(({ parts }) => parts).reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  private changePart(
+    snapshotId: string,
+    group: GroupId,
+    change: (part: SnapshotPart) => SnapshotPart,
+  ): Promise<void> {
+    const changed = (record: SnapshotRecord): SnapshotRecord => ({
+      ...record,
+      parts: record.parts.map((part) => (part.group === group ? change(part) : part)),
+    });
+    return this.replaceManifest(
+      this.named.map((one) => (one.snapshotId === snapshotId ? changed(one) : one)),
+    );
   }
 
   private async giveNames(snapshotId: string, parts: readonly SnapshotPart[]): Promise<void> {

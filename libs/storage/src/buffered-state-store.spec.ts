@@ -159,7 +159,7 @@ describe('with the real thread and RocksDB', () => {
   beforeEach(async () => {
     folder = mkdtempSync(join(tmpdir(), 'buffered-state-'));
     const rocks = await RocksStateStore.open(folder, { memory, create: true });
-    thread = backgroundWriter(folder, memory, rocks.log);
+    thread = backgroundWriter(folder, memory);
     store = new BufferedStateStore(rocks, thread);
     while (!thread.start({ puts: [[ALL.lt, ALL.lt]], deletes: [] })) await nextTurn();
     expect(thread.finish()).toBe(true);

@@ -1,7 +1,7 @@
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
 
 const CHECK_MS = 2_000;
-/** Fewer deleted rows take less space than RocksDB's own log. */
+/** Fewer deleted rows take too little space to be worth a compaction. */
 const MIN_DELETIONS = 20_000;
 /** A removal is still in progress if the deletions grow by more than this share between two checks. */
 const QUIET_GROWTH = 0.001;

@@ -1,5 +1,6 @@
-import { access, mkdir, readFile, stat, symlink } from 'node:fs/promises';
+import { access, mkdir, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { StateCorruption } from '#replication';
 import { StateStoreFailure, RocksStateStore } from './rocks-state-store';
 import { emptyClone } from './read-only-clone';
 
@@ -41,12 +42,16 @@ const LEAST_MEMORY = { cacheBytes: 0, writeBufferBytes: 0, shares: 1 };
 export async function lockFolder(folder: string): Promise<FolderLock> {
   const location = join(folder, 'lock');
   await mkdir(location, { recursive: true });
-  const exists = await access(join(location, 'CURRENT')).then(
-    () => true,
-    () => false,
-  );
+  const open = (create: boolean): Promise<RocksStateStore> =>
+    RocksStateStore.open(location, { memory: LEAST_MEMORY, create });
   try {
-    const held = await RocksStateStore.open(location, { memory: LEAST_MEMORY, create: !exists });
+    const held = await open(false).catch(async (error: unknown) => {
+      if (!(error instanceof StateCorruption)) throw error;
+      // The database is missing or corrupt. Only the file LOCK matters, because another process may hold it.
+      for (const name of await readdir(location))
+        if (name !== 'LOCK') await rm(join(location, name), { force: true });
+      return open(true);
+    });
     return { release: () => held.close() };
   } catch (error) {
     throw asInUse(error, folder);

@@ -29,11 +29,9 @@ export async function readPointer(groupFolder: string): Promise<number | undefin
     throw error;
   }
   const match = POINTER_PATTERN.exec(text);
-  if (!match) throw new StateCorruption(groupFolder, `invalid content of the file ${POINTER_FILE}`);
-  const version = Number(match[1]);
-  if (version !== FOLDER_FORMAT_VERSION) {
-    throw new UnknownFolderFormat(groupFolder, version, FOLDER_FORMAT_VERSION);
-  }
+  // Another version is a flipped bit: a later release also raises the format in `node.json`, which is read first.
+  if (match === null || Number(match[1]) !== FOLDER_FORMAT_VERSION)
+    throw new StateCorruption(groupFolder, `invalid content of the file ${POINTER_FILE}`);
   return Number(match[2]);
 }
 

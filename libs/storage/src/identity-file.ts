@@ -6,12 +6,14 @@ import { StateCorruption, type IdentityStore, type NodeIdentity } from '#replica
 import { UnknownFolderFormat } from './generation-pointer';
 
 const FILE = 'node.json';
+/** Replaces a corrupt or missing {@link FILE}. It leaves the data folder together with the states. */
+const COPY = join('groups', FILE);
 const INCARNATION_FILE = 'incarnation';
 /**
  * The version of this file stands for the whole data folder, because every release reads it before any data. Raise it
  * with every change of the log, the commands or the rows: an earlier release would mistake them for corruption.
  */
-const FORMAT = 5;
+const FORMAT = 6;
 /** Format 1 had no checksum. */
 const FORMAT_WITHOUT_CHECKSUM = 1;
 
@@ -21,6 +23,7 @@ export const IDENTITY_FILES = [FILE, INCARNATION_FILE] as const;
 /** Folders whose content is only valid together with the identity. They may be separate volumes. */
 const OWNED_FOLDERS = ['wal', 'groups'] as const;
 const OWNER_FILE = 'owner';
+const INCARNATION = /^[0-9a-f]{32}$/;
 
 /** The folder of the log or of the states belongs to another node. */
 export class ForeignFolder extends Error {
@@ -45,7 +48,7 @@ export class IdentityFile implements IdentityStore {
   async incarnation(): Promise<string> {
     const path = join(this.folder, INCARNATION_FILE);
     const existing = await readIfThere(path);
-    if (existing !== undefined && /^[0-9a-f]{32}$/.test(existing.trim())) return existing.trim();
+    if (existing !== undefined && INCARNATION.test(existing.trim())) return existing.trim();
     const generated = randomBytes(16).toString('hex');
     await this.replace(path, `${generated}\n`);
     return generated;
@@ -56,9 +59,31 @@ export class IdentityFile implements IdentityStore {
     return (await this.read())?.identity;
   }
 
-  save(identity: NodeIdentity): Promise<void> {
-    const record = { format: FORMAT, checksum: checksumOf(identity), ...identity };
-    return this.replace(join(this.folder, FILE), `${JSON.stringify(record, undefined, 2)}\n`);
+  async save(identity: NodeIdentity): Promise<void> {
+    await this.replace(join(this.folder, FILE), textOf(identity));
+    await this.saveCopy(identity);
+  }
+
+  /**
+   * Replaces a corrupt or missing identity by its copy, and returns whether it did. A copy of another node is never
+   * used, because the log then has another owner.
+   */
+  async repair(): Promise<boolean> {
+    if ((await this.read().catch(unlessCorrupt)) !== undefined) return false;
+    const copy = (await this.read(COPY).catch(unlessCorrupt))?.identity;
+    const owner = await readIfThere(join(this.folder, 'wal', OWNER_FILE));
+    if (copy === undefined || owner?.trim() !== copy.incarnation) return false;
+    await this.replace(join(this.folder, INCARNATION_FILE), `${copy.incarnation}\n`);
+    await this.save(copy);
+    return true;
+  }
+
+  /** Only a folder that this node has claimed gets the copy. */
+  private async saveCopy(identity: NodeIdentity): Promise<void> {
+    const owner = await readIfThere(join(this.folder, dirname(COPY), OWNER_FILE));
+    const [path, text] = [join(this.folder, COPY), textOf(identity)];
+    if (owner?.trim() === identity.incarnation && (await readIfThere(path)) !== text)
+      await this.replace(path, text);
   }
 
   /** Rejects with `UnknownFolderFormat` if a later release has used the folder. Changes nothing. */
@@ -76,14 +101,15 @@ export class IdentityFile implements IdentityStore {
     return true;
   }
 
-  private async read(): Promise<{ readonly format: number; readonly identity: NodeIdentity } | undefined> {
-    const path = join(this.folder, FILE);
+  private async read(
+    name = FILE,
+  ): Promise<{ readonly format: number; readonly identity: NodeIdentity } | undefined> {
+    const path = join(this.folder, name);
     const text = await readIfThere(path);
     if (text === undefined) return undefined;
     const { format, checksum, ...identity } = parse(path, text);
     if (format === FORMAT_WITHOUT_CHECKSUM && checksum === undefined) return { format, identity };
-    if (!(format > FORMAT_WITHOUT_CHECKSUM && format <= FORMAT))
-      throw new UnknownFolderFormat(path, format, FORMAT);
+    if (format > FORMAT) throw new UnknownFolderFormat(path, format, FORMAT);
     if (checksum !== checksumOf(identity)) throw new StateCorruption(path, 'checksum mismatch');
     return { format, identity };
   }
@@ -99,20 +125,21 @@ export class IdentityFile implements IdentityStore {
 
   /**
    * Marks the folders of the log and the states with this incarnation. Rejects with {@link ForeignFolder} before any
-   * change if they belong to another one. Folders of earlier versions have no mark.
+   * change if they belong to another one. Folders of earlier versions have no mark, and a corrupt one is replaced.
    */
-  async claimFolders({ incarnation }: NodeIdentity): Promise<void> {
+  async claimFolders(identity: NodeIdentity): Promise<void> {
+    const { incarnation } = identity;
     const marks = OWNED_FOLDERS.map((name) => join(this.folder, name, OWNER_FILE));
     const owners = await Promise.all(marks.map(readIfThere));
     for (const [at, mark] of marks.entries()) {
-      const owner = owners[at]?.trim();
-      if (owner !== undefined && owner !== incarnation) throw new ForeignFolder(dirname(mark));
+      if (isOtherIncarnation(owners[at]?.trim() ?? '', incarnation)) throw new ForeignFolder(dirname(mark));
     }
     for (const [at, mark] of marks.entries()) {
-      if (owners[at] !== undefined) continue;
+      if (owners[at] === `${incarnation}\n`) continue;
       await mkdir(dirname(mark), { recursive: true });
       await this.replace(mark, `${incarnation}\n`);
     }
+    await this.saveCopy(identity);
   }
 
   private async replace(path: string, text: string): Promise<void> {
@@ -132,6 +159,20 @@ export class IdentityFile implements IdentityStore {
       await folder.close();
     }
   }
+}
+
+/** Two random incarnations differ in almost all digits, and a flipped bit changes only one. */
+function isOtherIncarnation(text: string, incarnation: string): boolean {
+  return INCARNATION.test(text) && [...text].filter((digit, at) => digit !== incarnation[at]).length > 1;
+}
+
+function unlessCorrupt(error: unknown): undefined {
+  if (error instanceof StateCorruption) return undefined;
+  throw error;
+}
+
+function textOf(identity: NodeIdentity): string {
+  return `${JSON.stringify({ format: FORMAT, checksum: checksumOf(identity), ...identity }, undefined, 2)}\n`;
 }
 
 async function readIfThere(path: string): Promise<string | undefined> {

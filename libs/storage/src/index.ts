@@ -4,4 +4,5 @@ export { UnknownFolderFormat, syncFolder } from './generation-pointer';
 export { StateStoreFailure } from './rocks-state-store';
 export { RocksStateViews } from './rocks-state-views';
 export { RocksStateStores, type RocksStateStoresOptions } from './rocks-state-stores';
+export { WriteHung } from './write-thread';
 export { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';

@@ -1,6 +1,13 @@
 import type { Worker } from 'node:worker_threads';
 import type { WriteSet } from '#state-machine';
-import { encodeRows, type LargeJob, type LargeResult, startWorker } from './write-thread';
+import {
+  encodeRows,
+  HUNG_WRITE_SECONDS,
+  type LargeJob,
+  type LargeResult,
+  startWorker,
+  WriteHung,
+} from './write-thread';
 
 /**
  * All states of a process share one thread for large writes, which starts with the first of them. It is not the thread of the
@@ -19,7 +26,18 @@ export function storeLargeWrite(
   const [rows, labels] = [encodeRows(writes).slice(), new Uint8Array(writes.labels ?? [])];
   worker.postMessage({ ...target, rows, labels } satisfies LargeJob, [rows.buffer, labels.buffer]);
   worker.ref();
-  return new Promise((resolve) => running.push(resolve));
+  return new Promise((resolve) => {
+    let waits = 0;
+    const timer = setInterval(
+      () => ++waits >= HUNG_WRITE_SECONDS && end(new WriteHung(target.folder)),
+      1_000,
+    );
+    const end = (failure: Error | undefined): void => {
+      clearInterval(timer);
+      resolve(failure);
+    };
+    running.push(end);
+  });
 }
 
 function startThread(): Worker {
@@ -29,9 +47,11 @@ function startThread(): Worker {
     running.shift()?.(result.failure === undefined ? undefined : new Error(result.failure));
     if (running.length === 0) worker.unref();
   });
-  worker.on('error', (error: Error) => {
+  let failure = new Error('the thread for large writes has ended');
+  worker.on('error', (error: Error) => (failure = error));
+  worker.once('exit', () => {
     thread = undefined;
-    for (const end of running.splice(0)) end(error);
+    for (const end of running.splice(0)) end(failure);
   });
   return worker;
 }

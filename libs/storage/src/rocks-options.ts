@@ -28,10 +28,7 @@ const MIN_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 const MEMORY_TABLES = 2;
 
 /** Options of one replica's instance; docs/adr/0080-rocksdb-on-all-platforms.md gives the reasons. */
-export function openOptions(
-  { writeBufferBytes, shares }: StateMemory,
-  skipsLog = false,
-): RocksDatabaseOptions {
+export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDatabaseOptions {
   const share = Math.max(MIN_WRITE_BUFFER_BYTES, Math.floor(writeBufferBytes / shares));
   return {
     encoding: 'binary',
@@ -46,8 +43,8 @@ export function openOptions(
       },
     },
     pessimistic: true,
-    // Applies only to the writes through this handle.
-    disableWAL: skipsLog,
+    // A second log could replay the applied index on top of a state that has lost a table file.
+    disableWAL: true,
     parallelismThreads: 2,
     writeBufferSize: share / MEMORY_TABLES,
     maxWriteBufferNumber: MEMORY_TABLES,

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
@@ -8,10 +8,10 @@ import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 import { DeletionCompaction } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
-import { hasEndlessManifest } from './manifest-check';
-import { RocksLog } from './rocks-log';
+import { manifestDamage } from './manifest-check';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { copyOf, NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
+import { WriteHung } from './write-thread';
 
 /** Folder in which Linux lists the threads of this process with their names. */
 const THREADS = '/proc/self/task';
@@ -62,8 +62,22 @@ type FastValue = Uint8Array & { readonly end?: number };
 interface OpenOptions {
   readonly memory: StateMemory;
   readonly create: boolean;
+  /** RocksDB then deletes no file, not even one that a corrupt manifest no longer names. */
+  readonly readOnly?: boolean;
   readonly reportedLocation?: string;
   readonly onCorruption?: ((error: StateCorruption) => void) | undefined;
+}
+
+/** The binding refuses a database with a corrupt file of options, although it gets all options from the caller. */
+function openDatabase(folder: string, { memory, readOnly = false }: OpenOptions): RocksDatabase {
+  const open = (): RocksDatabase => RocksDatabase.open(folder, { readOnly, ...openOptions(memory) });
+  try {
+    return open();
+  } catch (error) {
+    if (!String(error).includes('Failed to load persisted column family options')) throw error;
+    for (const name of readdirSync(folder)) if (name.startsWith('OPTIONS-')) rmSync(join(folder, name));
+    return open();
+  }
 }
 
 /** Limits the cache that all states of this process share. */
@@ -75,13 +89,10 @@ export function limitCache(bytes: number): void {
  * One replica's state in RocksDB. All calls except {@link writeInSteps}, {@link flush} and {@link close} run synchronously
  * on the caller's thread.
  *
- * Invariant: RocksDB's own log is written in order and replayed up to the first corrupt record, so after a crash the
- * state is a prefix of the written batches; see also {@link RocksLog}. Only {@link flush} syncs that log.
+ * Invariant: a batch is in one table file with the applied index that follows it, and table files are added in order.
+ * So after a crash, or the loss of the newest files, the state is a prefix of the written batches.
  */
 export class RocksStateStore implements StateStore {
-  readonly log = new RocksLog();
-  /** A second handle of the database, whose writes skip the log. */
-  private unlogged: RocksDatabase | undefined;
   private closed = false;
   /** Set after a failed sync: written data may be missing from the disk, even if later syncs succeed. */
   private syncFailure: Error | undefined;
@@ -113,8 +124,8 @@ export class RocksStateStore implements StateStore {
       throw options.create
         ? new StateStoreFailure(reported, 'the folder already contains a database')
         : new StateCorruption(reported, 'the file CURRENT is missing');
-    if (hasEndlessManifest(folder))
-      throw new StateCorruption(reported, 'invalid record type in the manifest');
+    const damage = manifestDamage(folder);
+    if (damage !== undefined) throw new StateCorruption(reported, damage);
     openFolders.add(folder);
     try {
       if (options.create) {
@@ -122,7 +133,7 @@ export class RocksStateStore implements StateStore {
         unclosed.get(folder)?.destroy();
         unclosed.delete(folder);
       }
-      const database = RocksDatabase.open(folder, openOptions(options.memory));
+      const database = openDatabase(folder, options);
       await lowerCompaction();
       return new RocksStateStore(reported, folder, database, options);
     } catch (error) {
@@ -167,16 +178,11 @@ export class RocksStateStore implements StateStore {
   write(writes: WriteSet): void {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     this.guard(() =>
-      this.writeHandle().transactionSync((batch) => {
+      this.database.transactionSync((batch) => {
         for (const [key, value] of writes.puts) batch.putSync(key, outsideHeap(value));
         for (const key of writes.deletes) batch.removeSync(key);
       }, NO_SNAPSHOT),
     );
-  }
-
-  private writeHandle(): RocksDatabase {
-    if (!this.log.skipsWrite()) return this.database;
-    return (this.unlogged ??= RocksDatabase.open(this.folder, openOptions(this.options.memory, true)));
   }
 
   /** Lets another thread store the rows. */
@@ -186,7 +192,7 @@ export class RocksStateStore implements StateStore {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     const before = this.snapshot();
     let result: { readonly failure: Error | undefined } | undefined;
-    const target = { folder: this.folder, memory: this.options.memory, skipsLog: this.log.skipsWrite() };
+    const target = { folder: this.folder, memory: this.options.memory };
     const ended = storeLargeWrite(target, writes).then((failure) => {
       result = { failure };
       wake();
@@ -209,15 +215,29 @@ export class RocksStateStore implements StateStore {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     if (this.closed) throw this.closedError();
     try {
-      if (!this.log.isSkipped) await this.database.syncWal();
-      else if (this.commit) await this.database.flush();
-      else await this.log.resumeAfter(() => this.database.flush());
+      await this.database.flush();
     } catch (cause) {
-      const error = toStateError(this.location, cause);
+      const error = this.reported(cause);
       // The kernel has marked the pages clean, so the next sync could report success without writing them.
       if (!(error instanceof StateDiskFull)) this.syncFailure = error;
       throw error;
     }
+  }
+
+  /** Reads all rows without adding them to the cache. Yields after about `stepBytes`, and holds no snapshot then. */
+  *verify(stepBytes: number): Generator<void, void, void> {
+    let start: Uint8Array | undefined;
+    const step = (): boolean => {
+      let bytes = 0;
+      const range = this.database.getRange({ start, exclusiveStart: true, fillCache: false });
+      for (const { key, value } of range as Iterable<Row>) {
+        start = key;
+        bytes += key.length + value.length;
+        if (bytes >= stepBytes) return true;
+      }
+      return false;
+    };
+    while (!this.closed && this.guard(step)) yield;
   }
 
   bytes(): number {
@@ -225,7 +245,7 @@ export class RocksStateStore implements StateStore {
   }
 
   /**
-   * Free disk space that RocksDB may need temporarily: it removes its log and old table files only after it has written
+   * Free disk space that RocksDB may need temporarily: it removes old table files only after it has written
    * new ones. Without that space it rejects all writes.
    */
   workingBytes(): number {
@@ -238,7 +258,7 @@ export class RocksStateStore implements StateStore {
 
   /**
    * Idempotent. Open scans throw on their next call. Never rejects: rows that cannot be written to a table file are
-   * still in a log.
+   * still in the Raft log.
    */
   async close(): Promise<void> {
     if (this.closed) return;
@@ -248,7 +268,6 @@ export class RocksStateStore implements StateStore {
     // Closing writes the tables in memory to disk on this thread, so do it in the background first.
     await this.database.flush().catch(() => undefined);
     try {
-      this.unlogged?.close();
       this.database.close();
     } catch {
       // The binding prints the failure.
@@ -286,10 +305,14 @@ export class RocksStateStore implements StateStore {
     try {
       return call();
     } catch (cause) {
-      const error = toStateError(this.location, cause);
-      if (error instanceof StateCorruption) this.options.onCorruption?.(error);
-      throw error;
+      throw this.reported(cause);
     }
+  }
+
+  private reported(cause: unknown): Error {
+    const error = toStateError(this.location, cause);
+    if (error instanceof StateCorruption) this.options.onCorruption?.(error);
+    return error;
   }
 }
 
@@ -320,11 +343,12 @@ export class StateStoreFailure extends Error {
 
 /** Classifies a failure by RocksDB's message, because the binding sets an error code for some calls only. */
 export function toStateError(location: string, cause: unknown): Error {
+  if (cause instanceof WriteHung) return cause;
   const { message } = cause as { message?: unknown };
   const detail = typeof message === 'string' ? message : String(cause);
   // A full disk is checked first: RocksDB can report a write that it cut short as corruption.
   if (/no space left|quota exceeded/i.test(detail)) return new StateDiskFull(location, { cause });
-  if (/\bCorruption: |No such file or directory/.test(detail))
+  if (/\bCorruption: |No such file or directory|Input\/output error|Database does not exist/.test(detail))
     return new StateCorruption(location, detail, { cause });
   return new StateStoreFailure(location, detail, { cause });
 }

@@ -21,7 +21,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { GroupId } from '#contracts';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import { describeStateStore } from '#testkit';
-import { UnknownFolderFormat } from './generation-pointer';
 import { StateStoreFailure, toStateError } from './rocks-state-store';
 import { RocksStateStores } from './rocks-state-stores';
 
@@ -113,11 +112,11 @@ describe('generations', () => {
     await stores.destroy(GROUP);
   });
 
-  it('are rejected if the pointer is newer, corrupt, or names a missing generation', async () => {
+  it('are rejected if the pointer is corrupt, or names a missing generation', async () => {
     await (await start('old')).close();
     const pointer = join(root, 'groups', String(GROUP), 'CURRENT');
     writeFileSync(pointer, 'agentstate-state 2\ngeneration 1\n');
-    await expect(stores.open(GROUP)).rejects.toThrow(UnknownFolderFormat);
+    await expect(stores.open(GROUP)).rejects.toThrow(StateCorruption);
     writeFileSync(pointer, '');
     await expect(stores.open(GROUP)).rejects.toThrow(StateCorruption);
     writeFileSync(pointer, 'agentstate-state 1\ngeneration 5\n');

@@ -1,33 +1,39 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { GroupId } from '#contracts';
-import type { NextGeneration, StateCorruption, StateStore, StateStores } from '#replication';
+import { type NextGeneration, StateCorruption, type StateStore, type StateStores } from '#replication';
+import type { StateReader } from '#state-machine';
 import { BufferedStateStore } from './buffered-state-store';
 import { readPointer, removePointer, syncFolder, writePointer } from './generation-pointer';
 import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
-import { backgroundWriter } from './write-thread';
+import { backgroundWriter, type WriteHung } from './write-thread';
 
 export interface RocksStateStoresOptions {
   /** Contains one folder per group: `<folder>/<group>/<generation>/`. Created if it does not exist. */
   readonly folder: string;
   readonly memory?: StateMemory;
-  /** Receives corruption that a read or a write of an open state detects. The caller gets the same error. */
-  readonly onCorruption?: (error: StateCorruption) => void;
+  /** Must end the process. */
+  readonly onHung?: (error: WriteHung) => void;
 }
+
+const NO_ROWS: StateReader = {
+  get: () => undefined,
+  scan: () => [],
+  pin: () => ({ get: () => undefined, close: () => undefined }),
+};
 
 /** The states of a node's replicas, each in its own RocksDB database. */
 export class RocksStateStores implements StateStores {
   private readonly folder: string;
   private readonly memory: StateMemory;
-  private readonly onCorruption: ((error: StateCorruption) => void) | undefined;
+  onCorruption: StateStores['onCorruption'];
   private opened: readonly RocksStateStore[] = [];
 
-  constructor(options: RocksStateStoresOptions) {
+  constructor(private readonly options: RocksStateStoresOptions) {
     this.folder = options.folder;
     this.memory = options.memory ?? DEFAULT_STATE_MEMORY;
-    this.onCorruption = options.onCorruption;
     limitCache(this.memory.cacheBytes);
   }
 
@@ -39,31 +45,54 @@ export class RocksStateStores implements StateStores {
 
   /**
    * Opens a group's state, which is empty for a new group. Removes incomplete generations that a crash left. Rejects
-   * with `StateCorruption` or `UnknownFolderFormat`.
+   * with `StateCorruption`.
    */
   async open(group: GroupId): Promise<StateStore> {
     const groupFolder = await this.makeGroupFolder(group);
     const current = await readPointer(groupFolder);
     if (current !== undefined) {
-      const store = await this.openStore(join(groupFolder, String(current)), false);
+      const store = await this.openStore(group, join(groupFolder, String(current)), false);
       // Removes the others only after opening: if the current state cannot be opened, one of them may be the last copy.
       await removeGenerationsBut(groupFolder, current);
       return store;
     }
     await removeGenerationsBut(groupFolder, undefined);
-    const store = await this.openGeneration(groupFolder, 1);
+    const store = await this.openGeneration(group, 1);
     await writePointer(groupFolder, 1);
     return store;
   }
 
-  /** Starts the generation after the current one. One call at a time per group. */
+  async inspect<Result>(group: GroupId, read: (state: StateReader) => Result): Promise<Result> {
+    const groupFolder = join(this.folder, String(group));
+    const current = await readPointer(groupFolder);
+    if (current === undefined) return read(NO_ROWS);
+    const options = { memory: this.memory, create: false, readOnly: true };
+    const store = await RocksStateStore.open(join(groupFolder, String(current)), options);
+    try {
+      return read(new PackedStateStore(store));
+    } finally {
+      await store.close();
+    }
+  }
+
+  *verify(stepBytes: number): Generator<void, void, void> {
+    for (const store of this.opened) {
+      try {
+        yield* store.verify(stepBytes);
+      } catch (error) {
+        // The store has reported it.
+        if (!(error instanceof StateCorruption)) throw error;
+      }
+    }
+  }
+
+  /** Starts a generation after all others, because the pointer may be corrupt. One call at a time per group. */
   async begin(group: GroupId): Promise<NextGeneration> {
     const groupFolder = await this.makeGroupFolder(group);
-    const current = await readPointer(groupFolder);
-    const generation = (current ?? 0) + 1;
+    const current = await readPointer(groupFolder).catch(() => undefined);
+    const generation = Math.max(current ?? 0, ...(await generationsIn(groupFolder))) + 1;
     const location = join(groupFolder, String(generation));
-    await rm(location, { recursive: true, force: true });
-    const store = await this.openGeneration(groupFolder, generation);
+    const store = await this.openGeneration(group, generation);
     const install = async (): Promise<void> => {
       await store.flush();
       await writePointer(groupFolder, generation);
@@ -90,20 +119,22 @@ export class RocksStateStores implements StateStores {
     return groupsIn(this.folder);
   }
 
-  private async openGeneration(groupFolder: string, generation: number): Promise<StateStore> {
+  private async openGeneration(group: GroupId, generation: number): Promise<StateStore> {
+    const groupFolder = join(this.folder, String(group));
     const location = join(groupFolder, String(generation));
     await mkdir(location);
-    const store = await this.openStore(location, true);
+    const store = await this.openStore(group, location, true);
     await syncFolder(groupFolder);
     return store;
   }
 
-  private async openStore(location: string, create: boolean): Promise<StateStore> {
-    const { memory, onCorruption } = this;
+  private async openStore(group: GroupId, location: string, create: boolean): Promise<StateStore> {
+    const { memory } = this;
+    const onCorruption = (error: StateCorruption): void => this.onCorruption?.(group, error);
     const store = await RocksStateStore.open(location, { memory, onCorruption, create });
     this.opened = [...this.opened, store];
     const packed = new PackedStateStore(store);
-    const thread = backgroundWriter(resolve(location), memory, store.log);
+    const thread = backgroundWriter(resolve(location), memory, this.options.onHung);
     return new BufferedStateStore(packed, {
       ...thread,
       start: (writes) => thread.start(packed.packed(writes)),
@@ -125,11 +156,14 @@ export async function groupsIn(folder: string): Promise<GroupId[]> {
   return names.map((name) => Number(name) as GroupId).sort((left, right) => left - right);
 }
 
+async function generationsIn(groupFolder: string): Promise<number[]> {
+  return (await readdir(groupFolder)).filter((name) => /^\d+$/.test(name)).map(Number);
+}
+
 /** Removes all generations except `current`. A crash while another one was built or removed leaves them. */
 async function removeGenerationsBut(groupFolder: string, current: number | undefined): Promise<void> {
-  const generations = (await readdir(groupFolder)).filter((name) => /^\d+$/.test(name));
-  const others = generations.filter((name) => Number(name) !== current);
+  const others = (await generationsIn(groupFolder)).filter((generation) => generation !== current);
   // The process that wrote the pointer may have ended before it synced the folder.
   if (others.length > 0) await syncFolder(groupFolder);
-  for (const name of others) await rm(join(groupFolder, name), { recursive: true, force: true });
+  for (const other of others) await rm(join(groupFolder, String(other)), { recursive: true, force: true });
 }

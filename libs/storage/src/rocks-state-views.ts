@@ -17,8 +17,8 @@ export interface StateView {
 }
 
 /**
- * Opens the states of a stopped node for reading and changes no byte of its folder. Rows that are only in RocksDB's own
- * log are written to a temporary folder.
+ * Opens the states of a stopped node for reading and changes no byte of its folder. Rows that an earlier release left in
+ * RocksDB's own log are written to a temporary folder.
  */
 export class RocksStateViews {
   private readonly folder: string;
@@ -32,7 +32,7 @@ export class RocksStateViews {
     return groupsIn(this.folder);
   }
 
-  /** Rejects with `StateCorruption` or `UnknownFolderFormat`. A group without a generation has an empty state. */
+  /** Rejects with `StateCorruption`. A group without a generation has an empty state. */
   async open(group: GroupId): Promise<StateView> {
     const groupFolder = join(this.folder, String(group));
     await access(groupFolder);

@@ -19,28 +19,23 @@ class BytesStore extends Store {
 class BareBytes extends Uint8Array {}
 Object.setPrototypeOf(BareBytes.prototype, null);
 
-const databases = new Map<string, { readonly database: RocksDatabase; readonly skipsLog: boolean }>();
+const databases = new Map<string, RocksDatabase>();
 
-function run({ folder, memory, skipsLog, rows }: Job): void {
-  let opened = databases.get(folder);
-  if (opened && (rows === undefined || opened.skipsLog !== skipsLog)) {
+function run({ folder, memory, rows }: Job): void {
+  let database = databases.get(folder);
+  if (rows === undefined) {
     databases.delete(folder);
-    opened.database.close();
-    opened = undefined;
+    return database?.close();
   }
-  if (rows === undefined) return;
-  opened ??= {
-    database: RocksDatabase.open(new BytesStore(folder, openOptions(memory, skipsLog))),
-    skipsLog,
-  };
-  databases.set(folder, opened);
-  write(opened.database, rows);
+  database ??= RocksDatabase.open(new BytesStore(folder, openOptions(memory)));
+  databases.set(folder, database);
+  write(database, rows);
 }
 
-function runLarge({ folder, memory, skipsLog, rows, labels }: LargeJob): LargeResult {
+function runLarge({ folder, memory, rows, labels }: LargeJob): LargeResult {
   let database: RocksDatabase | undefined;
   try {
-    database = RocksDatabase.open(folder, openOptions(memory, skipsLog));
+    database = RocksDatabase.open(folder, openOptions(memory));
     write(database, rows, labels);
     return {};
   } catch (error) {

@@ -78,7 +78,11 @@ function* committedEntries(
   { founder, founders }: NodeIdentity,
 ): Generator<LogEntry, void> {
   const state = log.groups.get(group);
-  if (state === undefined || state.floorIndex > applied) return;
+  if (state === undefined) return;
+  if (state.floorIndex > applied)
+    throw new CommandFailure(
+      `the state of group ${group} is corrupt: it ends at entry ${applied}, but its log begins after ${state.floorIndex}.`,
+    );
   const through = founder && founders.length === 1 ? state.lastIndex : state.hardState.commit;
   for (const entry of log.entries(group, (applied + 1) as LogIndex)) {
     if (entry.index > through) return;

@@ -19,6 +19,8 @@ export interface ClusterStatus {
     readonly replicas: number | null;
     readonly under_replicated: boolean;
     readonly repair: readonly string[];
+    /** Absent from older nodes. */
+    readonly damage?: readonly string[];
     readonly namespaces: number;
     readonly members: readonly {
       readonly node_id: string;
@@ -99,6 +101,9 @@ function problemsOf({ nodes, groups }: ClusterStatus): readonly string[] {
           `Down: ${down.join(', ')}. Restart each node, or remove it with: agentstate cluster remove-node <node>`,
         ]
       : []),
+    ...groups.flatMap(({ group_id: group, damage = [] }) =>
+      damage.map((what) => `Group ${group} on ${what}.`),
+    ),
     ...leaderless.map(
       (group) => `Group ${group} has no leader. Writes wait until a majority of its members is running.`,
     ),

@@ -43,6 +43,11 @@ export async function readWholePart(
   const { partFile, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
   const file = unpublished ?? partFile(dataDir, record.snapshotId, part.group, part.revision);
+  if (part.isOutvoted) {
+    throw new CommandFailure(
+      `group ${part.group} of the snapshot ${record.snapshotId} differs from that of the other replicas. Use the snapshot of another node.`,
+    );
+  }
   if (!(await exists(file))) {
     throw new CommandFailure(
       `the snapshot ${record.snapshotId} is incomplete: ${file} is missing. Use another snapshot.`,

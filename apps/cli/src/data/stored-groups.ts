@@ -2,6 +2,7 @@ import { META_GROUP, type GroupId } from '#contracts';
 import type { LogGroupState } from '#replication';
 import type { StateReader } from '#state-machine';
 import type { LogReader } from '#wal';
+import { CommandFailure } from '../terminal';
 import { foldersOfShards } from './data-folder';
 
 // Reads the groups of a stopped node, whichever shards hold them. The meta group comes from the first shard. A group that
@@ -35,6 +36,7 @@ export async function openNodeLog(dataDir: string): Promise<LogReader> {
 export async function* nodeStates(dataDir: string): AsyncGenerator<readonly [GroupId, StateReader]> {
   const { RocksStateViews } = await import('#storage');
   const { readApplied } = await import('#state-machine');
+  const { OUTVOTED_KEY } = await import('#replication');
   const holders = new Map<GroupId, string[]>();
   for (const folder of await foldersOfShards(dataDir, 'groups')) {
     for (const group of await new RocksStateViews(folder).groups())
@@ -47,7 +49,10 @@ export async function* nodeStates(dataDir: string): AsyncGenerator<readonly [Gro
       for (const folder of folders) views.push(await new RocksStateViews(folder).open(group));
       const newer = (left: StateReader, right: StateReader): StateReader =>
         readApplied(right).appliedIndex > readApplied(left).appliedIndex ? right : left;
-      yield [group, views.map(({ state }) => state).reduce(newer)];
+      const state = views.map((view) => view.state).reduce(newer);
+      if (state.get(OUTVOTED_KEY) !== undefined)
+        throw new CommandFailure(`the state of group ${group} differs from that of the other replicas. Use the folder of another node.`);
+      yield [group, state];
     } finally {
       for (const view of views) await view.close();
     }

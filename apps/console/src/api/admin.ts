@@ -17,6 +17,7 @@ export interface Group {
   readonly writes_per_second: number;
   readonly under_replicated: boolean;
   readonly repair: readonly string[];
+  readonly damage: readonly string[];
   readonly members: readonly {
     readonly node_id: string;
     readonly role: string;

@@ -33,6 +33,13 @@ export function ClusterView() {
   return (
     <>
       <ReadState read={read} />
+      {groups.flatMap(({ group_id, damage }) =>
+        damage.map((what) => (
+          <p className="notice bad" role="alert" key={`${group_id} ${what}`}>
+            Group {group_id} on {what}.
+          </p>
+        )),
+      )}
       <Stats
         values={{
           'Nodes up': `${nodes.filter(({ alive }) => alive).length} of ${nodes.length}`,
@@ -110,7 +117,8 @@ function NodeCard({ node, cluster }: { node: ClusterNode; cluster: Cluster }) {
   );
 }
 
-function problemOf({ leader, repair, under_replicated }: Group): string {
+function problemOf({ leader, repair, damage, under_replicated }: Group): string {
+  if (damage.length > 0) return 'Damaged';
   if (leader === null) return 'No leader';
   return repair.join(', ') || (under_replicated ? 'Too few replicas' : '');
 }

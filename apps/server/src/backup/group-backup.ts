@@ -119,7 +119,10 @@ export class GroupBackup {
     if (this.slow.length > 0) return;
     await this.slow.run(async () => {
       const newest = this.newestPart(manifest);
-      const isNew = newest !== undefined && this.isUseful(newest.part);
+      const isNew =
+        newest !== undefined &&
+        this.isUseful(newest.part) &&
+        (await this.options.snapshots.isIntact(newest.record.snapshotId, newest.part));
       if (isNew) await this.uploadBase(newest.record, newest.part);
       if (isNew || performance.now() >= this.pruneAtMs) await this.prune();
     });
@@ -169,7 +172,9 @@ export class GroupBackup {
     return snapshots
       .filter((record) => record.clusterId === clusterId)
       .flatMap((record) => record.parts.map((part) => ({ record, part })))
-      .findLast(({ part }) => part.group === this.options.group && part.revision === undefined);
+      .findLast(
+        ({ part }) => part.group === this.options.group && part.revision === undefined && !part.isOutvoted,
+      );
   }
 
   /** The log up to a snapshot comes first. Otherwise, entries could follow that had to be erased before it. */

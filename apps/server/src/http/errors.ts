@@ -8,6 +8,7 @@ import {
   StateError,
   stringifyExactJson,
 } from '#contracts';
+import { StateCorruption, Unreadable } from '#replication';
 import { LOGGER, type Logger } from '../logging';
 import type { ApiReply, ApiRequest } from './exchange';
 import { http2StreamOf } from './http2';
@@ -154,6 +155,7 @@ const BY_STATUS: Readonly<Record<number, readonly [code: ErrorCode, detail: stri
  */
 export function stateErrorOf(error: unknown): StateError {
   if (error instanceof StateError) return error;
+  if (error instanceof StateCorruption) return new Unreadable();
   const known = BY_STATUS[statusOf(error) ?? 0];
   if (known) return new StateError(known[0], known[1]);
   return new StateError(

@@ -33,6 +33,7 @@ export interface EngineObserver {
   logHeld(isHeld: boolean): void;
   /** Two replicas had different states at the same log index. */
   statesDiffered(): void;
+  corruptionFound(): void;
   /** Sets the source of the gauges; scrapes omit them until then. */
   readGauges(gauges: () => EngineGauges): void;
   readQuotas(report: () => Promise<readonly QuotaReport[]>): void;
@@ -66,6 +67,7 @@ export interface EngineGauges {
   /** Offset of this node's clock from the median of its peers' clocks. */
   readonly clockAheadSeconds: number;
   readonly groups: readonly GroupGauges[];
+  readonly damagedGroups: readonly number[];
   /** The other nodes of the cluster, by name. */
   readonly peers: readonly { readonly name: string; readonly isConnected: boolean }[];
 }
@@ -177,6 +179,10 @@ export class EngineMetrics implements EngineObserver {
     this.metrics.snapshotMismatches.inc();
   }
 
+  corruptionFound(): void {
+    this.metrics.corruptions.inc();
+  }
+
   private registerGauges(registry: Registry): void {
     const plain = (name: string, help: string, value: (gauges: EngineGauges) => number): void => {
       const read = (): EngineGauges | undefined => this.gauges?.();
@@ -231,6 +237,13 @@ export class EngineMetrics implements EngineObserver {
       'placement_missing_replicas',
       'Missing live voters of each group led by this node',
       (group) => group.missingReplicas,
+    );
+    this.labelled(
+      registry,
+      'storage_group_damaged',
+      '1 for each group that is damaged on this node',
+      'group',
+      (gauges) => gauges.damagedGroups.map((group) => [String(group), 1]),
     );
     this.labelled(
       registry,
@@ -329,6 +342,7 @@ function createMetrics(registry: Registry) {
       'snapshot_mismatch_total',
       'Replicas whose state differed from this node when snapshots were compared; must stay 0',
     ),
+    corruptions: counter('storage_corruptions_total', 'Corrupt states and files that this node has found'),
     snapshotLogHeld: gauge(
       'snapshot_log_held',
       '1 while the newest snapshot keeps more of the log than its limit or the disk allows; should be 0',

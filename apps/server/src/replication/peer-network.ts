@@ -8,7 +8,9 @@ import {
   NO_PEERS,
   PeerKind,
   StateCorruption,
+  hasOtherNodes,
   join,
+  knownMembers,
   shardName,
   type Introductions,
   type Network,
@@ -28,7 +30,7 @@ import {
 import { type ServerConfig, StartError } from '../config';
 import { ReloadingTls } from '../http/tls';
 import type { SharedPeerPort } from '../shards/shard-settings';
-import { type Storage, type StorageContext, isClustered, isSingleNode } from '../storage';
+import { type Storage, type StorageContext, isClustered } from '../storage';
 import type { Tracing } from '../telemetry/tracing';
 
 /** The links of a node to its peers, and its identity on them. */
@@ -67,7 +69,7 @@ export async function connectPeers(context: NodeContext): Promise<PeerNetwork> {
     throw new StateCorruption(config.dataDir, 'the file node.json, which identifies the node, is missing');
   }
   const clustered =
-    isClustered(config) || quarantine.peers !== undefined || (known !== undefined && !isSingleNode(known));
+    isClustered(config) || quarantine.peers !== undefined || (known !== undefined && hasOtherNodes(known));
   const peers =
     clustered || shards.own > 0
       ? await openLinks(context, known, shards.start?.peers.ownSecret)
@@ -303,7 +305,8 @@ class PeerIntroduction {
   }
 
   private knowsFounder(hello: PeerHello): 'known' | 'unknown' | 'stale' {
-    const founder = this.identity?.founders.find(({ member }) => member === hello.memberId);
+    const founder =
+      this.identity && knownMembers(this.identity).find(({ member }) => member === hello.memberId);
     if (founder === undefined) return 'unknown';
     return founder.incarnation === hello.incarnation ? 'known' : 'stale';
   }

@@ -3,6 +3,7 @@ import { isIPv6 } from 'node:net';
 import { META_GROUP, NO_MEMBER } from '#contracts';
 import {
   type DefaultSettings,
+  hasOtherNodes,
   Node,
   type Engine,
   type NodeObserver,
@@ -14,7 +15,7 @@ import { monotonicFactory } from 'ulid';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import type { EngineGauges } from '../metrics';
-import { type NodeData, groupsPerShard, isSingleNode } from '../storage';
+import { type NodeData, groupsPerShard } from '../storage';
 import {
   announcedShards,
   clusterSecret,
@@ -24,14 +25,13 @@ import {
 } from './peer-network';
 
 /**
- * Starts the node with its stored data, and returns its engine. Corrupt data of a cluster member is moved aside, and
- * the node rejoins without it.
+ * Starts the node with its stored data, and returns its engine. A member of a cluster replaces a corrupt log first.
  */
 export async function startNode(context: NodeContext): Promise<Engine> {
   try {
     return await openNode(context);
   } catch (error) {
-    if (!(await context.storage.setCorruptDataAside(error))) throw error;
+    if (!(await context.storage.repairLogAfter(error))) throw error;
     return await openNode(context);
   }
 }
@@ -83,7 +83,6 @@ async function openNode(context: NodeContext): Promise<Engine> {
     await shards.startOthers({
       httpPort: lifecycle.httpPort,
       peers: { address, local, ownSecret },
-      isOnlyCopy: isSingleNode(identity),
     });
     return node.engine;
   } catch (error) {
@@ -95,8 +94,14 @@ async function openNode(context: NodeContext): Promise<Engine> {
 }
 
 function nodeObserver(context: NodeContext): NodeObserver {
-  const { metrics, logger, shards } = context;
+  const { metrics, logger, shards, storage, lifecycle } = context;
   return {
+    corruptionFound: (error, group) => {
+      storage.reportCorruption(error, group);
+      if (group === META_GROUP)
+        lifecycle.startingOn = 'group 0 is damaged; waiting for a copy from another node';
+    },
+    repaired: (group) => logger.info({ group }, 'repaired a damaged group'),
     leaderChanged: (group) => {
       // All shards follow the meta group, but the node counts each change once.
       if (group !== META_GROUP || shards.own === 0) metrics.raftLeaderChanged(group);
@@ -166,7 +171,7 @@ async function openBus(
   const secret =
     clusterSecret(config) ??
     ownSecret ??
-    (isSingleNode(identity) ? randomBytes(32).toString('hex') : undefined);
+    (hasOtherNodes(identity) ? undefined : randomBytes(32).toString('hex'));
   if (secret === undefined) {
     logger.warn('CLUSTER_SECRET is not set, so NATS_URL is ignored; watch events use the peer links');
     return undefined;
@@ -277,6 +282,7 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
       missingReplicas: led.get(group)?.missing,
       replicaLag: led.get(group)?.lag,
     })),
+    damagedGroups: node.damage().map(({ group }) => group),
     peers: node.admin.peers(),
   };
 }

@@ -22,8 +22,6 @@ export interface ShardStart {
   readonly shard: number;
   readonly httpPort: number;
   readonly peers: SharedPeerPort;
-  /** Whether the node began as a single one, so that its corrupt data must not be set aside. */
-  readonly isOnlyCopy: boolean;
 }
 
 export function shardStartIn(environment: NodeJS.ProcessEnv): ShardStart | undefined {

@@ -4,7 +4,6 @@ export {
   Storage,
   groupsPerShard,
   isClustered,
-  isSingleNode,
   type StorageContext,
   startErrorOf,
   whenDiskHasSpace,

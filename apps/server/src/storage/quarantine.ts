@@ -1,7 +1,5 @@
-import { closeSync, fsyncSync, openSync, renameSync, writeSync } from 'node:fs';
 import { mkdir, open, readFile, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { NodeIdentity } from '#replication';
 import { IDENTITY_FILES, syncFolder } from '#storage';
 
 export interface PeerAddress {
@@ -22,9 +20,8 @@ const MARKER = 'rejoin.json';
 const MOVED = [...IDENTITY_FILES, 'wal', 'groups'];
 
 /**
- * Corrupt data of a cluster member, moved aside to `DATA_DIR/quarantine-<time>/`. A member that lost its votes or log
- * entries could elect a second leader or drop an acknowledged write. So the node also discards its identity and
- * rejoins as a new member, which its peers bring up to date.
+ * Completes a quarantine that a release up to data format 4 has begun. Those moved all data of a cluster member with
+ * corrupt files to `DATA_DIR/quarantine-<time>/`, and let it rejoin as a new member.
  *
  * `DATA_DIR/rejoin.json` is synced before any data is moved. While it exists, the node only tries to rejoin its old
  * cluster and never helps to form one: a majority of nodes with corrupt data must not start an empty cluster.
@@ -55,36 +52,6 @@ export class Quarantine {
       await this.finish();
     }
     return undefined;
-  }
-
-  /**
-   * Makes the next start move all data of this identity aside. Synced on return, because the process may exit
-   * immediately.
-   */
-  plan(identity: NodeIdentity, nowMs: number): void {
-    const path = join(this.dataDir, MARKER);
-    const file = openSync(`${path}.next`, 'w', 0o600);
-    try {
-      writeSync(file, textOf(planOf(identity, nowMs)));
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
-    renameSync(`${path}.next`, path);
-    const folder = openSync(this.dataDir, 'r');
-    try {
-      fsyncSync(folder);
-    } finally {
-      closeSync(folder);
-    }
-  }
-
-  /** Moves all data of this identity aside, even if the identity file is missing. Returns the quarantine folder. */
-  async begin(identity: NodeIdentity | undefined, nowMs: number): Promise<string> {
-    const marker = planOf(identity, nowMs);
-    await this.write(marker);
-    await this.move(marker);
-    return join(this.dataDir, marker.folder);
   }
 
   /** Removes the marker, once the new identity is on disk. */
@@ -143,14 +110,6 @@ async function moveContent(from: string, to: string): Promise<void> {
   }
   await syncFolder(to);
   await syncFolder(from);
-}
-
-function planOf(identity: NodeIdentity | undefined, nowMs: number): Marker {
-  const time = new Date(nowMs).toISOString().replaceAll(/[:.]/g, '-');
-  const peers = (identity?.founders ?? [])
-    .filter(({ name }) => name !== identity?.name)
-    .map(({ host, port }) => ({ host, port }));
-  return { format: 1, phase: 'moving', folder: `quarantine-${time}`, peers };
 }
 
 function textOf(marker: Marker): string {

@@ -1,9 +1,18 @@
+import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { LostEntries } from '#raft';
-import { RegionChanged, StateCorruption, StateDiskFull, type NodeIdentity } from '#replication';
 import {
+  hasOtherNodes,
+  RegionChanged,
+  StateCorruption,
+  StateDiskFull,
+  type NodeIdentity,
+} from '#replication';
+import {
+  MANIFEST_NAME,
   openArchive,
+  readManifest,
   RestoreSwitch,
   SnapshotCorruption,
   SnapshotFormatUnsupported,
@@ -18,6 +27,7 @@ import {
   IdentityFile,
   RocksStateStores,
   UnknownFolderFormat,
+  WriteHung,
   lockFolder,
 } from '#storage';
 import { LogCorruption, LogFormatUnsupported, nodeDisk, openLog, type Log } from '#wal';
@@ -28,6 +38,7 @@ import { endAtOnce } from '../process/end-at-once';
 import type { Lifecycle } from '../process/lifecycle';
 import type { Shards } from '../shards/shards';
 import { prepareDataFolder } from './data-folder';
+import { LogRepair, quarantineName } from './log-repair';
 import { Quarantine } from './quarantine';
 
 /** The open files of a node. A running node closes its log and states itself, after it has flushed them. */
@@ -51,10 +62,12 @@ export interface StorageContext {
 export class Storage {
   readonly identities: IdentityFile;
   readonly quarantine: Quarantine;
+  private readonly logRepair: LogRepair;
   private identity: NodeIdentity | undefined;
   private log: Log | undefined;
+  private endTimer: NodeJS.Timeout | undefined;
 
-  /** Locks the data folder, and completes a restore or quarantine that was interrupted. */
+  /** Locks the data folder, and completes a restore or repair that was interrupted. */
   static async open(context: StorageContext): Promise<Storage> {
     const { config, logger } = context;
     await new IdentityFile(config.dataDir).refuseNewerFormat();
@@ -66,6 +79,10 @@ export class Storage {
       if (kept !== undefined) logger.info({ folder: kept }, 'completed an interrupted restore');
       const resumed = await storage.quarantine.resume();
       if (resumed !== undefined) logger.error({ folder: resumed }, quarantineMessage(resumed));
+      if (await storage.identities.repair())
+        storage.reportCorruption(new Error('node.json was corrupt or missing, and was replaced by its copy'));
+      await storage.repairLog();
+      await storage.checkSnapshots();
       await context.shards.prepareFolders();
     } catch (error) {
       await lock.release();
@@ -78,8 +95,11 @@ export class Storage {
     readonly context: StorageContext,
     private readonly lock: FolderLock,
   ) {
-    const { dataDir } = context.config;
+    const { dataDir, memoryLimitBytes } = context.config;
+    const memory = { ...DEFAULT_STATE_MEMORY, cacheBytes: memoryBudget(memoryLimitBytes).blockCacheBytes };
+    const stores = new RocksStateStores({ folder: join(dataDir, 'groups'), memory });
     this.identities = new IdentityFile(dataDir);
+    this.logRepair = new LogRepair(dataDir, this.identities, stores);
     this.quarantine = new Quarantine(dataDir);
   }
 
@@ -93,25 +113,29 @@ export class Storage {
         'upgraded the format of the data folder; earlier releases refuse it',
       );
     }
-    // In a cluster, other nodes have an intact copy. A single node continues with the data that it can still read.
-    const onCorruption = (error: Error): void => {
-      if (!this.isOnlyCopy(identity)) return this.fail(error);
-      const fields = { alarm: 'state_damaged', err: error };
-      logger.error(fields, 'a read found corrupt data on disk; restore this node');
-    };
     const budget = memoryBudget(config.memoryLimitBytes);
     const writeBufferBytes = config.writeBufferBytes ?? budget.writeBufferBytes;
     const shares = Math.max(DEFAULT_STATE_MEMORY.shares, groupsPerShard(identity, config));
     const memory = { cacheBytes: budget.blockCacheBytes, writeBufferBytes, shares };
-    const stores = new RocksStateStores({ folder: join(config.dataDir, 'groups'), memory, onCorruption });
-    const scratch = new RocksStateStores({ folder: join(config.dataDir, 'groups', 'scratch'), memory });
-    this.log = await openLog({
+    const stores = new RocksStateStores({
+      folder: join(config.dataDir, 'groups'),
+      memory,
+      onHung: this.fail,
+    });
+    const scratch = new RocksStateStores({
+      folder: join(config.dataDir, 'groups', 'scratch'),
+      memory,
+      onHung: this.fail,
+    });
+    const log = (this.log = await openLog({
       dir: join(config.dataDir, 'wal'),
       segmentBytes: config.walSegmentBytes,
       reservedBytes: () => stores.workingBytes(),
       onFatal: this.fail,
       observer: { synced: (seconds, bytes) => metrics.walSynced(seconds, bytes) },
-    });
+    }));
+    // An earlier record stays valid, and a failing disk shows in the writes of the log itself.
+    this.endTimer = setInterval(() => void log.recordEnd().catch(() => undefined), RECORD_END_MS).unref();
     const snapshots = await openArchive({
       dir: join(config.dataDir, 'snapshots'),
       disk: nodeDisk,
@@ -122,42 +146,75 @@ export class Storage {
     shards.handle({
       deleteSnapshots: (ids) => snapshots.retain(({ snapshotId }) => !ids.includes(snapshotId)),
     });
-    return { log: this.log, stores, scratch, snapshots };
+    return { log, stores, scratch, snapshots };
   }
 
   /**
    * Ends the process after a fatal error, so that no write with an uncertain outcome is acknowledged. The next start
-   * of a cluster member must not reuse an identity with corrupt data.
+   * of a cluster member must not trust a log that has lost entries.
    */
   readonly fail = (error: Error): void => {
     const { identity, log } = this;
-    if (isCorruption(error) && identity !== undefined && !this.isOnlyCopy(identity)) {
-      this.quarantine.plan(identity, Date.now());
-    }
+    // Only another member can reveal lost entries of a running node.
+    if (error instanceof LostEntries && identity !== undefined) this.logRepair.plan();
     this.context.logger.fatal({ err: error }, 'fatal error; shutting down');
-    if (log !== undefined && log.stats().pendingMs > HUNG_WRITE_MS) endAtOnce();
+    if (error instanceof WriteHung || (log?.stats().pendingMs ?? 0) > HUNG_WRITE_MS) endAtOnce();
     process.exitCode = 1;
     process.exit(1);
   };
 
-  /**
-   * After a failed start, moves corrupt data of a cluster member aside, so that it can rejoin as a new one. Returns
-   * false if the data is not corrupt, or is the only copy.
-   */
-  async setCorruptDataAside(error: unknown): Promise<boolean> {
-    if (!isCorruption(error)) return false;
-    const identity = await this.identities.load().catch(() => undefined);
-    if (this.isOnlyCopy(identity)) return false;
-    const folder = await this.quarantine.begin(identity, Date.now());
-    this.context.logger.error({ err: error, folder }, quarantineMessage(folder));
+  /** Logs and counts corrupt data; `group` is set for the state of a replica. */
+  reportCorruption(error: Error, group?: number): void {
+    const { logger, metrics } = this.context;
+    metrics.corruptionFound();
+    const fields = { alarm: group === undefined ? 'file_damaged' : 'state_damaged', group, err: error };
+    logger.error(
+      fields,
+      'found corrupt data; check the disk, and see /ready for groups that are not repaired',
+    );
+  }
+
+  /** After a failed start, replaces the log if it is corrupt and other nodes can complete it. Returns whether it did. */
+  async repairLogAfter(error: unknown): Promise<boolean> {
+    const { identity, logRepair } = this;
+    if (!isLogCorruption(error) || identity === undefined || !hasOtherNodes(identity)) return false;
+    if (!(await logRepair.isPossible())) return false;
+    this.reportCorruption(error);
+    logRepair.plan();
+    await this.repairLog();
     return true;
   }
 
-  /** Whether no other node has the data. */
-  private isOnlyCopy(identity: NodeIdentity | undefined): boolean {
-    const { shards, config } = this.context;
-    if (shards.start !== undefined) return shards.start.isOnlyCopy;
-    return identity === undefined ? !isClustered(config) : isSingleNode(identity);
+  private async repairLog(): Promise<void> {
+    const identity = this.logRepair.isPlanned ? await this.identities.load() : undefined;
+    if (identity === undefined) return;
+    await this.identities.upgradeFormat();
+    const folder = await this.logRepair.run(identity);
+    this.context.logger.warn(
+      { folder },
+      'the corrupt log was moved aside; the groups get its lost entries from their other members',
+    );
+  }
+
+  /**
+   * Moves the snapshots aside if their manifest is missing, because the archive would delete them. A node of a cluster
+   * also starts without snapshots whose manifest is corrupt.
+   */
+  private async checkSnapshots(): Promise<void> {
+    const { dataDir } = this.context.config;
+    const folder = join(dataDir, 'snapshots');
+    const names = await readdir(folder).catch((): string[] => []);
+    if (!names.some((name) => name === MANIFEST_NAME || /\.group-[\d.]+$/.test(name))) return;
+    try {
+      if (!names.includes(MANIFEST_NAME)) throw new Error(`${join(folder, MANIFEST_NAME)} is missing`);
+      readManifest(nodeDisk, folder);
+    } catch (error) {
+      const identity = await this.identities.load();
+      if (names.includes(MANIFEST_NAME) && (identity === undefined || !hasOtherNodes(identity))) throw error;
+      const kept = join(dataDir, `${quarantineName()}-snapshots`);
+      await rename(folder, kept);
+      this.reportCorruption(new Error(`the snapshots were moved to ${kept}`, { cause: error }));
+    }
   }
 
   /** Closes the log if no node has done so, and releases the lock. */
@@ -167,12 +224,16 @@ export class Storage {
   }
 
   async closeLog(): Promise<void> {
+    clearInterval(this.endTimer);
     await this.log?.close().catch(() => undefined);
   }
 }
 
 /** A log write that has been pending for longer may never complete. */
 const HUNG_WRITE_MS = 1_000;
+
+/** The loss of records that are younger than this can't be told from a torn write; see docs/explanation/guarantees.md. */
+const RECORD_END_MS = 200;
 
 const FULL_DISK_RETRY_MS = 5_000;
 
@@ -194,8 +255,8 @@ export async function whenDiskHasSpace<Result>(
   }
 }
 
-function isCorruption(error: unknown): boolean {
-  return [LogCorruption, StateCorruption, LostEntries].some((corruption) => error instanceof corruption);
+function isLogCorruption(error: unknown): error is Error {
+  return error instanceof LogCorruption || error instanceof LostEntries;
 }
 
 function quarantineMessage(folder: string): string {
@@ -211,10 +272,6 @@ export function isClustered({ clusterNodes, clusterJoin }: ServerConfig): boolea
   return clusterNodes.length > 1 || clusterJoin.length > 0;
 }
 
-export function isSingleNode({ founder, founders }: NodeIdentity): boolean {
-  return founder && founders.length === 1;
-}
-
 /** Turns the errors of unusable data into messages for the operator; returns all others unchanged. */
 export function startErrorOf(error: unknown, dataDir: string): unknown {
   if (
@@ -228,9 +285,9 @@ export function startErrorOf(error: unknown, dataDir: string): unknown {
     );
   }
   if (error instanceof ForeignFolder) return new StartError(`DATA_DIR=${dataDir}: ${error.message}.`);
-  if (isCorruption(error)) {
+  if (isLogCorruption(error) || error instanceof StateCorruption) {
     return new StartError(
-      `DATA_DIR=${dataDir}: ${(error as Error).message}. The data was not changed. If a volume is not mounted, mount it and start again. Otherwise run: agentstate wal verify --data-dir ${dataDir}, and see: agentstate restore --help`,
+      `DATA_DIR=${dataDir}: ${error.message}. The data was not changed. If a volume is not mounted, mount it and start again. Otherwise run: agentstate wal verify --data-dir ${dataDir}, and see: agentstate restore --help`,
     );
   }
   if (error instanceof RegionChanged) return new StartError(error.message);

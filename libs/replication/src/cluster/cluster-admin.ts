@@ -21,7 +21,7 @@ export interface ClusterAdminOptions {
   readonly clusterId: string;
   readonly member: MemberId;
   readonly region: string;
-  /** The initial members, used until the first leader has written the documents of the nodes. */
+  /** The members, used until this node has the documents of the nodes. */
   readonly founders: readonly FoundingMember[];
   readonly driver: Driver;
   readonly clock: Clock;
@@ -81,6 +81,9 @@ export class ClusterAdmin implements ClusterOperations {
     const replicas = statuses.flatMap((status) =>
       status.replicas.map((replica) => ({ ...replica, member: status.member })),
     );
+    const damaged = statuses.flatMap(({ damaged = [], member }) =>
+      damaged.map((one) => ({ member, ...one })),
+    );
     const placed = [...directory.namespaces.values()].filter(({ dropped }) => !dropped);
     const documents = [...directory.groups.values()].filter((document) => !hasEnded(document, directory));
     const wantedGroups = documents.map(({ group }) => group);
@@ -100,7 +103,17 @@ export class ClusterAdmin implements ClusterOperations {
           const namespaces = placed.filter((document) => document.group === group).length;
           const { loads } = statuses.find((status) => status.member === leader?.member) ?? {};
           const load = loads?.find((one) => one.group === group);
-          return { group, regions: wanted?.regions, leader, replicas: held, wanted, namespaces, load };
+          const damage = damaged.filter((one) => one.group === group);
+          return {
+            group,
+            regions: wanted?.regions,
+            leader,
+            replicas: held,
+            wanted,
+            namespaces,
+            load,
+            damage,
+          };
         }),
     };
   }
@@ -267,6 +280,7 @@ function statusOf(replica: Replica, floor: LogIndex | undefined): ReplicaStatus 
     commit,
     applied,
     floor,
+    last: replica.lacksEntries ? replica.guard?.needed : replica.lastEntry,
     commitSeq: replica.commitSeq,
     configuration: replica.configuration,
     timeMs: readApplied(replica.reader).lastTsMs,

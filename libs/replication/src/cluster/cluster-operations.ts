@@ -1,6 +1,6 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { BalancerReport, GroupLoad } from '../protocol/balance-reports';
-import type { ReplicaStatus } from '../protocol/node-status';
+import type { GroupDamage, ReplicaStatus } from '../protocol/node-status';
 import type { GroupDocument, NodeDocument } from './documents';
 
 /** The cluster as seen from one node: the stored documents, and the reports of the reachable nodes. */
@@ -26,6 +26,7 @@ export interface GroupView {
   readonly namespaces: number;
   /** Recent writes, as counted by the leader. */
   readonly load?: GroupLoad | undefined;
+  readonly damage?: readonly (GroupDamage & { readonly member: MemberId })[];
 }
 
 /** Operators' requests about the cluster, available on every node. */

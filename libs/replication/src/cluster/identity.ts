@@ -1,5 +1,7 @@
-import type { MemberId, NodeName } from '#contracts';
+import type { GroupId, MemberId, NodeName } from '#contracts';
 import type { PeerAddress } from '../ports';
+import type { EntryId } from '../protocol/node-status';
+import { nodeOf } from './shards';
 
 /** An initial member of a cluster, as agreed by all initial members. */
 export interface FoundingMember extends PeerAddress {
@@ -25,7 +27,18 @@ export interface NodeIdentity {
   readonly begun: boolean;
   /** Number of groups that the cluster was formed with; 1 if absent. It never changes. */
   readonly homeGroups?: number | undefined;
+  /** The present members, once they differ from `founders`. A node needs them to repair its copy of the meta group. */
+  readonly members?: readonly FoundingMember[] | undefined;
+  /** The groups that have not caught up since the log was corrupt, each with the last entry that it had. */
+  readonly lostEntries?: readonly (EntryId & { readonly group: GroupId })[] | undefined;
 }
+
+/** The members of the cluster, for a node that has not read its documents. */
+export const knownMembers = ({ members, founders }: NodeIdentity): readonly FoundingMember[] =>
+  members ?? founders;
+
+export const hasOtherNodes = (identity: NodeIdentity): boolean =>
+  knownMembers(identity).some(({ name }) => nodeOf(name) !== nodeOf(identity.name));
 
 export interface IdentityStore {
   load(): Promise<NodeIdentity | undefined>;

@@ -1,9 +1,11 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { Digest } from '#state-machine';
+import type { DamagedGroups } from '../group/damaged-groups';
 import type { Driver } from '../group/driver';
+import type { Replica } from '../group/replica';
 import type { ReplicaHost } from '../group/replica-host';
 import type { PeerService } from '../peers/peer-service';
-import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
+import type { Clock, LogStore, Network, Random, StateStore, StateStores } from '../ports';
 import type { NodeStatus } from '../protocol/node-status';
 import type { ClusterAdmin } from './cluster-admin';
 import type { Directory } from './directory';
@@ -29,6 +31,9 @@ export interface NodeContext {
   readonly host: ReplicaHost;
   /** Groups whose next state is being built on this node; one at a time for each group. */
   readonly building: Set<GroupId>;
+  readonly damaged: DamagedGroups;
+  /** Copies another member's state of a group into an empty store. */
+  readonly copyState: (group: GroupId, from: MemberId, into: StateStore) => Promise<void>;
   readonly forwarding: PeerService;
   readonly directory: Directory;
   readonly writer: MetaWriter;
@@ -49,6 +54,8 @@ export interface NodeContext {
   readonly isOpened: () => boolean;
   /** Whether the node hands its groups over, and must not get them back. */
   readonly isStopping: () => boolean;
+  /** Notifies the parts that a replica has another node's state. */
+  readonly onStateReplaced: (replica: Replica) => void;
   /** Reports an error that the node tolerates. */
   readonly onWarning: (what: string, error: Error) => void;
   /** The process must end. */

@@ -7,7 +7,7 @@ import type { KnownNodes, StandingRequest, StandingResponse } from './cluster-me
 import type { Directory } from './directory';
 import { nodeBody, type NodeDocument } from './documents';
 import type { Introductions } from './formation';
-import type { NodeIdentity } from './identity';
+import { knownMembers, type NodeIdentity } from './identity';
 import type { MetaWriter } from './meta-writer';
 import { nodeOf } from './shards';
 
@@ -31,7 +31,7 @@ export type PeerStanding = 'known' | 'unknown' | 'stale' | 'former';
 
 /**
  * Identities and addresses of the other nodes. They come from the meta group's documents; until these have been read,
- * from the initial members. Addresses in this node's own configuration take precedence.
+ * from the identity. Addresses in this node's own configuration take precedence.
  */
 export class PeerBook {
   /** Nodes that peers have reported and that this node's own copy of the documents does not have yet. */
@@ -48,7 +48,7 @@ export class PeerBook {
   knows(peer: { readonly memberId: MemberId; readonly incarnation: string }): PeerStanding {
     const { directory, identity } = this.options;
     const documented = directory.nodes.get(peer.memberId);
-    const founder = identity.founders.find(({ member }) => member === peer.memberId);
+    const founder = knownMembers(identity).find(({ member }) => member === peer.memberId);
     const known = documented ?? this.reported.get(peer.memberId) ?? founder;
     if (known === undefined) return 'unknown';
     if (known.incarnation !== peer.incarnation) return documented?.state === 'removed' ? 'unknown' : 'stale';
@@ -60,7 +60,7 @@ export class PeerBook {
     const { directory, identity, network, addressOverrides } = this.options;
     const nodes = [...directory.nodes.values()].filter(({ state }) => state !== 'removed');
     const additional = [...this.reported.values()].filter(({ member }) => !directory.nodes.has(member));
-    const peers = [...(nodes.length > 0 ? nodes : identity.founders), ...additional];
+    const peers = [...(nodes.length > 0 ? nodes : knownMembers(identity)), ...additional];
     network.setPeers(
       peers
         .filter(({ member }) => member !== identity.member)
@@ -85,7 +85,7 @@ export class PeerBook {
   async askAround(): Promise<void> {
     this.standing.tick();
     const { directory, identity, network } = this.options;
-    const known = directory.nodes.size > 0 ? [...directory.nodes.values()] : identity.founders;
+    const known = directory.nodes.size > 0 ? [...directory.nodes.values()] : knownMembers(identity);
     const connected = known.filter(({ member }) => member !== identity.member && network.connected(member));
     const answers = await Promise.all(
       connected.map(({ member }) =>
@@ -181,7 +181,7 @@ export class Standing {
 
   private peers(): readonly Address[] {
     const { identity, directory, addressOverrides } = this.options;
-    const known = directory.nodes.size > 0 ? [...directory.nodes.values()] : identity.founders;
+    const known = directory.nodes.size > 0 ? [...directory.nodes.values()] : knownMembers(identity);
     return known
       .filter(({ member }) => member !== identity.member)
       .map(({ member, name, host, port }) => ({

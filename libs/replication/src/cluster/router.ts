@@ -13,6 +13,7 @@ import type { Driver } from '../group/driver';
 import { isLeaderless } from '../group/leader-patience';
 import type { Preview } from '../group/pending-requests';
 import { readFrom } from '../group/replica-reads';
+import { isUnreadable, Unreadable } from '../group/state-corruption';
 import type { Forwarding } from '../peers/forwarding';
 import type { Clock } from '../ports';
 import { FORK_RECORDS_LEVEL, STREAMS_LEVEL } from '../protocol/levels';
@@ -26,6 +27,8 @@ export interface RouterOptions {
   readonly directory: Pick<Directory, 'commandLevel'>;
   readonly forwarding: Forwarding;
   readonly clock: Clock;
+  /** Whether the group is damaged here, and no other node should have it. */
+  readonly isLost: (group: GroupId) => boolean;
   /**
    * Maximum time that a request waits for its group's leader, in milliseconds; then it is rejected with `no_leader`.
    */
@@ -117,7 +120,7 @@ export class Router {
       try {
         return await readFrom(replica, request, { consistency, timeoutMs, clock, driver });
       } catch (error) {
-        if (!isMoved(error) && !isLeaderless(error)) throw error;
+        if (!isMoved(error) && !isLeaderless(error) && !isUnreadable(error)) throw error;
       }
     }
     return this.routed(request.ns, timeoutMs, (group, leftMs) => {
@@ -125,9 +128,14 @@ export class Router {
       // An older node would return expiries as deletions.
       const isForMerge = request.kind === 'differences' && request.isForMerge;
       if (!holder && isForMerge && directory.commandLevel < FORK_RECORDS_LEVEL) throw upgradePending();
-      return holder === undefined
-        ? forwarding.read(group, request, consistency, leftMs)
-        : readFrom(holder, request, { consistency, timeoutMs: leftMs, clock, driver });
+      const forward = (): Promise<ReadResponse> => forwarding.read(group, request, consistency, leftMs);
+      if (holder === undefined) return forward();
+      return readFrom(holder, request, { consistency, timeoutMs: leftMs, clock, driver }).catch(
+        (error: unknown) => {
+          if (isUnreadable(error)) return forward();
+          throw error;
+        },
+      );
     });
   }
 
@@ -155,6 +163,7 @@ export class Router {
           if (routing.knows(ns)) return await run(routing.groupOf(ns), leftMs);
         } catch (error) {
           isLed = !isLeaderless(error);
+          if (!isLed && this.options.isLost(routing.groupOf(ns))) throw new Unreadable();
           if (!isLed) leaderDeadlineMs = Math.min(leaderDeadlineMs, clock.monotonicMs() + leaderPatienceMs);
           const isTransient = isLed
             ? isMoved(error)

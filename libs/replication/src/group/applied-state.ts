@@ -23,19 +23,9 @@ import {
   withLabelRows,
   type WriteSet,
 } from '#state-machine';
-import { entryName } from './entry-name';
 import { StateDiskFull, type StateStore } from '../ports';
-import { StateCorruption } from './state-corruption';
-import { CONF_STATE_KEY, decodeConfState, encodeConfState } from './replica-rows';
-
-/** The configuration of a member that has received none yet: it cannot campaign, and waits for a leader. */
-const NO_CONFIGURATION: ConfState = {
-  voters: [],
-  votersOutgoing: [],
-  learners: [],
-  learnersNext: [],
-  autoLeave: false,
-};
+import { CONF_STATE_KEY, encodeConfState, readConfiguration } from './replica-rows';
+import { EntryFailure } from './stall';
 
 export interface AppliedStateOptions {
   readonly group: GroupId;
@@ -123,7 +113,7 @@ export class AppliedState {
     this.at = appliedIndex;
     this.atTerm = appliedTerm;
     this.seq = commitSeq;
-    this.conf = configurationOf(store);
+    this.conf = readConfiguration(store);
   }
 
   /** The current store. Callers must not keep it: installing a snapshot replaces it. */
@@ -189,7 +179,7 @@ export class AppliedState {
 
   /**
    * Applies committed entries in order, in one write. Stops early after {@link STEP_BYTES}: the number of outcomes is
-   * the number of applied entries. Throws on a gap, and on an entry that can't be applied. Pauses within a large entry, and
+   * the number of applied entries. Throws on a gap, and {@link EntryFailure}. Pauses within a large entry, and
    * while the disk is full; until the write, the state is unchanged and readable.
    */
   *apply(entries: readonly LogEntry[]): Generator<Pause, AppliedRun, void> {
@@ -267,10 +257,7 @@ export class AppliedState {
         if (this.at >= entry.index) return undefined;
       }
     } catch (error) {
-      // The host handles this class: it replaces a corrupt replica.
-      if (error instanceof StateCorruption || !(error instanceof Error)) throw error;
-      const name = entryName(this.options.group, entry);
-      throw new Error(`entry ${name} cannot be applied: ${error.message}`, { cause: error });
+      throw error instanceof Error ? new EntryFailure(this.options.group, entry, error) : error;
     }
   }
 
@@ -295,7 +282,7 @@ export class AppliedState {
     this.at = appliedIndex;
     this.atTerm = appliedTerm;
     this.seq = commitSeq;
-    this.conf = configurationOf(next);
+    this.conf = readConfiguration(next);
     for (const follower of this.followers) follower.lost();
     this.followers.clear();
     this.options.onOwnerships(readOwnerships(next));
@@ -350,9 +337,4 @@ export class AppliedState {
     }
     return store === this.current;
   }
-}
-
-function configurationOf(store: StateStore): ConfState {
-  const row = store.get(CONF_STATE_KEY);
-  return row === undefined ? NO_CONFIGURATION : decodeConfState(row);
 }

@@ -67,6 +67,8 @@ export async function alignLog(
   if (appliedIndex === 0 || readInstalled(on.store) !== appliedIndex) return;
   const state = on.log.state(group);
   if (state !== undefined && on.log.term(group, appliedIndex) === appliedTerm) return;
+  // A state that has lost its newer files looks like one that was just installed.
+  if (appliedIndex < (state?.floorIndex ?? 0)) return;
   const before = state?.hardState ?? EMPTY_HARD_STATE;
   const hardState =
     before.term >= appliedTerm

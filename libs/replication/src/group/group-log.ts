@@ -1,7 +1,8 @@
 import { type GroupId, type HardState, type LogEntry, type LogIndex, NO_MEMBER, type Term } from '#contracts';
 import { LostEntries, type RaftStorage, type SnapshotMetadata } from '#raft';
-import type { Counters } from '#state-machine';
+import { type Counters, readApplied, type StateReader } from '#state-machine';
 import type { LogStore } from '../ports';
+import { OUTVOTED_KEY } from './replica-rows';
 import { StateCorruption } from './state-corruption';
 
 /** One group's part of the node's log, as the Raft core reads it. */
@@ -71,6 +72,18 @@ export class ConfigurationMark {
 /** The hard state of a member that has neither voted nor stored an entry. */
 export const EMPTY_HARD_STATE: HardState = { term: 0 as Term, vote: NO_MEMBER, commit: 0 as LogIndex };
 
+/** Throws if a stored state must not be used: it is outvoted, or lacks entries that have left the log. */
+export function refuseUnusableState(log: LogStore, group: GroupId, state: StateReader): void {
+  const { appliedIndex } = readApplied(state);
+  const floorIndex = log.state(group)?.floorIndex ?? 0;
+  if (appliedIndex < floorIndex) {
+    const detail = `it has applied ${appliedIndex} entries, but its log begins after ${floorIndex}`;
+    throw new StateCorruption(`group ${group}`, detail);
+  }
+  if (state.get(OUTVOTED_KEY) !== undefined)
+    throw new StateCorruption(`group ${group}`, 'it differs from the state of the other replicas');
+}
+
 /**
  * Returns the log's hard state for a group whose state has applied up to `applied`. Throws if the log does not continue
  * that state.
@@ -85,14 +98,8 @@ export function restoredHardState(
   const what = `group ${group} has applied ${applied}, but its log`;
   if (state === undefined) throw new LostEntries(`${what} is gone`);
   if (applied > state.lastIndex) throw new LostEntries(`${what} ends at ${state.lastIndex}`);
-  if (applied < state.floorIndex) {
-    throw new StateCorruption(`group ${group}`, `${what} begins after ${state.floorIndex}`);
-  }
-  if (applied > 0 && log.term(group, applied) !== appliedTerm) {
-    throw new StateCorruption(
-      `group ${group}`,
-      `${what} has another entry there: it belongs to another replica`,
-    );
+  if (applied < state.floorIndex || (applied > 0 && log.term(group, applied) !== appliedTerm)) {
+    throw new StateCorruption(`group ${group}`, `${what} has another entry there, or none`);
   }
   // Applied entries are committed, even if the newer commit index had not reached the disk.
   return state.hardState.commit >= applied ? state.hardState : { ...state.hardState, commit: applied };

@@ -76,6 +76,12 @@ export class PendingProposals {
     }
   }
 
+  /** The entry at `index` was withdrawn from the log. */
+  reject(index: LogIndex, error: StateError): void {
+    const waiting = this.byIndex.get(index);
+    if (waiting !== undefined && this.byIndex.delete(index)) this.fail(waiting, error);
+  }
+
   rejectAll(error: () => StateError): void {
     for (const waiting of this.byIndex.values()) this.fail(waiting, error());
     this.byIndex.clear();

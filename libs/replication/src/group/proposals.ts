@@ -15,6 +15,7 @@ import type { Clock, LogStore } from '../ports';
 import { encodeWithinLimit, growsData, refuseUnsupported, ruleOf } from './command-rules';
 import type { NamespaceOwnership } from './namespace-ownership';
 import type { Preview } from './pending-requests';
+import { Unreadable } from './state-corruption';
 import type { WriteTracer } from './write-tracer';
 
 /** A command on its way into the log. */
@@ -44,6 +45,7 @@ export interface ProposalsOptions {
     readonly group: GroupId;
     readonly term: Term;
     readonly isReadyLeader: boolean;
+    readonly isStalled: boolean;
     readonly ownership: NamespaceOwnership;
     readonly store: StateReader;
   };
@@ -113,6 +115,7 @@ export class Proposals {
   }
 
   private refusalByOwnership(command: Command): StateError | undefined {
+    if (this.options.replica.isStalled) return new Unreadable();
     const { needs } = ruleOf(command);
     // A leader that has not applied all earlier entries may have a freeze ahead of it in its log.
     const passes =

@@ -3,30 +3,40 @@ import {
   type ErrorCode,
   type GroupId,
   type MemberId,
+  META_GROUP,
   type SnapshotCommand,
   type Term,
 } from '#contracts';
+import { LostEntries } from '#raft';
 import { readApplied } from '#state-machine';
 import { moved } from '../errors';
 import { alignLog, bootstrapReplica } from './bootstrap';
+import type { DamagedGroups } from './damaged-groups';
 import type { Driver } from './driver';
-import type { LogStore, StateStore, StateStores } from '../ports';
+import type { LostEntriesGuard } from './lost-entries';
+import type { LogStore, NextGeneration, StateStore, StateStores } from '../ports';
 import { Replica, type ReplicaOptions } from './replica';
-import { INSTALLED_KEY, encodeInstalled, readInstalled } from './replica-rows';
-import { EMPTY_HARD_STATE } from './group-log';
-import { StateCorruption } from './state-corruption';
+import { INSTALLED_KEY, OUTVOTED_KEY, encodeInstalled, readInstalled } from './replica-rows';
+import { EMPTY_HARD_STATE, refuseUnusableState } from './group-log';
+import { StateCorruption, Unreadable } from './state-corruption';
 
 export interface ReplicaHostOptions {
   readonly member: MemberId;
   readonly driver: Driver;
   readonly log: LogStore;
   readonly stores: StateStores;
-  readonly replica: Omit<ReplicaOptions, 'group' | 'member' | 'log' | 'store' | `on${string}`>;
+  readonly damaged: DamagedGroups;
+  /** The groups that have not caught up since the log was corrupt. */
+  readonly guards: ReadonlyMap<GroupId, LostEntriesGuard>;
+  readonly replica: Omit<ReplicaOptions, 'group' | 'member' | 'log' | 'store' | 'guard' | `on${string}`>;
   readonly onChanges: (replica: Replica, changes: readonly ChangeBatch[]) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   readonly onOwnership: (replica: Replica) => void;
   readonly onSnapshot: (replica: Replica, command: SnapshotCommand) => void;
-  /** Called when this node no longer holds the group. Resolves once everything outside its state and log is deleted. */
+  /**
+   * Called when this node no longer holds the group. Resolves once everything outside its state and log is deleted. A
+   * damaged group returns, so its data stays.
+   */
   readonly onGone: (group: GroupId) => Promise<void>;
   readonly onProposalFailed: (group: GroupId, reason: ErrorCode) => void;
 }
@@ -60,6 +70,7 @@ export class ReplicaHost {
   open(group: GroupId, founders?: readonly MemberId[]): Promise<Replica> {
     const held = this.options.driver.get(group);
     if (held !== undefined) return Promise.resolve(held);
+    if (this.options.damaged.has(group)) return Promise.reject(new Unreadable());
     let opening = this.opening.get(group);
     if (opening === undefined) {
       opening = this.begin(group, founders).finally(() => this.opening.delete(group));
@@ -78,6 +89,52 @@ export class ReplicaHost {
     const closing = this.remove(replica).finally(() => this.closing.delete(group));
     this.closing.set(group, closing);
     return closing;
+  }
+
+  /** Opens a replica, or reports it as damaged if its state is corrupt. */
+  async openUnlessCorrupt(group: GroupId): Promise<void> {
+    try {
+      await this.begin(group);
+    } catch (error) {
+      if (!(error instanceof StateCorruption)) throw error;
+      this.options.damaged.report(group, error, true);
+    }
+  }
+
+  /** Closes the replica of a damaged group. Its log, and so its votes, stay. An outvoted state never opens again. */
+  async close(group: GroupId, isOutvoted = false): Promise<void> {
+    const { driver, log, onGone } = this.options;
+    const replica = driver.get(group);
+    if (replica === undefined) return;
+    driver.remove(group);
+    const gone = onGone(group);
+    replica.rejectWaiting(moved);
+    if (isOutvoted) replica.store.write({ puts: [[OUTVOTED_KEY, Uint8Array.of(1)]], deletes: [] });
+    // The next replica takes all of the log for durable.
+    await Promise.all([gone, replica.store.close(), new Promise<void>((resolve) => log.append([], resolve))]);
+  }
+
+  /** Continues the log of a damaged group with an intact state, as after a restart. */
+  async reopen(group: GroupId, next: NextGeneration): Promise<void> {
+    await this.close(group);
+    try {
+      await next.install();
+    } finally {
+      await next.store.close();
+    }
+    await next.cleanUp();
+    await this.openUnlessCorrupt(group);
+    if (this.options.driver.get(group) !== undefined) this.options.damaged.delete(group);
+  }
+
+  /** Deletes a damaged group that this node no longer has to hold. After a crash in between, it is damaged again. */
+  async discard(group: GroupId): Promise<void> {
+    const { log, stores, damaged, onGone } = this.options;
+    await this.close(group);
+    await stores.destroy(group);
+    log.forget(group);
+    damaged.delete(group);
+    await onGone(group);
   }
 
   private async remove(replica: Replica): Promise<void> {
@@ -105,12 +162,8 @@ export class ReplicaHost {
     const { appliedIndex } = readApplied(store);
     const needsLog = appliedIndex > 0 && readInstalled(store) !== appliedIndex;
     await store.close();
-    if (needsLog) {
-      throw new StateCorruption(
-        `group ${group}`,
-        `it has applied ${appliedIndex} entries, but its log is missing`,
-      );
-    }
+    if (needsLog)
+      throw new LostEntries(`group ${group} has applied ${appliedIndex} entries, but its log is missing`);
     await stores.destroy(group);
   }
 
@@ -124,6 +177,13 @@ export class ReplicaHost {
         log.append([{ group, hardState: EMPTY_HARD_STATE, entries: [] }], resolve),
       );
     }
+    if (founders === undefined) {
+      await stores.inspect?.(group, (state) => {
+        refuseUnusableState(log, group, state);
+        // The node can't start without any of these few rows.
+        if (group === META_GROUP) Array.from(state.scan({ gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) }));
+      });
+    }
     const store = await stores.open(group);
     try {
       if (founders !== undefined) {
@@ -135,16 +195,21 @@ export class ReplicaHost {
       driver.add(replica);
       return replica;
     } catch (error) {
-      // This same process may move a corrupt state aside and start again under the same path.
       await store.close();
       throw error;
     }
   }
 
   private replicaOf(group: GroupId, store: StateStore): Replica {
-    const { driver, log, member } = this.options;
+    const { driver, log, member, damaged, guards } = this.options;
+    const { lease, clock } = this.options.replica;
     const replica: Replica = new Replica({
       ...this.options.replica,
+      // The promises of a replica that was just closed still hold.
+      lease: damaged.has(group)
+        ? { ...lease, inheritedUntilMs: clock.monotonicMs() + lease.promiseMs }
+        : lease,
+      guard: guards.get(group),
       group,
       member,
       log,
@@ -155,6 +220,7 @@ export class ReplicaHost {
       onLeader: this.options.onLeader,
       onOwnership: this.options.onOwnership,
       onSnapshot: this.options.onSnapshot,
+      onStalled: (_, error) => damaged.report(group, error, true),
       onProposalFailed: this.options.onProposalFailed,
     });
     return replica;

@@ -2,6 +2,7 @@ import { StateError } from '#contracts';
 import { StateDiskFull } from '../ports';
 import type { Driver } from './driver';
 import type { Replica } from './replica';
+import { StateCorruption } from './state-corruption';
 
 export interface ReplicaJobsOptions {
   readonly driver: Pick<Driver, 'all'>;
@@ -40,9 +41,10 @@ export class ReplicaJobs {
     this.busy.add(replica);
     void this.work(replica)
       .catch((error: unknown) => {
-        // A `StateError` means that leadership was lost; the next leader finds the same work. The log already reports a
-        // full disk.
-        if (error instanceof StateError || error instanceof StateDiskFull || !this.holds(replica)) return;
+        // A `StateError` means that leadership was lost; the next leader finds the same work. A full disk and corruption
+        // are reported elsewhere.
+        const isKnown = [StateError, StateDiskFull, StateCorruption].some((kind) => error instanceof kind);
+        if (isKnown || !this.holds(replica)) return;
         const cause = error instanceof Error ? error : new Error(String(error));
         this.options.onWarning('maintenance of a replica failed; retrying', cause);
       })

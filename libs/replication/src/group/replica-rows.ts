@@ -15,6 +15,20 @@ export function encodeConfState(conf: ConfState): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(conf));
 }
 
+/** The configuration of a member that has received none yet: it cannot campaign, and waits for a leader. */
+const NO_CONFIGURATION: ConfState = {
+  voters: [],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+};
+
+export function readConfiguration(reader: StateReader): ConfState {
+  const row = reader.get(CONF_STATE_KEY);
+  return row === undefined ? NO_CONFIGURATION : decodeConfState(row);
+}
+
 export function decodeConfState(bytes: Uint8Array): ConfState {
   const raw = parseJson(bytes) as Record<string, unknown> | null;
   const members = (name: string): MemberId[] => {
@@ -34,6 +48,9 @@ export function decodeConfState(bytes: Uint8Array): ConfState {
 
 /** Key of the log index at which this state was installed as a whole: at the start of its group, or by a snapshot. */
 export const INSTALLED_KEY = new Uint8Array([0xfe, 0x02]);
+
+/** Exists in a state that differs from that of a majority, so that it is not used again. */
+export const OUTVOTED_KEY = new Uint8Array([0xfe, 0x03]);
 
 export function encodeInstalled(index: LogIndex): Uint8Array {
   const writer = new ByteWriter(8);

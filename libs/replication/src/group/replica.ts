@@ -27,9 +27,11 @@ import {
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
 import { diskFull, dropped, noLeader, overloaded, tooLarge } from '../errors';
 import type { Clock, LogStore, Random, StateStore } from '../ports';
+import type { EntryId } from '../protocol/node-status';
 import { type AppliedRun, AppliedState, type Pause, type StateFollower } from './applied-state';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { LeaderLease, type LeaseOptions } from './leader-lease';
+import { isBehind, type LostEntriesGuard } from './lost-entries';
 import { NamespaceOwnership } from './namespace-ownership';
 import {
   outcomeUnknown,
@@ -39,6 +41,8 @@ import {
   type Preview,
 } from './pending-requests';
 import { Proposals, type Stage } from './proposals';
+import { EntryFailure, untouchedAfter, withdrawEntry } from './stall';
+import { StateCorruption, Unreadable } from './state-corruption';
 import type { WriteTracer } from './write-tracer';
 
 /** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
@@ -64,6 +68,7 @@ export interface ReplicaOptions {
   readonly limits: ReplicaLimits;
   readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
   readonly lease: LeaseOptions;
+  readonly guard?: LostEntriesGuard | undefined;
   /** Whether the settings of a namespace allow reads under the leader's lease. */
   readonly acceptsLease: (ns: string) => boolean;
   /** Returns the highest level of commands that every node supports. */
@@ -85,6 +90,8 @@ export interface ReplicaOptions {
   readonly onOwnership: (replica: Replica) => void;
   /** Called while the state is exactly as of the entry that names it. */
   readonly onSnapshot: (replica: Replica, command: SnapshotCommand) => void;
+  /** The replica applies no further entries. */
+  readonly onStalled: (group: GroupId, error: Error) => void;
   /** A proposal was refused or abandoned. */
   readonly onProposalFailed: (group: GroupId, reason: ErrorCode) => void;
 }
@@ -117,6 +124,8 @@ export class Replica {
   /** Whether the current configuration survives a crash. */
   readonly configured: ConfigurationMark;
   readonly lease: LeaderLease;
+  /** Set until the replica has caught up, if its log was corrupt. */
+  guard: LostEntriesGuard | undefined;
   /** No file of this node contains anything that the group had removed by this entry. */
   scrubbedTo = 0 as LogIndex;
   /** The same, except that backups may still contain it. */
@@ -135,6 +144,9 @@ export class Replica {
   /** A run of entries that has paused. */
   private applying: Generator<Pause, AppliedRun, void> | undefined;
   private isDiskFull = false;
+  /** Set once the replica has stalled. Returns whether it still has the current state of a namespace. */
+  private stall: ((ns: string) => boolean) | undefined;
+  private isWithdrawing = false;
 
   /** Two past values of the log's last index; the older one is at least an election timeout old. */
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
@@ -147,6 +159,7 @@ export class Replica {
 
   constructor(private readonly options: ReplicaOptions) {
     this.group = options.group;
+    this.guard = options.guard;
     this.pending = new PendingProposals((error) => options.onProposalFailed(options.group, error.code));
     this.ownership = new NamespaceOwnership(options.group, readOwnerships(options.store), options.homeGroups);
     this.state = new AppliedState(options.store, {
@@ -178,7 +191,10 @@ export class Replica {
         ...options.raft,
         id: options.member,
         random: (bound) => options.random.below(bound),
-        mayLead: () => !this.lease.isPromised && (this.mayLead() || this.isLeaderless),
+        mayLead: () =>
+          !this.lease.isPromised &&
+          this.guard?.mayElect(this.lastEntry) !== false &&
+          ((this.mayLead() && !this.isStalled) || this.isLeaderless),
         hostHoldsLease: () => this.lease.isHeld,
       },
       new GroupLogView(options.log, options.group, () => this.state.snapshot()),
@@ -230,6 +246,22 @@ export class Replica {
 
   get appliedTerm(): Term {
     return this.state.term;
+  }
+
+  /** The last entry of the log. */
+  get lastEntry(): EntryId {
+    const { log } = this.options;
+    const index = log.state(this.group)?.lastIndex ?? (0 as LogIndex);
+    return { index, term: log.term(this.group, index) ?? (0 as Term) };
+  }
+
+  /** Whether the log lacks entries that it may have had before it was corrupt. */
+  get lacksEntries(): boolean {
+    return this.guard !== undefined && isBehind(this.lastEntry, this.guard.needed);
+  }
+
+  get isStalled(): boolean {
+    return this.stall !== undefined;
   }
 
   get leader(): MemberId {
@@ -311,6 +343,10 @@ export class Replica {
    */
   readLinearizable<T>(evaluate: () => T, deadlineMs: number, ns?: string): Promise<T> {
     const reads = ns !== undefined && this.options.acceptsLease(ns) ? this.leaseReads : this.reads;
+    if (this.stall !== undefined) {
+      const isCurrent = ns !== undefined && this.stall(ns);
+      return isCurrent ? Promise.resolve().then(evaluate) : Promise.reject(new Unreadable());
+    }
     if (this.leaderNow === NO_MEMBER) return Promise.reject(noLeader());
     if (reads.size >= this.options.limits.maxPendingReads) return Promise.reject(overloaded());
     return new Promise((resolve, reject) => {
@@ -360,7 +396,7 @@ export class Replica {
   }
 
   step(message: Message): void {
-    if (!this.lease.admit(message)) return;
+    if (this.guard?.admits(message) === false || !this.lease.admit(message)) return;
     this.raft.step(message);
     this.options.onWork(this);
   }
@@ -429,7 +465,43 @@ export class Replica {
    * this one was used up. If the disk is full, the next tick tries again.
    */
   applyQueued(): boolean {
-    if (this.isHeld || (this.applying === undefined && this.queue.length === 0)) return false;
+    if (this.isHeld || this.isWithdrawing || this.stall !== undefined) return false;
+    try {
+      return (this.applying !== undefined || this.queue.length > 0) && this.applyStep();
+    } catch (error) {
+      if (!(error instanceof EntryFailure || error instanceof StateCorruption)) throw error;
+      this.applying = undefined;
+      if (error instanceof EntryFailure && this.mayWithdraw(error.entry)) this.withdraw(error.entry);
+      else this.stallAt(error);
+      return false;
+    }
+  }
+
+  /** Applies no further entries, and refuses the requests that would need them. */
+  stallAt(error: Error): void {
+    const { log, onStalled } = this.options;
+    const isOnlyVoter = this.raft.status().confState.voters.length === 1 && this.isLeader;
+    this.stall = isOnlyVoter ? untouchedAfter(log, this.group, this.applied) : () => false;
+    this.rejectWaiting(() => new Unreadable());
+    onStalled(this.group, error);
+  }
+
+  /** An entry of an earlier term may have been acknowledged before a crash. */
+  private mayWithdraw({ term }: LogEntry): boolean {
+    return this.isLeader && term === this.raft.term && this.raft.status().progress.length === 1;
+  }
+
+  private withdraw(entry: LogEntry): void {
+    this.isWithdrawing = true;
+    withdrawEntry(this.options.log, this.group, entry, (empty) => {
+      this.queue[this.queue.indexOf(entry)] = empty;
+      this.pending.reject(entry.index, new Unreadable());
+      this.isWithdrawing = false;
+      this.options.onWork(this);
+    });
+  }
+
+  private applyStep(): boolean {
     this.applying ??= this.state.apply([...this.queue]);
     const traceApplied = this.options.tracer?.applying(this.group);
     const step = this.applying.next();

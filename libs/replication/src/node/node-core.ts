@@ -14,6 +14,7 @@ import type { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
 import { nearestHolders, roundTripToRegionOf } from '../cluster/holders';
+import { knownMembers } from '../cluster/identity';
 import { MetaWriter } from '../cluster/meta-writer';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart, PeerRequests } from '../cluster/node-part';
@@ -23,8 +24,10 @@ import { Router } from '../cluster/router';
 import { RouteTable } from '../cluster/routing';
 import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
 import { SnapshotSender } from '../group/catch-up/snapshot-sender';
+import { DamagedGroups } from '../group/damaged-groups';
 import { Driver } from '../group/driver';
 import { entryName } from '../group/entry-name';
+import { LostEntriesGuard } from '../group/lost-entries';
 import type { Replica } from '../group/replica';
 import { ReplicaHost } from '../group/replica-host';
 import { PeerService } from '../peers/peer-service';
@@ -79,10 +82,7 @@ export class NodeCore implements NodePart {
       step: (replica, message) => driver.step(replica, message),
       chunkTimeoutMs: settings.snapshotChunkTimeoutMs,
       attempts: settings.snapshotChunkAttempts,
-      onInstalled: (replica) => {
-        if (replica.group === META_GROUP) events.onDocuments(replica);
-        for (const part of events.parts) part.stateReplaced?.(replica);
-      },
+      onInstalled: context.onStateReplaced,
     });
     this.requests = {
       [PeerKind.status]: (_, body) => this.answerStatus(body),
@@ -133,6 +133,8 @@ export class NodeCore implements NodePart {
     const patienceMs = leaderPatienceMs(this.settings);
     const directory = new Directory(founders, identity.homeGroups, identity.name);
     const driver = this.newDriver();
+    const damaged = new DamagedGroups((group, error) => observer.corruptionFound?.(error, group));
+    stores.onCorruption = (group, error) => damaged.report(group, error);
     const regionPolicy = new RegionPolicy(directory, { member, region });
     const routing = new RouteTable(directory, region, {
       wereCurrent: () => driver.get(META_GROUP)?.hasCaughtUp === true,
@@ -158,20 +160,25 @@ export class NodeCore implements NodePart {
     const admin = new ClusterAdmin({
       ...base,
       clusterId,
-      founders,
+      founders: knownMembers(identity),
       writer,
       reports: (request) =>
         parts.reduce<Partial<NodeStatus>>((all, part) => ({ ...all, ...part.status?.(request) }), {}),
     });
+    const isLost = (group: GroupId): boolean =>
+      (damaged.has(group) || driver.get(group)?.lacksEntries === true) &&
+      holders(group).every((holder) => holder === member);
     return {
       ...base,
-      host: this.newHost(driver, directory),
+      host: this.newHost(driver, directory, damaged),
       building: new Set(),
+      damaged,
+      copyState: (group, from, into) => this.receiver.copy(group, from, into),
       forwarding,
       writer,
       regionPolicy,
       routing,
-      router: new Router({ ...base, routing, forwarding, leaderPatienceMs: patienceMs }),
+      router: new Router({ ...base, routing, forwarding, isLost, leaderPatienceMs: patienceMs }),
       admin,
       holders,
       isDistant,
@@ -179,6 +186,10 @@ export class NodeCore implements NodePart {
       gather: () => admin.gather(),
       isOpened,
       isStopping,
+      onStateReplaced: (replica) => {
+        if (replica.group === META_GROUP) this.events.onDocuments(replica);
+        for (const part of parts) part.stateReplaced?.(replica);
+      },
       onWarning: (what, error) => observer.warning(what, error),
       onFatal,
     };
@@ -201,7 +212,7 @@ export class NodeCore implements NodePart {
     });
   }
 
-  private newHost(driver: Driver, directory: Directory): ReplicaHost {
+  private newHost(driver: Driver, directory: Directory, damaged: DamagedGroups): ReplicaHost {
     const { identity, log, stores, clock, digest, random, raft, replicaLimits, tracer, observer } =
       this.settings;
     const { parts, onDocuments } = this.events;
@@ -214,6 +225,8 @@ export class NodeCore implements NodePart {
       driver,
       log,
       stores,
+      damaged,
+      guards: new Map(identity.lostEntries?.map(({ group, ...last }) => [group, new LostEntriesGuard(last)])),
       replica: {
         tracer,
         clock,
@@ -273,8 +286,8 @@ export class NodeCore implements NodePart {
 
   /** A leader has sent a message to a replica that is not here. Creates it if this node should hold the group. */
   private hostIfWanted(group: GroupId): void {
-    const { directory, member, regionPolicy, host, isOpened, onFatal } = this.context;
-    const wanted = isOpened() ? directory.groups.get(group) : undefined;
+    const { directory, member, regionPolicy, host, damaged, isOpened, onFatal } = this.context;
+    const wanted = isOpened() && !damaged.has(group) ? directory.groups.get(group) : undefined;
     if (wanted === undefined || ![...wanted.voters, ...wanted.learners].includes(member)) return;
     if (!regionPolicy.allows(group, member)) return;
     if (wanted.forming) return this.founder.tick();

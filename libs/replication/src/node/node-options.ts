@@ -9,6 +9,7 @@ import type { NodeAddress } from '../cluster/peer-book';
 import type { BalancerTuning } from '../features/balance/balancer';
 import type { WatchBus } from '../features/changes/watch-bus';
 import type { RegionTuning } from '../features/regions/regions-part';
+import type { RepairEvents } from '../features/repair/repair-part';
 import type { LogTuning } from '../features/retention/log-trimming';
 import type { SnapshotArchive } from '../features/snapshots/archive';
 import type { BackupPort } from '../features/snapshots/backup-port';
@@ -79,7 +80,7 @@ export interface NodeOptions {
 }
 
 /** Receives the events of a node. Calls come from the engine's event loop: they must be cheap and must not throw. */
-export interface NodeObserver extends SnapshotEvents {
+export interface NodeObserver extends SnapshotEvents, RepairEvents {
   leaderChanged(group: GroupId, leader: MemberId, term: Term): void;
   /** A write was refused or abandoned after it reached its leader; `reason` is the error's code. */
   proposalFailed?(group: GroupId, reason: ErrorCode): void;
@@ -126,6 +127,7 @@ export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
 export const NODE_TUNING: NodeTuning = {
   housekeepingMs: 500,
   indexRowsPerStep: 128,
+  flushEveryChanges: 40_000,
   keepEntries: 20_000,
   trimEveryEntries: 50_000,
   logBytes: 536_870_912,

@@ -1,9 +1,10 @@
 import { type ChangeBatch, type MemberId, META_GROUP, NO_MEMBER, type GroupId } from '#contracts';
-import type { ConfState } from '#raft';
+import { type ConfState, LostEntries } from '#raft';
 import type { WatchStats } from '#watch';
 import type { ClusterAdmin } from '../cluster/cluster-admin';
 import { ComparedClock } from '../cluster/compared-clock';
 import type { Directory } from '../cluster/directory';
+import { hasOtherNodes } from '../cluster/identity';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart } from '../cluster/node-part';
 import type { PeerStanding } from '../cluster/peer-book';
@@ -11,7 +12,7 @@ import { refuseOutsideRegions } from '../cluster/region-change';
 import { homeGroupIds } from '../group/default-group';
 import type { Replica } from '../group/replica';
 import { StateCorruption } from '../group/state-corruption';
-import type { ReplicaStatus } from '../protocol/node-status';
+import type { GroupDamage, ReplicaStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { Engine } from './engine';
 import { type CoreSettings, NodeCore } from './node-core';
@@ -82,6 +83,10 @@ export class Node {
     return this.operations.quotas;
   }
 
+  damage(): readonly GroupDamage[] {
+    return this.operations.damage();
+  }
+
   replicas(): readonly ReplicaStatus[] {
     return this.admin.replicas();
   }
@@ -123,7 +128,7 @@ export class Node {
     const { identity, log, host, driver, directory, region } = this.context;
     const held = log.groups();
     if (identity.begun && held.length === 0) {
-      throw new StateCorruption('the log', 'it is missing, along with the votes and writes of this node');
+      throw new LostEntries('the log is missing, along with the votes and writes of this node');
     }
     this.core.book.connect();
     if (identity.founder && !identity.begun) {
@@ -131,10 +136,9 @@ export class Node {
       for (const group of [META_GROUP, ...homeGroupIds(directory.homeGroups)]) await host.open(group, voters);
     } else {
       await host.removeLeftovers();
-      const meta = await host.open(META_GROUP);
-      directory.refresh(meta.store);
+      directory.refresh((await this.openMeta()).store);
       refuseOutsideRegions(region, held, directory);
-      for (const group of held) await host.open(group);
+      for (const group of held) if (group !== META_GROUP) await this.openStored(group);
     }
     if (!identity.begun) await this.options.identities.save({ ...identity, begun: true });
     for (const part of this.parts) await part.begin?.();
@@ -146,6 +150,23 @@ export class Node {
     }
   }
 
+  /** A node of a cluster starts without a corrupt state, and gets another node's copy. */
+  private async openStored(group: GroupId): Promise<void> {
+    const { host, identity } = this.context;
+    await (hasOtherNodes(identity) ? host.openUnlessCorrupt(group) : host.open(group));
+  }
+
+  /** Waits for the repair of a corrupt state, because all other groups need its documents. */
+  private async openMeta(): Promise<Replica> {
+    const { driver, clock } = this.context;
+    await this.openStored(META_GROUP);
+    for (;;) {
+      const meta = driver.get(META_GROUP);
+      if (meta !== undefined) return meta;
+      await new Promise<void>((resolve) => clock.after(this.options.tickMs, resolve));
+    }
+  }
+
   /**
    * Makes this node the leader of a group that it is the only voter of, and replays the group's log. The replayed
    * entries may add other voters: then an election needs them, and this doesn't wait for it.
@@ -154,7 +175,7 @@ export class Node {
     const { clock, identity } = this.options;
     const isAlone = (): boolean => {
       const { voters } = replica.configuration;
-      return voters.length === 1 && voters[0] === identity.member;
+      return voters.length === 1 && voters[0] === identity.member && !replica.isStalled && !replica.guard;
     };
     if (isAlone()) replica.campaign();
     while (isAlone() && !replica.isReadyLeader) {
@@ -173,7 +194,14 @@ export class Node {
   private scheduleTick(): void {
     this.cancelTick = this.options.clock.after(this.options.housekeepingMs, () => {
       this.scheduleTick();
-      for (const part of this.parts) part.tick?.();
+      for (const part of this.parts) {
+        try {
+          part.tick?.();
+        } catch (error) {
+          // The store has reported it.
+          if (!(error instanceof StateCorruption)) throw error;
+        }
+      }
       for (const replica of this.context.driver.all()) void this.confirm(replica);
       if (this.isRemoved) this.leave();
     });

@@ -13,6 +13,7 @@ import { movesPart } from '../features/moves/moves-part';
 import { type NamespacesPart, namespacesPart } from '../features/namespaces/namespaces-part';
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
+import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { retentionPart } from '../features/retention/retention-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
@@ -30,6 +31,7 @@ export interface Features {
     readonly claims: ClaimsPart['operations'];
     readonly watches: ChangesPart['operations'];
     readonly quotas: QuotasPart['operations'];
+    readonly damage: RepairPart['damage'];
   };
 }
 
@@ -44,6 +46,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const namespaces = namespacesPart(context, moves);
   const forks = forksPart(context, settings, namespaces.operations);
   const regions = regionsPart(context, settings);
+  const repair = repairPart(context, settings, snapshots.operations);
   return {
     parts: [
       access,
@@ -67,6 +70,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       }),
       erasurePart(context, settings, snapshots),
       diskReliefPart(context),
+      repair,
     ],
     operations: {
       access: access.operations,
@@ -76,6 +80,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       claims: claims.operations,
       watches: changes.operations,
       quotas: quotas.operations,
+      damage: repair.damage,
     },
   };
 }

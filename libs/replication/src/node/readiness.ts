@@ -7,12 +7,15 @@ import type { Replica } from '../group/replica';
 export function readinessOf(context: NodeContext, parts: readonly NodePart[]): readonly ReadinessCheck[] {
   const replicas = [...context.driver.all()];
   const isServing = replicas.some(({ leader }) => leader !== NO_MEMBER);
+  const ofParts = parts.flatMap((part) => part.readiness?.() ?? []);
+  const ofGroups = replicas.map((replica) => groupReadiness(replica, isServing));
   return [
     { name: 'storage', ok: true, detail: 'open' },
     logReadiness(context),
-    ...parts.flatMap((part) => part.readiness?.() ?? []),
+    ...ofParts,
     ...(context.router.isDraining ? [{ name: 'node', ok: false, detail: 'draining' }] : []),
-    ...replicas.map((replica) => groupReadiness(replica, isServing)),
+    // The check of a damaged group comes from a part.
+    ...ofGroups.filter(({ name }) => !ofParts.some((check) => check.name === name)),
   ];
 }
 

@@ -2,6 +2,7 @@ import type { NodeContext } from '../cluster/node-context';
 import type { NodePart } from '../cluster/node-part';
 import { drainingError } from '../errors';
 import { handLeadershipOver } from '../group/hand-over';
+import { StateCorruption } from '../group/state-corruption';
 import { StateDiskFull } from '../ports';
 
 export interface ShutdownOptions {
@@ -42,7 +43,7 @@ export class Shutdown {
     for (const store of stores) {
       await store.flush().catch((error: unknown) => {
         // The log still has these writes.
-        if (!(error instanceof StateDiskFull)) throw error;
+        if (!(error instanceof StateDiskFull || error instanceof StateCorruption)) throw error;
       });
     }
     try {

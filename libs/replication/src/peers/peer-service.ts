@@ -10,12 +10,14 @@ import {
   StateError,
 } from '#contracts';
 import type { Message } from '#raft';
-import { moved, noLeader } from '../errors';
+import { isMoved, moved, noLeader } from '../errors';
 import { encodeWithinLimit, ruleOf } from '../group/command-rules';
 import type { Driver } from '../group/driver';
+import { isLeaderless } from '../group/leader-patience';
 import { outcomeUnknown } from '../group/pending-requests';
 import type { Replica } from '../group/replica';
 import { readFrom } from '../group/replica-reads';
+import { StateCorruption, Unreadable } from '../group/state-corruption';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Clock, Network } from '../ports';
 import type { NodeStatus } from '../protocol/node-status';
@@ -70,6 +72,8 @@ export const MAX_HOPS = 2;
 export class PeerService implements Forwarding {
   readonly pending: PendingForwards;
   private readonly remoteLeaders: RemoteLeaders;
+  /** The holder that could not serve the last read of a group, for example during a repair. The next read skips it. */
+  private readonly refusers = new Map<GroupId, MemberId>();
 
   constructor(private readonly options: PeerServiceOptions) {
     this.remoteLeaders = new RemoteLeaders({
@@ -83,7 +87,7 @@ export class PeerService implements Forwarding {
     });
     options.network.setHandlers({
       onMessage: (from, kind, body) => this.onMessage(from, kind, body),
-      onRequest: (from, kind, body) => this.onRequest(from, kind, body),
+      onRequest: (from, kind, body) => this.onRequest(from, kind, body).catch(hideCorruption),
       onPeer: (member, connected) => options.onPeer(member, connected),
     });
   }
@@ -141,7 +145,8 @@ export class PeerService implements Forwarding {
     timeoutMs: number,
   ): Promise<ReadResponse> {
     const { holders, isDistant } = this.options;
-    const nearest = this.nearestHolder(group);
+    const nearest = this.nearestHolder(group, this.refusers.get(group));
+    this.refusers.delete(group);
     // A distant follower would add its own round trip to the leader.
     const isForLeader = consistency.kind === 'linearizable' && holders(group).some(isDistant);
     const to = (isForLeader ? this.remoteLeaders.get(group) : undefined) ?? nearest;
@@ -149,7 +154,16 @@ export class PeerService implements Forwarding {
     this.refuseBeyond(group, to);
     const body = encodeForwardedRead({ group, timeoutMs, consistency, request });
     const response = this.options.network.request(to, PeerKind.read, body, { timeoutMs });
-    return decodeReadResponse(await this.pending.add(group, to, response, noLeader));
+    try {
+      return decodeReadResponse(await this.pending.add(group, to, response, noLeader));
+    } catch (error) {
+      if (
+        isLeaderless(error) ||
+        (error instanceof StateError && error.code === 'not_ready' && !isMoved(error))
+      )
+        this.refusers.set(group, to);
+      throw error;
+    }
   }
 
   /** Requests for a pinned group only travel between nodes in its regions, even if a stale route has led here. */
@@ -178,9 +192,10 @@ export class PeerService implements Forwarding {
     return undefined;
   }
 
-  private nearestHolder(group: GroupId): MemberId | undefined {
+  private nearestHolder(group: GroupId, refuser?: MemberId): MemberId | undefined {
     const holders = this.options.holders(group).filter((member) => member !== this.options.member);
-    return holders.find((member) => this.options.network.connected(member)) ?? holders[0];
+    const connected = holders.filter((member) => this.options.network.connected(member));
+    return connected[(connected.indexOf(refuser ?? NO_MEMBER) + 1) % connected.length] ?? holders[0];
   }
 
   private onMessage(from: MemberId, kind: number, body: Uint8Array): void {
@@ -228,6 +243,10 @@ export class PeerService implements Forwarding {
     if (replica === undefined) throw noLeader();
     return encodeReadResponse(await readFrom(replica, request, { consistency, timeoutMs, clock, driver }));
   }
+}
+
+function hideCorruption(error: unknown): never {
+  throw error instanceof StateCorruption ? new Unreadable() : error;
 }
 
 /** Refuses a command that this release can't read, because it would stop every replica of this release. */

@@ -3,6 +3,20 @@ import type { ConfState, Role } from '#raft';
 import type { BalanceStatus } from './balance-reports';
 import type { RegionStatus } from './region-reports';
 
+export interface EntryId {
+  readonly index: LogIndex;
+  readonly term: Term;
+}
+
+/** A group that a node can't serve completely, because its state or log was corrupt. */
+export interface GroupDamage {
+  readonly group: GroupId;
+  /** The problem and the next step, for operators. */
+  readonly what: string;
+  /** Whether the state is intact, and only the log was corrupt. */
+  readonly hasIntactState: boolean;
+}
+
 export interface ReplicaStatus {
   readonly group: GroupId;
   readonly role: Role;
@@ -12,6 +26,8 @@ export interface ReplicaStatus {
   readonly applied: LogIndex;
   /** The last entry that its log no longer has. Absent from older nodes. */
   readonly floor?: LogIndex;
+  /** The last entry that its log has, or had before it was corrupt. Absent from older nodes. */
+  readonly last?: EntryId;
   readonly commitSeq: CommitSeq;
   /** The time of the group's log. Nodes of older versions send none. */
   readonly timeMs?: number;
@@ -48,6 +64,8 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly scrubbed?: Readonly<Record<string, readonly GivenUp[]>>;
   /** The last rounds of erasures that cost it restore points. */
   readonly rounds?: readonly RoundLoss[];
+  /** Absent if there are none. */
+  readonly damaged?: readonly GroupDamage[];
   /** Whether its disk has room for writes that grow the data. */
   readonly space: 'ok' | 'low';
 }

@@ -337,6 +337,7 @@ export class SimHost {
           if (leader !== 0) rules.onLeader(group, term, leader);
           if (leader === member) this.options.onElected(this, group);
         },
+        corruptionFound: onBroken,
         warning: (what, error) => {
           if (error.name !== 'StateError' && life.alive) onBroken(error);
           this.options.note(`node ${member} reports: ${what}: ${error.message}`);

@@ -80,6 +80,7 @@ function groupResponse(
     replicas: group.wanted?.replicas ?? null,
     under_replicated: group.wanted !== undefined && liveVoters(group, alive).length < group.wanted.replicas,
     repair: repairsOf(group, nameOf),
+    damage: (group.damage ?? []).map(({ member, what }) => `${nodeOf(nameOf(member))} is ${what}`),
     namespaces: group.namespaces,
     writes_per_second: group.load?.perSecond ?? 0,
     // All shards follow group 0; one line for each node is enough.

@@ -159,6 +159,13 @@ export class ClusterGroupView {
   })
   repair!: readonly string[];
 
+  @ApiProperty({
+    type: [String],
+    example: [],
+    description: 'For each node on which its data is damaged: the problem and the next step',
+  })
+  damage!: readonly string[];
+
   @ApiProperty({ type: 'integer', example: 0, description: 'Number of configured namespaces that it serves' })
   namespaces!: number;
 

@@ -65,7 +65,7 @@ export function erasurePart(
       if (request[0] === FOR_ERASURE[0]) eraser.isConfirming = true;
       return {
         ...eraser.report(),
-        forgetting: host.isGivingUp || log.holdsForgotten || log.holdsAside,
+        forgetting: host.isGivingUp || context.damaged.size > 0 || log.holdsForgotten || log.holdsAside,
         awaitsSnapshot: eraser.awaitsSnapshot && !stored.isWriting,
       };
     },

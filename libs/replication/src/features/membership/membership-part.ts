@@ -38,7 +38,8 @@ export function membershipPart(
       if (isStopped || driver.get(replica.group) !== replica) return;
       // A state that is being installed would outlive the replica.
       if (building.has(replica.group)) return;
-      if (isSaving(replica)) return;
+      // The repair deletes a damaged state, which may accept no writes.
+      if (isSaving(replica) || context.damaged.has(replica.group)) return;
       host.destroy(replica).catch((error: unknown) => onFatal(error as Error));
     },
   });

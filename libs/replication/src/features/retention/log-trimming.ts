@@ -1,9 +1,11 @@
-import type { GroupId, LogIndex, MemberId } from '#contracts';
+import { type GroupId, type LogIndex, type MemberId, META_GROUP } from '#contracts';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
 import type { Clock, LogStore } from '../../ports';
 
 export interface LogTuning {
+  /** A state is flushed after this many entries and commits, which limits the replay after a crash. */
+  readonly flushEveryChanges: number;
   /**
    * Entries that the log keeps for followers that are slightly behind. It is trimmed in steps of about
    * `trimEveryEntries`.
@@ -19,6 +21,7 @@ export interface LogTuning {
 
 export interface LogTrimmingOptions extends LogTuning, ReplicaJobsOptions {
   readonly log: LogStore;
+  readonly damaged: ReadonlyMap<GroupId, unknown>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   /** Index up to which the log may be trimmed while named snapshots need the rest; `undefined` if none does. */
   readonly trimmableTo: (group: GroupId) => LogIndex | undefined;
@@ -37,6 +40,7 @@ const STUCK_MS = 10_000;
 export class LogTrimming {
   private readonly jobs: ReplicaJobs;
   private readonly floors = new WeakMap<Replica, LogIndex>();
+  private readonly flushed = new WeakMap<Replica, { readonly index: number; readonly changes: number }>();
   private readonly needs = new WeakMap<Replica, ReadonlyMap<MemberId, FollowerNeed>>();
 
   constructor(private readonly options: LogTrimmingOptions) {
@@ -53,8 +57,9 @@ export class LogTrimming {
 
   private async trim(replica: Replica): Promise<void> {
     const { log, trimEveryEntries, keepEntries } = this.options;
-    // A member that left the group keeps its replica until this configuration is durable.
-    if (!replica.configured.isKept) await replica.flush();
+    // The state that replaces it may be older.
+    if (this.options.damaged.has(replica.group)) return;
+    await this.flushIfDue(replica);
     const applied = replica.releasable;
     const floor = this.floors.get(replica) ?? log.state(replica.group)?.floorIndex ?? 0;
     const isLarge = log.stats().bytes > this.options.logBytes;
@@ -74,6 +79,20 @@ export class LogTrimming {
     if (!this.jobs.isRunning || log.term(replica.group, upTo as LogIndex) === undefined) return;
     log.compact(replica.group, upTo as LogIndex);
     this.floors.set(replica, upTo as LogIndex);
+  }
+
+  /**
+   * A member that left a group keeps its replica until that configuration is durable. A node reads its configurations
+   * and the documents of the meta group before it has replayed the log.
+   */
+  private async flushIfDue(replica: Replica): Promise<void> {
+    const { group, applied: index, commitSeq, configured } = replica;
+    const [last, changes] = [this.flushed.get(replica) ?? { index: 0, changes: 0 }, index + commitSeq];
+    const isNeededAtStart = (group === META_GROUP ? index : configured.at) > last.index;
+    if (!isNeededAtStart && configured.isKept && changes - last.changes < this.options.flushEveryChanges)
+      return;
+    await replica.flush();
+    this.flushed.set(replica, { index, changes });
   }
 
   /**

@@ -16,6 +16,8 @@ export interface SnapshotPart {
   readonly digest: string;
   /** The number of times that it was rewritten without erased data. The log doesn't continue such a part. */
   readonly revision?: number;
+  /** Set if the parts of a majority of the replicas differ from this one. It must not be restored. */
+  readonly isOutvoted?: true;
 }
 
 /** A named snapshot on this node, with a part for each group that the node held. */
@@ -47,7 +49,7 @@ export interface SnapshotArchive {
   begin(snapshotId: string, group: GroupId, revision?: number): PartWriter;
   /** Publishes a snapshot whose parts are all finished; resolves once that survives a crash. */
   publish(record: SnapshotRecord): Promise<void>;
-  /** Passes the pieces of a part in order. Resolves with false if it is corrupt or missing; they are then invalid. */
+  /** Passes the pieces of a part in order. Resolves with false if it is corrupt, outvoted or missing; they are then invalid. */
   read(
     snapshotId: string,
     part: SnapshotPart,
@@ -59,6 +61,8 @@ export interface SnapshotArchive {
    * the old one are gone.
    */
   replace(snapshotId: string, part: SnapshotPart): Promise<void>;
+  /** Sets `isOutvoted` in a published part. */
+  markOutvoted(snapshotId: string, group: GroupId): Promise<void>;
   /** Deletes the unpublished files of a snapshot. */
   discard(snapshotId: string): Promise<void>;
   /** Deletes the parts for which `keep` returns false; resolves once neither their names nor their bytes are left. */

@@ -90,6 +90,10 @@ export class NamedSnapshots {
     return this.queue.isWriting;
   }
 
+  isGathering(snapshotId: string): boolean {
+    return this.gathered.has(snapshotId);
+  }
+
   /** Called while the replica's state is exactly as of the entry that names the snapshot. */
   take(replica: Replica, command: SnapshotCommand): void {
     const { snapshotId } = command;

@@ -1,5 +1,6 @@
 import type { GivenUp, GroupId, LogIndex, MemberId, SnapshotCommand } from '#contracts';
 import type { Digest } from '#state-machine';
+import { StateOutvoted } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import type { Forwarding } from '../../peers/forwarding';
 import type { NodeIdentity } from '../../cluster/identity';
@@ -43,7 +44,7 @@ export interface NodeSnapshotsOptions {
   readonly leadsMeta: () => boolean;
   /** Whether any shard of this node should hold the group. Its snapshots change shards before its replica does. */
   readonly isPlannedHere: (group: GroupId) => boolean;
-  /** Whether the group belongs in this shard, but an earlier `SHARDS` first takes it to another one of the node. */
+  /** Whether the group belongs in this shard, but is being repaired, or an earlier `SHARDS` first takes it to another one. */
   readonly willReturn: (group: GroupId) => boolean;
   readonly isAwaited: () => Promise<boolean>;
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
@@ -67,6 +68,20 @@ export class NodeSnapshots {
       member: identity.member,
       snapshots: () => this.named,
       replica: (group) => driver.get(group),
+      onOutvoted: (snapshotId, { group }) => {
+        driver
+          .get(group)
+          ?.stallAt(
+            new StateOutvoted(
+              `the state of group ${group} differs from that of a majority, as of the snapshot ${snapshotId}`,
+            ),
+          );
+        options.archive
+          .markOutvoted(snapshotId, group)
+          .catch((error: unknown) =>
+            observer.warning('an outvoted snapshot could not be marked', error as Error),
+          );
+      },
     });
     this.named = new NamedSnapshots({
       ...options,
@@ -122,6 +137,9 @@ export class NodeSnapshots {
         isPlannedHere(group),
     );
     await this.removeOld();
+    // The last process may have ended before its comparisons.
+    const newest = archive.records().at(-1);
+    if (newest?.clusterId === clusterId) this.exchange.compare(newest);
   }
 
   take(replica: Replica, command: SnapshotCommand): void {

@@ -17,6 +17,8 @@ export interface PartExchangeOptions {
   readonly holders: (group: GroupId) => readonly MemberId[];
   readonly nameOf: (member: MemberId) => string;
   readonly observer: Pick<SnapshotObserver, 'mismatch'>;
+  /** A majority of the members has the same part, and this node has another one. */
+  readonly onOutvoted: (snapshotId: string, part: SnapshotPart) => void;
 }
 
 /** A part that still has to be compared with that of another replica. */
@@ -25,6 +27,8 @@ interface Comparison {
   readonly part: SnapshotPart;
   readonly peer: MemberId;
   readonly untilMs: number;
+  /** Shared by the comparisons of a part: the size of a majority, and the other digests that were reported. */
+  readonly vote: { readonly majority: number; readonly others: string[] };
 }
 
 interface Difference {
@@ -62,7 +66,8 @@ export class PartExchange {
       .snapshots()
       .record(snapshotId)
       ?.parts.find((one) => one.group === group);
-    const answer: PartResponse = { part: part ?? null };
+    const isComing = this.options.snapshots().isGathering(snapshotId);
+    const answer: PartResponse = { part: part ?? null, ...(isComing && { isComing }) };
     return encodeBody(answer);
   }
 
@@ -72,8 +77,8 @@ export class PartExchange {
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     while (clock.monotonicMs() < deadlineMs) {
       for (const peer of holders(group)) {
-        const part = await this.ask(peer, snapshotId, group);
-        if (part !== undefined) return part;
+        const part = (await this.ask(peer, snapshotId, group))?.part;
+        if (part && !part.isOutvoted) return part;
       }
       await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
     }
@@ -82,16 +87,35 @@ export class PartExchange {
 
   /** Schedules the comparison of a snapshot that was published here. */
   compare(record: SnapshotRecord): void {
-    const { replica, member, clock } = this.options;
+    const { member, clock } = this.options;
     const untilMs = clock.monotonicMs() + COMPARE_FOR_MS;
     for (const part of record.parts) {
-      const conf = replica(part.group)?.configuration;
-      const members = new Set([...(conf?.voters ?? []), ...(conf?.learners ?? [])]);
+      if (part.isOutvoted || part.revision !== undefined) continue;
+      const members = this.membersOf(part.group);
+      const vote = { majority: majorityOf(members), others: [] };
       this.found = this.found.filter(({ group, peer }) => group !== part.group || members.has(peer));
       for (const peer of members) {
-        if (peer !== member) this.comparisons.push({ record, part, peer, untilMs });
+        if (peer !== member) this.comparisons.push({ record, part, peer, untilMs, vote });
       }
     }
+  }
+
+  /**
+   * Whether a majority of the members has the same part. Members that will never have one, such as new ones, don't
+   * prevent that: without them, it is enough that more parts agree than differ.
+   */
+  async isConfirmed(snapshotId: string, part: SnapshotPart): Promise<boolean> {
+    const members = this.membersOf(part.group);
+    const peers = [...members].filter((peer) => peer !== this.options.member);
+    const asked = await Promise.all(peers.map((peer) => this.ask(peer, snapshotId, part.group)));
+    const responses = asked.filter((response) => response !== undefined);
+    const others = responses.flatMap(({ part: other }) =>
+      other && other.revision === undefined ? [other] : [],
+    );
+    const agreeing = 1 + others.filter((other) => isSame(other, part)).length;
+    const isFinal =
+      responses.length + 1 >= majorityOf(members) && !responses.some(({ isComing }) => isComing);
+    return agreeing >= majorityOf(members) || (isFinal && agreeing * 2 > others.length + 1);
   }
 
   /** Sends the outstanding requests; called periodically. */
@@ -107,29 +131,42 @@ export class PartExchange {
     }
   }
 
-  private async isDone({ record, part, peer, untilMs }: Comparison): Promise<boolean> {
-    const { clock, nameOf, observer } = this.options;
-    const other = await this.ask(peer, record.snapshotId, part.group);
-    if (other === undefined) return clock.monotonicMs() >= untilMs;
+  private async isDone({ record, part, peer, untilMs, vote }: Comparison): Promise<boolean> {
+    const { clock, nameOf, observer, onOutvoted } = this.options;
+    const other = (await this.ask(peer, record.snapshotId, part.group))?.part;
+    if (!other) return clock.monotonicMs() >= untilMs;
     // A rewritten part is no longer the state of its replica.
     if (other.revision !== undefined) return true;
     this.found = this.found.filter((one) => one.group !== part.group || one.peer !== peer);
-    if (other.digest === part.digest && other.index === part.index) return true;
+    if (isSame(other, part)) return true;
     const what = `the state of group ${part.group} on ${nameOf(peer)} differs from the one here, as of the snapshot ${record.snapshotId}`;
     this.found.push({ group: part.group, peer, what });
     observer.mismatch(what);
+    vote.others.push(other.digest);
+    if (vote.others.filter((digest) => digest === other.digest).length === vote.majority)
+      onOutvoted(record.snapshotId, part);
     return true;
   }
 
-  private async ask(peer: MemberId, snapshotId: string, group: GroupId): Promise<SnapshotPart | undefined> {
+  private membersOf(group: GroupId): ReadonlySet<MemberId> {
+    const { voters = [], learners = [] } = this.options.replica(group)?.configuration ?? {};
+    return new Set([...voters, ...learners]);
+  }
+
+  private async ask(peer: MemberId, snapshotId: string, group: GroupId): Promise<PartResponse | undefined> {
     const question: PartRequest = { snapshotId, group };
     try {
       const body = await this.options.network.request(peer, PeerKind.snapshotPart, encodeBody(question), {
         timeoutMs: ASK_TIMEOUT_MS,
       });
-      return (JSON.parse(new TextDecoder().decode(body)) as PartResponse).part ?? undefined;
+      return JSON.parse(new TextDecoder().decode(body)) as PartResponse;
     } catch {
       return undefined;
     }
   }
 }
+
+const majorityOf = (members: ReadonlySet<MemberId>): number => Math.floor(members.size / 2) + 1;
+
+const isSame = (one: SnapshotPart, other: SnapshotPart): boolean =>
+  one.digest === other.digest && one.index === other.index;

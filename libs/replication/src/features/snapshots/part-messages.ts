@@ -10,4 +10,6 @@ export interface PartRequest {
 export interface PartResponse {
   /** `null` if the node does not have it, or not yet. */
   readonly part: SnapshotPart | null;
+  /** Set while the node is writing the snapshot. */
+  readonly isComing?: true;
 }

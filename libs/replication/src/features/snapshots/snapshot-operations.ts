@@ -1,6 +1,6 @@
 import type { CommitSeq, GroupId, LogEntry, LogIndex } from '#contracts';
 import type { LogSegment } from '../../ports';
-import type { SnapshotRecord } from './archive';
+import type { SnapshotPart, SnapshotRecord } from './archive';
 
 /** The data on a node's disk. */
 export interface NodeManifest {
@@ -49,6 +49,8 @@ export interface SnapshotOperations {
    */
   trim(snapshotId: string): Promise<readonly LogSegment[]>;
   manifest(): Promise<NodeManifest>;
+  /** Whether the other replicas confirm a part of this node, and its file is intact. Reads the whole file. */
+  isIntact(snapshotId: string, part: SnapshotPart): Promise<boolean>;
   /**
    * Streams the live objects of a namespace, or of all that this node holds, as of one linearizable point in each
    * group. Resolves with `undefined` if this node holds none. Rejects with `no_leader` or `timeout`.

@@ -6,7 +6,7 @@ import {
   type SnapshotCommand,
   StateError,
 } from '#contracts';
-import { openDump } from '#state-machine';
+import { type Digest, openDump } from '#state-machine';
 import type { Routing } from '../../cluster/routing';
 import { moved } from '../../errors';
 import type { Driver } from '../../group/driver';
@@ -14,7 +14,7 @@ import { whileLeaderless } from '../../group/leader-patience';
 import type { Replica } from '../../group/replica';
 import type { Forwarding } from '../../peers/forwarding';
 import type { Clock, LogSegment, LogStore } from '../../ports';
-import type { SnapshotArchive, SnapshotRecord } from './archive';
+import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PartExchange } from './part-exchange';
 import type {
@@ -32,6 +32,7 @@ export interface SnapshotServiceOptions {
   readonly driver: Driver;
   readonly log: LogStore;
   readonly clock: Clock;
+  readonly digest: Digest;
   readonly routing: Routing;
   readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly archive: SnapshotArchive;
@@ -107,6 +108,12 @@ export class SnapshotService implements SnapshotOperations {
       snapshots: snapshots.records(),
       bytes: { wal: log.stats().bytes, state: stateBytes, snapshots: archive.bytes() },
     });
+  }
+
+  async isIntact(snapshotId: string, part: SnapshotPart): Promise<boolean> {
+    const { exchange, archive, digest, clock } = this.options;
+    const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
+    return (await exchange.isConfirmed(snapshotId, part)) && archive.read(snapshotId, part, digest, pause);
   }
 
   async dump(ns?: string): Promise<DumpStream | undefined> {

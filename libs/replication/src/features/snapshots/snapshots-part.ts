@@ -70,10 +70,11 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
     groups: () => directory.groups.keys(),
     holders: (group) => directory.holdersOf(group, identity.founders),
     nameOf: (member) => directory.nodes.get(member)?.name ?? `member ${member}`,
-    isPlannedHere: (group) => plannedHere(group).length > 0,
+    isPlannedHere: (group) => plannedHere(group).length > 0 || context.damaged.has(group),
     willReturn: (group) =>
-      shardFor(group, address.shards ?? 1) === shardOf(identity.name) &&
-      plannedHere(group).some((member) => member !== identity.member),
+      context.damaged.has(group) ||
+      (shardFor(group, address.shards ?? 1) === shardOf(identity.name) &&
+        plannedHere(group).some((member) => member !== identity.member)),
     leadsMeta: () => writer.leads,
     isAwaited: async () => {
       const isErasing = [...directory.unsettled()].some(({ scrubbing }) => scrubbing.length > 0);

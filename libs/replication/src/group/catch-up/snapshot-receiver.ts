@@ -1,8 +1,8 @@
-import { StateError, type GroupId } from '#contracts';
+import { StateError, type GroupId, type MemberId } from '#contracts';
 import type { Message } from '#raft';
 import { readApplied, type Digest } from '#state-machine';
 import { PeerKind } from '../../protocol/peer-kinds';
-import type { Clock, Network, NextGeneration, StateStores } from '../../ports';
+import type { Clock, Network, StateStore, StateStores } from '../../ports';
 import { INSTALLED_KEY, encodeInstalled } from '../replica-rows';
 import type { Replica } from '../replica';
 import { UncertainInstall } from '../uncertain-install';
@@ -74,9 +74,8 @@ export class SnapshotReceiver {
   private async fetch(replica: Replica, message: Message): Promise<void> {
     const next = await this.options.stores.begin(replica.group);
     try {
-      await this.receive(replica.group, message, next);
+      await this.copy(replica.group, message.from, next.store);
       const { appliedIndex } = readApplied(next.store);
-      next.store.write({ puts: [[INSTALLED_KEY, encodeInstalled(appliedIndex)]], deletes: [] });
       if (!this.running || replica.status().commit >= appliedIndex) {
         await next.abandon();
         return;
@@ -100,26 +99,28 @@ export class SnapshotReceiver {
     await next.cleanUp();
   }
 
-  private async receive(group: GroupId, message: Message, next: NextGeneration): Promise<void> {
+  /** Copies a member's state into an empty store, and marks it as installed. That member need not be the leader. */
+  async copy(group: GroupId, from: MemberId, into: StateStore): Promise<void> {
     const joiner = new RowJoiner();
-    let chunk = await this.chunk(group, message, 0, 0);
+    let chunk = await this.chunk(group, from, 0, 0);
     for (;;) {
-      next.store.write({ puts: joiner.join(chunk.rows), deletes: [] });
+      into.write({ puts: joiner.join(chunk.rows), deletes: [] });
       if (chunk.totalRows !== undefined) break;
-      chunk = await this.chunk(group, message, chunk.transfer, chunk.sequence + 1);
+      chunk = await this.chunk(group, from, chunk.transfer, chunk.sequence + 1);
     }
     if (chunk.totalRows !== joiner.count) {
       throw new Error(`incomplete snapshot: received ${joiner.count} of ${chunk.totalRows} rows`);
     }
+    into.write({ puts: [[INSTALLED_KEY, encodeInstalled(readApplied(into).appliedIndex)]], deletes: [] });
   }
 
-  private async chunk(group: GroupId, message: Message, transfer: number, sequence: number): Promise<Chunk> {
+  private async chunk(group: GroupId, from: MemberId, transfer: number, sequence: number): Promise<Chunk> {
     const { network, chunkTimeoutMs, attempts, digest } = this.options;
     const request = encodeChunkRequest({ group, transfer, sequence });
     for (let attempt = 1; ; attempt++) {
       if (!this.running) throw new StateError('draining', 'The node is stopping.');
       try {
-        const body = await network.request(message.from, PeerKind.snapshotChunk, request, {
+        const body = await network.request(from, PeerKind.snapshotChunk, request, {
           timeoutMs: chunkTimeoutMs,
           channel: 'bulk',
         });

@@ -1,0 +1,74 @@
+import { type GroupId, type LogIndex, type MemberId, type Term } from '#contracts';
+import { MessageType, newMessage } from '#raft';
+import type { NodeContext } from '../../cluster/node-context';
+import { type EntryName, entryName } from '../../group/entry-name';
+import { isBehind, type LostEntriesGuard } from '../../group/lost-entries';
+import type { Replica } from '../../group/replica';
+import type { NodeStatus } from '../../protocol/node-status';
+
+/** Returns the replicas of a node whose log was corrupt to their groups; see {@link LostEntriesGuard}. */
+export class LogRecovery {
+  private isAsking = false;
+
+  constructor(
+    private readonly context: NodeContext,
+    /** The operator accepts the loss of a group's entries by naming the last one. */
+    private readonly skippedEntries: readonly EntryName[],
+    private readonly onRecovered: (group: GroupId) => void,
+  ) {}
+
+  tick(): void {
+    const { driver, gather, isOpened } = this.context;
+    const muted: Replica[] = [];
+    for (const replica of driver.all()) {
+      const { guard, group, applied: index, appliedTerm: term } = replica;
+      if (guard === undefined) continue;
+      if (this.skippedEntries.includes(entryName(group, guard.needed))) guard.needed = replica.lastEntry;
+      if (guard.isMuted) muted.push(replica);
+      else if (!isBehind({ index, term }, guard.needed)) {
+        replica.guard = undefined;
+        this.onRecovered(group);
+      }
+    }
+    if (muted.length === 0 || this.isAsking || !isOpened()) return;
+    this.isAsking = true;
+    void gather().then((statuses) => {
+      this.isAsking = false;
+      for (const replica of muted) if (replica.guard) this.unmute(replica, replica.guard, statuses);
+    });
+  }
+
+  private unmute(replica: Replica, guard: LostEntriesGuard, statuses: readonly NodeStatus[]): void {
+    const { driver, directory, member: own } = this.context;
+    const { group } = replica;
+    const held = statuses.flatMap(({ replicas }) => replicas.filter((one) => one.group === group));
+    const { voters = [], votersOutgoing = [] } =
+      held.sort((left, right) => right.applied - left.applied)[0]?.configuration ?? {};
+    const hasReported = (voter: MemberId): boolean => {
+      const status = statuses.find(({ member }) => member === voter);
+      if (status === undefined) return directory.nodes.get(voter)?.state === 'removed';
+      // A member whose state can't be opened has a log, but doesn't report it.
+      return (
+        status.replicas.some((one) => one.group === group) ||
+        !status.damaged?.some((one) => one.group === group)
+      );
+    };
+    if (
+      driver.get(group) !== replica ||
+      voters.length === 0 ||
+      ![...voters, ...votersOutgoing].every(hasReported)
+    )
+      return;
+    for (const { last, term, commit, matches } of held) {
+      // Older nodes don't report their last entry.
+      const index = Math.max(commit, ...matches.map(({ match }) => match)) as LogIndex;
+      const reported = last ?? { index, term };
+      if (isBehind(guard.needed, reported)) guard.needed = reported;
+    }
+    guard.isMuted = false;
+    // The member can't have voted in a later term. That term also deposes a leader that counts on its lost entries.
+    const term = (Math.max(guard.needed.term, ...held.map((one) => one.term)) + 1) as Term;
+    const other = (own + 1) as MemberId;
+    driver.step(replica, newMessage(MessageType.heartbeatResponse, other, own, term));
+  }
+}

@@ -1,0 +1,103 @@
+import type { GroupId } from '#contracts';
+import type { IdentityStore } from '../../cluster/identity';
+import type { NodeContext } from '../../cluster/node-context';
+import type { NodePart } from '../../cluster/node-part';
+import { StateOutvoted } from '../../group/damaged-groups';
+import { type EntryName, entryName } from '../../group/entry-name';
+import type { Replica } from '../../group/replica';
+import { EntryFailure } from '../../group/stall';
+import type { GroupDamage } from '../../protocol/node-status';
+import type { SnapshotArchive } from '../snapshots/archive';
+import type { SnapshotOperations } from '../snapshots/snapshot-operations';
+import { IdentityUpdates } from './identity-updates';
+import { LogRecovery } from './log-recovery';
+import { Scrubber } from './scrubber';
+import { StateRepair } from './state-repair';
+
+export interface RepairEvents {
+  /** Stored data is corrupt or differs from that of a majority: the state of a group, or else the log or a snapshot. */
+  corruptionFound?(error: Error, group?: GroupId): void;
+  /** A group that was damaged has all of its data again. */
+  repaired?(group: GroupId): void;
+}
+
+export interface RepairSettings {
+  readonly identities: IdentityStore;
+  readonly snapshots: SnapshotArchive;
+  readonly skippedEntries?: readonly EntryName[];
+  readonly observer: RepairEvents;
+}
+
+export interface RepairPart extends NodePart {
+  readonly damage: () => readonly GroupDamage[];
+}
+
+const MANUAL = 'see docs/operations/corruption.md';
+
+/** Finds corrupt data, repairs it group by group, and reports the groups that are still damaged. */
+export function repairPart(
+  context: NodeContext,
+  { identities, snapshots: archive, skippedEntries = [], observer }: RepairSettings,
+  snapshots: SnapshotOperations,
+): RepairPart {
+  const { damaged, driver, directory } = context;
+  const onRepaired = (group: GroupId): void => observer.repaired?.(group);
+  const states = new StateRepair(context, onRepaired);
+  const logs = new LogRecovery(context, skippedEntries, onRepaired);
+  const identity = new IdentityUpdates(context, identities);
+  const onCorruption = (error: Error): void => observer.corruptionFound?.(error);
+  const scrubber = new Scrubber({ ...context, archive, snapshots, onCorruption });
+  const stateDamage = ([group, error]: readonly [GroupId, Error]): GroupDamage => {
+    const source = states.sources.get(group);
+    const next =
+      source === undefined
+        ? `no intact copy is reachable. Start the other members of the group, or restore it; ${MANUAL}`
+        : `copying it from ${directory.nodes.get(source)?.name ?? 'another node'}. Check the disk of this node`;
+    return { group, what: `damaged: ${problemOf(group, error)}; ${next}`, hasIntactState: false };
+  };
+  const damage = (): readonly GroupDamage[] => [
+    ...[...damaged].map(stateDamage),
+    ...[...driver.all()].filter(({ group }) => !damaged.has(group)).flatMap(logDamage),
+  ];
+  const hasOtherHolders = (group: GroupId): boolean =>
+    context.holders(group).some((one) => one !== context.member);
+  return {
+    damage,
+    tick: () => {
+      states.tick();
+      logs.tick();
+      identity.tick();
+      scrubber.tick();
+    },
+    stop: async () => {
+      scrubber.stop();
+      await Promise.all([states.stop(), identity.stop()]);
+    },
+    status: () => (damage().length > 0 ? { damaged: damage() } : {}),
+    // A node with the last copy stays ready: no other node could serve its intact data instead.
+    readiness: () =>
+      damage().map(({ group, what }) => ({
+        name: `group_${group}`,
+        ok: !hasOtherHolders(group),
+        detail: what,
+      })),
+  };
+}
+
+/** Omits the names of files, because `/ready` needs no token. */
+function problemOf(group: GroupId, error: Error): string {
+  if (error instanceof EntryFailure) return `entry ${entryName(group, error.entry)} cannot be applied`;
+  return error instanceof StateOutvoted
+    ? 'the state differs from that of a majority'
+    : 'the state is corrupt';
+}
+
+function logDamage({ group, guard, lacksEntries, configuration }: Replica): readonly GroupDamage[] {
+  if (guard === undefined) return [];
+  const next = guard.isMuted
+    ? 'waiting for all other voters of the group. Start those that are down'
+    : lacksEntries && configuration.voters.length === 1
+      ? `the entries up to ${entryName(group, guard.needed)} are lost. Restore the group; ${MANUAL}`
+      : `catching up to entry ${entryName(group, guard.needed)}. Check the disk of this node`;
+  return [{ group, what: `damaged: the log was corrupt; ${next}`, hasIntactState: true }];
+}

@@ -1,0 +1,105 @@
+import { type GroupId, type MemberId, META_GROUP, StateError } from '#contracts';
+import { cannotBegin, isAbandoned } from '../../cluster/groups-in-use';
+import type { NodeContext } from '../../cluster/node-context';
+import { StateOutvoted } from '../../group/damaged-groups';
+import { handLeadershipOver } from '../../group/hand-over';
+import { UncertainInstall } from '../../group/uncertain-install';
+import type { NodeStatus } from '../../protocol/node-status';
+import { isRemovalKept } from '../membership/removal';
+
+/** Time until a failed copy is tried again. */
+const RETRY_MS = 5_000;
+
+/**
+ * Replaces the damaged states of this node by copies of intact ones. The log stays, and with it the member's votes and
+ * acknowledged entries. So a repair needs no leader and no change of members, and any number of members can repair at once.
+ *
+ * Invariant: a damaged state is deleted only after a complete copy is installed. Until then it serves what it can read.
+ */
+export class StateRepair {
+  /** The member from which each group is being copied. */
+  readonly sources = new Map<GroupId, MemberId>();
+  private readonly runs = new Map<GroupId, Promise<void>>();
+  private readonly retryAtMs = new Map<GroupId, number>();
+  private isStopped = false;
+
+  constructor(
+    private readonly context: NodeContext,
+    private readonly onRepaired: (group: GroupId) => void,
+  ) {}
+
+  tick(): void {
+    const { damaged, building, clock, driver, onFatal, onWarning } = this.context;
+    for (const group of damaged.keys()) {
+      const replica = driver.get(group);
+      if (replica?.isStalled === true) handLeadershipOver(replica);
+      if (this.isStopped || building.has(group) || clock.monotonicMs() < (this.retryAtMs.get(group) ?? 0))
+        continue;
+      building.add(group);
+      const run = this.repair(group).catch((error: unknown) => {
+        this.retryAtMs.set(group, clock.monotonicMs() + RETRY_MS);
+        if (error instanceof UncertainInstall) onFatal(error);
+        else if (!this.isStopped) onWarning(`the repair of group ${group} failed; retrying`, error as Error);
+      });
+      this.runs.set(
+        group,
+        run.finally(() => {
+          building.delete(group);
+          this.sources.delete(group);
+        }),
+      );
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    await Promise.all(this.runs.values());
+  }
+
+  private async repair(group: GroupId): Promise<void> {
+    const { damaged, host, stores, driver, gather, copyState, isOpened, onStateReplaced } = this.context;
+    // Wrong data must not reach watches and stale reads either.
+    if (damaged.get(group) instanceof StateOutvoted) await host.close(group, true);
+    const statuses = await gather();
+    if (this.isUnneeded(group, statuses)) return host.discard(group);
+    const source = this.sourceOf(group, statuses);
+    if (source === undefined || this.isStopped) return;
+    this.sources.set(group, source);
+    const replica = driver.get(group);
+    if (replica !== undefined) handLeadershipOver(replica, (voter) => voter === source);
+    const next = await stores.begin(group);
+    try {
+      await copyState(group, source, next.store);
+      await next.store.flush();
+      if (this.isStopped) throw new StateError('draining', 'The node is stopping.');
+    } catch (error) {
+      await next.abandon();
+      throw error;
+    }
+    await host.reopen(group, next);
+    const reopened = driver.get(group);
+    if (reopened === undefined) return;
+    if (isOpened()) onStateReplaced(reopened);
+    this.onRepaired(group);
+  }
+
+  /** Returns the member with the newest intact state. The log here must be able to continue that state. */
+  private sourceOf(group: GroupId, statuses: readonly NodeStatus[]): MemberId | undefined {
+    const { log, member: own, regionPolicy } = this.context;
+    const floorIndex = Math.max(1, log.state(group)?.floorIndex ?? 0);
+    const intact = statuses
+      .filter(({ member }) => member !== own && regionPolicy.allows(group, member))
+      .filter(({ damaged = [] }) => damaged.every((one) => one.group !== group || one.hasIntactState))
+      .flatMap(({ member, replicas }) => replicas.map((replica) => ({ member, ...replica })))
+      .filter((replica) => replica.group === group && replica.applied >= floorIndex);
+    return intact.sort((left, right) => right.applied - left.applied)[0]?.member;
+  }
+
+  private isUnneeded(group: GroupId, statuses: readonly NodeStatus[]): boolean {
+    const { directory, member } = this.context;
+    const wanted = directory.groups.get(group);
+    if (group === META_GROUP || wanted === undefined) return false;
+    if (isAbandoned(wanted, directory) || cannotBegin(wanted, directory.nodes)) return true;
+    return ![...wanted.voters, ...wanted.learners].includes(member) && isRemovalKept(group, member, statuses);
+  }
+}
