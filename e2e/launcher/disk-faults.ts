@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process';
-import { appendFile, open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
+import { until } from '../../tools/launcher/until';
+import type { ClusterNode } from './cluster-node';
 
 const run = promisify(execFile);
 
@@ -117,4 +119,41 @@ export class SmallDisk {
   async unmount(): Promise<void> {
     await run('umount', ['-l', this.folder]);
   }
+}
+
+export const DAMAGES = ['flipped bit', 'truncation', 'zeroed block', 'deletion'] as const;
+const BLOCK_BYTES = 4_096;
+
+/** Damages a file at a share of its length, and returns the offset. Trailing zeros, as in a log segment, don't count. */
+export async function damageFile(
+  file: string,
+  damage: (typeof DAMAGES)[number],
+  share: number,
+): Promise<number> {
+  const at = Math.floor((await writtenBytes(file)) * share);
+  const bytes = await readFile(file);
+  const block = at - (at % BLOCK_BYTES);
+  if (damage === 'flipped bit' && at < bytes.length) bytes[at] = (bytes[at] ?? 0) ^ (1 << (at % 8));
+  if (damage === 'zeroed block') bytes.fill(0, block, Math.min(block + BLOCK_BYTES, bytes.length));
+  // Without `O_TRUNC`, so that a running node never sees an empty file.
+  if (damage === 'deletion') await rm(file);
+  else if (damage === 'truncation') await truncate(file, at);
+  else await writeFile(file, bytes, { flag: 'r+' });
+  return at;
+}
+
+/** Returns the paths of all files in a data folder, relative to it and in order. */
+export async function filesIn(dataDir: string): Promise<readonly string[]> {
+  const entries = await readdir(dataDir, { recursive: true, withFileTypes: true });
+  const files = entries.filter((entry) => entry.isFile());
+  return files.map(({ parentPath, name }) => path.relative(dataDir, path.join(parentPath, name))).sort();
+}
+
+/** Resolves once a running node has recorded that its log reaches a group's present commit index. */
+export async function endRecorded(node: ClusterNode, group: number): Promise<void> {
+  const { commit = 0 } = (await node.group(group)) ?? {};
+  await until(`${node.name} to record the end of its log`, async () => {
+    const text = await readFile(path.join(node.dataDir, 'wal', 'end-b'), 'utf8').catch(() => '');
+    return Number(new RegExp(`"group":${group},"index":(\\d+)`).exec(text)?.[1]) >= commit;
+  });
 }
