@@ -11,7 +11,7 @@ import { until } from '../tools/launcher/until';
 import { agentstate } from './launcher/agentstate';
 import { atMoment, backedUp, erase, moment, restorableRanges, restored } from './launcher/backups';
 import { Client } from './launcher/client';
-import { filesWith, newCanary } from './launcher/folder-search';
+import { filesWith, newCanary } from '../tools/launcher/folder-search';
 import { admin, takeSnapshot } from './launcher/snapshots';
 
 const FIXTURE = path.join(__dirname, 'fixtures/backup-v1');

@@ -5,7 +5,7 @@ import { until } from '../tools/launcher/until';
 import { agentstate, dumped } from './launcher/agentstate';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith } from './launcher/folder-search';
+import { filesWith } from '../tools/launcher/folder-search';
 import { type NamespaceResponse, place } from './launcher/namespace-admin';
 import { admin, listSnapshots, takeSnapshot } from './launcher/snapshots';
 

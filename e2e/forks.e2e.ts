@@ -9,7 +9,7 @@ import {
 import { until } from '../tools/launcher/until';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith, newCanary } from './launcher/folder-search';
+import { filesWith, newCanary } from '../tools/launcher/folder-search';
 import { place } from './launcher/namespace-admin';
 
 const NS = 'agent://team';

@@ -7,7 +7,7 @@ import { until } from '../tools/launcher/until';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith, newCanary } from './launcher/folder-search';
+import { filesWith, newCanary } from '../tools/launcher/folder-search';
 import { place, type NamespaceResponse } from './launcher/namespace-admin';
 import { NATS_SECRETS, natsEnvironment, startNatsRegions } from './launcher/nats-regions';
 import { admin, listSnapshots } from './launcher/snapshots';

@@ -2,7 +2,7 @@ import { until } from '../tools/launcher/until';
 import { type ClientResponse, Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
-import { filesWith, newCanary } from './launcher/folder-search';
+import { filesWith, newCanary } from '../tools/launcher/folder-search';
 import { membersOf, place } from './launcher/namespace-admin';
 import { Watcher } from './launcher/watcher';
 

@@ -2,7 +2,7 @@ import { cp } from 'node:fs/promises';
 import { Scratch } from '../tools/launcher/scratch';
 import { until } from '../tools/launcher/until';
 import { request, restored } from './launcher/backups';
-import { filesWith, newCanary } from './launcher/folder-search';
+import { filesWith, newCanary } from '../tools/launcher/folder-search';
 import { place } from './launcher/namespace-admin';
 import { takeSnapshot } from './launcher/snapshots';
 
