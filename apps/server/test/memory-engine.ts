@@ -50,7 +50,7 @@ export class MemoryEngine implements Engine {
   failure: Error | undefined;
   /** Added to the clock, so that tests need not wait for expiry. */
   skippedMs = 0;
-  commandLevel = 7;
+  commandLevel = 8;
   isStopped = false;
   waitingClaims = 0;
   readonly store = new MemoryStateStore();
@@ -107,7 +107,7 @@ export class MemoryEngine implements Engine {
     this.expire();
     // There is no leader that continues erasures.
     if (request.kind === 'erasure')
-      for (let step = 0; step < 4; step++)
+      for (let step = 0; step < 5; step++)
         this.run({ ...request, kind: 'erasureStep', limit: 1e3, limitBytes: 1e6 });
     const outcome = evaluateRead(this.store, request);
     return Promise.resolve({ outcome, commitSeq: this.position() });

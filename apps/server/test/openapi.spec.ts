@@ -163,6 +163,7 @@ describe('the OpenAPI document', () => {
       'GET /v1/{ns}/feed',
       'GET /v1/{ns}/watch',
       'POST /v1/{ns}/calls',
+      'POST /v1/{ns}/import',
       'POST /v1/{ns}/watch',
       'POST /v1/watch',
     ];

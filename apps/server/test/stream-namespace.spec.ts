@@ -1,3 +1,4 @@
+import { IMPORT_MEDIA_TYPE } from '#contracts';
 import { CALLS_TYPE } from './shared-requests';
 import { startTestServer, type TestServer } from './test-server';
 
@@ -22,7 +23,8 @@ afterEach(() => test.server.stop());
 
 it('serves every route of the namespace like that of another one', async () => {
   const respond = async (ns: string, method: string, path: string) => {
-    const headers = path === '/calls' ? CALLS_TYPE : { 'content-type': 'application/json' };
+    const type = path === '/import' ? IMPORT_MEDIA_TYPE : 'application/json';
+    const headers = path === '/calls' ? CALLS_TYPE : { 'content-type': type };
     const response = await fetch(`http://127.0.0.1:${test.server.httpPort}/v1/${ns}${path}`, {
       method,
       ...(method.startsWith('P') && { body: '{}', headers }),

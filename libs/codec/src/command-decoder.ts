@@ -30,7 +30,7 @@ import {
   readGuards,
   readLease,
 } from './command-format';
-import { readFork } from './forks-format';
+import { readFork, readMergedStreams } from './forks-format';
 import { readStreams } from './streams-format';
 import { decodeOperation, refuseExtensions, writeView, type WriteView } from './operation-decoder';
 import { type HistoryCommand, readHistoryCommand } from './history-commands';
@@ -79,6 +79,8 @@ const WRITE_FLAGS =
 const KNOWN_FLAGS: Readonly<Record<number, number>> = {
   [CommandKind.write]: WRITE_FLAGS | CommandFlag.merge,
   [CommandKind.writeWithShortRecord]: WRITE_FLAGS,
+  [CommandKind.mergeWithStreams]: WRITE_FLAGS | CommandFlag.merge,
+  [CommandKind.erasureOfStreams]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.erasure]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.erasureOfKeys]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.calls]: CommandFlag.idempotency,
@@ -103,6 +105,8 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   if (kind === CommandKind.write || kind === CommandKind.writeWithShortRecord) {
     const ns = reader.string();
     view = writeView(reader, { tsMs, ns }, guards, kind === CommandKind.writeWithShortRecord);
+  } else if (kind === CommandKind.mergeWithStreams) {
+    view = viewMerge(reader, tsMs, guards);
   } else if (kind === CommandKind.calls) {
     view = viewCalls(reader, tsMs, guards);
   } else if (kind === CommandKind.lease) {
@@ -155,6 +159,12 @@ export function viewCommand(bytes: Uint8Array): CommandView {
   return view;
 }
 
+function viewMerge(reader: ByteReader, tsMs: number, guards: Guards): WriteView {
+  if (!guards.merge) throw new CodecError('a merge lacks the name of its fork');
+  const write = writeView(reader, { tsMs, ns: reader.string() }, guards, false);
+  return { ...write, merge: { ...guards.merge, streams: readMergedStreams(reader) } };
+}
+
 function scopeOf(servedOnly = false): { readonly servedOnly?: true } {
   return servedOnly ? { servedOnly } : {};
 }
@@ -162,6 +172,7 @@ function scopeOf(servedOnly = false): { readonly servedOnly?: true } {
 const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.write,
   CommandKind.writeWithShortRecord,
+  CommandKind.mergeWithStreams,
   CommandKind.calls,
   CommandKind.lease,
   CommandKind.remove,
@@ -169,6 +180,7 @@ const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.claim,
   CommandKind.erasure,
   CommandKind.erasureOfKeys,
+  CommandKind.erasureOfStreams,
   CommandKind.streams,
   CommandKind.fork,
 ]);

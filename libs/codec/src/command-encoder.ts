@@ -25,7 +25,7 @@ import {
   leaseLength,
   writeLease,
 } from './command-format';
-import { writeFork } from './forks-format';
+import { writeFork, writeMergedStreams } from './forks-format';
 import { streamsLength, writeStreams } from './streams-format';
 import { sizeOperations, writeOperations } from './operation-encoder';
 import { type HistoryCommand, writeHistoryCommand } from './history-commands';
@@ -122,7 +122,12 @@ function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {
 function encodeHistoryCommand(command: HistoryCommand, tsMs: number): Uint8Array {
   const isErasure = command.kind === 'erasure';
   const kind = isErasure && command.digestsKeys ? CommandKind.erasureOfKeys : CommandKind[command.kind];
-  const writer = begin(kind, tsMs, 1, isErasure ? command : NO_GUARDS);
+  const writer = begin(
+    isErasure && command.coversStreams ? CommandKind.erasureOfStreams : kind,
+    tsMs,
+    1,
+    isErasure ? command : NO_GUARDS,
+  );
   writeHistoryCommand(writer, command);
   return writer.finish();
 }
@@ -230,8 +235,15 @@ function encodeWrite(command: WriteCommand, tsMs: number): Uint8Array {
   const { ns } = command;
   const operations = sizeOperations(command.operations);
   const kind = command.withShortRecord ? CommandKind.writeWithShortRecord : CommandKind.write;
-  const writer = begin(kind, tsMs, 1 + sizedLength(ns.length) + operations.bytes, command);
+  const streams = command.merge?.streams;
+  const writer = begin(
+    streams ? CommandKind.mergeWithStreams : kind,
+    tsMs,
+    1 + sizedLength(ns.length) + operations.bytes,
+    command,
+  );
   writer.string(ns);
   writeOperations(writer, operations);
+  if (streams) writeMergedStreams(writer, streams);
   return writer.finish();
 }

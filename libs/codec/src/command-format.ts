@@ -25,6 +25,7 @@ export const CommandKind = {
   removeStreams: 11,
   calls: 12,
   writeWithShortRecord: 13,
+  mergeWithStreams: 14,
   fork: 48,
   snapshot: 16,
   ownership: 24,
@@ -38,6 +39,7 @@ export const CommandKind = {
   erasureStep: 42,
   erasureRound: 43,
   erasureOfKeys: 44,
+  erasureOfStreams: 45,
 } as const;
 export const OperationKind = { put: 1, delete: 2, patch: 3, check: 4 } as const;
 
@@ -47,6 +49,7 @@ export const OperationFlag = {
   ifNoneMatch: 0x02,
   notBefore: 0x04,
   attempts: 0x08,
+  copied: 0x10,
   extensions: 0x80,
 } as const;
 /** Flags of a command. */

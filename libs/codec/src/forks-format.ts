@@ -1,7 +1,8 @@
-import type { ForkCommand, ForkStep, MergeMark, NamespaceOrigin } from '#contracts';
+import type { ForkCommand, ForkStep, MergedStreams, MergeMark, NamespaceOrigin } from '#contracts';
 import type { ByteReader } from './byte-reader';
 import type { ByteWriter } from './byte-writer';
 import { CodecError } from './codec-error';
+import { readStreams, writeStreams } from './streams-format';
 
 /** The codes of FORMAT.md, "Forks". */
 const ForkAction = { link: 1, begin: 2, add: 3, finish: 4, recordingFinish: 5, key: 6 } as const;
@@ -106,4 +107,25 @@ export function readMergeMark(reader: ByteReader): MergeMark {
     seq: next(),
     counts: { added: next(), changed: next(), removed: next(), conflicts: next() },
   };
+}
+
+export function writeMergedStreams(writer: ByteWriter, { compared, operations }: MergedStreams): void {
+  writer.varint(compared.length);
+  for (const { id, incarnation, tail, isClosed } of compared) {
+    writer.string(id);
+    writer.string(incarnation);
+    writer.varint(tail);
+    writer.u8(Number(isClosed));
+  }
+  writeStreams(writer, { kind: 'streams', ns: '', operations });
+}
+
+export function readMergedStreams(reader: ByteReader): MergedStreams {
+  const compared = readList(reader, () => ({
+    id: reader.string(),
+    incarnation: reader.string(),
+    tail: reader.varint(),
+    isClosed: reader.u8() !== 0,
+  }));
+  return { compared, operations: readStreams(reader).operations };
 }

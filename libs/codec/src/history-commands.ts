@@ -34,11 +34,13 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
     case CommandKind.erasure:
       return { kind: 'erasure', ns: reader.string(), filter: parseFilter(reader.string()) };
     case CommandKind.erasureOfKeys:
+    case CommandKind.erasureOfStreams:
       return {
         kind: 'erasure',
         ns: reader.string(),
         filter: parseFilter(reader.string()),
         digestsKeys: true,
+        ...(kind === CommandKind.erasureOfStreams && { coversStreams: true }),
       };
     case CommandKind.erasureStep:
       return {

@@ -1,4 +1,4 @@
-import type { CommitSeq, Operation, Tags } from '#contracts';
+import type { CommitSeq, CopiedVersion, Operation, Tags } from '#contracts';
 import { ByteReader } from './byte-reader';
 import { CodecError } from './codec-error';
 import { type Guards, OperationFlag, OperationKind, PatchFormat } from './command-format';
@@ -20,6 +20,7 @@ export interface PutView {
   readonly ttlSeconds: number | undefined;
   readonly notBeforeMs: number | undefined;
   readonly attempts: number | undefined;
+  readonly copied: CopiedVersion | undefined;
   /** The number of tags, then key and value of each, sorted by the bytes of the keys. See FORMAT.md, "Commands". */
   readonly tags: Span;
   /** The number of parents, then each parent. */
@@ -77,7 +78,7 @@ export function readTags(reader: ByteReader): Tags {
 }
 
 const CONDITION_FLAGS = OperationFlag.ifMatch | OperationFlag.ifNoneMatch;
-const PUT_FLAGS = CONDITION_FLAGS | OperationFlag.notBefore | OperationFlag.attempts;
+const PUT_FLAGS = CONDITION_FLAGS | OperationFlag.notBefore | OperationFlag.attempts | OperationFlag.copied;
 
 /** Reads the operations of a write. All views come from one literal, so that they share their optimized code. */
 export function writeView(
@@ -117,6 +118,7 @@ function viewOperation(reader: ByteReader): OperationView {
   const ifNoneMatch = (flags & OperationFlag.ifNoneMatch) !== 0;
   const notBeforeMs = flags & known & OperationFlag.notBefore ? reader.varint() : undefined;
   const attempts = flags & known & OperationFlag.attempts ? reader.varint() : undefined;
+  const copied = flags & known & OperationFlag.copied ? readCopied(reader) : undefined;
   refuseExtensions(flags, flags & OperationFlag.extensions, flags & ~known, reader);
   const contentStart = reader.position;
   const id = skipSized(reader);
@@ -141,6 +143,7 @@ function viewOperation(reader: ByteReader): OperationView {
     ifNoneMatch,
     notBeforeMs,
     attempts,
+    copied,
     id,
     type,
     ttlSeconds,
@@ -149,6 +152,11 @@ function viewOperation(reader: ByteReader): OperationView {
     body,
     content,
   };
+}
+
+function readCopied(reader: ByteReader): CopiedVersion {
+  const next = (): number => reader.varint();
+  return { timeMs: next(), createdMs: next(), expiresAtMs: next(), mergeOrder: next() };
 }
 
 function patchFormat(number: number): 'merge' | 'json' {
@@ -212,5 +220,6 @@ export function decodeOperation(bytes: Uint8Array, view: OperationView): Operati
     parents,
     ...(view.notBeforeMs === undefined ? {} : { notBeforeMs: view.notBeforeMs }),
     ...(view.attempts === undefined ? {} : { attempts: view.attempts }),
+    ...(view.copied && { copied: view.copied }),
   };
 }

@@ -1,4 +1,4 @@
-import type { Operation, PutOperation, Tags } from '#contracts';
+import type { CopiedVersion, Operation, PutOperation, Tags } from '#contracts';
 import { type ByteWriter, sizedLength, varintLength } from './byte-writer';
 import { OperationFlag, OperationKind, PatchFormat, stringLength } from './command-format';
 import { compareUtf8, utf8Length } from './utf8';
@@ -39,7 +39,10 @@ function operationLength(operation: Operation, bodyBytes: number, tagKeys: reado
   switch (operation.op) {
     case 'put': {
       const schedule = optionalLength(operation.notBeforeMs) + optionalLength(operation.attempts);
-      return head + schedule + putLength(operation, bodyBytes, tagKeys);
+      const copied = operation.copied
+        ? fieldsOf(operation.copied).reduce((sum, one) => sum + varintLength(one), 0)
+        : 0;
+      return head + schedule + copied + putLength(operation, bodyBytes, tagKeys);
     }
     case 'patch':
       return head + 1 + varintLength(operation.limitBytes) + sizedLength(bodyBytes);
@@ -47,6 +50,10 @@ function operationLength(operation: Operation, bodyBytes: number, tagKeys: reado
     case 'check':
       return head;
   }
+}
+
+function fieldsOf({ timeMs, createdMs, expiresAtMs, mergeOrder }: CopiedVersion): readonly number[] {
+  return [timeMs, createdMs, expiresAtMs, mergeOrder];
 }
 
 function optionalLength(value: number | undefined): number {
@@ -68,22 +75,24 @@ function putLength(operation: PutOperation, bodyBytes: number, tagKeys: readonly
   return bytes + sizedLength(bodyBytes);
 }
 
-const NO_SCHEDULE: Pick<PutOperation, 'notBeforeMs' | 'attempts'> = {};
+const NO_OPTIONS: Pick<PutOperation, 'notBeforeMs' | 'attempts' | 'copied'> = {};
 
 function writeOperation(writer: ByteWriter, sized: SizedOperation): void {
   const { operation, bodyBytes, tagKeys } = sized;
   const { ifMatch, ifNoneMatch } = operation;
-  const { notBeforeMs, attempts } = operation.op === 'put' ? operation : NO_SCHEDULE;
+  const { notBeforeMs, attempts, copied } = operation.op === 'put' ? operation : NO_OPTIONS;
   writer.u8(OperationKind[operation.op]);
   writer.u8(
     (ifMatch === undefined ? 0 : OperationFlag.ifMatch) |
       (ifNoneMatch ? OperationFlag.ifNoneMatch : 0) |
       (notBeforeMs === undefined ? 0 : OperationFlag.notBefore) |
-      (attempts === undefined ? 0 : OperationFlag.attempts),
+      (attempts === undefined ? 0 : OperationFlag.attempts) |
+      (copied ? OperationFlag.copied : 0),
   );
   if (ifMatch !== undefined) writer.varint(ifMatch);
   if (notBeforeMs !== undefined) writer.varint(notBeforeMs);
   if (attempts !== undefined) writer.varint(attempts);
+  if (copied) for (const field of fieldsOf(copied)) writer.varint(field);
   writer.string(operation.id);
   if (operation.op === 'delete' || operation.op === 'check') return;
   if (operation.op === 'patch') {

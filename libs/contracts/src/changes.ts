@@ -51,7 +51,7 @@ export interface ChangeBatch {
   readonly tsMs: number;
   readonly events: readonly ChangeEvent[];
   readonly provenance?: Provenance | undefined;
-  /** Ids of the streams that the command created, changed or deleted. Such a batch has no events. */
+  /** Ids of the streams that the command created, changed or deleted. Only a merge has events, too. */
   readonly streams?: readonly string[] | undefined;
   /**
    * For each of these streams whose only change is an append that leaves it open: that append. Only the replica that

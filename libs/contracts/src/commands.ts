@@ -51,7 +51,30 @@ export interface PutOperation extends Preconditions {
   readonly notBeforeMs?: number;
   /** Sets the number of claims. If absent, the object keeps its number. */
   readonly attempts?: number;
+  /** Set by imports and merges. Needs {@link COPIES_LEVEL}. */
+  readonly copied?: CopiedVersion | undefined;
 }
+
+/** The command level from which on puts can copy a version, and merges and erasures cover streams. */
+export const COPIES_LEVEL = 8;
+
+/** The content type of an import request. Without it, `/v1/stream/import` is a stream. */
+export const IMPORT_MEDIA_TYPE = 'application/vnd.agentstate.import+json';
+
+/** The properties that a put takes over from a version in another namespace. */
+export interface CopiedVersion {
+  /** Becomes `ts`, as far as `ts` then follows the order of the namespace's commits. Or {@link PREVIOUS_TIME}. */
+  readonly timeMs: number;
+  /** Applies if the put creates the object; 0 if unknown. */
+  readonly createdMs: number;
+  /** Shortens the time to live of this version. A renewal has the whole length again. 0 if unknown. */
+  readonly expiresAtMs: number;
+  /** Orders the versions of a merge, which share a commit position, by their commits in the fork. */
+  readonly mergeOrder: number;
+}
+
+/** Stands for the `ts` of the namespace's previous commit, so that the parts of a large commit share theirs. */
+export const PREVIOUS_TIME = 1;
 
 export interface DeleteOperation extends Preconditions {
   readonly op: 'delete';
@@ -212,6 +235,8 @@ export interface ErasureCommand {
   readonly filter: ErasureFilter;
   /** Replaces every idempotency key of the namespace with its digest, and erases rejections. Needs `RETRIES_LEVEL`. */
   readonly digestsKeys?: true;
+  /** Also erases the streams that erased objects own. Needs `digestsKeys` and {@link COPIES_LEVEL}. */
+  readonly coversStreams?: true;
   readonly idempotency?: IdempotencyKey;
   readonly provenance?: Provenance | undefined;
 }

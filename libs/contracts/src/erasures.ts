@@ -28,6 +28,8 @@ export interface ErasureReport {
   readonly snapshots?: readonly NodeConfirmation[] | undefined;
   /** Replaces the recorded list, unless it is empty. */
   readonly givenUp: readonly GivenUp[];
+  /** A node's log has a refused write that matches. Only for an erasure with `coversStreams`. */
+  readonly isInLog?: true | undefined;
 }
 
 /** Restore points of a group that were lost because data had to leave its files. */
@@ -74,6 +76,8 @@ export interface ErasureStatus {
   /** Objects of which no version is left, and all erased versions. */
   readonly objects: number;
   readonly versions: number;
+  /** Absent if the erasure doesn't cover streams. */
+  readonly streams?: number | undefined;
   readonly nodes: readonly NodeConfirmation[];
   readonly givenUp?: readonly GivenUp[] | undefined;
 }

@@ -71,7 +71,9 @@ export interface ErrorExtras {
   readonly expected_seq?: number;
   readonly received_seq?: number;
   /** The first conflicts of a merge, and the number of all. */
-  readonly conflicts?: readonly Readonly<Record<'id' | 'base' | 'ours' | 'theirs', unknown>>[];
+  readonly conflicts?: readonly (Readonly<Record<'id' | 'base' | 'ours' | 'theirs', unknown>> & {
+    readonly stream?: true;
+  })[];
   readonly conflict_count?: number;
   /** The progress of a search index. */
   readonly state?: 'building';

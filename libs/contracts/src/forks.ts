@@ -1,3 +1,5 @@
+import type { StreamOperation } from './streams';
+
 /**
  * One step of a fork (docs/adr/0110-forks.md). The copy is built as a draft, which no request can address, in the group
  * of its target `ns`. Every step can be repeated.
@@ -90,6 +92,22 @@ export interface MergeMark {
   readonly seq: number;
   /** Part of the outcome, so that a retry returns it too. */
   readonly counts: MergeCounts;
+  /** Present from `COPIES_LEVEL` on. The merge then also takes a commit position above `seq`. */
+  readonly streams?: MergedStreams | undefined;
+}
+
+/** Operations on streams that share the commit of a merge. It applies only if the streams are still as `compared`. */
+export interface MergedStreams {
+  readonly compared: readonly ComparedStream[];
+  readonly operations: readonly StreamOperation[];
+}
+
+export interface ComparedStream {
+  readonly id: string;
+  /** As in `StreamPage`; empty if the stream doesn't exist. */
+  readonly incarnation: string;
+  readonly tail: number;
+  readonly isClosed: boolean;
 }
 
 export type MergeCounts = Readonly<Record<'added' | 'changed' | 'removed' | 'conflicts', number>>;
@@ -99,7 +117,16 @@ export type ForkResult =
   | { readonly kind: 'bound' }
   | { readonly kind: 'draft'; readonly number: number; readonly copied: CopiedTotals }
   | { readonly kind: 'forked'; readonly origin: NamespaceOrigin }
-  | { readonly kind: 'merged'; readonly counts: MergeCounts };
+  | { readonly kind: 'merged'; readonly counts: MergeCounts; readonly streams?: number };
+
+/** A page of the ids of streams that changed after a position, in UTF-8. Ids can repeat. The cursor is the next `afterSeq`. */
+export interface ChangedStreamsRequest {
+  readonly kind: 'changedStreams';
+  readonly ns: string;
+  readonly afterSeq: number;
+  /** Omits the changes by merges of this fork. */
+  readonly exceptFork?: string | undefined;
+}
 
 /** A page of entries for a draft: first the objects at the position, then the streams. */
 export interface CopyRequest extends ForkSource {

@@ -33,6 +33,9 @@ export const LIMITS = {
   /** Calls that share a request, and the size of that request. */
   sharedCalls: 256,
   sharedBytes: 1_048_576,
+  /** Objects per import request, and the bytes by which it may exceed the limit of a body: room for ids, tags and parents. */
+  importedObjects: 1_024,
+  importExtraBytes: 262_144,
   /** Operations per JSON Patch. */
   patchOperations: 1_000,
   /** Rows per page of a list, query or history. */

@@ -2,7 +2,7 @@ import type { CommitSeq } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { Tags } from './changes';
 import type { Lease, ObjectVersion } from './commands';
-import type { CopyRequest, ForkLink, NamespaceOrigin } from './forks';
+import type { ChangedStreamsRequest, CopyRequest, ForkLink, NamespaceOrigin } from './forks';
 import type { StreamPage, StreamRequest } from './streams';
 import type { ErasureStatus } from './erasures';
 import type { IdRange, WhereCondition } from './conditions';
@@ -51,6 +51,7 @@ export type ReadRequest =
   | { readonly kind: 'timeline'; readonly ns: string; readonly at?: PastMoment }
   | DifferencesRequest
   | CopyRequest
+  | ChangedStreamsRequest
   /** The forks that were started from a namespace, in order, beginning with the name `from`. */
   | { readonly kind: 'forks'; readonly ns: string; readonly from?: string; readonly limit: number }
   /** Several objects. The result has `null` for each id without an object. */
@@ -127,6 +128,8 @@ export interface DifferencesRequest {
   readonly limit: number;
   /** Returns only the changes that a merge applies, and needs only these in the history. */
   readonly isForMerge?: true;
+  /** For a merge: also returns the objects that differ only in their time of expiry. */
+  readonly withRenewals?: boolean;
 }
 
 /** An exact namespace, or all whose names begin with `text`. */

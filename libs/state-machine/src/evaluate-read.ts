@@ -10,6 +10,7 @@ import {
 import { readApplied } from './rows/counters';
 import { buildingPaths } from './planner/field-conditions';
 import { readFieldIndexes } from './rows/field-indexes';
+import { readChangedStreams } from './forks/changed-streams';
 import { readCopy } from './forks/copy';
 import { readLinks } from './rows/fork-rows';
 import { HeadRow, readLabelBytes } from './rows/head-row';
@@ -50,6 +51,8 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readDifferences(reader, request);
     case 'copy':
       return readCopy(reader, request);
+    case 'changedStreams':
+      return readChangedStreams(reader, request);
     case 'forks':
       return { kind: 'forks', forks: readLinks(reader, request) };
     case 'explain':

@@ -19,6 +19,7 @@ export {
 } from './rows/erasure-rows';
 export { type PendingErasure, pendingErasures } from './erasure/pending-erasures';
 export * from './erasure/snapshot-erasure';
+export { hasMatchingWrite } from './erasure/logged-writes';
 export { wasWritten } from './moves/written-namespace';
 export { isCompactedVersion } from './forks/unmerged-changes';
 export { hasIdempotencyRecord } from './batch/idempotency';

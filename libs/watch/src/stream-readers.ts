@@ -28,9 +28,9 @@ export class StreamReaders {
     if (readers?.size === 0) this.readers.delete(stream);
   }
 
-  wake({ streams, appends, commitSeq }: ChangeBatch): void {
+  wake({ streams = [], events, appends, commitSeq }: ChangeBatch): void {
     if (this.isEmpty) return;
-    for (const stream of streams ?? [undefined]) {
+    for (const stream of streams.length > 0 && events.length === 0 ? streams : [...streams, undefined]) {
       const append = stream === undefined ? undefined : appends?.get(stream);
       for (const reader of this.readers.get(stream) ?? []) reader.changed(commitSeq, append);
     }

@@ -8,6 +8,7 @@ import { ClusterModule } from './cluster/cluster.module';
 import { DeletionsModule } from './deletions/deletions.module';
 import { ErasuresModule } from './erasures/erasures.module';
 import { HealthModule } from './health/health.module';
+import { ImportsModule } from './imports/imports.module';
 import { LeasesModule } from './leases/leases.module';
 import { ListingsModule } from './listings/listings.module';
 import { McpModule } from './mcp/mcp.module';
@@ -30,6 +31,7 @@ import { WatchModule } from './watch/watch.module';
     NamespacesModule,
     ObjectsModule,
     BatchModule,
+    ImportsModule,
     CallsModule,
     ChannelsModule,
     DeletionsModule,

@@ -43,7 +43,7 @@ export function registerBodyParser(
   }
   fastify.addHook('preValidation', (request, reply, done) => {
     const { config } = request.routeOptions;
-    const { emptyBody, hasRawBody, hasCalls } = config;
+    const { emptyBody, hasRawBody, hasCalls, extra } = config;
     request.body = hasRawBody ? NO_BYTES : emptyBody;
     if (!hasBody(request) || !METHODS_WITH_BODY.includes(request.method)) return done();
     const unsupported = hasRawBody ? undefined : mediaTypeError(request.headers, config);
@@ -53,8 +53,11 @@ export function registerBodyParser(
     const { access } = request;
     const limit = hasCalls
       ? SHARED_LIMIT
-      : { bytes: access?.bodyLimitBytes ?? maxBodyBytes, error: () => bodyTooLarge(access, maxBodyBytes) };
-    const parse = hasRawBody ? (bytes: Buffer): Buffer => bytes : parseJsonBytes;
+      : {
+          bytes: (access?.bodyLimitBytes ?? maxBodyBytes) + (extra?.bytes ?? 0),
+          error: () => bodyTooLarge(access, maxBodyBytes),
+        };
+    const parse = (bytes: Buffer): unknown => (hasRawBody ? bytes : parseJsonBytes(bytes, extra?.depth));
     readBody(request, { limit, bodies, parse }, (error, body) => {
       if (body !== undefined) request.body = body;
       if (error || hasRawBody || request.bodyBytes < LARGE_BYTES) return done(error);

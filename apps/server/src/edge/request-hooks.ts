@@ -39,6 +39,8 @@ declare module 'fastify' {
     hasRawBody?: true;
     /** The body consists of calls, and each needs the operation of its ordinary route instead of `capability`. */
     hasCalls?: true;
+    /** The request may exceed the limits of a body by these bytes and levels of nesting, because it wraps whole objects. */
+    extra?: { readonly bytes: number; readonly depth: number };
     /** The operation that a token must grant for a request with the query parameter `live`. */
     liveCapability?: CapabilityOperation;
     /** The namespace is the query parameter `ns`, and other operations than `capability` are accepted too. */

@@ -15,10 +15,10 @@ const CLIENT_DATA = { exact: new Set(['body', 'where', 'value']) };
  * `stringifyExactJson`. Rejects nesting past the limit, numbers beyond the range of doubles, and lone surrogates. Throws
  * `invalid_json` or `invalid_request`.
  */
-export function parseJson(text: string): unknown {
+export function parseJson(text: string, extraDepth?: number): unknown {
   let value: unknown;
   try {
-    value = readJson(text, CLIENT_DATA);
+    value = readJson(text, extraDepth ? { extraDepth, ...CLIENT_DATA } : CLIENT_DATA);
   } catch (error) {
     throw invalidJson(error);
   }
@@ -28,15 +28,15 @@ export function parseJson(text: string): unknown {
 }
 
 /** Treats an empty body as absent, because some clients send a content type with every `DELETE`. */
-export function parseJsonBytes(bytes: Buffer): unknown {
+export function parseJsonBytes(bytes: Buffer, extraDepth?: number): unknown {
   if (bytes.length === 0) return undefined;
   // In UTF-16, one of the first two bytes is zero.
   if (bytes[0] !== 0 && bytes[1] !== 0) {
-    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'));
-    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'));
+    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'), extraDepth);
+    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'), extraDepth);
   }
   try {
-    return parseJson(decodeText(bytes));
+    return parseJson(decodeText(bytes), extraDepth);
   } catch (error) {
     throw invalidJson(error);
   }

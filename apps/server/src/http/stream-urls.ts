@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { mediaTypeOf } from '#contracts';
+import { IMPORT_MEDIA_TYPE, mediaTypeOf } from '#contracts';
 
 /** Path of a stream as clients of the Durable Streams protocol write it. */
 const CONVENTIONAL = /^\/v1\/stream\/([^?#]+)/;
@@ -29,6 +29,7 @@ export function nativeStreamUrl(url: string, ns: string, request: RequestHead): 
 
 function isForNamespace(path: string, search: string, { method, headers }: RequestHead): boolean {
   if (path === 'calls') return mediaTypeOf(headers['content-type'] ?? '') === CALLS_MEDIA_TYPE;
+  if (path === 'import') return mediaTypeOf(headers['content-type'] ?? '') === IMPORT_MEDIA_TYPE;
   if (GET_ROUTES.test(path)) return method === 'GET' && !new URLSearchParams(search).has('offset');
   if (!POST_ROUTES.test(path)) return RESERVED.test(path);
   // No JSON stream is created here: the route would acknowledge its appends.

@@ -13,6 +13,7 @@ export const API_OPERATIONS = [
   'erasure',
   'delete_namespace',
   'batch',
+  'import',
   'history',
   'list',
   'prefixes',

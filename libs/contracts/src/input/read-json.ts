@@ -14,6 +14,8 @@ interface ReadJsonOptions {
   readonly firstLine?: number;
   /** The column at which the text begins in that line. */
   readonly firstColumn?: number;
+  /** Levels by which the text may exceed the limit of nesting. */
+  readonly extraDepth?: number;
 }
 
 /**
@@ -23,7 +25,7 @@ interface ReadJsonOptions {
  */
 export function readJson(
   input: Uint8Array | string,
-  { exact, firstLine = 1, firstColumn = 1 }: ReadJsonOptions = {},
+  { exact, firstLine = 1, firstColumn = 1, extraDepth }: ReadJsonOptions = {},
 ): unknown {
   let text = typeof input === 'string' ? input : decodeText(input);
   if (text.charCodeAt(0) === 0xfeff) text = text.slice(1);
@@ -32,7 +34,7 @@ export function readJson(
       '\n'.repeat(firstLine - 1) + ' '.repeat(firstColumn - 1) + text,
       firstLine + firstColumn - 2 + offset,
     );
-  const scan = scanWithinDepth(text);
+  const scan = scanWithinDepth(text, extraDepth);
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -48,9 +50,9 @@ export function readJson(
 }
 
 /** Throws a {@link JsonLimitError} for deep nesting. Call it before `JSON.parse`, which is slow for such text. */
-export function scanWithinDepth(text: string): JsonScan {
+export function scanWithinDepth(text: string, extraDepth = 0): JsonScan {
   const scan = scanJson(text);
-  if (scan.depth > LIMITS.jsonDepth)
+  if (scan.depth > LIMITS.jsonDepth + extraDepth)
     throw new JsonLimitError(`must not be nested deeper than ${LIMITS.jsonDepth} levels`);
   return scan;
 }

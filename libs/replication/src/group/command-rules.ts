@@ -4,6 +4,7 @@ import {
   type ClientCommand,
   type Command,
   type CompactCommand,
+  COPIES_LEVEL,
   type ErasureCommand,
   type ExpireCommand,
   type ForkCommand,
@@ -61,13 +62,15 @@ type CommandRules = {
 const COMMAND_RULES: CommandRules = {
   write: {
     level: levelOfWrite,
-    grows: storesObjects,
+    grows: (write) =>
+      storesObjects(write) || write.merge?.streams?.operations.some(({ op }) => op !== 'delete') === true,
     needs: 'ownership',
     sender: 'client',
     fit: fitWrite,
   },
   calls: {
-    level: CALLS_LEVEL,
+    level: ({ calls }) =>
+      calls.some((call) => call.kind === 'write' && copiesVersions(call)) ? COPIES_LEVEL : CALLS_LEVEL,
     grows: ({ calls }) => calls.some((call) => call.kind === 'append' || storesObjects(call)),
     needs: 'ownership',
     sender: 'client',
@@ -139,7 +142,12 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
   return operations.some(({ op }) => op === 'put' || op === 'patch');
 }
 
+function copiesVersions({ operations }: Pick<WriteCommand, 'operations'>): boolean {
+  return operations.some((one) => one.op === 'put' && one.copied !== undefined);
+}
+
 function levelOfWrite({ operations, merge }: WriteCommand): number {
+  if (merge?.streams || copiesVersions({ operations })) return COPIES_LEVEL;
   if (merge !== undefined) return FORKS_LEVEL;
   const hasSchedule = operations.some(
     (one) => one.op === 'put' && (one.notBeforeMs !== undefined || one.attempts !== undefined),
@@ -147,7 +155,8 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
   return hasSchedule ? CLAIM_LEVEL : FIRST_LEVEL;
 }
 
-function levelOfErasure({ filter }: ErasureCommand): number {
+function levelOfErasure({ filter, coversStreams }: ErasureCommand): number {
+  if (coversStreams) return COPIES_LEVEL;
   const hasExactNumber = filter.where?.some(({ valueJson }) => valueJson !== undefined) === true;
   return hasExactNumber ? EXACT_NUMBERS_LEVEL : HISTORY_LEVEL;
 }

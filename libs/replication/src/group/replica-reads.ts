@@ -13,6 +13,7 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'timeline',
   'differences',
   'copy',
+  'changedStreams',
   'explain',
   'feed',
   'count',

@@ -1,4 +1,4 @@
-import type { CommitSeq, ReadOutcome, ReadRequest } from '#contracts';
+import { type CommitSeq, COPIES_LEVEL, type ReadOutcome, type ReadRequest } from '#contracts';
 import { BULK_LEVEL, FIRST_LEVEL, FORKS_LEVEL, HISTORY_LEVEL, LISTINGS_LEVEL, STREAMS_LEVEL } from './levels';
 
 /** The freshness that a read requires. */
@@ -16,6 +16,8 @@ export interface ReadResponse {
 /** The command level from which on nodes support a request, without ignoring a part of it. */
 export function levelOfRead(request: ReadRequest): number {
   switch (request.kind) {
+    case 'changedStreams':
+      return COPIES_LEVEL;
     case 'erasure':
       return HISTORY_LEVEL;
     case 'leases':

@@ -45,7 +45,7 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
     known ??
     applyOnce(state, command, tsMs, () => {
       const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
-      const { filter, provenance, digestsKeys } = command;
+      const { filter, provenance, digestsKeys, coversStreams } = command;
       ns.historyBytes ??= 0;
       addPending(state, ns, 1);
       const erasure: Erasure = {
@@ -62,6 +62,7 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
         round: 0,
         generation: 0,
         digestsKeys,
+        streams: coversStreams && 0,
       };
       rows.put(erasureKey(Table.erasures, ns.number, id), encodeRow(erasure));
       return unchanged({ kind: 'done', commitSeq: id, results: [{ kind: 'checked', commitSeq: id }] });
@@ -105,7 +106,8 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
   const erasure = readRow<Erasure>(rows, key);
   if (!erasure) return done(state);
   if (command.report) {
-    const { snapshots, givenUp } = command.report;
+    const { snapshots, givenUp, isInLog } = command.report;
+    if (isInLog && awaitsSnapshots(erasure)) erasure.isInLog = true;
     if (givenUp.length > 0) erasure.givenUp = givenUp;
     // A report that arrives late must not undo the confirmation, because marks may be gone.
     if (snapshots && awaitsSnapshots(erasure)) erasure.snapshots = snapshots;

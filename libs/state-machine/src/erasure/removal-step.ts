@@ -31,6 +31,8 @@ import { readVersion } from '../query/matches';
 import { costOf, meets } from '../where/where';
 import { decodeVersionEntry } from '../rows/version-index';
 import { type Erasure, PHASES } from '../rows/erasure-rows';
+import { eraseStream } from '../streams/stored-streams';
+import { removeOwnedStream } from './owned-streams';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
@@ -70,6 +72,7 @@ export class RemovalStep {
     const { phase } = this.erasure;
     if (phase === 'objects') return this.deleteObjects();
     if (phase === 'versions') this.eraseVersions();
+    if (phase === 'streams') this.eraseRemovedStreams();
     if (phase === 'records') for (const [row] of this.scan(Table.idempotencyRecords)) this.checkRecord(row);
     if (phase === 'marks') for (const [[key]] of this.scan(Table.erasureMarks)) this.state.rows.delete(key);
     return [];
@@ -97,6 +100,7 @@ export class RemovalStep {
       yield [row, found[at + 1]];
     }
     erasure.phase = PHASES[PHASES.indexOf(erasure.phase) + 1] ?? 'files';
+    if (erasure.phase === 'streams' && erasure.streams === undefined) erasure.phase = 'records';
     erasure.from = '';
     erasure.passed = erasure.matched = undefined;
   }
@@ -117,6 +121,7 @@ export class RemovalStep {
       );
       // With a short retention, compaction can remove the versions before the next phase finds them.
       this.forgetId(id, seq);
+      this.removeStreamOf({ id, labels: head.labels });
     }
     if (events.length === 0) return [];
     erasure.deletedMs = commit.tsMs;
@@ -170,6 +175,7 @@ export class RemovalStep {
       this.forgetId(change.id, seq);
       if (change.isPut) {
         erasure.versions += 1;
+        this.removeStreamOf(change);
         this.reduceCommit((erased[at + 1] ?? following)?.seq ?? 0, { changes: 0, bytes: change.jsonBytes });
       } else {
         erasure.objects += 1;
@@ -178,6 +184,20 @@ export class RemovalStep {
     }
     if (following && !isDeleted) state.rows.put(following.key, withoutEnded(following.change));
     ns.erasedThrough = Math.max(ns.erasedThrough ?? 0, (following ?? oldest.at(-1))?.seq ?? 0) as CommitSeq;
+  }
+
+  private removeStreamOf(owner: Pick<ChangeRow, 'id' | 'labels'>): void {
+    const { state, ns, erasure, step } = this;
+    if (erasure.streams === undefined || this.headOf(owner.id)) return;
+    if (removeOwnedStream(state, ns.number, owner, step.tsMs)) erasure.streams += 1;
+  }
+
+  /** The data of a deleted stream stays until expire commands remove it, and a snapshot runs none. */
+  private eraseRemovedStreams(): void {
+    for (const [[key]] of this.scan(Table.removedStreams)) {
+      if (!eraseStream(this.state, this.ns.number, key.subarray(PREFIX_BYTES))) return;
+      this.spend(this.step.limitBytes);
+    }
   }
 
   private reduceCommit(seq: number, by: { readonly changes: number; readonly bytes: number }): void {

@@ -119,6 +119,7 @@ export class SnapshotErasure {
       from: '',
       since: id,
       digestsKeys: true,
+      streams: 0,
       objects: 0,
       versions: 0,
       deletedMs: 0,

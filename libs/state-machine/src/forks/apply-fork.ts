@@ -1,6 +1,5 @@
-import { type CommandView, encodeUtf8 } from '#codec';
-import type { Applied, CommitSeq, DraftName, ForkCommand, ForkResult, ForkStep, MergeMark } from '#contracts';
-import { checkFence } from '../objects/apply-write';
+import { encodeUtf8 } from '#codec';
+import type { Applied, CommitSeq, DraftName, ForkCommand, ForkResult, ForkStep } from '#contracts';
 import { type BatchState, emptyNamespace, type OpenNamespace } from '../batch/batch-state';
 import { encodeStreamsChange } from '../rows/change-row';
 import { type FieldIndex, newFieldIndex } from '../rows/field-indexes';
@@ -9,7 +8,6 @@ import { applyOnce, copyNewestRecords } from '../batch/idempotency';
 import { changeKey, namespacePrefix } from '../store/keys';
 import { parseSingularPath } from '../json/singular-path';
 import { rejected, unchanged } from '../rows/rejection';
-import type { Steps } from '../store/steps';
 import { addEntry } from './copy';
 import { storeDraft } from './drafts';
 import {
@@ -17,7 +15,6 @@ import {
   isEmpty,
   linkKey,
   readDraft,
-  readMergedSeq,
   readOrigin,
   type UnfinishedFork,
 } from '../rows/fork-rows';
@@ -121,29 +118,6 @@ function finish(
   return { ...done(state, { kind: 'forked', origin }), changes };
 }
 
-/**
- * Applies the write of a merge, and records how far the fork is merged. If another write came first, it changes nothing
- * and has no results. That outcome gets no idempotency record, so the sender can compare again.
- */
-export function* applyMerge(
-  state: BatchState,
-  view: Extract<CommandView, { kind: 'write' }>,
-  { link, seq, counts }: MergeMark,
-  write: Steps<Applied>,
-): Steps<Applied> {
-  const ns = state.namespace(view.ns)?.number;
-  if (ns === undefined || readMergedSeq(state.rows, ns, link.ns) !== link.mergedSeq) return done(state);
-  const applied =
-    view.operations.length > 0
-      ? yield* write
-      : (checkFence(state, view, ns, state.counters.lastTsMs) ?? done(state));
-  const { outcome, changes } = applied;
-  if (outcome.kind === 'rejected')
-    return outcome.code === 'precondition_failed' || outcome.code === 'not_found' ? done(state) : applied;
-  state.rows.put(linkKey(ns, link.ns), encodeForkRow(seq));
-  return { ...done(state, { kind: 'merged', counts }), changes };
-}
-
 function unfinished({ rows }: BatchState, { number, id }: DraftName): UnfinishedFork | undefined {
   const fork = readDraft(rows, number)?.fork;
   return fork?.id === id ? fork : undefined;
@@ -172,6 +146,6 @@ function interrupted(): Applied {
   });
 }
 
-function done({ counters }: BatchState, ...results: readonly ForkResult[]): Applied {
+export function done({ counters }: BatchState, ...results: readonly ForkResult[]): Applied {
   return unchanged({ kind: 'done', commitSeq: counters.commitSeq, results });
 }

@@ -30,7 +30,7 @@ export function pageOfDifferences(
     bytes += before.length + after.length;
     if (last && (objects.length >= 2 * limit || rows > PAGE_SCAN_ROWS || bytes > LIMITS.pageBytes))
       return { kind: 'page', objects, nextCursor: decodeUtf8(last) };
-    if (!hasSameContent(before, after)) objects.push(before, after);
+    if (!hasSameContent(before, after, request.withRenewals)) objects.push(before, after);
     last = id;
   }
   return { kind: 'page', objects };

@@ -23,8 +23,11 @@ export function idOfObject(json: Uint8Array): string {
   throw new Error('stored object without an id');
 }
 
-export function hasSameContent(left: Uint8Array, right: Uint8Array): boolean {
+/** With `withExpiry`, a renewed time to live is a difference. */
+export function hasSameContent(left: Uint8Array, right: Uint8Array, withExpiry = false): boolean {
   if (left.length === 0 || right.length === 0) return left.length === right.length;
   const [one, other] = [fieldsOf(left), fieldsOf(right)];
-  return CONTENT_FIELDS.every((name) => equalBytes(one.get(name) ?? NO_OBJECT, other.get(name) ?? NO_OBJECT));
+  const isSame = (name: string): boolean =>
+    equalBytes(one.get(name) ?? NO_OBJECT, other.get(name) ?? NO_OBJECT);
+  return CONTENT_FIELDS.every(isSame) && (!withExpiry || isSame('expires_at'));
 }

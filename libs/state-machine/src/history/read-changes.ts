@@ -68,6 +68,8 @@ export function* readChangesInSteps(
   if (page.batches.length > 1) return { batches: page.batches.slice(0, -1), through: page.through };
   const { ns, commitSeq: from } = first;
   let { events } = first;
+  // The streams of a merge follow its events.
+  let { streams } = first;
   while (page.through < from) {
     yield;
     if (firstWatchable(reader, ns) > from) return undefined;
@@ -81,8 +83,9 @@ export function* readChangesInSteps(
     const [part] = page.batches;
     if (part?.commitSeq !== from) return undefined;
     events = [...events, ...part.events];
+    streams ??= part.streams;
   }
-  return { batches: [{ ...first, events }], through: from };
+  return { batches: [{ ...first, events, ...(streams && { streams }) }], through: from };
 }
 
 /** Like {@link readChanges}, for a receiver that limits the size of a page. */
@@ -114,7 +117,7 @@ export function readChangeParts(
         prevCommitSeq: change.prevCommitSeq,
         tsMs: change.tsMs,
         events,
-        provenance: readProvenance(change),
+        provenance: change.kind === ChangeKind.streams ? undefined : readProvenance(change),
       };
       batches.push(open);
     }

@@ -22,11 +22,17 @@ import { changeKey, headKey } from '../store/keys';
 import { heldLease } from '../rows/lease-row';
 import type { ObjectRowBuilder } from '../rows/object-row';
 import { newPatchEffort } from '../json/apply-json-patch';
+import { expiryOf, previousTime, shownTime } from './copied-times';
 import { patchObject } from './patch-object';
 import { rejected, unchanged } from '../rows/rejection';
 import type { Steps } from '../store/steps';
 
 type WriteView = Extract<CommandView, { kind: 'write' }>;
+
+interface WritePlace extends ChangePlace {
+  /** The {@link previousTime}, if the write needs it. */
+  readonly previousMs: number;
+}
 
 /** An operation and the object that it applies to. */
 interface Target {
@@ -88,6 +94,7 @@ export function* applyWrite(
   const prevCommitSeq = ns.commitSeq;
   const seq = (state.counters.commitSeq + 1) as CommitSeq;
   const { provenance } = view;
+  const previousMs = targets.some(({ put }) => put?.copied) ? previousTime(state, ns, tsMs) : 0;
   const results: OperationResult[] = [];
   const events: ChangeEvent[] = [];
   for (let operation = 0; operation < targets.length; operation++) {
@@ -97,7 +104,7 @@ export function* applyWrite(
       results.push(checked(target));
       continue;
     }
-    const place: ChangePlace = { ns, seq, operation, tsMs, prevCommitSeq, provenance };
+    const place: WritePlace = { ns, seq, operation, tsMs, prevCommitSeq, provenance, previousMs };
     const event = change(state, view, target, place, builder);
     events.push(event);
     results.push(event.object ? { kind: 'object', json: event.object } : { kind: 'deleted' });
@@ -264,7 +271,7 @@ function change(
   state: BatchState,
   { ns, withCreatedAt }: WriteView,
   { key, id, stored, live, put, bytes }: Target,
-  place: ChangePlace,
+  place: WritePlace,
   builder: ObjectRowBuilder,
 ): ChangeEvent {
   if (!put) {
@@ -272,9 +279,12 @@ function change(
     return state.deleteObject(place, key, id, live, 'delete');
   }
   const { tsMs, seq } = place;
-  const { ttlSeconds, notBeforeMs = 0 } = put;
+  const { ttlSeconds, notBeforeMs = 0, copied } = put;
   const attempts = put.attempts ?? live?.attempts ?? 0;
-  const createdMs = live?.createdMs || (withCreatedAt ? firstTime(state, place, live) : 0);
+  const createdMs =
+    live?.createdMs ||
+    Math.min(copied?.createdMs ?? 0, tsMs) ||
+    (withCreatedAt ? firstTime(state, place, live) : 0);
   const row = builder.build(bytes, ns, put, {
     commitSeq: seq,
     createdSeq: live?.createdSeq ?? seq,
@@ -282,7 +292,9 @@ function change(
     notBeforeMs,
     attempts,
     tsMs,
-    expiresAtMs: ttlSeconds === undefined ? 0 : tsMs + ttlSeconds * 1000,
+    shownMs: copied && shownTime(copied, place.previousMs, tsMs),
+    mergeOrder: copied?.mergeOrder,
+    expiresAtMs: expiryOf(ttlSeconds, copied, tsMs),
     provenance: place.provenance,
     prevCommitSeq: place.prevCommitSeq,
     endedSeq: stored?.commitSeq ?? 0,

@@ -134,10 +134,14 @@ export function encodeDeletion(
   return writer.finish();
 }
 
-/** Encodes the change of a command on streams. The ids of the changed streams take the place of the labels. */
+/**
+ * Encodes the change of a command on streams. The ids of the changed streams take the place of the labels. A
+ * merge records the name of its fork as the author.
+ */
 export function encodeStreamsChange(
   { tsMs, prevCommitSeq }: Pick<ChangeFields, 'tsMs' | 'prevCommitSeq'>,
   streams: readonly string[],
+  fork?: string,
 ): Uint8Array {
   const ids = new ByteWriter(streams.length * 32);
   for (const id of streams) ids.string(id);
@@ -150,7 +154,12 @@ export function encodeStreamsChange(
     idBytes: 0,
     labelBytes: labels.length,
   };
-  return encodeDeletion({ ...fields, kind: ChangeKind.streams }, NO_ID, labels);
+  return encodeDeletion(
+    { ...fields, kind: ChangeKind.streams },
+    NO_ID,
+    labels,
+    fork === undefined ? undefined : { by: fork },
+  );
 }
 
 const NO_ID = new Uint8Array(0);

@@ -10,7 +10,7 @@ import { readOwnership } from './ownerships';
 import type { StateReader } from '../store/state-reader';
 
 /** Each phase but the last scans one table. In `files`, the erasure waits for its round. */
-export const PHASES = ['objects', 'versions', 'records', 'marks', 'files'] as const;
+export const PHASES = ['objects', 'versions', 'streams', 'records', 'marks', 'files'] as const;
 
 /** An erasure in progress; see FORMAT.md, "Erasures". */
 export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'startedMs'> {
@@ -22,6 +22,10 @@ export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'star
   filter?: ErasureFilter | undefined;
   /** See `ErasureCommand`. */
   readonly digestsKeys?: true | undefined;
+  /** The number of erased streams. Without `coversStreams` it is absent, and the phase `streams` is skipped. */
+  streams?: number | undefined;
+  /** See `ErasureReport`. */
+  isInLog?: true | undefined;
   objects: number;
   versions: number;
   /** No state before this commit position contains erased data. */
@@ -112,8 +116,17 @@ export function readErasure(reader: StateReader, ns: string, id: number): ReadOu
 }
 
 export function statusOf(reader: StateReader, ns: string, erasure: Erasure): ErasureStatus {
-  const { id, provenance, startedMs, objects, versions, snapshots, givenUp } = erasure;
-  const status = { id, provenance, startedMs, objects, versions, nodes: [], ...(givenUp && { givenUp }) };
+  const { id, provenance, startedMs, objects, versions, streams, snapshots, givenUp } = erasure;
+  const status = {
+    id,
+    provenance,
+    startedMs,
+    objects,
+    versions,
+    streams,
+    nodes: [],
+    ...(givenUp && { givenUp }),
+  };
   const waiting = snapshots ? 'rewriting' : 'queued';
   if (erasure.phase === 'marks') return { ...status, state: waiting, nodes: snapshots ?? [] };
   if (erasure.phase !== 'files') return { ...status, state: 'removing' };
@@ -135,16 +148,18 @@ export function awaitsSnapshots({ phase, snapshots }: Erasure): boolean {
 }
 
 /**
- * Whether an erasure found no match in a history that has every version since the cluster began or was restored. No
- * snapshot and no log of this cluster has a stored version that matches then. After an earlier erasure the history is
- * incomplete, and the filter may name the erased person.
+ * Whether an erasure found no match in a history that has every version since the cluster began or was restored, and no
+ * node has reported a refused write. No snapshot and no log of this cluster has a match then. After an earlier erasure the
+ * history is incomplete, and the filter may name the erased person.
  */
 export function hasErasedNothing(
-  { versions }: Erasure,
+  { versions, isInLog }: Erasure,
   ns: Pick<NamespaceRow, 'compactedThrough' | 'erasedThrough'> | undefined,
   { historyFloor }: Pick<Counters, 'historyFloor'>,
 ): boolean {
-  return versions === 0 && Math.max(ns?.compactedThrough ?? 0, ns?.erasedThrough ?? 0) < historyFloor;
+  return (
+    versions === 0 && !isInLog && Math.max(ns?.compactedThrough ?? 0, ns?.erasedThrough ?? 0) < historyFloor
+  );
 }
 
 /** Whether rows that an erasure doesn't scan can still have its data. */

@@ -16,6 +16,10 @@ export interface VersionFields {
   readonly attempts: number;
   readonly provenance?: Provenance | undefined;
   readonly tsMs: number;
+  /** The `ts` of a copied version. The row keeps the time of the change. */
+  readonly shownMs?: number | undefined;
+  /** Absent or 0 unless a merge writes the version. */
+  readonly mergeOrder?: number | undefined;
   /** 0 if the object never expires. */
   readonly expiresAtMs: number;
   /** These fields have the meaning of those in `ChangeRow`. */
@@ -51,6 +55,7 @@ const PIECES = {
   commit: encodeUtf8(',"commit":"'),
   commitSeq: encodeUtf8('","commit_seq":'),
   createdSeq: encodeUtf8(',"created_seq":'),
+  mergeOrder: encodeUtf8(',"merge_order":'),
   createdAt: encodeUtf8(',"created_at":"'),
   notBefore: encodeUtf8(',"not_before":"'),
   attempts: encodeUtf8(',"attempts":'),
@@ -148,6 +153,10 @@ export class ObjectRowBuilder {
     row.decimal(fields.commitSeq);
     row.raw(PIECES.createdSeq);
     row.decimal(fields.createdSeq);
+    if (fields.mergeOrder) {
+      row.raw(PIECES.mergeOrder);
+      row.decimal(fields.mergeOrder);
+    }
     if (fields.createdMs !== 0) this.writeTimeField(PIECES.createdAt, fields.createdMs);
     if (fields.notBeforeMs !== 0) this.writeTimeField(PIECES.notBefore, fields.notBeforeMs);
     if (fields.attempts !== 0) {
@@ -157,7 +166,7 @@ export class ObjectRowBuilder {
     if (fields.provenance?.by) this.writeText(PIECES.by, fields.provenance.by);
     if (fields.provenance?.trace) this.writeText(PIECES.trace, fields.provenance.trace);
     row.raw(PIECES.ts);
-    writeTime(row, fields.tsMs);
+    writeTime(row, fields.shownMs ?? fields.tsMs);
     row.raw(PIECES.end);
     const built = row.view();
     const bytes = allocate(built.length);

@@ -79,7 +79,7 @@ function applyOperationOnce(place: StreamsPlace, operation: StreamOperation, ind
   return outcome.replayed ? { ...result, replayed: true } : result;
 }
 
-function applyOperation(place: StreamsPlace, operation: StreamOperation, index: number): StreamResult {
+export function applyOperation(place: StreamsPlace, operation: StreamOperation, index: number): StreamResult {
   const { state, tsMs } = place;
   const { id } = operation;
   const ns = state.namespace(place.ns)?.number;

@@ -82,7 +82,7 @@ function startOf(reader: StateReader, ns: number, stream: StreamRow, offset: str
   return invalidField('offset', 'must be -1, now or a Stream-Next-Offset of this stream');
 }
 
-function incarnationOf(key: Uint8Array): string {
+export function incarnationOf(key: Uint8Array): string {
   const reader = new ByteReader(key);
   return `${reader.u64()}-${reader.u16()}`;
 }

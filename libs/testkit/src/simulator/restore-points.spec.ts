@@ -2,7 +2,7 @@
  * Goal: no request about one namespace takes a snapshot from another, and an erasure leaves none of its data in one.
  * Method: a real node over a simulated disk, whose snapshots are read back.
  */
-import type { Command, ErasureFilter, ErasureStatus } from '#contracts';
+import { type Command, commitSeq, type ErasureFilter, type ErasureStatus, type Operation } from '#contracts';
 import { DEFAULT_GROUP, NO_SETTINGS, type NamespaceSettings, type SnapshotRecord } from '#replication';
 import { partName } from '#snapshots';
 import { sha256 } from '../state-replay';
@@ -54,7 +54,8 @@ async function configure(ns: string, settings: Partial<NamespaceSettings>): Prom
   });
 }
 
-const start = (filter: ErasureFilter): Promise<number> => write({ kind: 'erasure', ns: NS, filter });
+const start = (filter: ErasureFilter): Promise<number> =>
+  write({ kind: 'erasure', ns: NS, filter, digestsKeys: true, coversStreams: true });
 
 async function statusOf(id: number): Promise<ErasureStatus | undefined> {
   const { outcome } = await run.node.engine.read(
@@ -127,6 +128,37 @@ describe('an erasure', () => {
     await expectErased();
     const toMs = run.archive.records()[1]?.createdMs;
     expect(givenUp).toEqual([{ kind: 'roll_forward', group: DEFAULT_GROUP, fromMs: taken.createdMs, toMs }]);
+  });
+
+  const REFUSED = { id: 'new', ifMatch: commitSeq(1) };
+  const REFUSED_PUT = {
+    op: 'put',
+    type: 'object',
+    bodyJson: '"REFUSED"',
+    tags: { user: 'new' },
+    parents: [],
+    ...REFUSED,
+  } as const;
+  const patchJson = '{"body":"REFUSED","tags":{"user":"new"}}';
+
+  test.each<[string, Operation, ErasureFilter, boolean]>([
+    ['put', REFUSED_PUT, { tags: { user: 'new' } }, false],
+    [
+      'patch',
+      { op: 'patch', format: 'merge', patchJson, limitBytes: 100, ...REFUSED },
+      { tags: { user: 'new' } },
+      false,
+    ],
+    ['put before a move', REFUSED_PUT, { prefix: 'new' }, true],
+  ])('removes a refused %s from the log, but only if it matches', async (_, operation, matching, moves) => {
+    const isOnDisk = (): boolean =>
+      host.disk.files().some((path) => Buffer.from(host.disk.contents(path)).includes('REFUSED'));
+    await expect(write({ kind: 'write', ns: NS, operations: [operation] })).rejects.toThrow('does not exist');
+    if (moves) await configure(NS, RETENTION);
+    await receiptOf(await start({ prefix: 'nobody' }));
+    expect(isOnDisk()).toBe(true);
+    await receiptOf(await start(matching));
+    expect(isOnDisk()).toBe(false);
   });
 
   test('reaches the parts of an earlier group', async () => {

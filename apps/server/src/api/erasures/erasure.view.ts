@@ -72,6 +72,12 @@ export class ErasureView {
   @ApiProperty({ type: 'integer', description: 'All erased versions' })
   versions!: number;
 
+  @ApiPropertyOptional({
+    type: 'integer',
+    description: 'Streams that were erased with the objects that own them; absent for 0',
+  })
+  streams?: number;
+
   @ApiProperty({ type: [String], description: 'While rewriting: the nodes that have not confirmed yet' })
   waiting_for!: readonly string[];
 
@@ -80,7 +86,7 @@ export class ErasureView {
 }
 
 export function viewOf(ns: string, erasure: ErasureStatus, forks: readonly string[]): ErasureView {
-  const { id, state, provenance, startedMs, completedMs, objects, versions } = erasure;
+  const { id, state, provenance, startedMs, completedMs, objects, versions, streams = 0 } = erasure;
   const nodes = wholeNodes(erasure.nodes);
   const waiting_for = nodes.filter(({ erasedMs }) => erasedMs === undefined).map(({ name }) => name);
   const view = {
@@ -91,6 +97,7 @@ export function viewOf(ns: string, erasure: ErasureStatus, forks: readonly strin
     started_at: formatTime(startedMs),
     objects,
     versions,
+    ...(streams > 0 && { streams }),
     waiting_for,
   };
   if (completedMs === undefined) return view;

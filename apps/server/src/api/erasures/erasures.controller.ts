@@ -4,7 +4,14 @@ import { Body, Controller, Get, Inject, Param, Post, Req, Res } from '@nestjs/co
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { type CommitSeq, type ErasureFilter, LIMITS, RETRIES_LEVEL, StateError } from '#contracts';
+import {
+  type CommitSeq,
+  COPIES_LEVEL,
+  type ErasureFilter,
+  LIMITS,
+  RETRIES_LEVEL,
+  StateError,
+} from '#contracts';
 import { type Engine, PastReads } from '#replication';
 import { accessOf } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
@@ -115,6 +122,7 @@ export class ErasuresController {
       ns,
       filter,
       digestsKeys,
+      coversStreams: this.engine.commandLevel >= COPIES_LEVEL || undefined,
       idempotency,
       provenance: provenanceOf(request),
     });

@@ -49,6 +49,12 @@ export class ObjectView {
   created_seq!: number;
 
   @ApiPropertyOptional({
+    type: 'integer',
+    description: 'Orders the versions of a merge by their commits in the fork; absent for 0',
+  })
+  merge_order?: number;
+
+  @ApiPropertyOptional({
     format: 'date-time',
     example: '2026-11-23T09:00:00.000Z',
     description: 'Time at which the object was created; absent if an earlier release wrote this version',

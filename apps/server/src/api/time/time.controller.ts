@@ -148,7 +148,8 @@ export class TimeController {
     );
     const { commitSeq, results } = doneOf(reply, outcome);
     if (results[0]?.kind !== 'merged') throw new Error('the engine returned no result for a merge');
-    const merged: MergeView = { commit_seq: commitSeq, ...results[0].counts };
+    const { counts, streams = 0 } = results[0];
+    const merged: MergeView = { commit_seq: commitSeq, ...counts, ...(streams > 0 && { streams }) };
     reply.code(200).header('x-commit-seq', String(commitSeq)).send(merged);
   }
 }

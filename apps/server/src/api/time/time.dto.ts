@@ -135,4 +135,11 @@ export class MergeView {
 
   @ApiProperty({ type: 'integer', description: 'Conflicts that on_conflict resolved' })
   conflicts!: number;
+
+  @ApiProperty({
+    type: 'integer',
+    required: false,
+    description: 'Created, changed and deleted streams; absent for 0',
+  })
+  streams?: number;
 }

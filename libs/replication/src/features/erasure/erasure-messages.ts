@@ -11,12 +11,16 @@ export interface RewriteRequest {
     readonly ns: string;
     readonly ids: readonly number[];
     readonly groups: readonly GroupId[];
+    /** If the erasures have matched nothing: the groups whose logs may have refused writes that match. */
+    readonly logs?: readonly GroupId[] | undefined;
   }[];
 }
 
 export interface RewriteResponse {
   /** Absent until the work is done. */
   readonly givenUp?: readonly GivenUp[] | undefined;
+  /** The namespaces with a match in one of their `logs`. */
+  readonly inLog?: readonly string[] | undefined;
 }
 
 /** Requests the filter of an erasure, or with `after` the next marks of its namespace (`PeerKind.erasureFilter`). */

@@ -199,19 +199,29 @@ export class Erasures {
     const namespaces = [...new Set(due.map(({ ns }) => ns))].map((ns) => {
       const own = due.filter((one) => one.ns === ns);
       const visited = directory.namespaces.get(ns)?.visited ?? [];
-      const groups = own.every(({ isEmpty }) => isEmpty) ? [] : [group, ...visited];
-      return { ns, ids: own.map(({ erasure }) => erasure.id), groups };
+      const [ids, groups] = [own.map(({ erasure }) => erasure.id), [group, ...visited]];
+      return own.every(({ isEmpty }) => isEmpty)
+        ? { ns, ids, groups: [], logs: groups }
+        : { ns, ids, groups };
     });
     const nodes = expectedMembers(directory.nodes);
     const results = await Promise.all(
       nodes.map(({ member }) => snapshots.request(member, { group, index, namespaces })),
     );
-    for (const { ns, erasure } of due) {
+    for (const { ns, erasure, isEmpty } of due) {
+      // The nodes begin again, and then also rewrite their snapshots. Older releases can't apply this report.
+      if (isEmpty && erasure.streams !== undefined && results.some((one) => one?.inLog?.includes(ns))) {
+        await this.proposeStep(replica, ns, erasure, { snapshots: nodes, givenUp: [], isInLog: true });
+        continue;
+      }
       const confirmed = nodes.map((node, at) => {
         const earlierMs = erasure.snapshots?.find(({ member }) => member === node.member)?.erasedMs;
         return results[at] === undefined ? node : { ...node, erasedMs: earlierMs ?? clock.wallMs() };
       });
-      const givenUp = joinGivenUp([...(erasure.givenUp ?? []), ...results.flatMap((one) => one ?? [])]);
+      const givenUp = joinGivenUp([
+        ...(erasure.givenUp ?? []),
+        ...results.flatMap((one) => one?.givenUp ?? []),
+      ]);
       // A new cluster has no documents of its nodes yet.
       if (nodes.length > 0 && JSON.stringify(confirmed) !== JSON.stringify(erasure.snapshots))
         await this.proposeStep(replica, ns, erasure, { snapshots: confirmed, givenUp });

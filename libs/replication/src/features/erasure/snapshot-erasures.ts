@@ -1,15 +1,16 @@
-import { type GivenUp, type GroupId, type LogIndex, type MemberId, StateError } from '#contracts';
+import { EntryKind, type GivenUp, type GroupId, type LogIndex, type MemberId, StateError } from '#contracts';
 import {
   awaitsSnapshots,
   type ErasureMark,
   type ErasureSelection,
+  hasMatchingWrite,
   readErasures,
   readMarks,
   readNamespace,
 } from '#state-machine';
 import type { RegionPolicy } from '../../cluster/region-policy';
 import type { Driver } from '../../group/driver';
-import type { Clock, Network } from '../../ports';
+import type { Clock, LogStore, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { ErasureSource, Removal } from '../snapshots/snapshot-rewriter';
@@ -18,6 +19,7 @@ import type { FilterRequest, FilterResponse, RewriteRequest, RewriteResponse } f
 export interface SnapshotErasuresOptions {
   readonly member: MemberId;
   readonly driver: Driver;
+  readonly log: LogStore;
   readonly network: Network;
   readonly clock: Clock;
   readonly regionPolicy: RegionPolicy;
@@ -35,12 +37,13 @@ interface Job {
   leader: MemberId;
   /** Set while the work runs, and after a failure. */
   notBeforeMs: number;
-  givenUp?: readonly GivenUp[];
+  result?: RewriteResponse;
 }
 
 const TIMEOUT_MS = 2_000;
 const RETRY_MS = 5_000;
 const MARKS_PER_PAGE = 2_048;
+const LOG_PAGE_BYTES = 262_144;
 
 /**
  * Erases objects from the named snapshots of every node. Snapshots can have versions that the state no longer has, and
@@ -53,12 +56,13 @@ export class SnapshotErasures {
 
   constructor(private readonly options: SnapshotErasuresOptions) {}
 
-  /** Starts the work on a node. Resolves with the restore points that it gave up, or `undefined` until it is done. */
-  async request(member: MemberId, request: RewriteRequest): Promise<readonly GivenUp[] | undefined> {
+  /** Starts the work on a node. Resolves with its result, or `undefined` until it is done. */
+  async request(member: MemberId, request: RewriteRequest): Promise<RewriteResponse | undefined> {
     const body = await this.send(member, PeerKind.rewriteSnapshots, encodeBody(request)).catch(
       () => undefined,
     );
-    return body && decodeBody<RewriteResponse>(body, {}).givenUp;
+    const response = body && decodeBody<RewriteResponse>(body, {});
+    return response?.givenUp && response;
   }
 
   answerRewrite(leader: MemberId, body: Uint8Array): Uint8Array {
@@ -75,8 +79,7 @@ export class SnapshotErasures {
     job.leader = leader;
     if (this.options.clock.monotonicMs() >= job.notBeforeMs && this.hasCaughtUp(job, request))
       void this.run(job, request);
-    const response: RewriteResponse = { givenUp: job.givenUp };
-    return encodeBody(response);
+    return encodeBody(job.result ?? {});
   }
 
   answerFilter(from: MemberId, body: Uint8Array): Uint8Array {
@@ -122,11 +125,36 @@ export class SnapshotErasures {
     }));
     job.notBeforeMs = Infinity;
     try {
-      job.givenUp = await remove(removals);
+      const inLog: string[] = [];
+      for (const { ns, ids, logs = [] } of regionPolicy.allows(group, member) ? namespaces : [])
+        for (const one of logs)
+          if (await this.isInLog(one, ns, this.sourceOf(job, { group, ns }, ids))) inLog.push(ns);
+      job.result = { givenUp: await remove(removals), inLog };
     } catch (error) {
       job.notBeforeMs = clock.monotonicMs() + RETRY_MS;
       if (!(error instanceof StateError))
         onWarning('rewriting snapshots for an erasure failed; retrying', error as Error);
+    }
+  }
+
+  /** Each node reads its own log, because nodes keep different parts of it. */
+  private async isInLog(group: GroupId, ns: string, source: ErasureSource): Promise<boolean> {
+    const { log, clock } = this.options;
+    const filters = (await source.selections()).map(({ filter }) => filter);
+    const end = log.state(group)?.lastIndex ?? 0;
+    for (let next = 0; ; await new Promise<void>((resolve) => clock.soon(resolve))) {
+      const { floorIndex = 0, lastIndex = 0 } = log.state(group) ?? {};
+      const [low, last] = [Math.max(next, floorIndex + 1), Math.min(end, lastIndex)];
+      if (low > last) return false;
+      for (const { index, kind, data } of log.entries(
+        group,
+        low as LogIndex,
+        (last + 1) as LogIndex,
+        LOG_PAGE_BYTES,
+      )) {
+        if (kind === EntryKind.normal && data.length > 0 && hasMatchingWrite(data, ns, filters)) return true;
+        next = index + 1;
+      }
     }
   }
 

@@ -1,16 +1,20 @@
 import { decodeUtf8 } from '#codec';
 import {
   type CommitSeq,
+  type ComparedStream,
   type ErrorExtras,
   LIMITS,
   type MergeMark,
   type Operation,
   parseExactJson,
   StateError,
+  type StreamOperation,
   type Tags,
 } from '#contracts';
 import { fieldsOf, findValue, hasSameContent, isCompactedVersion, NO_OBJECT } from '#state-machine';
+import { upgradePending } from '../../errors';
 import type { MergeRequest } from './fork-operations';
+import { type StreamChange, streamChanges } from './merged-streams';
 import type { Difference, PastReads } from './past-reads';
 
 /** Bytes of complete objects in the error. Further versions have only `id`, `ns` and `commit_seq`. */
@@ -23,9 +27,14 @@ export interface PlannedMerge {
 
 /**
  * Plans a three-way merge. The base is the fork itself at its creation or last merge, so only the fork needs its history.
- * The operations are conditional on the versions that were compared.
+ * The operations are conditional on the versions that were compared. `deletes` is set if the merge needs that permission.
+ * Until the cluster `copies`, a merge that has streams or times of expiry to keep must wait.
  */
-export async function planMerge(reads: PastReads, request: MergeRequest): Promise<PlannedMerge> {
+export async function planMerge(
+  reads: PastReads,
+  request: MergeRequest,
+  copies: boolean,
+): Promise<PlannedMerge & { readonly deletes: boolean }> {
   const { ns, from } = request;
   // Read first, so that the fork's position is not older than its last merge.
   const [link] = (await reads.read({ kind: 'forks', ns, from, limit: 1 }, 'forks')).forks;
@@ -37,19 +46,28 @@ export async function planMerge(reads: PastReads, request: MergeRequest): Promis
     toSeq: newest.seq,
     limit: LIMITS.objectsByIds,
     isForMerge: true,
+    withRenewals: copies,
   } as const;
-  const plan = new MergePlan(request, oldest.seq);
+  const nowMs = Math.max(newest.tsMs ?? 0, (await reads.timeline(ns)).newest.tsMs ?? 0);
+  const plan = new MergePlan(request, oldest.seq, nowMs);
   let after: string | undefined;
   do {
     const { found, next } = await reads.differences({ ...range, after }).catch(explainCompacted);
     await compareAll(reads, plan, found);
     after = next;
   } while (after !== undefined);
-  const { operations, counts, conflicts } = plan;
-  if (conflicts.length === 0) return { operations, merge: { link, seq: newest.seq, counts } };
+  if (copies) {
+    const sides = { ns, fork: from, forkedSeq: origin.source.seq, mergedSeq: range.fromSeq };
+    for await (const change of streamChanges(reads, sides, request.onConflict === 'theirs'))
+      plan.addStream(change);
+  } else if ((await reads.read({ kind: 'streams', ns: from, limit: 1 }, 'streams')).ids.length > 0)
+    throw upgradePending();
+  const { counts, conflicts, deletes } = plan;
+  const merge = { link, seq: newest.seq, counts, ...(copies && { streams: plan.streams }) };
+  if (conflicts.length === 0) return { operations: plan.operations(copies), merge, deletes };
   throw new StateError(
     'merge_conflict',
-    `Both namespaces changed the same objects (${counts.conflicts}); nothing was merged. Make them equal, or set on_conflict to ours or theirs.`,
+    `Both namespaces changed the same objects or streams (${counts.conflicts}); nothing was merged. Make them equal, or set on_conflict to ours or theirs.`,
     { conflicts, conflict_count: counts.conflicts },
   );
 }
@@ -88,10 +106,12 @@ async function compareAll(reads: PastReads, plan: MergePlan, changes: readonly D
 }
 
 class MergePlan {
-  readonly operations: Operation[] = [];
+  readonly streams = { compared: [] as ComparedStream[], operations: [] as StreamOperation[] };
+  deletes = false;
   readonly counts = { added: 0, changed: 0, removed: 0, conflicts: 0 };
   /** Only with `fail`. */
   readonly conflicts: NonNullable<ErrorExtras['conflicts']>[number][] = [];
+  private readonly changes: { readonly operation: Operation; readonly theirs: ObjectHead }[] = [];
   private contentBytes = 0;
   private changedTags = 0;
   private listedBytes = 0;
@@ -99,27 +119,84 @@ class MergePlan {
   constructor(
     readonly request: MergeRequest,
     private readonly firstAvailable: number,
+    /** The time of the last change in either namespace. */
+    private readonly nowMs: number,
   ) {}
 
   compare({ id, before: base, after: theirs }: Difference, ours: Uint8Array): void {
-    if (hasSameContent(ours, theirs)) return;
+    if (expiryOf(theirs) <= this.nowMs) return;
+    if (hasSameContent(ours, theirs)) {
+      // Objects that expire together rely on the renewals of the fork.
+      if (expiryOf(theirs) > expiryOf(ours)) this.add(id, ours, theirs);
+      return;
+    }
     if (isCompactedVersion(base)) throw compacted({ first_available: this.firstAvailable });
-    const { onConflict } = this.request;
-    const isConflict = !hasSameContent(ours, base);
-    if (isConflict) this.counts.conflicts += 1;
-    if (isConflict && onConflict === 'fail' && this.conflicts.length < LIMITS.listedConflicts)
-      this.conflicts.push({
-        id,
-        base: this.listed(base),
-        ours: this.listed(ours),
-        theirs: this.listed(theirs),
+    const hasExpired = ours.length === 0 && expiryOf(base) <= this.nowMs;
+    if (!hasExpired && !hasSameContent(ours, base)) {
+      const isRenewal = hasSameContent(base, theirs);
+      if (!isRenewal)
+        this.addConflict(() => ({
+          id,
+          base: this.listed(base),
+          ours: this.listed(ours),
+          theirs: this.listed(theirs),
+        }));
+      if (this.request.onConflict !== 'theirs' || (isRenewal && ours.length > 0)) return;
+    }
+    // A time to live eventually deletes the object that it replaces.
+    this.deletes ||= theirs.length === 0 || (ours.length > 0 && expiryOf(theirs) < Infinity);
+    this.add(id, ours, theirs);
+  }
+
+  addStream({ ours, isConflict, operations }: StreamChange): void {
+    if (isConflict)
+      this.addConflict(() => ({ id: ours.id, stream: true, base: null, ours: null, theirs: null }));
+    if (operations.length === 0) return;
+    this.streams.compared.push(ours);
+    for (const operation of operations) {
+      this.streams.operations.push(operation);
+      this.deletes ||= operation.op === 'delete';
+      this.contentBytes += 'data' in operation ? operation.data.length : 0;
+    }
+    this.refuseTooLarge();
+  }
+
+  /** Returns the operations on objects, in the order of the fork's commits. Only with `copies`, puts record that order and their times. */
+  operations(copies: boolean): readonly Operation[] {
+    let mergeOrder = 0;
+    let previous: ObjectHead | undefined;
+    return [...this.changes]
+      .sort((left, right) => byCommit(left.theirs, right.theirs))
+      .map(({ operation, theirs }) => {
+        if (operation.op !== 'put') return operation;
+        if (previous && byCommit(previous, theirs) !== 0) mergeOrder++;
+        previous = theirs;
+        const [timeMs = 0, createdMs = 0, expiresAtMs = 0] = [
+          theirs.ts,
+          theirs.created_at,
+          theirs.expires_at,
+        ].map((time) => (time === undefined ? 0 : Date.parse(time)));
+        if (!copies && expiresAtMs === 0) return operation;
+        return { copied: { timeMs, createdMs, expiresAtMs, mergeOrder }, ...operation };
       });
-    if (isConflict && onConflict !== 'theirs') return;
+  }
+
+  private addConflict(describe: () => MergePlan['conflicts'][number]): void {
+    this.counts.conflicts += 1;
+    if (this.request.onConflict === 'fail' && this.conflicts.length < LIMITS.listedConflicts)
+      this.conflicts.push(describe());
+  }
+
+  private add(id: string, ours: Uint8Array, theirs: Uint8Array): void {
     const operation = theirs.length === 0 ? ({ op: 'delete', id } as const) : this.putOf(id, theirs);
-    // With `theirs`, every version is replaced, so a busy object can't delay the merge.
     const replaced = headOf(ours);
-    const ifMatch = onConflict === 'theirs' ? undefined : replaced.commit_seq;
-    this.operations.push({ ifMatch, ifNoneMatch: ours.length === 0, ...operation });
+    // With `theirs`, every version is replaced, so a busy object can't delay the merge. A renewal may lack that permission.
+    const isUnconditional = this.request.onConflict === 'theirs' && !hasSameContent(ours, theirs);
+    const ifMatch = isUnconditional ? undefined : replaced.commit_seq;
+    this.changes.push({
+      operation: { ifMatch, ifNoneMatch: ours.length === 0, ...operation },
+      theirs: headOf(theirs),
+    });
     this.counts[theirs.length === 0 ? 'removed' : ours.length === 0 ? 'added' : 'changed'] += 1;
     this.countTags(replaced, operation.op === 'put' ? operation : {});
     this.refuseTooLarge();
@@ -136,11 +213,11 @@ class MergePlan {
   private refuseTooLarge(): void {
     const { mergedChanges, changedTags, writeBytes } = LIMITS;
     if (
-      this.operations.length > mergedChanges ||
+      this.changes.length + this.streams.compared.length > mergedChanges ||
       this.changedTags > changedTags ||
       this.contentBytes > writeBytes
     ) {
-      const detail = `A merge applies at most ${mergedChanges} changes, ${changedTags} changed tags and ${writeBytes} bytes. Write some of the objects from diff yourself, then merge the rest.`;
+      const detail = `A merge applies at most ${mergedChanges} changes, ${changedTags} changed tags and ${writeBytes} bytes. Write some of the objects from diff or of the streams yourself, then merge the rest.`;
       throw new StateError('payload_too_large', detail, { limit_bytes: writeBytes });
     }
   }
@@ -197,6 +274,20 @@ interface ObjectHead {
   readonly not_before?: string;
   readonly attempts?: number;
   readonly commit_seq?: CommitSeq;
+  readonly merge_order?: number;
+  readonly created_at?: string;
+  readonly ts?: string;
+}
+
+function byCommit(left: ObjectHead, right: ObjectHead): number {
+  return (
+    (left.commit_seq ?? 0) - (right.commit_seq ?? 0) || (left.merge_order ?? 0) - (right.merge_order ?? 0)
+  );
+}
+
+function expiryOf(json: Uint8Array): number {
+  const { expires_at: time } = headOf(json);
+  return time === undefined ? Infinity : Date.parse(time);
 }
 
 /** Parses an object except for its body. An object that doesn't exist has no fields. */

@@ -1,4 +1,4 @@
-import { type CommandOutcome, StateError } from '#contracts';
+import { type CommandOutcome, COPIES_LEVEL, StateError } from '#contracts';
 import { type ForksOptions, isTransient } from './fork-builder';
 import type { MergeRequest, StepTimeout } from './fork-operations';
 import { type PlannedMerge, planMerge } from './merge-plan';
@@ -40,11 +40,7 @@ async function permittedPlan(
 ): Promise<PlannedMerge> {
   await refuseLeavingPin(namespaces, request.from, request.ns);
   const reads = new PastReads(router, { consistency: { kind: 'linearizable' }, ...timeout });
-  const plan = await planMerge(reads, request);
-  // A time to live eventually deletes the object that it replaces.
-  const deletes = plan.operations.some(
-    (one) => one.op !== 'put' || (one.ttlSeconds !== undefined && !one.ifNoneMatch),
-  );
+  const { deletes, ...plan } = await planMerge(reads, request, router.commandLevel >= COPIES_LEVEL);
   if (deletes) request.authorizeDeletion(request.ns);
   return plan;
 }

@@ -1,9 +1,11 @@
 import {
   type DifferencesRequest,
+  LIMITS,
   type PastMoment,
   type ReadOutcome,
   type ReadRequest,
   StateError,
+  type StreamPage,
   type Timeline,
 } from '#contracts';
 import { idOfObject, NO_OBJECT } from '#state-machine';
@@ -38,6 +40,13 @@ export class PastReads {
       found.push({ id: idOfObject(after.length > 0 ? after : before), before, after });
     }
     return { found, next: nextCursor };
+  }
+
+  /** Returns a page of a stream; `undefined` if the stream doesn't exist. */
+  async stream(ns: string, id: string, from: string): Promise<StreamPage | undefined> {
+    const request = { kind: 'stream', ns, id, from, maxBytes: LIMITS.streamPageBytes } as const;
+    const { outcome } = await this.router.read(request, this.options);
+    return outcome.kind === 'stream' ? outcome : undefined;
   }
 
   async read<Kind extends ReadOutcome['kind']>(

@@ -16,6 +16,8 @@ export type GrowingCommand = WriteCommand | StreamsCommand | CallsCommand;
 
 export function operationsOf(command: GrowingCommand | Call): readonly (Operation | StreamOperation)[] {
   if (command.kind === 'calls') return command.calls.flatMap(operationsOf);
+  if ('merge' in command && command.merge?.streams)
+    return [...command.operations, ...command.merge.streams.operations];
   return command.kind === 'append' ? [command.operation] : command.operations;
 }
 
