@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Client } from '#client';
+import { IMPORT_MEDIA_TYPE } from '#contracts';
 import { Scratch } from '../tools/launcher/scratch';
 
 // Goal: data moves out and in unchanged, and a failed import says where it stopped. Method: pipe the commands in a shell.
@@ -58,7 +59,10 @@ test('a namespace with objects and streams is copied, also a second time', async
     agentstate streams read b photo > copy`);
   expect(copied).toMatchObject({ code: 0, out: 'imported 130 objects and 3 streams (1.4 MiB)\n'.repeat(2) });
   expect(await contentOf('b')).toEqual(await contentOf('a'));
-  expect((await client.get('b', 'large-number')).expires_at! >= expiring.expires_at!).toBe(true);
+  expect(await client.get('b', 'large-number')).toMatchObject({
+    ttl_seconds: 3_600,
+    expires_at: expiring.expires_at,
+  });
   expect((await readFile(path.join(folder, 'copy'))).equals(photo)).toBe(true);
   expect((await sh('agentstate streams read b log')).out).toBe(messages);
   expect((await sh('agentstate streams read b text --raw; agentstate streams read b text')).out).toBe(
@@ -69,6 +73,57 @@ test('a namespace with objects and streams is copied, also a second time', async
   expect((await sh('head -n 135 a.jsonl | agentstate import c')).err).toContain(
     'the stream "photo" is incomplete',
   );
+});
+
+/** Returns the objects of each commit with their times, oldest first. */
+async function commitsOf(ns: string): Promise<string[][]> {
+  const commits = new Map<number, string[]>();
+  for await (const { id, ts, created_at, commit_seq } of client.query(ns, {
+    order: 'commit_seq',
+    fields: [],
+  }))
+    commits.set(commit_seq, [...(commits.get(commit_seq) ?? []), `${id} ${created_at} ${ts}`].sort());
+  return [...commits.values()];
+}
+
+test('commits keep their order, their objects and their times, which never go back in a namespace', async () => {
+  for (const ids of ['zb', 'y', 'ax', 'y'])
+    await client.batch(
+      'order',
+      ids.split('').map((id) => ({ op: 'put', id })),
+    );
+  const { ts } = await client.put('used', { id: 'newer' });
+  await sh(
+    'agentstate export order > order.jsonl; for ns in empty used; do agentstate import $ns order.jsonl; done',
+  );
+  expect(await commitsOf('empty')).toEqual(await commitsOf('order'));
+  const times = (await commitsOf('used')).map(
+    ([first]) => Date.parse(first!.split(' ')[2]!) - Date.parse(ts),
+  );
+  expect(times).toEqual([0, 1, 2, 3]);
+});
+
+test('the largest and the deepest objects are imported, also beyond the memory for sorting', async () => {
+  const tags = Object.fromEntries(Array.from({ length: 64 }, (_, at) => [`${at}`, '\u0001'.repeat(256)]));
+  for (let at = 0; at < 34; at++)
+    await client.put('limits', { id: `${99 - at}`, body: 'é'.repeat(at).padEnd(1_048_000, 'x') });
+  await client.patch('limits', '99', { tags });
+  await client.put('limits', { id: 'deep', body: JSON.parse('['.repeat(255) + ']'.repeat(255)) as unknown });
+  expect(await sh('agentstate export limits | agentstate import limits-copy')).toMatchObject({ code: 0 });
+  expect(JSON.stringify(await contentOf('limits-copy')) === JSON.stringify(await contentOf('limits'))).toBe(
+    true,
+  );
+  const request = {
+    headers: { 'content-type': IMPORT_MEDIA_TYPE },
+    body: { commits: [{ objects: [{ id: 'a', body: 'x'.repeat(1_048_576) }] }] },
+  };
+  await expect(client.request('POST', '/v1/limits/import', request)).rejects.toMatchObject({ status: 413 });
+});
+
+test('a stream with a time to live expires in a file, too', async () => {
+  await client.stream('sliding', 's').create({ ttlSeconds: 60 });
+  const script = `agentstate export sliding | sed 's/"expires_at":"2.../"expires_at":"2020/' | agentstate import late`;
+  expect((await sh(script)).out).toContain('skipped 1 that had expired');
 });
 
 test('an object that has expired since its export is skipped', async () => {

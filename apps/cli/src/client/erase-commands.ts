@@ -69,8 +69,10 @@ function waiting(name: string, description: string): Command {
 
 function print(terminal: Terminal, options: ConnectionOptions, erasure: Erasure): void {
   if (!forPeople(options, terminal)) return printJson(terminal, erasure);
-  const { id, state, objects, versions, waiting_for: pending, receipt } = erasure;
-  terminal.out(`erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}\n`);
+  const { id, state, objects, versions, streams, waiting_for: pending, receipt } = erasure;
+  terminal.out(
+    `erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}${streams ? `, streams: ${streams}` : ''}\n`,
+  );
   if (pending.length > 0) terminal.out(`waiting for: ${pending.join(', ')}\n`);
   if (!receipt) return;
   printTable(

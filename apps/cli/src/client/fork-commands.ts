@@ -99,8 +99,9 @@ export function mergeCommand(terminal: Terminal): Command {
         advice,
       });
       if (!forPeople(options, terminal)) return printJson(terminal, merge);
-      const { added, changed, removed, commit_seq: seq } = merge;
-      terminal.out(`merged ${from} at ${seq}: ${added} added, ${changed} changed, ${removed} removed\n`);
+      const { added, changed, removed, streams, commit_seq: seq } = merge;
+      const counts = `${added} added, ${changed} changed, ${removed} removed`;
+      terminal.out(`merged ${from} at ${seq}: ${counts}${streams ? `; streams: ${streams}` : ''}\n`);
     });
 }
 
@@ -108,8 +109,8 @@ function advice(error: ApiError): string | undefined {
   // Another node doesn't help if the pins of the two namespaces differ.
   if (error.code === 'region_not_allowed' && error.problem.region === undefined) return '';
   if (!(error instanceof MergeConflictError)) return undefined;
-  const lines = error.conflicts.map(({ id, ours, theirs }) =>
-    oneLine(`  ${id}: ours ${versionOf(ours)}, theirs ${versionOf(theirs)}`),
+  const lines = error.conflicts.map(({ id, stream, ours, theirs }) =>
+    oneLine(stream ? `  the stream ${id}` : `  ${id}: ours ${versionOf(ours)}, theirs ${versionOf(theirs)}`),
   );
   return ['', ...lines, 'Choose a side with --on-conflict.'].join('\n');
 }

@@ -41,14 +41,19 @@ export function exportCommand(terminal: Terminal): Command {
           progress.objects++;
         }
         for await (const { id } of listStreams(client, ns))
-          await exportStream({ client, ns, id }, write, progress);
+          await exportStream({ client, ns, id, nowMs: terminal.nowMs() }, write, progress);
       }).finally(() => progress.clear());
       terminal.err(`exported ${progress.toString()}\n`);
     });
 }
 
 async function exportStream(
-  { client, ns, id }: { readonly client: Client; readonly ns: string; readonly id: string },
+  {
+    client,
+    ns,
+    id,
+    nowMs,
+  }: { readonly client: Client; readonly ns: string; readonly id: string; readonly nowMs: number },
   write: Write,
   progress: Progress,
 ): Promise<void> {
@@ -62,7 +67,11 @@ async function exportStream(
     stream: id,
     content_type: info.contentType,
     ttl_seconds: info.ttlSeconds,
-    expires_at: info.expiresAt,
+    // This read restarts a sliding time. An import after its end skips the stream, like the objects that refer to it.
+    expires_at:
+      info.ttlSeconds === undefined
+        ? info.expiresAt
+        : new Date(nowMs + info.ttlSeconds * 1_000).toISOString(),
   });
   if (isJsonStream(info.contentType)) {
     let messages: unknown[] = [];

@@ -9,7 +9,8 @@ import { readRecords } from './records';
 
 const HELP = `
 Reads the output of "agentstate export", or with --id-field any records as JSON Lines or a JSON array. Objects and streams
-with the same ids are replaced, so an import can be repeated. It stops at the first bad record and names its line.
+with the same ids are replaced, so an import can be repeated. It stops at the first bad record and names its line. Exported
+objects keep the order and the grouping of their commits, their times, and their expiry.
 
 Examples:
   $ agentstate import agent://copy demo.jsonl
@@ -35,7 +36,7 @@ export function importCommand(terminal: Terminal): Command {
         let isRefused = true;
         try {
           await withClient(options, terminal, async (client) => {
-            importer = new Importer(client.namespace(ns), progress, {
+            importer = new Importer(client, ns, progress, {
               idField: options.idField,
               nowMs: () => terminal.nowMs(),
             });
@@ -55,7 +56,7 @@ export function importCommand(terminal: Terminal): Command {
           const { message } = error as Error;
           if (importer === undefined || (!isRefused && error instanceof CommandFailure)) throw error;
           throw new CommandFailure(
-            `${inputName(file)}, ${isRefused ? `line ${importer.line}: ` : ''}${message}\n` +
+            `${inputName(file)}, ${isRefused ? `line ${progress.line}: ` : ''}${message}\n` +
               `Stored ${progress.toString()} before this record. Correct the cause and repeat the import.`,
           );
         } finally {

@@ -1,41 +1,43 @@
-import { ApiError, type Namespace, type PutObject, type Stream, stringifyJson } from '#client';
+import { type Client, type Namespace, type PutObject, type Stream, stringifyJson } from '#client';
 import { InputError, JsonNumber, LIMITS, readTime } from '#contracts';
+import { ExportedCommits, type Fields, isRefusal, REQUEST_CHARACTERS } from './exported-commits';
 import type { Progress } from './progress';
 import type { FileRecord } from './records';
 
-type Fields = Readonly<Record<string, unknown>>;
-
-/** Fields of an exported object that a put accepts, and those that the server assigns again. */
+/** Fields of an exported object that a put accepts, and those that the server assigns. */
 const STORED = ['id', 'type', 'body', 'tags', 'parents', 'ttl_seconds', 'not_before', 'attempts'];
 const ASSIGNED = [
   'ns',
   'commit',
   'commit_seq',
   'created_seq',
+  'merge_order',
   'created_at',
   'ts',
   'by',
   'trace',
   'expires_at',
 ];
-/** With three bytes for each character, a batch still fits into a request of the default size. */
-const BATCH_CHARACTERS = 262_144;
 
-/** Stores records in their order. Objects are gathered in batches. */
+/** Stores exported objects in the order of their commits, and other records in the order of the file. */
 export class Importer {
-  /** The line of the record that is being stored, or that failed. All records before it are stored. */
-  line = 1;
   expired = 0;
+  private readonly namespace: Namespace;
+  private readonly commits: ExportedCommits;
   private readonly batch = new Map<string, { readonly object: PutObject; readonly line: number }>();
   private batchCharacters = 0;
   private stream: Stream | undefined;
   private skippedStream: string | undefined;
 
   constructor(
-    private readonly namespace: Namespace,
+    client: Client,
+    ns: string,
     private readonly progress: Progress,
     private readonly options: { readonly idField?: string; readonly nowMs: () => number },
-  ) {}
+  ) {
+    this.namespace = client.namespace(ns);
+    this.commits = new ExportedCommits(client, ns, progress);
+  }
 
   /** Throws an {@link InputError} for a record that is neither an object nor a part of a stream. */
   async add({ value, line, characters }: FileRecord): Promise<void> {
@@ -45,7 +47,7 @@ export class Importer {
     const { idField } = this.options;
     if (idField === undefined && typeof fields['stream'] === 'string' && !('id' in fields)) {
       await this.flush();
-      this.line = line;
+      this.progress.line = line;
       return this.addToStream(fields['stream'], fields);
     }
     const object =
@@ -53,23 +55,34 @@ export class Importer {
         ? this.exportedObject(fields, line)
         : { id: idOf(fields, idField, line), body: fields };
     if (object === undefined) return;
+    if (idField === undefined && typeof fields['commit_seq'] === 'number') {
+      await this.flushBatch();
+      const { created_at, expires_at, ttl_seconds = object.ttl_seconds } = fields;
+      return this.commits.add({ ...object, created_at, expires_at, ttl_seconds }, fields, line);
+    }
+    await this.commits.flush();
     const isFull =
-      this.batch.size === LIMITS.batchOperations || this.batchCharacters + characters > BATCH_CHARACTERS;
-    if (isFull || this.batch.has(object.id)) await this.flush();
+      this.batch.size === LIMITS.batchOperations || this.batchCharacters + characters > REQUEST_CHARACTERS;
+    if (isFull || this.batch.has(object.id)) await this.flushBatch();
     this.batch.set(object.id, { object, line });
     this.batchCharacters += characters;
   }
 
   /** Stores the gathered objects. */
   async flush(): Promise<void> {
+    await this.commits.flush();
+    await this.flushBatch();
+  }
+
+  private async flushBatch(): Promise<void> {
     const batch = [...this.batch.values()];
     this.batch.clear();
     this.batchCharacters = 0;
-    this.line = batch[0]?.line ?? this.line;
+    this.progress.line = batch[0]?.line ?? this.progress.line;
     if (batch.length > 1 && (await this.storeTogether(batch.map(({ object }) => object)))) return;
     // One by one, the error belongs to one line.
     for (const { object, line } of batch) {
-      this.line = line;
+      this.progress.line = line;
       await this.namespace.put(object);
       this.progress.objects++;
     }
@@ -87,12 +100,12 @@ export class Importer {
       this.progress.objects += objects.length;
       return true;
     } catch (error) {
-      if (error instanceof ApiError && [400, 413, 507].includes(error.status)) return false;
+      if (isRefusal(error)) return false;
       throw error;
     }
   }
 
-  /** An object keeps its time of expiry. Returns `undefined` if that has passed. */
+  /** Returns a put that expires with the object, or `undefined` if that time has passed. */
   private exportedObject(fields: Fields, line: number): (PutObject & { readonly id: string }) | undefined {
     const unknown = Object.keys(fields).find((name) => !STORED.includes(name) && !ASSIGNED.includes(name));
     if (unknown !== undefined || !('body' in fields)) {
@@ -122,7 +135,7 @@ export class Importer {
     if (typeof contentType === 'string') return this.beginStream(id, contentType, fields);
     if (id === this.skippedStream) return;
     const { stream } = this;
-    const mistake = (cause: string): InputError => new InputError(`line ${this.line}: ${cause}.`);
+    const mistake = (cause: string): InputError => new InputError(`line ${this.progress.line}: ${cause}.`);
     if (stream?.id !== id)
       throw mistake(`no earlier line has the content_type of the stream ${JSON.stringify(id)}`);
     if (Array.isArray(messages)) {
@@ -147,7 +160,7 @@ export class Importer {
       ttl_seconds?: number;
       expires_at?: string;
     };
-    this.skippedStream = (this.secondsUntil(expiresAt, this.line) ?? 1) > 0 ? undefined : id;
+    this.skippedStream = (this.secondsUntil(expiresAt, this.progress.line) ?? 1) > 0 ? undefined : id;
     if (this.skippedStream !== undefined) return void this.expired++;
     const stream = this.namespace.stream(id);
     await stream.delete();
@@ -159,7 +172,7 @@ export class Importer {
 
   private incompleteStream(): InputError {
     return new InputError(
-      `line ${this.line}: the stream ${JSON.stringify(this.stream?.id)} is incomplete. The file may be cut off.`,
+      `line ${this.progress.line}: the stream ${JSON.stringify(this.stream?.id)} is incomplete. The file may be cut off.`,
     );
   }
 }

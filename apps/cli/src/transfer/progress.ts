@@ -5,6 +5,8 @@ const REDRAW_MS = 200;
 
 /** Counts the transferred objects and streams, and shows the counts on a terminal. */
 export class Progress {
+  /** In an import: the line of the record that is being stored, or that failed. */
+  line = 1;
   objects = 0;
   streams = 0;
   streamBytes = 0;
