@@ -1,6 +1,7 @@
 import { useState } from 'react';
 import { type Client, type Erasure, stringifyJson } from '#client';
-import { sample, useRead } from '../api/reads';
+import { SessionLogs } from '../../../../sdks/typescript/client/src/session-log/index.js';
+import { useRead } from '../api/reads';
 import { navigate, useRoute } from '../shell/route';
 import { count, dayAndClock } from '../values/format';
 import { Modal, WriteDialog } from '../widgets/dialogs';
@@ -23,15 +24,9 @@ export function RemoveDialog({ id, title, onClose }: { id: string; title: string
   const [erasure, setErasure] = useState<Erasure>();
   const leave = () => navigate({ id: undefined, step: undefined });
   const write = async (client: Client) => {
-    const objects = client.namespace(ns);
     const prefix = await (await decoderOf(id))!.delete(client, ns, id);
     if (!erases) return leave();
-    const [other] = await sample(objects, { prefix });
-    if (other)
-      throw new Error(
-        `The conversation was deleted, but not erased: that would also erase ${other.id}. Stop its writer, or delete it.`,
-      );
-    setErasure(await objects.erase({ prefix }));
+    setErasure(await new SessionLogs(client, ns, { framework: 'console' }).erase(prefix));
   };
   if (erasure) return <Receipt started={erasure} title={title} onClose={leave} />;
   return (
@@ -82,7 +77,7 @@ function Receipt({ started, title, onClose }: { started: Erasure; title: string;
           <code>{id}</code>
         </dd>
         <dt>Erased</dt>
-        <dd>{count(erasure.versions, 'version')} of objects</dd>
+        <dd>{count(erasure.versions, 'version')} of objects, with the streams that they own</dd>
         {receipt && (
           <>
             <dt>Confirmed by</dt>
@@ -90,7 +85,7 @@ function Receipt({ started, title, onClose }: { started: Erasure; title: string;
               {receipt.nodes.map(({ node, erased_at }) => `${node} (${dayAndClock(erased_at)})`).join(', ')}
             </dd>
             <dt>Not covered</dt>
-            <dd>{receipt.not_covered.join(', ').replaceAll('_', ' ')}</dd>
+            <dd>{receipt.not_covered.join(', ').replaceAll('_', ' ').replace('streams', 'other streams')}</dd>
           </>
         )}
       </dl>

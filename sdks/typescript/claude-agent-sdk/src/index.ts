@@ -1,4 +1,4 @@
-import type { Client, Namespace, StoredObject } from '@agentstate/client';
+import type { Client, Erasure, ErasureOptions, Namespace, StoredObject } from '@agentstate/client';
 import {
   CallOrder,
   type HeadBody,
@@ -114,6 +114,12 @@ export class AgentStateSessionStore implements SessionStore {
       for (const name of (await this.objects.prefixes({ prefix, ...LATEST }).all()).reverse())
         await this.logs.delete(`${prefix}${name}/`);
     });
+  }
+
+  /** Like {@link AgentStateSessionStore.delete}, and also erases the history from the files of every node. */
+  async erase(key: SessionKey, options?: ErasureOptions): Promise<Erasure> {
+    await this.delete(key);
+    return this.logs.erase(key.subpath ? prefixOf(key) : `${sessionPath(key)}/`, options);
   }
 
   private transact<Result>(

@@ -15,6 +15,8 @@ export interface Erasure extends Provenance {
   readonly objects: number;
   /** The number of all erased versions. */
   readonly versions: number;
+  /** The number of streams that were erased with the objects that own them. Absent for 0. */
+  readonly streams?: number;
   /** While `rewriting`: the nodes that have not confirmed yet. */
   readonly waiting_for: readonly string[];
   /** Present once the erasure is done. */

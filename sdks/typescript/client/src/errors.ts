@@ -13,6 +13,8 @@ export class AgentStateError extends Error {
 export interface MergeConflict {
   /** The id of the object. */
   readonly id: string;
+  /** Set if the id is that of a stream. The three versions are then `null`. */
+  readonly stream?: true;
   /** The version that the fork started from; `null` if there was none. */
   readonly base: StoredObject | null;
   /** The version in the namespace; `null` if it is deleted. */

@@ -34,6 +34,8 @@ export interface StoredObject<Body = unknown> extends Provenance {
   readonly commit_seq: number;
   /** The commit position at which the object was created. */
   readonly created_seq: number;
+  /** Orders the versions of a merge, which share their `commit_seq`, by their commits in the fork. Absent for 0. */
+  readonly merge_order?: number;
   /** The time at which the object was created, RFC 3339. Absent if an earlier server release wrote the version. */
   readonly created_at?: string;
   /** The time before which no worker can claim the object, RFC 3339; absent if there is none. */

@@ -93,6 +93,8 @@ export interface Merge {
   readonly removed: number;
   /** The number of conflicts that `onConflict` resolved. */
   readonly conflicts: number;
+  /** The number of created, changed and deleted streams. Absent for 0. */
+  readonly streams?: number;
 }
 
 /** Returns the query parameter of a moment: `name` for a time, `name_seq` for a position. */

@@ -11,9 +11,10 @@ import {
 } from './bundles.js';
 import { Changes } from './changes.js';
 import { DELETION } from './deletion.js';
-import { rankOf, WRITES } from './expiry.js';
+import { WRITES } from './expiry.js';
 import { checkFormat, FORMAT, type Heads, THREAD } from './heads.js';
 import { checkpointObjectId, checkpointPrefix, digest, type Scope, valuePrefix } from './ids.js';
+import { firstRankOf, rankOf } from './ranks.js';
 import { ignoreChanged, LATEST } from './responses.js';
 import { addedText, type News, newsOfWrites, type Seen } from './summaries.js';
 import { type Content, pack, type Streams, type ThreadObjects } from './thread-objects.js';
@@ -343,12 +344,12 @@ export class Checkpoints {
   async writesOf(found: Found): Promise<(Write & Task)[]> {
     const winners = new Map<string, Write & Task & { rank: number }>();
     for (const object of found.writes) {
-      const { body, created_seq } = object;
+      const { body } = object;
       const { task_id, task_path } = body;
       let rest = await this.objects.unpack(body);
       for (const [channel, index, type, size] of body.writes) {
         const key = `${index} ${task_id}`;
-        const rank = index < 0 ? rankOf(object) : -created_seq;
+        const rank = index < 0 ? rankOf(object) : -firstRankOf(object);
         if (rank >= (winners.get(key)?.rank ?? rank))
           winners.set(key, {
             task_id,

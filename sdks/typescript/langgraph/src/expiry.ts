@@ -1,6 +1,7 @@
 // Keeps every object of a thread alive for at least as long as its head; see FORMAT.md.
 import type { BatchOperation, StoredObject } from '@agentstate/client';
 import { renewalId, streamPrefix, threadPrefix } from './ids.js';
+import { rankOf } from './ranks.js';
 import { hasCode } from './responses.js';
 import {
   BATCH_OPERATIONS,
@@ -21,10 +22,6 @@ const REMOVAL_SECONDS = 3_600;
 const MAX_MINUTES = 50 * 365 * 24 * 60;
 
 export const ttlOf = (object: StoredObject): number | undefined => object.ttl_seconds ?? undefined;
-
-/** Returns the commit position at which a client last stored these writes. */
-export const rankOf = ({ body, commit_seq }: StoredObject): number =>
-  (body as { rank?: number }).rank ?? commit_seq;
 
 /** The times to live of a saver, in seconds. They are `undefined` if its threads don't expire. */
 export class Expiry {

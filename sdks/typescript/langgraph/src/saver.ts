@@ -1,4 +1,4 @@
-import { Client, type Fence } from '@agentstate/client';
+import { Client, type Erasure, type ErasureOptions, type Fence } from '@agentstate/client';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -211,6 +211,13 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   /** Deletes all checkpoints, values and writes of a thread. After a failure, call it again. */
   deleteThread(threadId: string): Promise<void> {
     return deleteThread(this.checkpoints.objects, threadId);
+  }
+
+  /** Deletes a thread, and erases its history and its streams from the files of every node. */
+  async eraseThread(threadId: string, options?: ErasureOptions): Promise<Erasure> {
+    // The deletion comes first, because it checks the ownership and never shows a part of the thread.
+    await this.deleteThread(threadId);
+    return this.checkpoints.objects.namespace.erase({ prefix: threadPrefix(threadId) }, options);
   }
 
   /**

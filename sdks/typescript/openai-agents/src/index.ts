@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { createHash, randomUUID } from 'node:crypto';
-import type { Client, Namespace } from '@agentstate/client';
+import type { Client, Erasure, ErasureOptions, Namespace } from '@agentstate/client';
 import {
   CallOrder,
   type Change,
@@ -78,6 +78,12 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
   /** Deletes all items, and the ids of applied transactions. */
   clearSession(): Promise<void> {
     return this.order.run(this.prefix, () => this.logs.delete(this.prefix));
+  }
+
+  /** Deletes the session, and erases its history from the files of every node. */
+  async erase(options?: ErasureOptions): Promise<Erasure> {
+    await this.clearSession();
+    return this.logs.erase(this.prefix, options);
   }
 
   /** Replaces all items in one commit, so that a crash during a compaction can't leave an empty session. */

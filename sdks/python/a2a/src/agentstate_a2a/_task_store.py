@@ -13,7 +13,7 @@ from a2a.server.owner_resolver import OwnerResolver, resolve_user_scope
 from a2a.types.a2a_pb2 import ListTasksRequest, ListTasksResponse, Role, Task, TaskState
 from a2a.utils.constants import DEFAULT_LIST_TASKS_PAGE_SIZE, TERMINAL_TASK_STATES
 from a2a.utils.errors import InvalidParamsError
-from agentstate import AsyncClient, Client
+from agentstate import AsyncClient, Client, Erasure
 from agentstate.session_log import Message, SessionLog, SessionLogs, SessionStatus
 
 from ._listing import find_page, position_of, tags_of
@@ -118,6 +118,14 @@ class AgentStateTaskStore(VersionedTaskStore):
     async def delete(self, task_id: str, context: ServerCallContext) -> None:
         """Deletes a task with its events, and ends its subscriptions."""
         await self._logs.delete(prefix_of(self._owner_of(context), task_id))
+
+    async def erase(self, task_id: str, context: ServerCallContext, *, wait: bool = False) -> Erasure:
+        """Like ``delete``, and also erases the history from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        await self.delete(task_id, context)
+        return await self._logs.erase(prefix_of(self._owner_of(context), task_id), wait=wait)
 
 
 def _readable(task: Task, is_streaming: bool) -> list[Message]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NoReturn
 
-from agentstate import AsyncClient, Client, StoredObject
+from agentstate import AsyncClient, Client, Erasure, StoredObject
 from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
 from claude_agent_sdk import (
     SessionKey,
@@ -99,6 +99,14 @@ class AgentStateSessionStore(SessionStore):
             # The main transcript is last, so that an interrupted deletion leaves the session in the list.
             for name in reversed(await self._objects.segments(prefix)):
                 await self._logs.delete(f"{prefix}{name}/")
+
+    async def erase(self, key: SessionKey, *, wait: bool = False) -> Erasure:
+        """Like ``delete``, and also erases the history from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        await self.delete(key)
+        return await self._logs.erase(_prefix(key) if key.get("subpath") else f"{_session_path(key)}/", wait=wait)
 
     async def _transact(
         self, key: SessionKey, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False

@@ -44,6 +44,8 @@ class Erasure(_Change):
     """The number of objects that were erased with all their versions."""
     versions: int
     """The number of all erased versions."""
+    streams: int = 0
+    """The number of streams that were erased with the objects that own them."""
     waiting_for: list[str] = []
     """While ``rewriting``: the nodes that have not confirmed yet."""
     receipt: ErasureReceipt | None = None

@@ -118,3 +118,5 @@ class Merge(WireModel):
     """The number of deleted objects."""
     conflicts: int
     """The number of conflicts that ``on_conflict`` resolved."""
+    streams: int = 0
+    """The number of created, changed and deleted streams."""

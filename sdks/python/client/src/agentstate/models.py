@@ -51,6 +51,8 @@ class StoredObject(_Change):
     """The commit position of this version: strictly increasing within a namespace, never reused."""
     created_seq: int = 0
     """The commit position at which the object was created."""
+    merge_order: int = 0
+    """Orders the versions of a merge, which share their ``commit_seq``, by their commits in the fork."""
     created_at: str | None = None
     """The time at which the object was created; `None` if an earlier server release wrote the version."""
     not_before: str | None = None

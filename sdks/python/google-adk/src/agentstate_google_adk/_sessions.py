@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from agentstate import AsyncClient, Client, StoredObject
+from agentstate import AsyncClient, Client, Erasure, StoredObject
 from agentstate.session_log import (
     CallOrder,
     Message,
@@ -104,6 +104,14 @@ class AgentStateSessionService(BaseSessionService):
     async def delete_session(self, *, app_name: str, user_id: str, session_id: str) -> None:
         """Deletes a session, if it exists. App and user state stay."""
         await self._logs.delete(_prefix(app_name, user_id, session_id))
+
+    async def erase_session(self, *, app_name: str, user_id: str, session_id: str, wait: bool = False) -> Erasure:
+        """Like ``delete_session``, and also erases the history from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        await self.delete_session(app_name=app_name, user_id=user_id, session_id=session_id)
+        return await self._logs.erase(_prefix(app_name, user_id, session_id), wait=wait)
 
     async def get_user_state(self, *, app_name: str, user_id: str) -> Json:
         """Returns the state of a user, without the prefix ``user:``."""

@@ -15,6 +15,7 @@ from ._deletion import DELETION
 from ._group_commit import Entry
 from ._heads import FORMAT, THREAD, check_format
 from ._ids import Scope, digest
+from ._ranks import first_rank_of, rank_of
 from ._summaries import added_text, news_of_writes
 from ._thread_objects import CONFLICTS, Operation, Streams, pack
 from ._values import Serialized, Value, join, split
@@ -119,11 +120,6 @@ def part_ids(scope: Scope, body: Mapping[str, Any]) -> list[str]:
         prefix = scope.values(layout["channel"])
         ids += [prefix + part[0] for part in layout["parts"]]
     return ids
-
-
-def rank_of(writes: StoredObject) -> int:
-    """Returns the commit position at which a client last stored these writes."""
-    return int(writes.body.get("rank", writes.commit_seq))
 
 
 def _bundled(scope: Scope, body: Mapping[str, Any], known: Mapping[str, str | None]) -> dict[str, str]:
@@ -344,7 +340,7 @@ class Checkpoints:
                     channel,
                     (type, content[start : start + size]),
                 )
-                ranked.append((rank_of(one) if index < 0 else -one.created_seq, write))
+                ranked.append((rank_of(one) if index < 0 else -first_rank_of(one), write))
                 start += size
         winners = {write[1:3]: write for _, write in sorted(ranked, key=lambda pair: pair[0])}
         return [(task_id, channel, value) for _, task_id, _, channel, value in sorted(winners.values())]

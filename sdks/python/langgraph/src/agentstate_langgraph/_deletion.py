@@ -1,5 +1,8 @@
 """Deletes a whole thread. A mark replaces its head, so no write succeeds until the last object is gone."""
 
+from agentstate import Erasure
+
+from ._connection import result
 from ._ids import head_id, stream_prefix, thread_prefix
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, STREAM, Operation, ThreadObjects
 
@@ -9,6 +12,12 @@ DELETION = "langgraph.deletion"
 async def delete_thread(objects: ThreadObjects, thread_id: str, **condition: object) -> None:
     mark = {"op": "put", "id": head_id(thread_id), "type": DELETION, **condition}
     await finish_deletion(objects, thread_id, await objects.write(thread_id, [mark]))
+
+
+async def erase_thread(objects: ThreadObjects, thread_id: str, wait: bool) -> Erasure:
+    """The deletion comes first, because it checks the ownership and never shows a part of the thread."""
+    await delete_thread(objects, thread_id)
+    return await result(objects.connection.namespace.erase({"prefix": thread_prefix(thread_id)}, wait=wait))
 
 
 async def finish_deletion(objects: ThreadObjects, thread_id: str, mark_seq: int) -> None:

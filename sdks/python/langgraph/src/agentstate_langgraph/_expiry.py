@@ -7,6 +7,7 @@ from datetime import datetime
 from agentstate import NotFoundError, PayloadTooLargeError, StoredObject
 
 from ._ids import head_id, renewal_id, stream_prefix, thread_prefix
+from ._ranks import rank_of
 from ._thread_objects import BATCH_OPERATIONS, STREAM, Operation, Streams, ThreadObjects, pack, stream_markers
 
 UPLOAD = "langgraph.upload"
@@ -94,7 +95,7 @@ class Renewal:
         if one.type == UPLOAD:
             return {"op": "delete", **unchanged}
         # The patch changes the commit position, which orders the writes of a task.
-        body = {"rank": one.body.get("rank", one.commit_seq)} if one.type == "langgraph.writes" else {}
+        body = {"rank": rank_of(one)} if one.type == "langgraph.writes" else {}
         if "stream" in (one.body or ()):
             with suppress(NotFoundError):
                 body.update(await self._renew_stream(one, check))

@@ -6,11 +6,12 @@ from agentstate import IntegrityError, StoredObject
 
 from ._bundles import BUNDLE
 from ._changes import Changes, Upload
-from ._checkpoints import CHECKPOINT, WRITES, part_ids, rank_of, scope_of
+from ._checkpoints import CHECKPOINT, WRITES, part_ids, scope_of
 from ._deletion import DELETION
 from ._expiry import UPLOAD
 from ._heads import THREAD, check_format
 from ._ids import Scope, thread_prefix
+from ._ranks import first_rank_of, rank_of
 from ._summaries import SUMMARY_FIELDS
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, Operation, Streams, ThreadObjects, pack
 
@@ -57,7 +58,7 @@ def _write_rounds(writes: Sequence[StoredObject]) -> list[list[str]]:
     """Commit positions decide between the writes of one task, so each round repeats one commit of each task."""
     rounds: dict[int, list[str]] = {}
     counts: dict[tuple[str, str], int] = {}
-    commits = {(seq, one.id, one.body["task_id"]) for one in writes for seq in (one.created_seq, rank_of(one))}
+    commits = {(seq, one.id, one.body["task_id"]) for one in writes for seq in (first_rank_of(one), rank_of(one))}
     for _, id, task_id in sorted(commits):
         task = (_checkpoint_of(id), task_id)
         counts[task] = counts.get(task, 0) + 1

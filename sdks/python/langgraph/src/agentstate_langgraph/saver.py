@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from agentstate import AsyncClient, Client, Fence
+from agentstate import AsyncClient, Client, Erasure, Fence
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import (
     WRITES_IDX_MAP,
@@ -28,7 +28,7 @@ from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 from ._changes import Changes
 from ._checkpoints import Checkpoints, Draft, Found, RecentCheckpoints, scope_of
 from ._connection import Connection
-from ._deletion import delete_thread
+from ._deletion import delete_thread, erase_thread
 from ._expiry import Expiry
 from ._filters import contains
 from ._heads import Heads
@@ -314,6 +314,17 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     async def adelete_thread(self, thread_id: str) -> None:
         """Like ``delete_thread``."""
         await self._connection.arun(delete_thread(self._checkpoints.objects, thread_id))
+
+    def erase_thread(self, thread_id: str, *, wait: bool = False) -> Erasure:
+        """Deletes a thread, and erases its history and its streams from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        return self._connection.run(erase_thread(self._checkpoints.objects, thread_id, wait))
+
+    async def aerase_thread(self, thread_id: str, *, wait: bool = False) -> Erasure:
+        """Like ``erase_thread``."""
+        return await self._connection.arun(erase_thread(self._checkpoints.objects, thread_id, wait))
 
     def copy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
         """Copies all checkpoints and writes to another thread. After a failure, call it again."""

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from agents import SessionSettings, TResponseInputItem
-from agentstate import AsyncClient, Client
+from agentstate import AsyncClient, Client, Erasure
 from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
 
 from ._copy import copy_session
@@ -94,6 +94,14 @@ class AgentStateSession:
         """Deletes all items."""
         async with self._order.lock(self._prefix):
             await self._logs.delete(self._prefix)
+
+    async def erase(self, *, wait: bool = False) -> Erasure:
+        """Deletes the session, and erases its history from the files of every node.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        await self.clear_session()
+        return await self._logs.erase(self._prefix, wait=wait)
 
     async def _transact(self, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False) -> Result:
         async with self._order.lock(self._prefix):

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 
-from agentstate import AsyncClient, Client, Query, StoredObject
+from agentstate import AsyncClient, Client, Erasure, Query, StoredObject
 from agentstate.session_log import Result, SessionLog, SessionLogs, segment
 from pydantic_ai.conversation_store import (
     ConversationConflict,
@@ -105,6 +105,15 @@ class AgentStateConversationStore(ConversationStore):
             await log.delete()
 
         await self._transact(conversation_id, delete)
+
+    async def erase(self, conversation_id: str, *, wait: bool = False) -> Erasure:
+        """Deletes a conversation, and erases its history from the files of every node. Its forks keep their copies.
+
+        With ``wait``, it waits for the receipt, which needs every node to be up.
+        """
+        prefix = f"{segment(conversation_id)}/"
+        await self._logs.delete(prefix)
+        return await self._logs.erase(prefix, wait=wait)
 
     async def read_entry(self, entry_id: str) -> ConversationEntry:
         """See ``read_history``."""

@@ -1,5 +1,6 @@
 // Runs transactions on session logs, and deletes them.
 import type { Client } from '../client.js';
+import type { Erasure, ErasureOptions } from '../erasure.js';
 import { IntegrityError, NotFoundError, PreconditionFailedError } from '../errors.js';
 import type { StoredObject } from '../objects.js';
 import { wait } from '../transport/waiting.js';
@@ -82,6 +83,20 @@ export class SessionLogs {
       await objects
         .batch({ op: 'delete', ...unchanged(marker.id, marker) })
         .catch(ignore(NotFoundError, PreconditionFailedError));
+  }
+
+  /**
+   * Erases a deleted session from the files of every node. `prefix` covers all its logs. Throws an `IntegrityError` if an
+   * object has that prefix, because it belongs to another writer.
+   */
+  async erase(prefix: string, options?: ErasureOptions): Promise<Erasure> {
+    const { namespace } = this.objects;
+    const other = await namespace.query({ prefix, fields: [] }, { pageSize: 1, ...LATEST }).first();
+    if (other)
+      throw new IntegrityError(
+        `the session was deleted, but not erased: that would also erase ${other.id}; stop its writer, or delete it`,
+      );
+    return namespace.erase({ prefix }, options);
   }
 
   /** Removes the heads of other logs that have expired with the main log, and that the server still has. */

@@ -19,6 +19,8 @@ const SEGMENT_CHARACTERS = 100;
 /** Most reads need only the newest checkpoint and its writes. */
 const FIRST_PAGE_OBJECTS = 16;
 const PAGE_OBJECTS = 300;
+/** `merge_order` is a fraction of a rank. */
+const MERGE_ORDERS = 16_384;
 
 /** A checkpoint, and the objects of its writes. */
 export interface Found {
@@ -123,14 +125,16 @@ export class ThreadObjects {
     const order = ({ body }: StoredObject): string =>
       `${textAt(body, 'task_path')} ${textAt(body, 'task_id')}`;
     for (const object of writes.toSorted((a, b) => (order(a) < order(b) ? -1 : 1))) {
-      const { body, created_seq, commit_seq } = object;
+      const { body, created_seq, commit_seq, merge_order = 0 } = object;
+      const last = numberAt(body, 'rank') ?? commit_seq + merge_order / MERGE_ORDERS;
+      const first = Math.floor(last) === created_seq ? last : created_seq;
       const task = textAt(body, 'task_id') ?? '';
       let rest = await this.content(object);
       for (const write of listAt(body, 'writes')) {
         const [index = 0, length = 0] = [numberAt(write, 1), numberAt(write, 3)];
         const bytes = rest.subarray(0, length);
         const read = (): unknown => deserialize(textAt(write, 2) ?? '', bytes);
-        const rank = index < 0 ? (numberAt(body, 'rank') ?? commit_seq) : -created_seq;
+        const rank = index < 0 ? last : -first;
         const key = `${index} ${task}`;
         if (rank >= (winners.get(key)?.rank ?? rank))
           winners.set(key, { task, channel: textAt(write, 0) ?? '', read, rank });

@@ -12,6 +12,7 @@ from weakref import WeakValueDictionary
 
 from ..async_client import AsyncClient
 from ..client import Client
+from ..erasure import Erasure
 from ..errors import AgentStateError, IntegrityError, NotFoundError, PreconditionFailedError
 from ..models import StoredObject
 from ._expiry import EXPIRING_FORMAT, Expiry, Renewal, expiring
@@ -113,6 +114,18 @@ class SessionLogs:
         with suppress(NotFoundError):
             await self.objects.batch({"op": "delete", "id": f"{prefix}head"})
         await self._sweep(prefix)
+
+    async def erase(self, prefix: str, *, wait: bool = False) -> Erasure:
+        """Erases a deleted session from the files of every node. ``prefix`` covers all its logs.
+
+        Raises ``IntegrityError`` if an object has that prefix, because it belongs to another writer.
+        """
+        async for other in self.objects.scan({"prefix": prefix, "fields": []}, 1):
+            raise IntegrityError(
+                f"the session was deleted, but not erased: that would also erase {other.id}; "
+                "stop its writer, or delete it"
+            )
+        return await self.objects.call(lambda ns: ns.erase({"prefix": prefix}, wait=wait))
 
     async def unexpired(self, heads: Sequence[StoredObject], main: str) -> list[StoredObject]:
         """Removes the heads of other logs that have expired with the main log, and that the server still has."""
