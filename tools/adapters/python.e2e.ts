@@ -4,6 +4,7 @@ import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
 import { testConversation } from './conversation';
+import { testCopies } from './copies';
 import { moduleOf, otherPrograms, ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
@@ -117,6 +118,7 @@ function describeAdapters(newest: Interpreter): void {
 
     runningChecks(() => {
       testConversation(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
+      testCopies(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
 
       test(`tests of the wheel on Python ${newest.version}`, async () => {
         await project.runTests(PYTHON, [...PYTEST, path.join(source, 'tests')], {

@@ -3,6 +3,7 @@ import { cp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
 import { testConversation } from './conversation';
+import { testCopies } from './copies';
 import { ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
@@ -101,6 +102,7 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
 
   runningChecks(() => {
     testConversation(scratch, adapter, 'mjs', () => [project, node(OLDEST_NODE)]);
+    testCopies(scratch, adapter, 'mjs', () => [project, node(OLDEST_NODE)]);
 
     test(`tests on Node ${OLDEST_NODE}`, async () => {
       const options = [
