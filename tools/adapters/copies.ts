@@ -98,7 +98,7 @@ async function piecesOfStreams([node, ns]: Place, name: Name): Promise<Buffer[]>
 
 /**
  * Goal: after any copy, conversations read, expire and continue like their originals, and after an erasure no file has
- * them. Method: write the originals in a fork, copy them in every way, and compare what the adapter returns.
+ * them. Method: write the originals in a fork, copy them in every way, and compare the results of reads.
  */
 export function testCopies(
   scratch: Scratch,

@@ -1,4 +1,4 @@
-import { memberId } from '#contracts';
+import { IMPORT_MEDIA_TYPE, memberId } from '#contracts';
 import { CALLS_TYPE, framed } from './shared-requests';
 import { type SendOptions, startTestServer, type TestResponse, type TestServer } from './test-server';
 
@@ -30,6 +30,12 @@ const calls = (id: string): Request => [
   },
 ];
 
+const imported = (id: string): Request => [
+  'POST',
+  '/import',
+  { headers: { 'content-type': IMPORT_MEDIA_TYPE }, json: { commits: [{ objects: [{ id }] }] } },
+];
+
 /** For each route: a request, and another one that must not share its key. */
 const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
   'POST /objects': () => [post('/objects', { body: 1 }), post('/objects', { body: 2 })],
@@ -55,6 +61,7 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     post('/batch', { ops: [{ op: 'put', id: 'c' }] }),
   ],
   'POST /calls': () => [calls('c'), calls('d')],
+  'POST /import': () => [imported('c'), imported('d')],
   'POST /lease/acquire': () => [
     post('/lease/acquire', { ...LEASE, ttl: 60 }),
     post('/lease/acquire', { ...LEASE, ttl: 61 }),

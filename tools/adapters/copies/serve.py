@@ -1,4 +1,4 @@
-"""Runs the calls of copies.ts, one for each line of the input. Every call gets a new store, which has cached nothing."""
+"""Runs the calls of copies.ts, one for each line of the input. Every call gets a new store with empty caches."""
 
 import asyncio
 import importlib
