@@ -18,7 +18,8 @@ interface Relay {
 
 /**
  * Goal: a busy client with default options moves to a channel, and its program can't tell. Method: a real node behind a
- * TCP relay, which counts frames and changes or drops responses.
+ * TCP relay, which counts frames and changes or drops responses. Unless it acts as a gateway, it hides from the node by
+ * putting its own address into the client's probe.
  */
 describe('channels of the TypeScript SDK', () => {
   const scratch = new Scratch();
@@ -35,16 +36,19 @@ describe('channels of the TypeScript SDK', () => {
     await scratch.clear();
   });
 
-  async function startRelay(): Promise<Relay> {
+  async function startRelay({ isGateway = false } = {}): Promise<Relay> {
     const server = createServer({ noDelay: true }, (client) => {
       const node = connect({ port, host: '127.0.0.1', noDelay: true });
       let isChannel = false;
       sockets.push(client, node);
-      client.on('data', (bytes) => {
+      const forward = (bytes: Buffer): void => {
         if (bytes.toString('latin1').startsWith('CONNECT ')) relay.openings++;
         if ((isChannel = bytes[0] === 0)) relay.frames++;
-        node.write(bytes);
-      });
+        const [given, own] = [client.remotePort, node.localPort].map((one) => `client: 127.0.0.1 ${one}\r`);
+        const hides = !isGateway && bytes.includes(`${given}`);
+        node.write(hides ? bytes.toString().replace(`${given}`, `${own}`) : bytes);
+      };
+      node.once('connect', () => client.on('data', forward));
       node.on('data', (bytes) => {
         const changed = relay.onResponse(bytes, isChannel);
         if (changed) client.write(changed);
@@ -130,12 +134,19 @@ describe('channels of the TypeScript SDK', () => {
       'HTTP/1.1 405 No\r\ncontent-length: 0',
       1,
     ],
-    ['is a gateway', /\r\nDate:/, '\r\nServer: gateway\r\nDate:', 0],
+    ['opens them at another node', /(?<=channel: 1\r\nx-agentstate-instance: )\S+/, 'other', 1],
+    ['is an older node', /x-agentstate-direct: 1\r\n/, '', 0],
   ])('are not used if the endpoint %s', async (_, pattern, replacement, openings) => {
     const relay = await startRelay();
     relay.onResponse = (bytes) => Buffer.from(bytes.toString().replace(pattern, replacement));
     await becomeBusy(new Client(relay.url, { token: null }), relay, 60);
     expect(relay).toMatchObject({ openings, frames: 0 });
+  });
+
+  test('are not requested from a gateway that changes no byte', async () => {
+    const relay = await startRelay({ isGateway: true });
+    await becomeBusy(new Client(relay.url, { token: null }), relay, 60);
+    expect(relay).toMatchObject({ openings: 0, frames: 0 });
   });
 
   test('are not used while the program traces undici or has its own dispatcher', async () => {

@@ -35,7 +35,7 @@ export class TestChannel {
     const socket = typeof target === 'number' ? connect(target, '127.0.0.1').setNoDelay() : target;
     socket.write(`${opening}\r\n`);
     const [response] = (await Promise.race([once(socket, 'data'), once(socket, 'close')])) as [unknown];
-    if (String(response) === 'HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n\r\n')
+    if (String(response).startsWith('HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n'))
       return new TestChannel(socket);
     socket.destroy();
     throw new Error(`refused: ${String(response)}`);

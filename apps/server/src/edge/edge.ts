@@ -56,6 +56,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
       lifecycle: this.lifecycle,
       onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
       onConnectionRefused: (reason) => this.metrics.connectionRefused(reason),
+      instance: () => this.engine?.instance,
       leaderHint: (ns) => this.engine?.leaderHint(ns),
       sharesCalls: () => (this.engine?.commandLevel ?? 0) >= CALLS_LEVEL,
       authorizer: () => {

@@ -13,7 +13,7 @@ import type { TlsMaterial } from '../http/tls';
 import type { Lifecycle } from '../process/lifecycle';
 import { registerBodyParser } from './body-parser';
 import { ChannelRequests, type ChannelRequestsOptions } from './channels/channel-requests';
-import { Channels } from './channels/channels';
+import { Channels, type ChannelsOptions } from './channels/channels';
 import { respondToClientError, requestIdOf } from './client-errors';
 import { ConnectionLimiter } from './connection-limiter';
 import { closeWithConnection } from './pipelining';
@@ -37,7 +37,8 @@ export interface HttpServers {
   useTls(material: TlsMaterial): void;
 }
 
-export interface HttpServersHost extends Omit<ChannelRequestsOptions, 'config'> {
+export interface HttpServersHost
+  extends Omit<ChannelRequestsOptions, 'config'>, Pick<ChannelsOptions, 'instance'> {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */
   readonly tls: TlsMaterial | undefined;
@@ -51,7 +52,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
   const tlsServers: TlsServer[] = [];
   const { lifecycle } = host;
   const channels = new Channels({
-    lifecycle,
+    ...host,
     standing,
     onFrame: (frame, channel) => channelRequests.receive(frame, channel),
   });

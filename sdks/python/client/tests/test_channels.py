@@ -1,11 +1,13 @@
 """Goal: a busy client with default options moves to a channel, and its program can't tell.
 
-Method: a real node behind a TCP relay, which counts frames and changes or drops responses.
+Method: a real node behind a TCP relay, which counts frames and changes or drops responses. Unless it acts as a gateway,
+it hides from the node by putting its own address into the client's probe.
 """
 
 from __future__ import annotations
 
 import contextlib
+import re
 import select
 import socket
 import socketserver
@@ -36,6 +38,7 @@ class Relay(socketserver.ThreadingTCPServer):
         self.url = f"http://127.0.0.1:{self.server_address[1]}"
         self.target = "127.0.0.1", int(node.url.rpartition(":")[2])
         self.openings = self.frames = 0
+        self.is_gateway = False
         self.change: Callable[[bytes, bool], bytes | None] = lambda response, is_on_channel: response
 
 
@@ -50,7 +53,9 @@ class Handler(socketserver.BaseRequestHandler):
                     is_channel = data[0] == 0
                     relay.openings += data.startswith(b"CONNECT ")
                     relay.frames += is_channel
-                    node.sendall(data)
+                    own = b"x-agentstate-client: 127.0.0.1 %d" % node.getsockname()[1]
+                    probe = b"x-agentstate-client: 127.0.0.1 %d\\b" % self.client_address[1]
+                    node.sendall(data if relay.is_gateway else re.sub(probe, own, data))
                 elif (changed := relay.change(data, is_channel)) is None:
                     return
                 else:
@@ -156,9 +161,10 @@ def test_a_write_without_a_valid_response_is_applied_once(
     [
         (lambda response: response.replace(b"200 OK\r\nx-agentstate-channel", b"405 No\r\nx"), 1),
         (lambda response: None if b"x-agentstate-channel" in response else response, 1),
-        (lambda response: response.replace(b"\r\nDate:", b"\r\nServer: gateway\r\nDate:"), 0),
+        (lambda response: re.sub(rb"(channel: 1\r\nx-agentstate-instance: )\S+", rb"\1other", response), 1),
+        (lambda response: response.replace(b"x-agentstate-direct: 1\r\n", b""), 0),
     ],
-    ids=["refused", "closed", "gateway"],
+    ids=["refused", "closed", "another node", "older node"],
 )
 def test_an_endpoint_without_channels_costs_no_attempt(
     relay: Relay, connect: Connect, change: Callable[[bytes], bytes | None], openings: int
@@ -167,6 +173,13 @@ def test_an_endpoint_without_channels_costs_no_attempt(
     with connect(retry=agentstate.Retry(max_retries=0)) as client:
         become_busy(client, relay, 60)
     assert (relay.openings, relay.frames) == (openings, 0)
+
+
+def test_a_gateway_that_changes_no_byte_gets_no_connect(relay: Relay, connect: Connect) -> None:
+    relay.is_gateway = True
+    with connect(retry=agentstate.Retry(max_retries=0)) as client:
+        become_busy(client, relay, 60)
+    assert (relay.openings, relay.frames) == (0, 0)
 
 
 def frame_of(head: bytes, body: bytes = b"") -> bytes:

@@ -1,6 +1,7 @@
-import { Controller, Get, Inject, Res } from '@nestjs/common';
+import type { Socket } from 'node:net';
+import { Controller, Get, Inject, Req, Res } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
-import type { FastifyReply } from 'fastify';
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Engine } from '#replication';
 import { ALIVE, type ProbeResponse, readinessResponse } from '../../http/probe-responses';
 import { Lifecycle } from '../../process/lifecycle';
@@ -17,7 +18,9 @@ export class HealthController {
   ) {}
 
   @Get('health')
-  async health(@Res() reply: FastifyReply): Promise<void> {
+  async health(@Req() { headers, socket }: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
+    // A comparison, because a response that named the peer would reveal the private address of a gateway.
+    if (headers['x-agentstate-client'] === peerOf(socket)) void reply.header('x-agentstate-direct', '1');
     await send(ALIVE, reply.header('x-agentstate-instance', this.engine.instance));
   }
 
@@ -25,6 +28,11 @@ export class HealthController {
   async ready(@Res() reply: FastifyReply): Promise<void> {
     await send(readinessResponse(await this.node.readiness(), this.lifecycle), reply);
   }
+}
+
+/** A socket that listens on IPv6 reports the address of an IPv4 client with a prefix. */
+function peerOf({ remoteAddress = '', remotePort }: Socket): string {
+  return `${remoteAddress.replace(/^::ffff:(?=.*\.)/, '')} ${remotePort}`;
 }
 
 async function send({ status, contentType, text }: ProbeResponse, reply: FastifyReply): Promise<void> {

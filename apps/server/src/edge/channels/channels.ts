@@ -9,7 +9,7 @@ import { Channel } from './channel';
 
 /** The target of the request that opens a channel. The port is the version of the frames. */
 const TARGET = 'agentstate-channel:1';
-const ACCEPTED = 'HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n\r\n';
+const ACCEPTED = 'HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n';
 const PREVIEWS = 'x-agentstate-previews';
 /** A channel would hide its requests from the rules and logs of a gateway. */
 const GATEWAY_HEADERS = ['forwarded', 'via', 'x-forwarded-for'] as const;
@@ -17,6 +17,8 @@ const GATEWAY_HEADERS = ['forwarded', 'via', 'x-forwarded-for'] as const;
 export interface ChannelsOptions {
   readonly lifecycle: Lifecycle;
   readonly standing: StandingHeaders;
+  /** The identity of the node, as in the response to `GET /health`. */
+  readonly instance: () => string | undefined;
   readonly onFrame: ConstructorParameters<typeof Channel>[2];
 }
 
@@ -60,7 +62,7 @@ export class Channels {
     this.open.add(channel);
     socket.once('close', () => this.open.delete(channel));
     this.timer ??= setInterval(() => this.closeIdle(), SERVER_LIMITS.checkIntervalMs).unref();
-    socket.write(ACCEPTED);
+    socket.write(`${ACCEPTED}x-agentstate-instance: ${this.options.instance()}\r\n\r\n`);
   }
 
   private refusal({ url, headers }: IncomingMessage): StateError | undefined {

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Generic, TypeVar, cast
 
 from ._answers import Answer
-from ._frames import OPEN_CHANNEL, OPEN_CHANNEL_WITH_PREVIEWS, FrameReader, OpeningReader, offers_channels
+from ._frames import OPEN_CHANNEL, OPEN_CHANNEL_WITH_PREVIEWS, FrameReader, OpeningReader
 from ._per_loop import within
 from ._wire import Origin, ResponseReader
 
@@ -24,9 +24,11 @@ _MAX_IDLE_CONNECTIONS = 20
 _MAX_IDLE_SECONDS = 5.0
 _MAX_ORIGINS = 1000
 _RECEIVE_BYTES = 64 * 1024
-# Turning a connection into a channel takes a round trip, which only a busy connection repays.
+# Turning a connection into a channel takes two round trips, which only a busy connection repays.
 _REQUESTS_BEFORE_CHANNEL = 16
 _REFUSAL_SECONDS = 600.0
+# A call waits for the opening, and a gateway may never respond to it.
+_OPENING_SECONDS = 2.0
 
 Reader = ResponseReader | FrameReader | OpeningReader
 
@@ -45,6 +47,7 @@ class _Connection:
         except BaseException:
             self._socket.close()
             raise
+        self.address = self._socket.getsockname()
         self._has_input = _input_check(self._socket.fileno())
 
     def is_usable(self) -> bool:
@@ -80,6 +83,7 @@ class _AsyncConnection(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
+        self.address = transport.get_extra_info("sockname")
         self._has_input = _input_check(transport.get_extra_info("socket").fileno())
         self._is_open = True
 
@@ -192,12 +196,11 @@ class _Pool(Generic[Connection]):
             self._origins = {url: None if one is origin else one for url, one in list(self._origins.items())}
         connection.requests += 1
         if connection.requests >= _REQUESTS_BEFORE_CHANNEL and not origin.has_channels:
-            origin.has_channels = offers_channels(response.headers) and time.monotonic() >= origin.refused_until
+            origin.has_channels = "x-agentstate-calls" in response.headers and time.monotonic() >= origin.refused_until
 
-    def _note_opening(self, origin: Origin, connection: Connection, is_accepted: bool) -> None:
-        if not is_accepted:
-            origin.has_channels, origin.refused_until = False, time.monotonic() + _REFUSAL_SECONDS
-            connection.close()
+    def _refuse_channels(self, origin: Origin, connection: Connection) -> None:
+        origin.has_channels, origin.refused_until = False, time.monotonic() + _REFUSAL_SECONDS
+        connection.close()
 
     def _release(
         self, pools: dict[Origin, deque[Connection]], origin: Origin, connection: Connection, is_reusable: bool
@@ -231,7 +234,7 @@ class Direct(_Pool[_Connection]):
 
     def exchange_frame(self, origin: Origin, frame: bytes, limit: int, timeout: float) -> Answer | None:
         """Like ``exchange``, on a channel. Returns ``None``, and sends nothing, if there is none."""
-        channel = self._take(self._channels.get(origin)) or self._open_channel(origin, timeout)
+        channel = self._take(self._channels.get(origin)) or self._open_channel(origin, min(timeout, _OPENING_SECONDS))
         if channel is None:
             return None
         reader = FrameReader(limit)
@@ -241,15 +244,19 @@ class Direct(_Pool[_Connection]):
             self._release(self._channels, origin, channel, reader.is_reusable)
 
     def _open_channel(self, origin: Origin, timeout: float) -> _Connection | None:
-        connection, reader = self._take_busy(origin), OpeningReader()
+        connection, reader = self._take_busy(origin), None
         if connection is None:
             return None
         try:
-            with contextlib.suppress(ConnectionError):
+            probed = connection.exchange(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
+            if reader := _opening_after(probed):
                 connection.exchange(OPEN_CHANNEL_WITH_PREVIEWS, reader, timeout)
+        except OSError:
+            pass  # The call uses HTTP.
         finally:
-            self._note_opening(origin, connection, reader.is_reusable)
-        return connection if reader.is_reusable else None
+            if not (is_open := reader and reader.is_reusable):
+                self._refuse_channels(origin, connection)
+        return connection if is_open else None
 
 
 class AsyncDirect(_Pool[_AsyncConnection]):
@@ -273,7 +280,7 @@ class AsyncDirect(_Pool[_AsyncConnection]):
 
     async def exchange_frame(self, origin: Origin, frame: bytes, limit: int, timeout: float) -> Answer | None:
         """Like ``exchange``, on a channel. Returns ``None``, and sends nothing, if there is none."""
-        channel = self._take(self._channels.get(origin)) or await self._open_channel(origin, timeout)
+        channel = self._take(self._channels.get(origin)) or await self._open_channel(origin, min(timeout, _OPENING_SECONDS))
         if channel is None:
             return None
         reader = FrameReader(limit)
@@ -283,15 +290,19 @@ class AsyncDirect(_Pool[_AsyncConnection]):
             self._release(self._channels, origin, channel, reader.is_reusable)
 
     async def _open_channel(self, origin: Origin, timeout: float) -> _AsyncConnection | None:
-        connection, reader = self._take_busy(origin), OpeningReader()
+        connection, reader = self._take_busy(origin), None
         if connection is None:
             return None
         try:
-            with contextlib.suppress(ConnectionError):
+            probed = await connection.exchange(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
+            if reader := _opening_after(probed):
                 await connection.exchange(OPEN_CHANNEL, reader, timeout)
+        except OSError:
+            pass  # The call uses HTTP.
         finally:
-            self._note_opening(origin, connection, reader.is_reusable)
-        return connection if reader.is_reusable else None
+            if not (is_open := reader and reader.is_reusable):
+                self._refuse_channels(origin, connection)
+        return connection if is_open else None
 
     async def _connect(self, origin: Origin) -> _AsyncConnection:
         tls = self._tls if origin.is_secure else None
@@ -304,6 +315,12 @@ class AsyncDirect(_Pool[_AsyncConnection]):
         else:
             opened = loop.create_connection(_AsyncConnection, origin.host, origin.port, ssl=tls)
         return (await opened)[1]
+
+
+def _opening_after(probed: Answer) -> OpeningReader | None:
+    """A gateway could forward ``CONNECT`` past its rules, so it is sent only after a node has confirmed the probe."""
+    is_direct = probed.headers.get("x-agentstate-direct") == "1"
+    return OpeningReader(probed.headers.get("x-agentstate-instance", "")) if is_direct else None
 
 
 def _input_check(descriptor: int) -> Callable[[], object]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Mapping
 
 from pydantic_core import from_json, to_json
 
@@ -20,11 +19,6 @@ _CONFIRMATION = _PREFIX.pack(0, 0)
 _MAX_FRAME_BYTES = 65_536
 
 
-def offers_channels(headers: Mapping[str, str]) -> bool:
-    """Whether a response has come straight from a node that has channels. A gateway drops or adds the other headers."""
-    return "x-agentstate-calls" in headers and "keep-alive" in headers and not ("server" in headers or "via" in headers)
-
-
 def frame_of(request: Request, headers: dict[str, str]) -> bytes | None:
     """Returns ``None`` if the request needs HTTP."""
     content = request.content or b""
@@ -36,13 +30,16 @@ def frame_of(request: Request, headers: dict[str, str]) -> bytes | None:
 
 
 class OpeningReader:
-    """Reads the response to ``OPEN_CHANNEL``. The connection is reusable only if it has become a channel."""
+    """Reads the response to ``OPEN_CHANNEL``. The connection is reusable only if it is a channel to this instance."""
 
     is_reusable = False
 
+    def __init__(self, instance: str) -> None:
+        self._lines = {b"x-agentstate-channel: 1", f"x-agentstate-instance: {instance}".encode()}
+
     def feed(self, data: bytes) -> Answer:
         """Takes the first received bytes."""
-        is_accepted = data.startswith(b"HTTP/1.1 200 ") and b"\r\nx-agentstate-channel: 1\r\n" in data
+        is_accepted = data.startswith(b"HTTP/1.1 200 ") and self._lines.issubset(data.split(b"\r\n"))
         self.is_reusable = is_accepted and data.endswith(b"\r\n\r\n")
         return Answer(0, {}, b"")
 

@@ -38,7 +38,7 @@ class Origin:
         self.host = parts.hostname or ""
         self.port = parts.port or (443 if self.is_secure else 80)
         self.has_channels = False
-        """Whether the node is reached without a gateway, and has not refused a channel recently."""
+        """Whether the endpoint is busy, and no attempt to open a channel has failed recently."""
         self.refused_until = float("inf") if parts.path else 0.0
         self._prefix = parts.path
         host = parts.netloc.lower().removesuffix(":443" if self.is_secure else ":80")
@@ -48,6 +48,11 @@ class Origin:
     def is_plain(url: str) -> bool:
         """Whether the URL needs neither escapes nor IDNA."""
         return _PLAIN_URL.fullmatch(url) is not None
+
+    def probe(self, address: tuple[str, int]) -> bytes:
+        """Returns the request with which a node confirms that it sees this address, so no gateway is in between."""
+        host, port = address[:2]
+        return f"HEAD /health HTTP/1.1\r\nx-agentstate-client: {host} {port}\r\n{self._headers}\r\n".encode()
 
     def encode(self, method: str, path: str, headers: dict[str, str], content: bytes | None) -> bytes | None:
         """Returns the bytes of a request, or ``None`` if any part of it has to be escaped, merged or rejected."""

@@ -50,7 +50,7 @@ async function send(
     response = await (dispatcher === undefined
       ? sendWithFetch(settings.fetch, url, request, reception)
       : (onChannel ?? sendWithDispatcher(dispatcher, url, request, reception)));
-    if (dispatcher && !onChannel) channels?.respondedByHttp(dispatcher, response.headers);
+    if (!onChannel) channels?.respondedByHttp(response.headers);
   } catch (error) {
     throw reception.deadline.reason ?? connectionError(endpoint, error);
   }

@@ -21,7 +21,7 @@ export interface NodeSocket {
   readonly destroyed: boolean;
   on(event: 'data', listener: (chunk: NodeBuffer) => void): unknown;
   on(event: 'error' | 'end' | 'close', listener: (error?: unknown) => void): unknown;
-  write(bytes: Uint8Array): unknown;
+  write(content: Uint8Array | string): unknown;
   destroy(): unknown;
   unref(): unknown;
 }

@@ -1,6 +1,7 @@
-import { Channel, frameOf, type NodeSocket } from './channel.js';
+import { openChannel } from './channel-opening.js';
+import { Channel, frameOf } from './channel.js';
 import type { HeaderLookup, HttpResponse, OutgoingRequest, Reception } from './http.js';
-import { connectWithDispatcher, type Dispatcher, isUnobserved } from './node-client.js';
+import { type Dispatcher, isUnobserved } from './node-client.js';
 
 /** A further connection is only worth its handshake for a program that keeps calling. */
 const REQUESTS_BEFORE_CHANNEL = 16;
@@ -8,7 +9,6 @@ const MAX_CHANNELS = 20;
 /** A gateway or NAT may drop a connection that is idle for longer, without notice. */
 const MAX_IDLE_MS = 5_000;
 const REFUSAL_MS = 600_000;
-const OPENING_MS = 5_000;
 
 /** Paths below `/v1/stream` can also name a stream, which depends on their headers. */
 const ROUTE = /^\/v1\/(?!stream\/|~)[^/?]+\/(?:(objects\/)[^/?]+|objects|batch|query|calls)(?:\?|$)/;
@@ -21,12 +21,6 @@ function fitsChannel({ method, path }: OutgoingRequest): boolean {
   return (
     route !== null && (route[1] ? OBJECT_METHODS.has(method) : method === 'POST') && PLAIN_PATH.test(path)
   );
-}
-
-/** Whether a response has come straight from a node that has channels. A gateway drops or adds the other headers. */
-function offersChannels(headers: HeaderLookup): boolean {
-  const has = (name: string): boolean => headers.get(name) !== null;
-  return has('x-agentstate-calls') && has('keep-alive') && !has('server') && !has('via');
 }
 
 /** The channels to one node. Like the connections of the dispatcher, they serve all clients of the process. */
@@ -63,14 +57,15 @@ export class Channels {
   }
 
   /** Counts a request that has used HTTP. After enough of them in a row, opens a channel in the background. */
-  respondedByHttp(dispatcher: Dispatcher, headers: HeaderLookup): void {
+  respondedByHttp(headers: HeaderLookup): void {
     const nowMs = performance.now();
     this.requests = nowMs - this.requestedMs < MAX_IDLE_MS ? this.requests + 1 : 1;
     this.requestedMs = nowMs;
     if (this.requests < REQUESTS_BEFORE_CHANNEL) return;
     this.requests = 0;
     const isNeeded = this.idle.length === 0 && this.count < MAX_CHANNELS;
-    if (isNeeded && nowMs >= this.refusedUntilMs && offersChannels(headers)) this.open(dispatcher);
+    const isOfNode = headers.get('x-agentstate-calls') !== null;
+    if (isNeeded && isOfNode && nowMs >= this.refusedUntilMs) void this.open();
   }
 
   private take(): Channel | undefined {
@@ -81,18 +76,15 @@ export class Channels {
     return undefined;
   }
 
-  private open(dispatcher: Dispatcher): void {
+  private async open(): Promise<void> {
     // Also prevents a second attempt while this one runs.
     this.refusedUntilMs = performance.now() + REFUSAL_MS;
-    const onUpgrade = (status: number, namesAndValues: readonly unknown[], socket: NodeSocket): void => {
-      const channel = new Channel(socket);
-      if (status !== 200 || String(namesAndValues[0]) !== 'x-agentstate-channel') return channel.close();
-      this.refusedUntilMs = 0;
-      this.count++;
-      socket.on('close', () => this.count--);
-      this.idle.push(channel);
-    };
-    const target = { origin: this.url, path: 'agentstate-channel:1', headersTimeout: OPENING_MS };
-    connectWithDispatcher(dispatcher, target, onUpgrade);
+    // A runtime may forbid connections of the program's own.
+    const socket = await openChannel(this.url).catch(() => undefined);
+    if (socket === undefined) return;
+    this.refusedUntilMs = 0;
+    this.count++;
+    socket.on('close', () => this.count--);
+    this.idle.push(new Channel(socket));
   }
 }

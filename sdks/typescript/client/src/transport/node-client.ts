@@ -1,7 +1,6 @@
 // Node's `fetch` is a layer over a dispatcher of undici, and that layer costs more than the request itself. This client
 // uses the same dispatcher directly, so proxies, certificates, instrumentations and idle connections behave as with
 // `fetch`. It imports nothing, so bundlers for other runtimes have nothing to resolve.
-import type { NodeSocket } from './channel.js';
 import { bodyLimit, HeaderMap, type HttpResponse, type OutgoingRequest, type Reception } from './http.js';
 import { joinedBytes } from './response-body.js';
 
@@ -22,21 +21,6 @@ interface DispatchHandler {
 
 export interface Dispatcher {
   dispatch(options: object, handler: DispatchHandler): unknown;
-}
-
-interface TunnelHandler extends Pick<DispatchHandler, 'onConnect' | 'onError'> {
-  onUpgrade(status: number, namesAndValues: readonly NodeBuffer[], socket: NodeSocket): void;
-}
-
-/** Turns a connection into a tunnel. Failures are ignored. */
-export function connectWithDispatcher(
-  dispatcher: Dispatcher,
-  options: object,
-  onUpgrade: TunnelHandler['onUpgrade'],
-): void {
-  const ignore = (): void => undefined;
-  const handler: TunnelHandler = { onConnect: ignore, onUpgrade, onError: ignore };
-  dispatcher.dispatch({ ...options, method: 'CONNECT' }, handler as unknown as DispatchHandler);
 }
 
 type Decompress = (
