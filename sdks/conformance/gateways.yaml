@@ -104,6 +104,41 @@
       object: { id: task-1, body: 1 }
       result: { id: task-1 }
 
+- name: the 404 of a gateway counts as 502 on a route that has worked, and on no other
+  client:
+    max_retries: 1
+  steps:
+    - request: PUT /v1/agent%3A%2F%2Fdemo/objects/a
+    - headers: { idempotency-key: $key }
+      answer: &withdrawn { status: 404, text: 404 page not found }
+    - headers: { idempotency-key: $key }
+    - answer: *withdrawn
+    - answer: *withdrawn
+    - request: DELETE /v1/agent%3A%2F%2Fdemo/objects/a
+      answer: *withdrawn
+    - answer: { status: 404, code: unknown_route }
+  calls:
+    - { call: put, object: { id: a } }
+    - { call: put, ns: other, object: { id: b }, result: {} }
+    - { call: put, object: { id: a }, error: { type: OutcomeUnknownError, status: 502 } }
+    - { call: delete, id: a, error: { type: UnknownRouteError } }
+    - { call: put, object: { id: a }, error: { type: UnknownRouteError } }
+
+- name: a watch continues after a gateway has removed its route
+  client:
+    max_retries: 0
+  steps:
+    - answer:
+        stream: [{ bookmark: 4 }, { id: 5, put: a }, { end: true }]
+    - answer: *withdrawn
+    - answer: *withdrawn
+    - answer:
+        stream: [{ id: 6, put: b }]
+  calls:
+    - call: watch
+      take: 2
+      result: [{ id: a }, { id: b }]
+
 - name: after 502, the next endpoint is used
   servers: 2
   steps:

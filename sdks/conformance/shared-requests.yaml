@@ -151,6 +151,17 @@
     - *ordinary
   calls: [*first, *two-puts, *two-puts]
 
+- name: after a gateway has removed all routes, calls that have only shared requests are retried
+  steps:
+    - *announcement
+    - answer:
+        results: [object: {}, object: {}]
+    - answer: &withdrawn { status: 404, text: 404 page not found }
+    - answer: *withdrawn
+    - *ordinary
+    - *ordinary
+  calls: [*first, *two-puts, *two-puts]
+
 - name: after {failure}, a refused request is repeated and its writes never get new keys
   table:
     - [failure, answer]

@@ -243,6 +243,7 @@
     - request: HEAD /v1/agent%3A%2F%2Fdemo/streams/c
       answer:
         status: 404
+        headers: { x-agentstate-node: '1' }
     - request: GET /v1/agent%3A%2F%2Fdemo/streams/c
       query:
         offset: now

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from ._working_routes import WorkingRoutes
 from .options import Endpoint
 
 # After a failure, an endpoint is used last during a cooldown, which doubles with each consecutive failure. In seconds.
@@ -23,6 +24,7 @@ class PooledEndpoint:
     cooldown_ends: float = 0.0
     ordinary_paths_until: float = 0.0
     """Until this time, the endpoint gets no tilde paths, because its node is too old for them."""
+    routes: WorkingRoutes = field(default_factory=WorkingRoutes)
 
 
 class EndpointPool:

@@ -11,7 +11,7 @@ import httpx2
 
 from ._answers import Request
 from ._endpoint_pool import PooledEndpoint
-from .errors import ApiError
+from .errors import ApiError, UnknownRouteError
 from .options import Settings
 
 # Seconds that a leader's address gets to respond, before the client uses its endpoints again.
@@ -49,7 +49,8 @@ class Leader(PooledEndpoint):
 
     def drop_after(self, error: Exception) -> bool:
         """Stops using the leader if the error may be caused by its address, and returns whether it has."""
-        if isinstance(error, ApiError) and error.status not in _ROUTE_FAILURES:
+        is_of_gateway = isinstance(error, UnknownRouteError) and not error.code
+        if isinstance(error, ApiError) and error.status not in _ROUTE_FAILURES and not is_of_gateway:
             return False
         self.verified_until = 0.0
         self.verify_at = time.monotonic() + _VERIFY_EVERY

@@ -216,7 +216,7 @@ class Transport:
 
     def _accept(self, endpoint: PooledEndpoint, request: Request, response: Answer) -> Answer:
         """Returns a successful response, and raises the error of any other."""
-        status, headers, _ = response
+        status, headers, _ = response = endpoint.routes.check(request, response)
         self._support.learn(headers)
         if not 200 <= status < 300:
             error = redirect_error(endpoint.url, headers) if 300 <= status < 400 else response_error(*response)

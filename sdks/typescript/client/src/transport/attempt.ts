@@ -57,11 +57,13 @@ async function send(
   const { status, bytes } = response;
   reception.onHeaders(response.headers);
   if (isSuccess(status)) {
+    endpoint.routes.succeeded(request);
     if (bytes !== undefined || streams) return response;
     throw tooLargeError(settings.maxResponseBytes);
   }
   if (isRedirect(status)) throw new RedirectError(redirectMessage(endpoint, response));
-  throw apiError(bytes ? problemOf(response, textOf(bytes), settings.exactNumbers) : { status });
+  const error = apiError(bytes ? problemOf(response, textOf(bytes), settings.exactNumbers) : { status });
+  throw endpoint.routes.failed(request, response.headers, error);
 }
 
 /** The error of `fetch` only says that it failed; its cause has the reason. */

@@ -1,4 +1,5 @@
 import type { Endpoint } from '../options.js';
+import { WorkingRoutes } from './working-routes.js';
 
 /** After a failure, an endpoint is used last during a cooldown, which doubles with each consecutive failure. */
 const FIRST_COOLDOWN_MS = 500;
@@ -13,6 +14,7 @@ export interface PooledEndpoint {
   cooldownEndsMs: number;
   /** Until this time, the endpoint gets no tilde paths, because its node is too old for them. */
   ordinaryPathsUntilMs: number;
+  readonly routes: WorkingRoutes;
 }
 
 /** Selects the node for a request: the client's region first, nodes with recent failures last. */
@@ -30,6 +32,7 @@ export class EndpointPool {
       failures: 0,
       cooldownEndsMs: 0,
       ordinaryPathsUntilMs: 0,
+      routes: new WorkingRoutes(),
     }));
   }
 

@@ -1,7 +1,8 @@
-import { ApiError } from '../errors.js';
+import { ApiError, UnknownRouteError } from '../errors.js';
 import type { Settings } from '../options.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
 import type { OutgoingRequest, ResponseHeaders } from './http.js';
+import { WorkingRoutes } from './working-routes.js';
 import { bodyBytes } from './response-body.js';
 
 /** Time that a leader's address gets to respond, before the client uses its endpoints again. */
@@ -68,6 +69,7 @@ export class Leaders {
       instance,
       region: from.region,
       isAnyRegion: this.isListed(url),
+      routes: new WorkingRoutes(),
       ...UNVERIFIED,
     };
     setBounded(this.byHint, hint, leader);
@@ -76,7 +78,8 @@ export class Leaders {
 
   /** Stops using a leader if the error may be caused by its address, and returns whether it has. */
   dropAfter(leader: Leader, error: unknown): boolean {
-    if (error instanceof ApiError && !ROUTE_FAILURES.has(error.status)) return false;
+    const isOfGateway = error instanceof UnknownRouteError && error.code === '';
+    if (error instanceof ApiError && !ROUTE_FAILURES.has(error.status) && !isOfGateway) return false;
     leader.verifiedUntilMs = 0;
     leader.verifyAtMs = Date.now() + VERIFY_EVERY_MS;
     return true;
