@@ -136,4 +136,17 @@ describe('a worker', () => {
     await working;
     expect(await runs(() => Promise.resolve(DONE), { maxAttempts: 1 })).toEqual([1]);
   });
+
+  test('logs the error of a handler, unless the program takes it', async () => {
+    const warn = jest.spyOn(console, 'warn').mockImplementation(() => undefined);
+    const error = new Error('misspelled');
+    await runs(() => Promise.reject(error), { onError: undefined as never });
+    await tasks.put({ id: 'a', ...OPEN });
+    await runs(() => Promise.reject(error));
+    expect(warn.mock.calls).toEqual([
+      ['%s', 'agentstate: task "a": attempt 1 failed:', error],
+      ['%s', 'agentstate: task "a": the task is abandoned:', error],
+    ]);
+    warn.mockRestore();
+  });
 });

@@ -95,13 +95,25 @@ def test_a_later_run_repeats_a_write_with_the_same_idempotency_key(tasks):
     ids=["emoji at the limit", "half of an emoji", "long", "empty"],
 )
 def test_an_abandoned_task_keeps_the_beginning_of_its_error(tasks, text, kept):
-    runs(tasks, raising(ValueError(text)), max_attempts=1)
+    runs(tasks, raising(ValueError(text)), max_attempts=1, on_error=lambda *_: None)
     assert tasks.get("a").tags["error"] == kept
 
 
 def test_a_result_that_cannot_be_written_is_logged_and_fails_the_run(tasks, caplog):
     assert runs(tasks, lambda task, work: {"ttl_seconds": -1}) == [1, 2]
     assert caplog.text.count("task 'a': the result was not written") == 2
+
+
+def test_the_error_of_a_handler_is_logged_with_its_traceback_unless_the_program_takes_it(tasks, caplog):
+    error = KeyError("misspelled")
+    runs(tasks, raising(error))
+    assert [(one.getMessage(), one.exc_info[1]) for one in caplog.records] == [
+        ("task 'a': attempt 1 failed: 'misspelled'", error),
+        ("task 'a': the task is abandoned: 'misspelled'", error),
+    ]
+    tasks.put({"id": "a", **OPEN})
+    runs(tasks, raising(error), on_error=lambda *_: None)
+    assert len(caplog.records) == 2
 
 
 def test_an_interrupted_worker_gives_its_task_back(tasks):

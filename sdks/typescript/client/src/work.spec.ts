@@ -21,6 +21,7 @@ test('a failed task is due after the retry delay, by the clock of the server', a
     () => Promise.reject(new Error()),
     {
       retryDelayMs: 60_000,
+      onError: () => undefined,
     },
   );
   await expect(work).rejects.toThrow(PermissionDeniedError);

@@ -69,7 +69,7 @@ export interface WorkOptions {
   readonly owner?: string;
   /** Ends the work: no more tasks are claimed, and `work` resolves when the running handlers have finished. */
   readonly signal?: AbortSignal;
-  /** Receives the errors of handlers and requests. Default: logs those of the worker's own writes to a task. */
+  /** Receives the errors of handlers and requests. Default: logs those of tasks, with their stack traces. */
   readonly onError?: (error: unknown, task?: StoredObject) => void;
 }
 
@@ -222,8 +222,9 @@ class Run<Body, View extends WorkView> {
       await this.record(
         this.attempts < this.maxAttempts ? { not_before: this.retryTime() } : abandoned(error),
       );
-      if (hasResult) this.report('the result was not written', error);
-      else this.options.onError?.(error, this.task);
+      const isAbandoned = this.attempts >= this.maxAttempts && lease.isHeld && !this.isReplaced;
+      const failure = isAbandoned ? 'the task is abandoned' : `attempt ${this.attempts} failed`;
+      this.report(hasResult ? 'the result was not written' : failure, error);
     } finally {
       await this.release();
     }
@@ -311,13 +312,14 @@ class Run<Body, View extends WorkView> {
     return new Date(Date.parse(this.task.ts) + performance.now() - this.claimedMs + delayMs).toISOString();
   }
 
-  /** The handler never sees an error of these writes, so it is logged if the program has no `onError`. */
+  /** Without `onError`, logs a problem with the stack trace of its error. */
   private report(problem: string, error: unknown): void {
     const { task, options } = this;
     if (options.onError) return options.onError(error, task);
-    const reason = this.isReplaced ? 'a newer version of the task runs next' : textOf(error);
+    const isOutdated = this.isReplaced && error instanceof PreconditionFailedError;
+    const reason = isOutdated ? 'a newer version of the task runs next' : error;
     // eslint-disable-next-line no-console -- The only output that every runtime has.
-    console.warn(`agentstate: task ${JSON.stringify(task.id)}: ${problem}: ${reason}`);
+    console.warn('%s', `agentstate: task ${JSON.stringify(task.id)}: ${problem}:`, reason);
   }
 }
 

@@ -95,7 +95,8 @@ class TaskRun:
         """Sets the time of the next attempt, or abandons the task."""
         try:
             await self._record(self._after_failure(error))
-            self._report(None, error)
+            is_abandoned = self._attempts >= self._max_attempts and self._lease.is_held and not self.is_replaced
+            self._report("the task is abandoned" if is_abandoned else f"attempt {self._attempts} failed", error)
         finally:
             await self._release()
 
@@ -181,13 +182,14 @@ class TaskRun:
             self._report(None, error)
 
     def _report(self, problem: str | None, error: BaseException) -> None:
-        """The handler never sees an error of the worker's writes, so it is logged if there is no ``on_error``."""
+        """Without ``on_error``, logs a problem with the traceback of its error."""
         on_error = self._options.get("on_error")
         if on_error is not None:
             on_error(error, self.task)
         elif problem is not None:
-            reason = "a newer version of the task runs next" if self.is_replaced else _text(error)
-            _LOG.warning("task %r: %s: %s", self.task.id, problem, reason)
+            is_outdated = self.is_replaced and isinstance(error, PreconditionFailedError)
+            reason = "a newer version of the task runs next" if is_outdated else _text(error)
+            _LOG.warning("task %r: %s: %s", self.task.id, problem, reason, exc_info=None if is_outdated else error)
 
 
 async def _value(result: Value | Awaitable[Value]) -> Value:

@@ -204,7 +204,7 @@ class WorkOptions(TypedDict, total=False):
     owner: str
     """The name of the worker, shown as the owner of its leases. Default: a random name."""
     on_error: Callable[[BaseException, Union[StoredObject, None]], None]
-    """Receives the errors of handlers and requests, with their tasks. Default: logs those of the worker's own writes."""
+    """Receives the errors of handlers and requests, with their tasks. Default: logs those of tasks."""
 
 
 class WatchOptions(FilterOptions, total=False):
