@@ -201,6 +201,34 @@ def test_a_cancellation_closes_the_connection(node: Server) -> None:
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("kind", [TimeoutError, ConnectionResetError])
+@pytest.mark.parametrize("is_wrapped", [False, True])
+@pytest.mark.parametrize("way", ["direct", "httpx2", "watch"])
+def test_the_exception_of_a_signal_handler_is_not_retried(node: Server, kind: type, is_wrapped: bool, way: str) -> None:
+    error, raised = kind("of the program"), threading.Event()
+
+    def handler(number, frame) -> None:
+        if not is_wrapped:
+            del frame
+        raised.set()
+        raise error
+
+    def interrupt() -> bytes:
+        signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+        raised.wait(60)
+        return b""
+
+    node.responses = [interrupt]
+    previous = signal.signal(signal.SIGUSR1, functools.partial(handler) if is_wrapped else handler)
+    try:
+        with agentstate.Client(node.url, retry=NO_RETRY, http=httpx2.Client if way == "httpx2" else None) as client:
+            with pytest.raises(kind) as caught:
+                next(client.watch("demo")) if way == "watch" else text(client)
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+    assert caught.value is error
+
+
 def test_a_line_break_in_a_header_is_never_sent(node: Server, connect: Connect) -> None:
     with connect() as client, pytest.raises(agentstate.AgentStateError):
         client.get("demo", "a", request_id="a\r\nx-actor: b")

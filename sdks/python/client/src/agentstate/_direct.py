@@ -17,6 +17,7 @@ from typing import Generic, TypeVar, cast
 from ._answers import Answer
 from ._frames import OPEN_CHANNEL, OPEN_CHANNEL_WITH_PREVIEWS, FrameReader, OpeningReader
 from ._per_loop import within
+from ._signals import raise_if_from_signal
 from ._wire import Origin, ResponseReader
 
 _MAX_IDLE_CONNECTIONS = 20
@@ -59,8 +60,9 @@ class _Connection:
             connection.settimeout(timeout)
         try:
             connection.sendall(message)
-        except (ConnectionError, ssl.SSLError):
-            pass  # The server may have responded, with 413 for example, and closed the connection.
+        except (ConnectionError, ssl.SSLError) as error:
+            # The server may have responded, with 413 for example, and closed the connection.
+            raise_if_from_signal(error)
         while (response := reader.feed(connection.recv(_RECEIVE_BYTES))) is None:
             remaining = deadline - time.monotonic()
             if remaining <= 0:
@@ -251,8 +253,8 @@ class Direct(_Pool[_Connection]):
             probed = connection.exchange(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
             if reader := _opening_after(probed):
                 connection.exchange(OPEN_CHANNEL_WITH_PREVIEWS, reader, timeout)
-        except OSError:
-            pass  # The call uses HTTP.
+        except OSError as error:
+            raise_if_from_signal(error)  # After any other error, the call uses HTTP.
         finally:
             if not (is_open := reader and reader.is_reusable):
                 self._refuse_channels(origin, connection)
@@ -297,8 +299,8 @@ class AsyncDirect(_Pool[_AsyncConnection]):
             probed = await connection.exchange(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
             if reader := _opening_after(probed):
                 await connection.exchange(OPEN_CHANNEL, reader, timeout)
-        except OSError:
-            pass  # The call uses HTTP.
+        except OSError as error:
+            raise_if_from_signal(error)  # After any other error, the call uses HTTP.
         finally:
             if not (is_open := reader and reader.is_reusable):
                 self._refuse_channels(origin, connection)

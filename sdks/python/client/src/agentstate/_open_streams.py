@@ -9,6 +9,7 @@ import httpx2
 
 from ._endpoint_pool import EndpointPool, PooledEndpoint
 from ._per_process import current_process, keep_in_children
+from ._signals import raise_if_from_signal
 from .errors import ConnectionError
 
 
@@ -30,10 +31,8 @@ class OpenStream:
             # `yield from` would close the connection together with this generator, in any process.
             while (chunk := next(self._chunks, None)) is not None:
                 yield chunk
-        except httpx2.TimeoutException:
-            raise ConnectionError("no data on the watch connection for too long") from None
         except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
-            raise ConnectionError("the watch connection failed") from error
+            raise _failure(error) from error
         raise ConnectionError("the node closed the watch connection")
 
     def interrupt(self) -> None:
@@ -72,10 +71,8 @@ class AsyncOpenStream:
         try:
             async for chunk in self._response.aiter_bytes():
                 yield chunk
-        except httpx2.TimeoutException:
-            raise ConnectionError("no data on the watch connection for too long") from None
         except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
-            raise ConnectionError("the watch connection failed") from error
+            raise _failure(error) from error
         raise ConnectionError("the node closed the watch connection")
 
     def avoid_node(self) -> None:
@@ -85,3 +82,10 @@ class AsyncOpenStream:
     async def close(self) -> None:
         """Closes the stream and frees its connection."""
         await self._response.aclose()
+
+
+def _failure(error: Exception) -> ConnectionError:
+    raise_if_from_signal(error)
+    if isinstance(error, httpx2.TimeoutException):
+        return ConnectionError("no data on the watch connection for too long")
+    return ConnectionError("the watch connection failed")

@@ -16,6 +16,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from ._attempts import backoff
+from ._signals import raise_if_from_signal
 from ._task_version import TaskVersion
 from ._unicode import beginning_of
 from .errors import AgentStateError, ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError
@@ -86,6 +87,7 @@ class TaskRun:
             self._lease.raise_if_lost()
             await self._finish(result)
         except Exception as error:
+            raise_if_from_signal(error)
             await self._record(self._after_failure(error))
             self._report("the result was not written", error)
         finally:

@@ -30,6 +30,7 @@ from ._open_streams import OpenStream
 from ._outage import Outage
 from ._per_process import PerProcess
 from ._shared_request import Outcome, failures, outcomes_of, part_of
+from ._signals import raise_if_from_signal
 from ._tilde_paths import first_path, next_path
 from ._wire import ResponseReader
 from .errors import AgentStateError, ApiError, ProtocolError, ServerError
@@ -201,6 +202,7 @@ class Transport:
             try:
                 return self._accept(endpoint, request, self._exchange(endpoint, path, request, timeout))
             except AgentStateError as error:
+                raise_if_from_signal(error.__cause__)
                 path = next_path(endpoint, request, path, error)
 
     def _attempt_open(self, endpoint: PooledEndpoint, request: Request, silence: float) -> OpenStream:
@@ -212,6 +214,7 @@ class Transport:
                 self._accept(endpoint, request, Answer(response.status_code, response.headers, content))
                 return OpenStream(response, endpoint, self._pool)
             except AgentStateError as error:
+                raise_if_from_signal(error.__cause__)
                 path = next_path(endpoint, request, path, error)
 
     def _accept(self, endpoint: PooledEndpoint, request: Request, response: Answer) -> Answer:
@@ -250,16 +253,16 @@ class Transport:
                     return response
                 if (message := origin.encode(request.method, path, headers, request.content)) is not None:
                     return direct.exchange(origin, message, ResponseReader(request.method, limit), timeout)
-        except TimeoutError:
-            raise timeout_error(url, timeout) from None
+        except TimeoutError as error:
+            raise timeout_error(url, timeout) from error
         except OSError as error:
             if request.delivery is not None and isinstance(error, ConnectionRefusedError):
                 request.delivery.unknown_attempts -= 1
             raise connection_error(url, error) from error
         try:
             return self._exchange_by_httpx(url, path, request, headers, limit, timeout)
-        except TimeoutError:
-            raise timeout_error(url, timeout) from None
+        except TimeoutError as error:
+            raise timeout_error(url, timeout) from error
 
     def _exchange_by_httpx(
         self, url: str, path: str, request: Request, headers: dict[str, str], limit: int, timeout: float
@@ -279,8 +282,8 @@ class Transport:
                 request.method, url + path, headers=encoded, content=request.content, timeout=timeout
             )
             return http.send(built, stream=True, follow_redirects=False, auth=None)
-        except httpx2.TimeoutException:
-            raise timeout_error(url, read_timeout) from None
+        except httpx2.TimeoutException as error:
+            raise timeout_error(url, read_timeout) from error
         except httpx2.HTTPError as error:
             raise connection_error(url, error) from error
         except RuntimeError as error:
@@ -303,8 +306,8 @@ class Transport:
                 if time.monotonic() > deadline:
                     raise timeout_error(url, timeout)
                 chunks.append(chunk)
-        except httpx2.TimeoutException:
-            raise timeout_error(url, timeout) from None
+        except httpx2.TimeoutException as error:
+            raise timeout_error(url, timeout) from error
         except httpx2.HTTPError as error:
             raise connection_error(url, error) from error
         finally:

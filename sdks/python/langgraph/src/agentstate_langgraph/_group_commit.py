@@ -13,6 +13,7 @@ from typing import Any
 from agentstate import ApiError
 from agentstate._concurrency import AsyncWaiter, Waiter
 from agentstate._per_process import PerProcess
+from agentstate._signals import raise_if_from_signal
 
 from ._connection import result
 from ._heads import Heads
@@ -127,6 +128,7 @@ class GroupCommit:
         try:
             outcome = await self._heads.commit(thread_id, encoded, [entry.news for entry in group])
         except Exception as error:
+            raise_if_from_signal(error)
             # One rejected entry must not fail the others, so each is sent again alone.
             is_rejected = isinstance(error, ApiError) and error.status in _REJECTIONS
             outcome = None if is_rejected and len(group) > 1 else error
