@@ -23,6 +23,7 @@ import pytest
 from blocking import blocking
 
 import agentstate
+from agentstate._proxies import Proxies
 from agentstate._wire import has_plain_headers
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
@@ -269,6 +270,42 @@ def test_proxy_variables(
         text(client)
     assert node.requests[0].startswith(b"GET http://") == is_proxied
     assert (b"agentstate-python" in node.requests[0]) != is_proxied
+
+
+@pytest.mark.parametrize("scheme", ["socks5", "socks"])
+@pytest.mark.parametrize("variables", [{"all_proxy": "{}", "no_proxy": "127.0.0.1"}, {"https_proxy": "{}"}])
+def test_a_socks_proxy_for_other_hosts_is_ignored(
+    node: Server, connect: Connect, monkeypatch: pytest.MonkeyPatch, scheme: str, variables: dict[str, str]
+) -> None:
+    monkeypatch.delenv("http_proxy", raising=False)
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value.format(node.url.replace("http", scheme)))
+    node.responses = [ok()] * 2
+    with connect() as client:
+        # The second path needs httpx2.
+        assert [client.request("GET", path).content for path in ("/x", "/ü")] == [b"hello"] * 2
+
+
+def test_an_unusable_proxy_is_reported(node: Server, connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("http_proxy", node.url.replace("http", "socks"))
+    monkeypatch.setenv("no_proxy", "")
+    with connect() as client, pytest.raises(agentstate.ConfigurationError, match="NO_PROXY"):
+        text(client)
+    assert node.requests == []
+
+
+@pytest.mark.parametrize(
+    ("url", "exempting", "others"),
+    [
+        ("http://a.b.test:81", "* b.test .b.test *.b.test A.b.test:81 http://a.b.test", ".a.b.test b.test:82 est"),
+        ("https://[::1]:81", "::1 [::1] [::1]:81 ::1/128", "::2 http://[::1]"),
+    ],
+)
+def test_the_forms_of_no_proxy(monkeypatch: pytest.MonkeyPatch, url: str, exempting: str, others: str) -> None:
+    monkeypatch.setenv(f"{url.partition(':')[0]}_proxy", "proxy.test")
+    for entry in f"{exempting} {others}".split():
+        monkeypatch.setenv("no_proxy", f"other.test, {entry},")
+        assert Proxies().of(httpx2.URL(url)) == (None if entry in exempting.split() else "http://proxy.test"), entry
 
 
 def test_the_cookie_of_a_gateway_is_returned(node: Server, connect: Connect) -> None:

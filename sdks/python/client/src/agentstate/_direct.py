@@ -8,15 +8,17 @@ import select
 import socket
 import ssl
 import time
-import urllib.request
 from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Generic, TypeVar, cast
 
+import httpx2
+
 from ._answers import Answer
 from ._frames import OPEN_CHANNEL, OPEN_CHANNEL_WITH_PREVIEWS, FrameReader, OpeningReader
 from ._per_loop import within
+from ._proxies import Proxies
 from ._signals import raise_if_from_signal
 from ._wire import Origin, ResponseReader
 
@@ -143,7 +145,7 @@ class _Pool(Generic[Connection]):
 
     def __init__(self, tls: ssl.SSLContext) -> None:
         self._tls = tls
-        self._proxies = urllib.request.getproxies()
+        self._proxies = Proxies()
         self._origins: dict[str, Origin | None] = {}
         self._idle: dict[Origin, deque[Connection]] = {}
         self._channels: dict[Origin, deque[Connection]] = {}
@@ -152,8 +154,8 @@ class _Pool(Generic[Connection]):
     def origin(self, url: str) -> Origin | None:
         """Returns ``None`` if the endpoint needs httpx2."""
         if url not in self._origins and len(self._origins) < _MAX_ORIGINS:
-            origin = Origin(url) if Origin.is_plain(url) else None
-            self._origins.setdefault(url, None if origin is None or self._may_have_proxy(origin) else origin)
+            is_direct = Origin.is_plain(url) and self._proxies.of(httpx2.URL(url)) is None
+            self._origins.setdefault(url, Origin(url) if is_direct else None)
         return None if self._is_closed else self._origins.get(url)
 
     def close(self) -> None:
@@ -163,15 +165,6 @@ class _Pool(Generic[Connection]):
             with contextlib.suppress(IndexError):
                 while True:
                     idle.pop().close()
-
-    def _may_have_proxy(self, origin: Origin) -> bool:
-        """Recognizes only the plain entries of ``NO_PROXY``. httpx2 interprets the others."""
-        if not self._proxies.get("https" if origin.is_secure else "http") and not self._proxies.get("all"):
-            return False
-        entries = [entry.strip().lower() for entry in self._proxies.get("no", "").split(",")]
-        return not any(
-            entry in ("*", origin.host) or (entry.startswith(".") and origin.host.endswith(entry)) for entry in entries
-        )
 
     def _take(self, idle: deque[Connection] | None) -> Connection | None:
         while idle:

@@ -16,6 +16,7 @@ import httpx2
 from ._direct import AsyncDirect, Direct
 from ._per_loop import PerLoop
 from ._per_process import PerProcess, current_process
+from ._proxies import AsyncProxyTransport, ProxyTransport
 from .errors import ConfigurationError
 
 HttpOption = httpx2.Client | Callable[[], httpx2.Client] | None
@@ -211,8 +212,11 @@ class AsyncConnections:
 
 
 def _new_client() -> httpx2.Client:
-    return httpx2.Client(verify=_certificates(), limits=_LIMITS)
+    tls = _certificates()
+    return httpx2.Client(transport=ProxyTransport(lambda proxy: httpx2.HTTPTransport(tls, limits=_LIMITS, proxy=proxy)))
 
 
 def _new_async_client() -> httpx2.AsyncClient:
-    return httpx2.AsyncClient(verify=_certificates(), limits=_LIMITS)
+    tls = _certificates()
+    transport = AsyncProxyTransport(lambda proxy: httpx2.AsyncHTTPTransport(tls, limits=_LIMITS, proxy=proxy))
+    return httpx2.AsyncClient(transport=transport)
