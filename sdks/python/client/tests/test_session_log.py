@@ -20,6 +20,7 @@ import httpx2
 import pytest
 from agentstate import AsyncClient, Client, Namespace
 from agentstate.session_log import Message, SessionLog, SessionLogs, list_sessions, search_sessions
+from interference import busy_default_executor
 from nodes import ROOT, cluster_of, until
 
 MAIN, OTHER = "p/s/main/", "p/s/other/"
@@ -235,3 +236,15 @@ async def test_the_framework_is_the_author_unless_the_client_names_one(sessions:
 def test_an_invalid_time_to_live_is_refused(sessions: Sessions, minutes: float) -> None:
     with pytest.raises(ValueError, match="ttl_minutes must be above 0"):
         sessions.logs(minutes)
+
+
+@pytest.mark.parametrize("connect", [Client, AsyncClient])
+def test_calls_do_not_wait_for_the_default_executor(sessions: Sessions, connect: type[Client | AsyncClient]) -> None:
+    async def main() -> None:
+        # A name needs a thread for its resolution.
+        client = connect(sessions.url.replace("127.0.0.1", "localhost"))
+        with busy_default_executor():
+            await sessions.logs(client=client).transact(MAIN, lambda log: log.commit("[1]"))
+        client.close() if isinstance(client, Client) else await client.aclose()
+
+    asyncio.run(main())

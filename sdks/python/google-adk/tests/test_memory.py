@@ -13,6 +13,7 @@ from google.adk.memory import InMemoryMemoryService
 from google.adk.memory.memory_entry import MemoryEntry
 from google.adk.sessions import Session
 from google.genai.types import Content, Part
+from interference import busy_default_executor
 
 USER = {"app_name": "shop", "user_id": "ada"}
 WORDS = ["apple", "berlin", "cello", "dune", "éclair", "茶"]
@@ -143,3 +144,9 @@ async def test_a_deletion_during_an_addition_wins(memory, namespace):
         adding = AgentStateMemoryService(AsyncClient(http=http), namespace=namespace)
         await adding.add_events_to_memory(**USER, events=events)
     assert sorted(await texts(memory, "apple berlin cello")) == ["apple", "cello"]
+
+
+async def test_a_model_does_not_wait_for_the_default_executor(client, namespace):
+    memory = AgentStateMemoryService(client, namespace=namespace, embed=lambda texts: [[1.0] for _ in texts])
+    with busy_default_executor():
+        await memory.add_memory(**USER, memories=[entry("apple")])

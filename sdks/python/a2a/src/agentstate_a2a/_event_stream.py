@@ -64,7 +64,7 @@ class AgentStateEventStream(TaskEventStream):
                 async for change in changes:
                     yield change
             return
-        # Waiting subscribers would exhaust the default executor, which the store needs.
+        # Waiting subscribers would occupy all the threads that the store needs.
         thread = ThreadPoolExecutor(1, "agentstate-a2a")
         try:
             with self._client.watch(self._namespace, **options) as watch:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Generic, TypeVar, cast
 
+import aiohappyeyeballs
 import httpx2
 
 from ._answers import Answer
@@ -20,6 +21,7 @@ from ._frames import OPEN_CHANNEL, OPEN_CHANNEL_WITH_PREVIEWS, FrameReader, Open
 from ._per_loop import within
 from ._proxies import Proxies
 from ._signals import raise_if_from_signal
+from ._threads import THREADS
 from ._wire import Origin, ResponseReader
 
 _MAX_IDLE_CONNECTIONS = 20
@@ -229,7 +231,7 @@ class Direct(_Pool[_Connection]):
 
     def exchange_frame(self, origin: Origin, frame: bytes, limit: int, timeout: float) -> Answer | None:
         """Like ``exchange``, on a channel. Returns ``None``, and sends nothing, if there is none."""
-        channel = self._take(self._channels.get(origin)) or self._open_channel(origin, min(timeout, _OPENING_SECONDS))
+        channel = self._take(self._channels.get(origin)) or self._open_channel(origin, timeout)
         if channel is None:
             return None
         reader = FrameReader(limit)
@@ -242,6 +244,7 @@ class Direct(_Pool[_Connection]):
         connection, reader = self._take_busy(origin), None
         if connection is None:
             return None
+        timeout = min(timeout, _OPENING_SECONDS)
         try:
             probed = connection.exchange(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
             if reader := _opening_after(probed):
@@ -275,7 +278,7 @@ class AsyncDirect(_Pool[_AsyncConnection]):
 
     async def exchange_frame(self, origin: Origin, frame: bytes, limit: int, timeout: float) -> Answer | None:
         """Like ``exchange``, on a channel. Returns ``None``, and sends nothing, if there is none."""
-        channel = self._take(self._channels.get(origin)) or await self._open_channel(origin, min(timeout, _OPENING_SECONDS))
+        channel = self._take(self._channels.get(origin)) or await self._open_channel(origin, timeout)
         if channel is None:
             return None
         reader = FrameReader(limit)
@@ -288,6 +291,7 @@ class AsyncDirect(_Pool[_AsyncConnection]):
         connection, reader = self._take_busy(origin), None
         if connection is None:
             return None
+        timeout = min(timeout, _OPENING_SECONDS)
         try:
             probed = await connection.exchange(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
             if reader := _opening_after(probed):
@@ -300,16 +304,13 @@ class AsyncDirect(_Pool[_AsyncConnection]):
         return connection if is_open else None
 
     async def _connect(self, origin: Origin) -> _AsyncConnection:
-        tls = self._tls if origin.is_secure else None
-        # With several addresses, one that drops packets must not use up the timeout (RFC 8305). uvloop lacks this.
+        # The loop would resolve the name in its default executor.
+        addresses = await THREADS.run(socket.getaddrinfo, origin.host, origin.port, 0, socket.SOCK_STREAM)
+        # With several addresses, one that drops packets must not use up the timeout (RFC 8305).
+        opened = await aiohappyeyeballs.start_connection(addresses, happy_eyeballs_delay=0.25)
+        tls, name = (self._tls, origin.host) if origin.is_secure else (None, None)
         loop = asyncio.get_running_loop()
-        if isinstance(loop, asyncio.BaseEventLoop):
-            opened = loop.create_connection(
-                _AsyncConnection, origin.host, origin.port, ssl=tls, happy_eyeballs_delay=0.25
-            )
-        else:
-            opened = loop.create_connection(_AsyncConnection, origin.host, origin.port, ssl=tls)
-        return (await opened)[1]
+        return (await loop.create_connection(_AsyncConnection, sock=opened, ssl=tls, server_hostname=name))[1]
 
 
 def _opening_after(probed: Answer) -> OpeningReader | None:

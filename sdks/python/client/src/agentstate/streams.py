@@ -22,6 +22,7 @@ from ._per_process import PerProcess
 from ._stream_content import Kind
 from ._stream_core import Reading, info_of, stream_path
 from ._transport import Transport
+from ._threads import THREADS
 from .errors import AgentStateError, ApiError, CompactedError, ConflictError, ConnectionError, NotFoundError
 from .models import StreamInfo
 from .options import CreateStreamOptions, ForkStreamOptions, StreamReadOptions
@@ -378,7 +379,7 @@ class AsyncStream:
         store the same file at once. To store data of unknown length without a digest, use ``append_all``.
         """
         with opened(source) as file:
-            checks = await asyncio.to_thread(FileChecks.of, file)
+            checks = await THREADS.run(FileChecks.of, file)
             full_type = checks.content_type(content_type)
             try:
                 await self.create(content_type=full_type)
@@ -398,10 +399,10 @@ class AsyncStream:
         the path. Raises an ``IntegrityError`` if the length or digest is wrong.
         """
         checks = FileChecks.parse((await self.head()).content_type)
-        with await asyncio.to_thread(Download, self.id, checks, target) as download:
+        with await THREADS.run(Download, self.id, checks, target) as download:
             options: StreamReadOptions = {"offset": download.offset, "live": False}
             async for chunk in AsyncStreamReader(self._transport, self._path, options, "bytes"):
-                await asyncio.to_thread(download.write, chunk)
+                await THREADS.run(download.write, chunk)
 
     async def _writer(self) -> Appends:
         """The content type decides how data is sent."""
@@ -445,5 +446,5 @@ async def _async_iterator(source: Union[AsyncIterable[Any], Iterable[Any]]) -> A
 
 async def _in_thread(chunks: Iterator[bytes]) -> AsyncIterator[bytes]:
     """Reads a file without blocking the event loop."""
-    while (chunk := await asyncio.to_thread(next, chunks, None)) is not None:
+    while (chunk := await THREADS.run(next, chunks, None)) is not None:
         yield chunk

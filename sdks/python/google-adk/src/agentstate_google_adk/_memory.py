@@ -1,6 +1,5 @@
 """The memory service. See FORMAT.md."""
 
-import asyncio
 import hashlib
 import inspect
 import json
@@ -12,6 +11,7 @@ from datetime import datetime
 from typing import Any
 
 from agentstate import AsyncClient, Client, NotFoundError, PreconditionFailedError, SearchHit
+from agentstate._threads import Threads
 from agentstate.search import AsyncEmbed, Embedder, SearchOptions
 from agentstate.session_log import Objects, json_text, segment
 from google.adk.events import Event, get_active_events
@@ -32,6 +32,8 @@ _PUTS_PER_BATCH = 64
 _BYTES_PER_BATCH = 900_000
 # No name has one of these segments.
 _NO_SESSION, _EXPLICIT, _DELETED = "~events", "~explicit", "~deleted"
+# A slow model must not occupy the threads that send requests.
+_EMBEDDING = Threads()
 
 
 class AgentStateMemoryService(BaseMemoryService):
@@ -196,7 +198,7 @@ def _off_loop(embed: AsyncEmbed) -> AsyncEmbed:
     """A synchronous function must not block the other runs of the event loop."""
 
     async def vectors_of(texts: list[str]) -> Any:
-        vectors = await asyncio.to_thread(embed, texts)
+        vectors = await _EMBEDDING.run(embed, texts)
         return await vectors if inspect.isawaitable(vectors) else vectors
 
     return vectors_of

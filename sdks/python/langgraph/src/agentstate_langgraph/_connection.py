@@ -13,6 +13,7 @@ from typing import Any, TypeVar, cast
 from agentstate import AsyncClient, Client, Query, StoredObject
 from agentstate._calls import Page, query_page
 from agentstate._per_process import PerProcess
+from agentstate._threads import THREADS
 
 T = TypeVar("T")
 
@@ -78,7 +79,7 @@ class Connection:
     async def arun(self, work: Coroutine[Any, Any, T]) -> T:
         """Runs the work of an asynchronous method."""
         if not self.is_async:
-            return await asyncio.to_thread(self.run, work)
+            return await THREADS.run(self.run, work)
         self._note_loop()
         return await work
 

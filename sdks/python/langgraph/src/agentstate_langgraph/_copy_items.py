@@ -1,10 +1,10 @@
 """Copies items between two stores."""
 
-import asyncio
 import warnings
 from collections.abc import Callable
 from typing import NamedTuple
 
+from agentstate._threads import THREADS
 from langgraph.store.base import BaseStore, Item
 
 from ._copy_report import CopyError, reporter, same
@@ -74,7 +74,7 @@ async def acopy_items(
     progress: Callable[[CopiedItems], object] | None = None,
 ) -> CopiedItems:
     """Like ``copy_items``, also for asynchronous stores. It runs in a thread, which a cancellation doesn't stop."""
-    return await asyncio.to_thread(copy_items, source, target, embed=embed, progress=progress)
+    return await THREADS.run(lambda: copy_items(source, target, embed=embed, progress=progress))
 
 
 def _has_expired(record: Record) -> bool:

@@ -1,11 +1,11 @@
 """Copies threads between two checkpointers."""
 
-import asyncio
 import zlib
 from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
+from agentstate._threads import THREADS
 from langgraph.checkpoint.base import (
     WRITES_IDX_MAP,
     BaseCheckpointSaver,
@@ -85,7 +85,7 @@ async def acopy_threads(
     progress: Callable[[CopiedThreads], object] | None = None,
 ) -> CopiedThreads:
     """Like ``copy_threads``, also for asynchronous savers. It runs in a thread, which a cancellation doesn't stop."""
-    return await asyncio.to_thread(copy_threads, source, target, thread_ids=thread_ids, progress=progress)
+    return await THREADS.run(lambda: copy_threads(source, target, thread_ids=thread_ids, progress=progress))
 
 
 def _copy_page(source: Threads, target: Threads, scope: Scope, ids: Sequence[str], kind: type | None) -> list[int]:

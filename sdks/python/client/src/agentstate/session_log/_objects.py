@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, TypeVar, cast
 
 from .. import _calls
+from .._threads import THREADS
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
 from ..models import Filter, Query, StoredObject
@@ -74,7 +74,7 @@ class Objects:
         """Makes any other call of the namespace, for example ``call(lambda ns: ns.count())``."""
         if isinstance(self._namespace, AsyncNamespace):
             return await cast(Awaitable[Result], request(self._namespace))
-        return cast(Result, await asyncio.to_thread(request, self._namespace))
+        return cast(Result, await THREADS.run(request, self._namespace))
 
     async def _write(self, call: _calls.Call[Result]) -> Result:
         request = call.request._replace(headers={**call.request.headers, **self._headers})
