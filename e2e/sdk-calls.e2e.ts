@@ -28,6 +28,28 @@ describe('the SDK and a node', () => {
   });
   afterAll(() => scratch.clear());
 
+  test('writes that are not awaited take effect in the order of their calls, with the values of that moment', async () => {
+    const embed = (texts: string[]): Promise<number[][]> => Promise.resolve(texts.map(() => [1]));
+    const [notes, embedding] = [client.namespace('order'), client.namespace('order', { embed })];
+    const [body, aborted] = [{ n: 2 }, new AbortController()];
+    const writes = [
+      embedding.put({ id: 'a/1', body: { n: 1, text: 'x'.repeat(40_000) } }),
+      notes.put({ id: 'a/1', body: { n: -1 } }, { signal: aborted.signal }).catch(() => undefined),
+      notes.put({ id: 'a/1', body }),
+      notes.patch('a/1', { body: { n: 3 } }),
+      notes.deleteMatching({ prefix: 'a/' }),
+      notes.batch([{ op: 'put', id: 'a/1', body: { n: 4 } }]),
+      notes.delete('a/1'),
+      notes.put({ id: 'a/1', body: { n: 5 } }),
+      notes.deleteAll(),
+    ];
+    body.n = -1;
+    aborted.abort();
+    await Promise.all(writes);
+    const versions = (await notes.history('a/1').all()).reverse() as { body?: Task }[];
+    expect(versions.map((one) => one.body?.n ?? 0)).toEqual([1, 2, 3, 0, 4, 0, 5, 0]);
+  });
+
   test('writes', async () => {
     const tasks = client.namespace<Task>('agent://writes');
     const first = await tasks.put(

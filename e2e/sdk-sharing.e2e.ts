@@ -70,7 +70,7 @@ describe('shared requests', () => {
     const shared = observeSharedRequests(lostEvery);
     const client = new Client(url, { token: null, actor: 'Zoë', retry: { baseDelayMs: 1 } });
     expect(await outcomesOf(client, `shared-${lostEvery}`)).toEqual(expected);
-    expect(shared.calls).toBeGreaterThanOrEqual(40);
+    expect(shared.calls).toBeGreaterThanOrEqual(39);
   });
 
   test.each([
@@ -93,7 +93,7 @@ describe('shared requests', () => {
     const patch = (at: number) => objects.patch('large', { tags: { [`tag${at}`]: 'set' } });
     await Promise.all([0, 1, 2, 3].map(patch));
     expect(await objects.history('large').all()).toHaveLength(5);
-    expect(shared.calls).toBe(16);
+    expect(shared.calls).toBe(12);
   });
 });
 

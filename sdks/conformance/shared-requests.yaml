@@ -72,7 +72,7 @@
         headers: { '{announced}': '256' }
         object: {}
     - &ordinary
-      request: PUT /v1/agent%3A%2F%2Fdemo/objects/a
+      json: { body: 1 }
       headers: { idempotency-key: '!$key' }
     - *ordinary
   calls:
@@ -81,21 +81,21 @@
       call: together
       calls:
         - &put { call: put, object: { id: a, body: 1 }, result: { commit_seq: 12 } }
-        - *put
+        - { call: put, object: { id: b, body: 1 }, result: { commit_seq: 12 } }
 
 - name: calls with their own idempotency key use their ordinary routes
   steps:
     - *announcement
     - &own-key
-      request: PUT /v1/agent%3A%2F%2Fdemo/objects/a
+      json: { body: 1 }
       headers: { idempotency-key: mine }
     - *own-key
   calls:
     - *first
     - call: together
       calls:
-        - &keyed { call: put, object: { id: a, body: 1 }, options: { idempotency_key: mine } }
-        - *keyed
+        - { call: put, object: { id: a, body: 1 }, options: { idempotency_key: mine } }
+        - { call: put, object: { id: b, body: 1 }, options: { idempotency_key: mine } }
 
 - name: each retry of a shared request has the same key and the same body
   steps:
@@ -179,8 +179,8 @@
     - *first
     - call: together
       calls:
-        - &unknown { call: put, object: { id: a, body: 1 }, error: { type: ConnectionError } }
-        - *unknown
+        - { call: put, object: { id: a, body: 1 }, error: { type: ConnectionError } }
+        - { call: put, object: { id: b, body: 1 }, error: { type: ConnectionError } }
 
 - name: a response with too few results fails its writes
   steps:
@@ -191,8 +191,8 @@
     - *first
     - call: together
       calls:
-        - &invalid { call: put, object: { id: a, body: 1 }, error: { type: ProtocolError } }
-        - *invalid
+        - { call: put, object: { id: a, body: 1 }, error: { type: ProtocolError } }
+        - { call: put, object: { id: b, body: 1 }, error: { type: ProtocolError } }
 
 - name: the limit for responses applies to each call
   client:

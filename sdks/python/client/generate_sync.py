@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import re
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 PACKAGE = Path(__file__).parent / "src/agentstate"
-Rules = list[tuple[str, str]]
+Rules = list[tuple[str, str | Callable[[re.Match[str]], str]]]
 
 # Patterns and their replacements, for every module.
 SYNTAX: Rules = [
@@ -45,6 +46,9 @@ CLIENT: Rules = [
         print(event.type, event.id)""",
     ),
     (r"event loop at a time; for more,", "process; for forked processes,"),
+    # A blocking call ends before the next call of its thread, so writes need no turns.
+    (r"from \._write_order .*\n|, turn\b", ""),
+    (r"( +)with turn_of.*\n((?:\1 .*\n)+)", lambda block: re.sub(r"(?m)^    ", "", block[2])),
 ]
 TRANSPORT: Rules = [
     (r", for asyncio\.", "."),
@@ -52,6 +56,7 @@ TRANSPORT: Rules = [
     (r"import asyncio\n", ""),
     (r"from \._per_loop import PerLoop, within", "from ._per_process import PerProcess"),
     (r"PerLoop", "PerProcess"),
+    (r"from \._write_order .*\n|, turn: Turn \| None = None| +if turn is not None:\n.*\n", ""),
     # A thread can't be cancelled, so it relies on the timeouts of its sockets.
     (r"within\(timeout, (.+)\)\n", r"\1\n"),
 ]

@@ -23,14 +23,21 @@ async def create(store, task, context=ANONYMOUS):
 
 
 @pytest.mark.parametrize("size", [1, 200_000])
-async def test_one_of_several_writers_wins(store, size):
+async def test_one_of_several_writers_wins(client, ns, store, size):
     for version in (TaskVersion.MISSING, TaskVersion(1)):
         tasks = [Task(id="t", artifacts=[chunk(str(n) * size).artifact]) for n in range(5)]
-        saves = (store.save(task, prev_version=version, context=ANONYMOUS) for task in tasks)
+        writers = [(AgentStateTaskStore(client, namespace=ns), task) for task in tasks]
+        saves = (writer.save(task, prev_version=version, context=ANONYMOUS) for writer, task in writers)
         results = await asyncio.gather(*saves, return_exceptions=True)
         assert [type(result) for result in results].count(ConcurrentTaskModificationError) == 4
         stored = await store.get("t", ANONYMOUS)
         assert stored.task == tasks[results.index(stored.version)]
+
+
+async def test_a_deletion_follows_a_save_that_is_still_running(store):
+    large = Task(id="t", artifacts=[chunk("x" * 200_000).artifact])
+    await asyncio.gather(create(store, large), store.delete("t", ANONYMOUS))
+    assert await store.get("t", ANONYMOUS) is None
 
 
 async def test_owners_can_use_the_same_id(store):

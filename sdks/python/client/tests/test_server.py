@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import random
 from collections.abc import Iterator
@@ -296,3 +297,33 @@ def test_search(client: agentstate.Client, tasks: agentstate.Namespace) -> None:
 def test_fence_with_a_key_outside_ascii(tasks: agentstate.Namespace) -> None:
     with tasks.lease("tâche-任务") as lease:
         assert tasks.put({"id": "a"}, lease=lease).id == "a"
+
+
+def test_concurrent_writes_take_effect_in_the_order_of_their_calls(node: Cluster) -> None:
+    async def main() -> list[int]:
+        async def embed(texts: list[str]) -> list[list[float]]:
+            await started.wait()
+            return [[1.0]]
+
+        async with agentstate.AsyncClient(node.nodes[0].url, token=False) as client:
+            notes, body, started = client.namespace("order"), {"n": 2}, asyncio.Event()
+            writes = [
+                client.namespace("order", embed=embed).put({"id": "a/1", "body": {"n": 1, "text": "x" * 40_000}}),
+                notes.put({"id": "a/1", "body": {"n": -1}}),
+                client.put("order", {"id": "a/1", "body": body}),
+                notes.patch("a/1", {"body": {"n": 3}}),
+                notes.delete_matching({"prefix": "a/"}),
+                notes.batch([{"op": "put", "id": "a/1", "body": {"n": 4}}]),
+                notes.delete("a/1"),
+                notes.put({"id": "a/1", "body": {"n": 5}}),
+                notes.delete_all(),
+            ]
+            tasks = [asyncio.create_task(write) for write in writes]
+            await asyncio.sleep(0)
+            body["n"] = -1
+            tasks.pop(1).cancel()
+            started.set()
+            await asyncio.gather(*tasks)
+            return [getattr(one, "body", {"n": 0})["n"] for one in await notes.history("a/1").all()]
+
+    assert asyncio.run(main())[::-1] == [1, 2, 3, 0, 4, 0, 5, 0]

@@ -127,20 +127,20 @@ def creating(ns: str, ids: str) -> list[Callable]:
 
 def test_each_call_has_its_own_result(gateway: Gateway, connect: Connect, ns: str) -> None:
     with connect(actor="zoë") as client, client.lease(ns, " clé ") as lease:
-        for id_ in "pd":
+        for id_ in "pqrd":
             client.put(ns, {"id": id_, "body": {"n": 1}})
         held = client.lease_holder(ns, lease.key)
         stale = held.model_copy(update={"token": held.token + 1})
         writes = [
             lambda client: client.put(ns, {"id": "a/ü ?%", "body": "one\ntwo"}, lease=held),
             lambda client: client.put(ns, {"id": "b"}, lease=stale),
-            lambda client: client.put(ns, {"id": "p"}, if_match=999),
+            lambda client: client.put(ns, {"id": "q"}, if_match=999),
             lambda client: client.put(ns, {"id": "x" * 600}),
             lambda client: client.put(ns, {"body": 2**63}),
-            lambda client: client.patch(ns, "p", {"body": {"m": 2}}),
+            lambda client: client.patch(ns, "r", {"body": {"m": 2}}),
             lambda client: client.patch(ns, "p", [{"op": "remove", "path": "/body/n"}]),
             lambda client: client.delete(ns, "d"),
-            lambda client: client.delete(ns, "d"),
+            lambda client: client.delete(ns, "e"),
             lambda client: client.batch(ns, [{"op": "put", "id": ".."}]),
         ]
         results, errors = zip(*together(client, ns, writes), strict=True)
@@ -152,7 +152,7 @@ def test_each_call_has_its_own_result(gateway: Gateway, connect: Connect, ns: st
         }
         positions = [result.commit_seq for result in results if result]
         assert positions == sorted(set(positions))
-        assert (results[0].by, results[4].body, results[6].body) == ("zoë", 2**63, {"m": 2})
+        assert (results[0].by, results[4].body, results[5].body) == ("zoë", 2**63, {"n": 1, "m": 2})
         reads = [lambda client, id_=id_: client.get(ns, id_) for id_ in ("a/ü ?%", "d", "p")]
         [(first, _), (_, missing), (patched, _)] = together(client, ns, reads)
         assert (first, type(missing), patched) == (results[0], agentstate.NotFoundError, results[6])
@@ -300,11 +300,11 @@ def test_calls_share_a_request_while_others_are_under_way(
             return asyncio.ensure_future(method(*args))
 
         await start(client.count, ns)
-        gateway.on_response = lambda seen: not seen.path.endswith("/slow") or proceed.wait()
+        gateway.on_response = lambda seen: not seen.path.endswith("slow") or proceed.wait()
         held = []
         try:
             while len(held) < slow:
-                held.append(start(client.put, ns, {"id": "slow"}))
+                held.append(start(client.put, ns, {"id": f"{len(held)}-slow"}))
                 await asyncio.to_thread(until, "the slow request", lambda: len(gateway.seen) == len(held) + 1)
             await asyncio.gather(*(start(client.put, ns, {"id": id_}) for id_ in "ab"))
         finally:

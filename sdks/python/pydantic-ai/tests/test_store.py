@@ -175,11 +175,11 @@ async def test_an_approval_is_continued_after_the_server_was_killed() -> None:
 
 
 async def test_one_of_many_writers_wins_and_the_others_leave_nothing(
-    store: ConversationStore, objects: AsyncNamespace
+    client: AsyncClient, store: ConversationStore, objects: AsyncNamespace
 ) -> None:
     base = await extend(store, "c", prompts("first"))
     rivals = [replace(base, messages=[*base.messages, *prompts(f"{n}{LARGE[:140_000]}")]) for n in range(6)]
-    saves = (store.save(rival) for rival in rivals)
+    saves = (AgentStateConversationStore(client, objects.name).save(rival) for rival in rivals)
     *results, _ = await asyncio.gather(*saves, store.update("c", title="kept"), return_exceptions=True)
     [winner] = [rival for rival, result in zip(rivals, results, strict=True) if isinstance(result, list)]
     assert sum(isinstance(result, ConversationConflict) for result in results) == 5

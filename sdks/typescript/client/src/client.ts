@@ -1,3 +1,4 @@
+import { CallOrder } from './call-order.js';
 import { ConfigurationError } from './errors.js';
 import { stringifyJson } from './json.js';
 import type { Lease, LeaseRecord } from './lease/lease.js';
@@ -82,6 +83,7 @@ export class Client {
     this.#parts = {
       transport,
       requests: new SharedRequests(transport, settings),
+      order: new CallOrder(),
       appendWindow: new AppendWindow(),
       watches: settings.shareWatches ? new SharedConnection(transport, CONNECTION_DEFAULTS) : undefined,
       retry: settings.retry,

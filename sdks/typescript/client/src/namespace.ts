@@ -1,3 +1,4 @@
+import type { CallOrder } from './call-order.js';
 import { checkDeletion, checkFilter, checkOperations, checkReadFilter } from './conditions.js';
 import {
   CHECK_ENDPOINT,
@@ -54,7 +55,7 @@ import {
   type Timeline,
 } from './time.js';
 import type { JsonAnswer, Transport } from './transport/transport.js';
-import { reasonOf, wait } from './transport/waiting.js';
+import { reasonOf, unlessAborted, wait } from './transport/waiting.js';
 import type { AppendWindow } from './streams/append-window.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
 import { hasLoneSurrogate, wellFormedJson } from './unicode.js';
@@ -80,6 +81,7 @@ const COPY_MS = 300_000;
 export interface ClientParts {
   readonly transport: Transport;
   readonly requests: SharedRequests;
+  readonly order: CallOrder;
   readonly appendWindow: AppendWindow;
   readonly retry: Settings['retry'];
   readonly session: SessionPositions | undefined;
@@ -109,13 +111,17 @@ export class Namespace<Body = unknown> {
    * every write returns only `id`, `ns` and `commit_seq`.
    */
   async put(object: PutObject<Body>, options?: WriteOptions): Promise<StoredObject<Body>> {
-    const { id, ...rest } = this.embedder ? await this.embedder.complete(object) : object;
-    // Without an id, the server generates one; the idempotency key prevents a retry from creating a second object.
-    return id === undefined
-      ? this.writeShared({ op: 'put' }, 'POST', '/objects', rest, this.fenced(options))
-      : this.writeObject('put', id, options, (all) =>
-          this.writeShared({ op: 'put', id }, 'PUT', objectPath(id), rest, all),
-        );
+    return this.inOrder([object], options, async (turn) => {
+      const { id, ...rest } = this.embedder ? await this.embedder.complete(object) : object;
+      const body = wellFormedJson(rest);
+      if (turn) await turn();
+      // Without an id, the server generates one; the idempotency key prevents a retry from creating a second object.
+      return id === undefined
+        ? this.writeShared({ op: 'put' }, 'POST', '/objects', body, this.fenced(options))
+        : this.writeObject('put', id, options, (all) =>
+            this.writeShared({ op: 'put', id }, 'PUT', objectPath(id), body, all),
+          );
+    });
   }
 
   /** Returns the current version of an object, or an earlier one. Throws `NotFoundError` if there is none. */
@@ -178,21 +184,28 @@ export class Namespace<Body = unknown> {
     options?: WriteOptions,
   ): Promise<StoredObject<Body>> {
     const type = Array.isArray(patch) ? 'application/json-patch+json' : 'application/merge-patch+json';
-    const complete = this.embedder ? await this.embedder.complete(patch) : patch;
-    return this.writeObject('patch', id, options, (all) =>
-      this.writeShared({ op: 'patch', id }, 'PATCH', objectPath(id), complete, all, type),
-    );
+    return this.inOrder([{ id }], options, async (turn) => {
+      const body = wellFormedJson(this.embedder ? await this.embedder.complete(patch) : patch);
+      if (turn) await turn();
+      return this.writeObject('patch', id, options, (all) =>
+        this.writeShared({ op: 'patch', id }, 'PATCH', objectPath(id), body, all, type),
+      );
+    });
   }
 
   /** Deletes an object. Throws `NotFoundError` if there is no such object. */
   async delete(id: string, options?: WriteOptions): Promise<Deleted> {
     checkDeletion(options);
-    return this.writeObject('delete', id, options, async (all) => {
+    const send = async (all: WriteOptions | undefined): Promise<Deleted> => {
       const response = await this.send('DELETE', objectPath(id), undefined, conditionHeaders(all), options, {
         op: 'delete',
         id,
       });
       return { commit_seq: positionOf(response) ?? 0 };
+    };
+    return this.inOrder([{ id }], options, async (turn) => {
+      if (turn) await turn();
+      return this.writeObject('delete', id, options, send);
     });
   }
 
@@ -205,7 +218,7 @@ export class Namespace<Body = unknown> {
     options?: BatchOptions,
   ): Promise<Deletion> {
     checkFilter(filter);
-    return this.write('POST', '/delete', filter, this.fenced(options));
+    return this.writeMatching('POST', '/delete', filter, this.fenced(options));
   }
 
   /** Erases every matching version, and all earlier versions of the same object, from the files of every node. */
@@ -214,7 +227,7 @@ export class Namespace<Body = unknown> {
     options: ErasureOptions = {},
   ): Promise<Erasure> {
     checkFilter(filter);
-    const started = await this.write<Erasure>('POST', '/erase', filter, options);
+    const started = await this.writeMatching<Erasure>('POST', '/erase', filter, options);
     return options.wait ? this.erasure(started.id, options) : started;
   }
 
@@ -240,8 +253,7 @@ export class Namespace<Body = unknown> {
     for (let request = 1; ; request++) {
       const key = options?.idempotencyKey;
       const once = key === undefined ? options : { ...options, idempotencyKey: `${key}-${request}` };
-      const headers = writeHeaders(this.fenced(once));
-      const part = objectOf<Deletion>((await this.send('DELETE', '', undefined, headers, options)).json);
+      const part = await this.writeMatching<Deletion>('DELETE', '', undefined, this.fenced(once));
       deleted += part.deleted;
       if (!part.more) return { ...part, deleted };
     }
@@ -358,11 +370,16 @@ export class Namespace<Body = unknown> {
   async batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult> {
     checkOperations(operations);
     for (const { id } of operations) if (id !== undefined) checkCharacters(id);
-    const ops = this.embedder ? await this.embedder.completeAll(operations) : operations;
-    const fenced = this.fenced(options);
-    return this.guarded(ops, fenced, (condition, target) => {
-      const all = target ? ops.map((one) => (one === target ? { ...one, ...condition } : one)) : ops;
-      return this.writeShared<BatchResult>({ op: 'batch' }, 'POST', '/batch', { ops: all }, fenced);
+    return this.inOrder(operations, options, async (turn) => {
+      const ops = this.embedder ? await this.embedder.completeAll(operations) : operations;
+      const unchanged = wellFormedJson({ ops });
+      if (turn) await turn();
+      const fenced = this.fenced(options);
+      return this.guarded(ops, fenced, (condition, target) => {
+        const all = target && ops.map((one) => (one === target ? { ...one, ...condition } : one));
+        const body = all ? wellFormedJson({ ops: all }) : unchanged;
+        return this.writeShared<BatchResult>({ op: 'batch' }, 'POST', '/batch', body, fenced);
+      });
     });
   }
 
@@ -486,6 +503,38 @@ export class Namespace<Body = unknown> {
     return this.fence === undefined ? options : { ...options, lease: options?.lease ?? this.fence };
   }
 
+  /**
+   * Makes the writes to an object take effect in the order of their calls. `write` encodes its arguments, which the
+   * caller may change later, and then awaits `turn`, if an earlier write is still running.
+   */
+  private inOrder<Result>(
+    targets: readonly { readonly id?: string | undefined }[] | { readonly prefix: string },
+    options: CallOptions | undefined,
+    write: (turn: (() => Promise<unknown>) | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    const keys =
+      'prefix' in targets
+        ? { prefix: `${this.name}\n${targets.prefix}` }
+        : targets.flatMap(({ id }) => (id === undefined ? [] : `${this.name}\n${id}`));
+    return this.client.order.start(keys, (turn) =>
+      write(turn && (() => unlessAborted(turn, options?.signal))),
+    );
+  }
+
+  /** Sends a write that can affect every object with the prefix of a filter. */
+  private writeMatching<Result>(
+    method: string,
+    path: string,
+    filter: { readonly prefix?: string | undefined } | undefined,
+    options: WriteOptions | undefined,
+  ): Promise<Result> {
+    const body = filter && wellFormedJson(filter);
+    return this.inOrder({ prefix: filter?.prefix ?? '' }, options, async (turn) => {
+      if (turn) await turn();
+      return this.write(method, path, body, options);
+    });
+  }
+
   private writeObject<Result extends Deleted>(
     op: 'put' | 'patch' | 'delete',
     id: string,
@@ -543,7 +592,7 @@ export class Namespace<Body = unknown> {
   private async write<Result>(
     method: string,
     path: string,
-    body: object,
+    body: object | string | undefined,
     options?: WriteOptions,
   ): Promise<Result> {
     return objectOf<Result>((await this.send(method, path, body, writeHeaders(options), options)).json);
@@ -554,7 +603,7 @@ export class Namespace<Body = unknown> {
     operation: Operation,
     method: string,
     path: string,
-    body: object,
+    body: string,
     options: WriteOptions | undefined,
     contentType?: string,
   ): Promise<Result> {
@@ -584,7 +633,7 @@ export class Namespace<Body = unknown> {
   private async send(
     method: string,
     path: string,
-    body: object | undefined,
+    body: object | string | undefined,
     headers: Record<string, string>,
     options?: CallOptions & { readonly waitMs?: number },
     operation?: Operation,
@@ -595,7 +644,7 @@ export class Namespace<Body = unknown> {
       method,
       path: `/v1/${encodeURIComponent(this.name)}${path}`,
       headers,
-      ...(body !== undefined && { body: wellFormedJson(body) }),
+      ...(body !== undefined && { body: typeof body === 'string' ? body : wellFormedJson(body) }),
       ...(options?.waitMs !== undefined && { waitMs: options.waitMs }),
     };
     const { transport, requests, session } = this.client;

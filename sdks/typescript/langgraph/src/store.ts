@@ -1,4 +1,5 @@
 import { Client } from '@agentstate/client';
+import { CallOrder } from '@agentstate/client/session-log';
 import {
   BaseStore,
   type IndexConfig,
@@ -42,6 +43,7 @@ export interface StoreOptions {
 
 /** A LangGraph store: JSON items in hierarchical namespaces, shared by all threads. */
 export class AgentStateStore extends BaseStore {
+  private readonly order = new CallOrder();
   private readonly items: Items;
   private readonly vectors: VectorIndex;
   private readonly pageEnds: PageEnds = new Map();
@@ -107,13 +109,18 @@ export class AgentStateStore extends BaseStore {
     minutes: number | null = this.options.ttl?.defaultTtl ?? null,
   ): Promise<void> {
     const { namespace, key, index: paths } = operation;
-    if (operation.value === null) return this.items.delete(operation);
+    const prefix = itemPrefix(operation);
+    if (operation.value === null) return this.order.run(prefix, () => this.items.delete(operation));
     if (operation.value === undefined)
       throw new Error(
         `the value of item ${JSON.stringify(key)} is undefined; pass an object, or call delete`,
       );
     const value = asJson(operation.value, true) as Fields['value'];
-    await this.items.put(...(await this.embed({ namespace, key, value }, paths)), minutes);
+    await this.order.start(prefix, async (turn) => {
+      const embedded = await this.embed({ namespace, key, value }, paths);
+      await turn;
+      await this.items.put(...embedded, minutes);
+    });
   }
 
   private async embed(fields: Fields, paths?: PutOperation['index']): Promise<[Draft, number[][]]> {

@@ -14,7 +14,7 @@ from a2a.types.a2a_pb2 import ListTasksRequest, ListTasksResponse, Role, Task, T
 from a2a.utils.constants import DEFAULT_LIST_TASKS_PAGE_SIZE, TERMINAL_TASK_STATES
 from a2a.utils.errors import InvalidParamsError
 from agentstate import AsyncClient, Client, Erasure
-from agentstate.session_log import Message, SessionLog, SessionLogs, SessionStatus
+from agentstate.session_log import CallOrder, Message, SessionLog, SessionLogs, SessionStatus
 
 from ._listing import find_page, position_of, tags_of
 from ._records import FRAMEWORK, Record, digest_of, prefix_of, replay
@@ -46,6 +46,7 @@ class AgentStateTaskStore(VersionedTaskStore):
     ) -> None:
         self._logs = SessionLogs(client, namespace, framework=FRAMEWORK, ttl_minutes=ttl_minutes)
         self._owner_of = owner_resolver
+        self._order = CallOrder()
 
     async def save(
         self,
@@ -95,7 +96,8 @@ class AgentStateTaskStore(VersionedTaskStore):
             )
             return TaskVersion(version)
 
-        return await self._logs.transact(prefix_of(owner, task.id), write)
+        async with self._order.lock(prefix := prefix_of(owner, task.id)):
+            return await self._logs.transact(prefix, write)
 
     async def get(self, task_id: str, context: ServerCallContext) -> StoredTask | None:
         async def read(log: SessionLog) -> StoredTask | None:
@@ -117,7 +119,8 @@ class AgentStateTaskStore(VersionedTaskStore):
 
     async def delete(self, task_id: str, context: ServerCallContext) -> None:
         """Deletes a task with its events, and ends its subscriptions."""
-        await self._logs.delete(prefix_of(self._owner_of(context), task_id))
+        async with self._order.lock(prefix := prefix_of(self._owner_of(context), task_id)):
+            await self._logs.delete(prefix)
 
     async def erase(self, task_id: str, context: ServerCallContext, *, wait: bool = False) -> Erasure:
         """Like ``delete``, and also erases the history from the files of every node.

@@ -33,6 +33,7 @@ from ._shared_request import Outcome, failures, outcomes_of, part_of
 from ._signals import raise_if_from_signal
 from ._tilde_paths import first_path, next_path
 from ._wire import ResponseReader
+from ._write_order import Turn
 from .errors import AgentStateError, ApiError, ProtocolError, ServerError
 from .options import Retry, Settings
 
@@ -62,8 +63,10 @@ class AsyncTransport:
         await self._probes.close()
         await self._connections.close()
 
-    async def run(self, call: Call[Result]) -> Result:
+    async def run(self, call: Call[Result], turn: Turn | None = None) -> Result:
         """Sends a call and returns its parsed result."""
+        if turn is not None:
+            await turn.wait()
         response = await self.send(call.request)
         if self.session is not None:
             self.session.saw(call.ns, response.position)

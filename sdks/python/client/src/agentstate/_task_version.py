@@ -13,6 +13,7 @@ from . import _calls
 from ._async_transport import AsyncTransport
 from ._calls import Call
 from ._transport import Transport
+from ._write_order import Turn
 from .lease import AsyncLease, Lease
 from .models import BatchResult, Deleted, StoredObject
 from .options import WriteOptions
@@ -112,11 +113,13 @@ async def write_async(
     operations: Operations,
     options: Mapping[str, Any],
     call: Callable[[Operations], Call[Result]],
+    turn: Turn,
 ) -> Result:
-    """Sends a write. Those of a worker to its task are sent one at a time, and require its version."""
+    """Sends a write in its turn. Those of a worker to its task are sent one at a time, and require its version."""
     task = _task_write(operations, options)
     if task is None:
-        return await transport.run(call(operations))
+        return await transport.run(call(operations), turn)
+    await turn.wait()
     async with task.version.async_lock:
         check, operations = task.plan(ns, options)
         if check is not None:

@@ -17,6 +17,7 @@ from ._answers import Answer, Request
 from ._async_transport import AsyncTransport
 from ._calls import Page, Positions
 from ._task_version import single, write_async
+from ._write_order import turn_of
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
@@ -81,12 +82,13 @@ class AsyncNamespace:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        if self._embedder.embed is not None:
-            [object] = await self._embedder.complete_async([object])
-        if self._fence is None and "lease" not in options:
-            return await self._transport.run(_calls.put(self.name, object, options))
-        described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
-        return await write_async(self._transport, self.name, *described)
+        with turn_of((self._transport, self.name), [object]) as turn:
+            if self._embedder.embed is not None:
+                [object] = await self._embedder.complete_async([object])
+            if self._fence is None and "lease" not in options:
+                return await self._transport.run(_calls.put(self.name, object, options), turn)
+            described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
+            return await write_async(self._transport, self.name, *described, turn)
 
     async def get(self, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""
@@ -113,28 +115,34 @@ class AsyncNamespace:
 
     async def patch(self, id: str, patch: Patch, **options: Unpack[WriteOptions]) -> StoredObject:
         """Applies a merge patch or, given a list, a JSON patch. Raises ``NotFoundError`` if there is no such object."""
-        [patch] = await self._embedder.complete_async([patch])
-        described = single("patch", id, self._fenced(options), lambda all: _calls.patch(self.name, id, patch, all))
-        return await write_async(self._transport, self.name, *described)
+        with turn_of((self._transport, self.name), [{"id": id}]) as turn:
+            [patch] = await self._embedder.complete_async([patch])
+            described = single("patch", id, self._fenced(options), lambda all: _calls.patch(self.name, id, patch, all))
+            return await write_async(self._transport, self.name, *described, turn)
 
     async def delete(self, id: str, **options: Unpack[WriteOptions]) -> Deleted:
         """Deletes an object. Raises ``NotFoundError`` if there is no such object."""
         described = single("delete", id, self._fenced(options), lambda all: _calls.delete(self.name, id, all))
-        return await write_async(self._transport, self.name, *described)
+        with turn_of((self._transport, self.name), [{"id": id}]) as turn:
+            return await write_async(self._transport, self.name, *described, turn)
 
     async def delete_matching(self, filter: Filter, **options: Unpack[BatchOptions]) -> Deletion:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position.
 
         If more match, the result says so.
         """
-        return await self._transport.run(_calls.delete_matching(self.name, filter, self._fenced(options)))
+        call = _calls.delete_matching(self.name, filter, self._fenced(options))
+        with turn_of((self._transport, self.name), prefix=filter.get("prefix", "")) as turn:
+            return await self._transport.run(call, turn)
 
     async def erase(self, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        started = await self._transport.run(_calls.erase(self.name, filter, options))
+        call = _calls.erase(self.name, filter, options)
+        with turn_of((self._transport, self.name), prefix=filter.get("prefix", "")) as turn:
+            started = await self._transport.run(call, turn)
         return await self.erasure(started.id, wait=True, **options) if wait else started
 
     async def erasure(self, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
@@ -153,7 +161,8 @@ class AsyncNamespace:
         deleted = number = 0
         while True:
             number += 1
-            part = await self._transport.run(_calls.delete_all(self.name, self._fenced(options), number))
+            with turn_of((self._transport, self.name), prefix="") as turn:
+                part = await self._transport.run(_calls.delete_all(self.name, self._fenced(options), number), turn)
             deleted += part.deleted
             if not part.more:
                 return part.model_copy(update={"deleted": deleted})
@@ -170,11 +179,12 @@ class AsyncNamespace:
 
     async def batch(self, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
         """Applies up to 128 operations atomically, at one commit position."""
-        operations = await self._embedder.complete_async(operations)
-        fenced = self._fenced(options)
-        return await write_async(
-            self._transport, self.name, operations, fenced, lambda all: _calls.batch(self.name, all, fenced)
-        )
+        with turn_of((self._transport, self.name), operations := [*operations]) as turn:
+            operations = await self._embedder.complete_async(operations)
+            fenced = self._fenced(options)
+            return await write_async(
+                self._transport, self.name, operations, fenced, lambda all: _calls.batch(self.name, all, fenced), turn
+            )
 
     async def lease_holder(self, key: str, **options: Unpack[CallOptions]) -> LeaseRecord:
         """Returns the holder of a lease. Raises ``NotFoundError`` if no client holds it."""
@@ -382,7 +392,8 @@ class AsyncClient:
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
         if "lease" not in options:
-            return await self._transport.run(_calls.put(ns, object, options))
+            with turn_of((self._transport, ns), [object]) as turn:
+                return await self._transport.run(_calls.put(ns, object, options), turn)
         return await self.namespace(ns).put(object, **options)
 
     async def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:

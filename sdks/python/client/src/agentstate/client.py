@@ -129,14 +129,16 @@ class Namespace:
 
         If more match, the result says so.
         """
-        return self._transport.run(_calls.delete_matching(self.name, filter, self._fenced(options)))
+        call = _calls.delete_matching(self.name, filter, self._fenced(options))
+        return self._transport.run(call)
 
     def erase(self, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        started = self._transport.run(_calls.erase(self.name, filter, options))
+        call = _calls.erase(self.name, filter, options)
+        started = self._transport.run(call)
         return self.erasure(started.id, wait=True, **options) if wait else started
 
     def erasure(self, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:

@@ -70,7 +70,8 @@ class AgentStateSessionService(BaseSessionService):
             is_large = len(json_text(own)) > _HEAD_STATE_CHARACTERS
             return await self._commit(log, session, [{"actions": {"state_delta": own}}] if is_large else [], initial)
 
-        revision = await self._logs.transact(_prefix(app_name, user_id, session.id), create)
+        async with self._order.lock(prefix := _prefix(app_name, user_id, session.id)):
+            revision = await self._logs.transact(prefix, create)
         session.state = own | _shared_state(await self._objects.get(_shared_ids(app_name, user_id)))
         return revision.attach(session)
 
@@ -103,7 +104,8 @@ class AgentStateSessionService(BaseSessionService):
 
     async def delete_session(self, *, app_name: str, user_id: str, session_id: str) -> None:
         """Deletes a session, if it exists. App and user state stay."""
-        await self._logs.delete(_prefix(app_name, user_id, session_id))
+        async with self._order.lock(prefix := _prefix(app_name, user_id, session_id)):
+            await self._logs.delete(prefix)
 
     async def erase_session(self, *, app_name: str, user_id: str, session_id: str, wait: bool = False) -> Erasure:
         """Like ``delete_session``, and also erases the history from the files of every node.

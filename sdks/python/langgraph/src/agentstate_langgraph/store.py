@@ -3,11 +3,13 @@
 import math
 from collections.abc import Iterable, Sequence
 from datetime import datetime
+from functools import partial
 from itertools import takewhile
 from typing import Any, Literal
 from urllib.parse import unquote
 
 from agentstate import AsyncClient, Client, StoredObject
+from agentstate._write_order import LOOP_ORDER
 from langgraph.store.base import (
     BaseStore,
     GetOp,
@@ -100,14 +102,20 @@ class AgentStateStore(Openable, BaseStore):
         """Like ``batch``."""
         steps = self._steps(ops)
         results: list[Result] = [None] * len(steps)
-        for at, op, draft, texts in steps:
-            vectors = []
-            if self._embeddings and texts and draft:
-                vectors = await self._embeddings.aembed_documents(texts)
-            elif self._embeddings and texts:
-                vectors = [await self._embeddings.aembed_query(texts[0])]
-            results[at] = await self._connection.arun(self._apply(op, draft, vectors))
+        written = [item_prefix(op.namespace, op.key) for _, op, _, _ in steps if isinstance(op, PutOp)]
+        with LOOP_ORDER.get().turn(self._connection, written) as turn:
+            for at, op, draft, texts in steps:
+                vectors = []
+                if self._embeddings and texts and draft:
+                    vectors = await self._embeddings.aembed_documents(texts)
+                elif self._embeddings and texts:
+                    vectors = [await self._embeddings.aembed_query(texts[0])]
+                apply = partial(self._aapply, op, draft, vectors)
+                results[at] = await (turn.complete(apply) if isinstance(op, PutOp) else apply())
         return results
+
+    async def _aapply(self, op: Op, draft: Draft | None, embedded: Iterable[Iterable[float]]) -> Result:
+        return await self._connection.arun(self._apply(op, draft, embedded))
 
     async def _setup(self) -> None:
         if self._index:

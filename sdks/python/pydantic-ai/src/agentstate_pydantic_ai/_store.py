@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from agentstate import AsyncClient, Client, Erasure, Query, StoredObject
-from agentstate.session_log import Result, SessionLog, SessionLogs, segment
+from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, segment
 from pydantic_ai.conversation_store import (
     ConversationConflict,
     ConversationDetails,
@@ -40,6 +40,7 @@ class AgentStateConversationStore(ConversationStore):
         A conversation expires with all its branches ``ttl_minutes`` after its last write; by default, it never does.
         """
         self._logs = SessionLogs(client, namespace, framework=_FRAMEWORK, ttl_minutes=ttl_minutes)
+        self._order = CallOrder()
 
     async def read_record(self, conversation_id: str) -> ConversationRecord | None:
         return await self._transact(conversation_id, read_record)
@@ -74,7 +75,7 @@ class AgentStateConversationStore(ConversationStore):
             known = own | {item["id"]: item for item in items}
             await _commit(log, kept, items, known.get(record.head_id or ""))
 
-        await self._transact(record.conversation_id, write)
+        await self._write(record.conversation_id, write)
 
     async def write_details(
         self,
@@ -95,7 +96,7 @@ class AgentStateConversationStore(ConversationStore):
             await _commit(log, record, [], next(iter(await _history(log, record.head_id, 1)), None))
             return record
 
-        return await self._transact(conversation_id, write)
+        return await self._write(conversation_id, write)
 
     async def delete_record(self, conversation_id: str, *, expected_revision: str) -> None:
         """Deletes a conversation with all its entries."""
@@ -104,7 +105,7 @@ class AgentStateConversationStore(ConversationStore):
             await _expect(log, conversation_id, expected_revision)
             await log.delete()
 
-        await self._transact(conversation_id, delete)
+        await self._write(conversation_id, delete)
 
     async def erase(self, conversation_id: str, *, wait: bool = False) -> Erasure:
         """Deletes a conversation, and erases its history from the files of every node. Its forks keep their copies.
@@ -181,6 +182,10 @@ class AgentStateConversationStore(ConversationStore):
                 if entry_id in (items := await self._logs.transact(_prefix(head), read_items, load=True)):
                     return items
         return {}
+
+    async def _write(self, conversation_id: str, work: Callable[[SessionLog], Awaitable[Result]]) -> Result:
+        async with self._order.lock(conversation_id):
+            return await self._transact(conversation_id, work)
 
     async def _transact(
         self, conversation_id: str, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False

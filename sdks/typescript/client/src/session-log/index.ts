@@ -1,6 +1,6 @@
 // Stores conversations for the adapters of agent frameworks, and lists and searches them. Applications need only
 // `listSessions` and `searchSessions`. See sdks/session-log/FORMAT.md for the stored objects.
-export { CallOrder } from './call-order.js';
+export { type CallKeys, CallOrder } from '../call-order.js';
 export {
   listSessions,
   type ListSessionsOptions,

@@ -135,7 +135,7 @@ describe('gathering', () => {
   });
 
   test.each<[string, (client: Client) => Promise<unknown>]>([
-    ['a large body', (client) => client.put('n', { id: 'a', body: 'x'.repeat(40_000) })],
+    ['a large body', (client) => client.put('n', { body: 'x'.repeat(40_000) })],
     ['a long id', (client) => client.get('n', 'x'.repeat(40_000))],
     ['a request id', (client) => client.get('n', 'a', { requestId: 'mine' })],
     ['a position to wait for', (client) => client.get('n', 'a', { minSeq: 99 })],

@@ -15,8 +15,9 @@ export function wait(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Like `promise`, but rejects with the signal's reason if that is aborted first. */
-export function unlessAborted(promise: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+export function unlessAborted(promise: Promise<unknown>, signal: AbortSignal | undefined): Promise<unknown> {
   if (signal === undefined) return promise;
+  if (signal.aborted) return Promise.reject(reasonOf(signal));
   return new Promise((resolve, reject) => {
     const onAbort = (): void => reject(reasonOf(signal));
     signal.addEventListener('abort', onAbort, { once: true });
