@@ -46,6 +46,21 @@ describe('the session log', () => {
       },
     });
 
+  test('a write that has timed out does not follow a deletion', async () => {
+    let late: (() => Promise<Response>) | undefined;
+    const slow = new Client(url, {
+      retry: { maxRetries: 0 },
+      fetch: (target, request) => {
+        if (late || !(target as string).endsWith('/batch')) return fetch(target, request);
+        late = () => fetch(target, { ...request, signal: null });
+        return Promise.reject(new Error('timeout'));
+      },
+    });
+    await expect(append(open(undefined, slow), MAIN, { text: '["late"]' })).rejects.toThrow('no response');
+    await open(undefined, slow).delete(MAIN);
+    expect([(await late?.())?.status, await objects.count()]).toEqual([422, 0]);
+  });
+
   test('no object expires before its session, whichever request is the last', async () => {
     const seed = 1;
     const below = seededRandom(seed);

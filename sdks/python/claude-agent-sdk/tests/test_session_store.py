@@ -14,6 +14,7 @@ from agentstate.session_log import list_sessions
 from agentstate_claude_agent_sdk import AgentStateSessionStore
 from claude_agent_sdk import SessionKey, import_session_to_store, list_sessions_from_store
 from claude_agent_sdk.testing import run_session_store_conformance
+from interference import slow_network
 
 KEY: SessionKey = {"project_key": "p", "session_id": "s"}
 GOLDEN = Path(__file__).parents[3] / "typescript/claude-agent-sdk/test/golden.json"
@@ -212,3 +213,12 @@ async def test_the_sdk_imports_a_local_session(store: Open, tmp_path: Path, monk
         await import_session_to_store(id, store(), batch_size=2)
     assert await store().load({"project_key": "p", "session_id": id}) == entries(*"abc")
     assert await store().load({"project_key": "p", "session_id": id, "subpath": "subagents/agent-1"}) == entries("d")
+
+
+async def test_a_cancelled_append_does_not_follow_a_deletion(objects: AsyncNamespace) -> None:
+    async with slow_network(AsyncClient, b"late") as (network, client):
+        store = AgentStateSessionStore(client, objects.name)
+        await network.abandon(store.append(KEY, entries("late")), is_cancelled=True)
+        await store.delete(KEY)
+        await network.deliver()
+    assert await objects.count() == 0

@@ -20,7 +20,7 @@ import httpx2
 import pytest
 from agentstate import AsyncClient, Client, Namespace
 from agentstate.session_log import Message, SessionLog, SessionLogs, list_sessions, search_sessions
-from interference import busy_default_executor
+from interference import busy_default_executor, slow_network
 from nodes import ROOT, cluster_of, until
 
 MAIN, OTHER = "p/s/main/", "p/s/other/"
@@ -248,3 +248,19 @@ def test_calls_do_not_wait_for_the_default_executor(sessions: Sessions, connect:
         client.close() if isinstance(client, Client) else await client.aclose()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("connect", [Client, AsyncClient])
+@pytest.mark.parametrize("is_cancelled", [True, False])
+def test_an_abandoned_write_does_not_follow_a_deletion(
+    sessions: Sessions, connect: type[Client | AsyncClient], is_cancelled: bool
+) -> None:
+    async def main() -> None:
+        async with slow_network(connect, b"late", sessions.url) as (network, client):
+            write = sessions.logs(client=client).transact(MAIN, lambda log: log.commit('["late"]'))
+            await network.abandon(write, is_cancelled=is_cancelled)
+            await sessions.logs(client=client).delete(MAIN)
+            await network.deliver()
+
+    asyncio.run(main())
+    assert sessions.objects.count() == 0

@@ -110,6 +110,7 @@ export class AgentStateSessionStore implements SessionStore {
     const prefix = `${sessionPath(key)}/`;
     return this.order.run(sessionPath(key), async () => {
       if (key.subpath) return this.logs.delete(prefixOf(key));
+      await this.logs.settle(prefix);
       // The main transcript is last, so that an interrupted deletion leaves the session in the list.
       for (const name of (await this.objects.prefixes({ prefix, ...LATEST }).all()).reverse())
         await this.logs.delete(`${prefix}${name}/`);

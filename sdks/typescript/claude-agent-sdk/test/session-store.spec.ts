@@ -188,3 +188,18 @@ test('the SDK imports a local session', async () => {
     rmSync(folder, { recursive: true });
   }
 });
+
+test('an append that has timed out does not follow a deletion', async () => {
+  let late: (() => Promise<Response>) | undefined;
+  const send: typeof fetch = (url, request) => {
+    if (late || !(url as string).endsWith('/batch')) return fetch(url, request);
+    late = () => fetch(url, { ...request, signal: null });
+    return Promise.reject(new Error('timeout'));
+  };
+  const store = new AgentStateSessionStore(new Client({ fetch: send, retry: { maxRetries: 0 } }), {
+    namespace,
+  });
+  await expect(store.append(KEY, entries('late'))).rejects.toThrow('no response');
+  await store.delete(KEY);
+  expect([(await late?.())?.status, await client.count(namespace)]).toEqual([422, 0]);
+});

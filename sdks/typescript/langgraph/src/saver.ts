@@ -1,4 +1,6 @@
+import { randomUUID } from 'node:crypto';
 import { Client, type Erasure, type ErasureOptions, type Fence } from '@agentstate/client';
+import { CallOrder } from '@agentstate/client/session-log';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -56,6 +58,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   private readonly client: Client;
   private readonly options: SaverOptions;
   private checkpoints: Checkpoints;
+  private order = new CallOrder();
   private readonly written = new WrittenMessages();
   /** The default serializer. Any other one may encrypt. */
   private plainSerde: SerializerProtocol;
@@ -157,6 +160,15 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     metadata: CheckpointMetadata,
     newVersions: ChannelVersions,
   ): Promise<RunnableConfig> {
+    return this.afterDeletions(config, () => this.store(config, checkpoint, metadata, newVersions));
+  }
+
+  private async store(
+    config: RunnableConfig,
+    checkpoint: Checkpoint,
+    metadata: CheckpointMetadata,
+    newVersions: ChannelVersions,
+  ): Promise<RunnableConfig> {
     const address = { ...scopeOf(config), checkpoint_id: checkpoint.id };
     const parent = getCheckpointId(config) || undefined;
     const { channel_values: values, ...rest } = checkpoint;
@@ -201,16 +213,27 @@ export class AgentStateSaver extends BaseCheckpointSaver {
       index: SPECIAL_INDEXES.get(channel) ?? index,
       value: await this.serde.dumpsTyped(value),
     }));
-    await this.checkpoints.putWrites(
-      address,
-      { task_id: taskId, task_path: taskPath },
-      await Promise.all(serialized),
-    );
+    const [task, ready] = [{ task_id: taskId, task_path: taskPath }, Promise.all(serialized)];
+    await Promise.all([
+      ready,
+      this.afterDeletions(config, async () => this.checkpoints.putWrites(address, task, await ready)),
+    ]);
+  }
+
+  /** Puts wait for the earlier deletions of their thread, but not for each other, so that they can share a commit. */
+  private afterDeletions<Result>(config: RunnableConfig, put: () => Promise<Result>): Promise<Result> {
+    return this.order.run(threadPrefix(scopeOf(config).thread_id) + randomUUID(), put);
+  }
+
+  /** An aborted run leaves its last puts running, and they must not restore a deleted thread. */
+  private async afterWrites(threadId: string, deletion: () => Promise<void>): Promise<void> {
+    const prefix = threadPrefix(threadId);
+    await this.order.run({ prefix }, () => this.checkpoints.objects.unsettled.settle(prefix).then(deletion));
   }
 
   /** Deletes all checkpoints, values and writes of a thread. After a failure, call it again. */
   deleteThread(threadId: string): Promise<void> {
-    return deleteThread(this.checkpoints.objects, threadId);
+    return this.afterWrites(threadId, () => deleteThread(this.checkpoints.objects, threadId));
   }
 
   /** Deletes a thread, and erases its history and its streams from the files of every node. */
@@ -235,7 +258,9 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     // Checks all ids before the first deletion.
     threadIds.forEach(threadPrefix);
     for (const id of threadIds)
-      await (strategy === 'delete' ? this.deleteThread(id) : this.pruning().prune(id));
+      await (strategy === 'delete'
+        ? this.deleteThread(id)
+        : this.afterWrites(id, () => this.pruning().prune(id)));
   }
 
   private pruning(): Pruning {
@@ -306,6 +331,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const owned = new ThreadObjects(this.client, objects.namespace, ownership);
     saver.checkpoints = new Checkpoints(new Heads(owned, heads.expiry), recent);
     saver.plainSerde = this.plainSerde;
+    saver.order = this.order;
     return saver;
   }
 

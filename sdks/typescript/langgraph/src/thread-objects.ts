@@ -3,7 +3,8 @@ import { randomUUID } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { deflateSync, inflateSync } from 'node:zlib';
 import type { BatchOperation, Client, Fence, Namespace, Query, StoredObject } from '@agentstate/client';
-import { streamPrefix } from './ids.js';
+import { UnsettledWrites } from '@agentstate/client/session-log';
+import { streamPrefix, threadPrefix } from './ids.js';
 import type { Ownership } from './ownership.js';
 import { ignoreChanged, LATEST } from './responses.js';
 
@@ -34,11 +35,15 @@ export const streamOf = ({ body }: StoredObject): string | undefined =>
   (body as { stream?: string } | null)?.stream;
 
 export class ThreadObjects {
+  readonly unsettled: UnsettledWrites;
+
   constructor(
     readonly client: Client,
     readonly namespace: Namespace,
     readonly ownership?: Ownership,
-  ) {}
+  ) {
+    this.unsettled = new UnsettledWrites(client, namespace.name);
+  }
 
   async get(ids: readonly string[]): Promise<readonly (StoredObject | null | undefined)[]> {
     return ids.length > 0 ? this.namespace.getMany(ids, LATEST) : [];
@@ -57,14 +62,14 @@ export class ThreadObjects {
   write(threadId: string, ops: readonly BatchOperation[]): Promise<number> {
     const send = async (fence?: Fence): Promise<number> => {
       const headers = {
-        'idempotency-key': randomUUID(),
         'x-actor': 'langgraph',
         prefer: 'return=minimal',
         ...(fence && fenceHeaders(fence)),
       };
-      const path = `/v1/${encodeURIComponent(this.namespace.name)}/batch`;
-      const { json } = await this.client.request('POST', path, { body: { ops }, headers });
-      return (json as { commit_seq: number }).commit_seq;
+      const prefix = threadPrefix(threadId);
+      await this.unsettled.settle(prefix);
+      return (await this.unsettled.send<{ commit_seq: number }>('batch', prefix, { ops }, headers))
+        .commit_seq;
     };
     return this.ownership ? this.ownership.write(threadId, send) : send();
   }

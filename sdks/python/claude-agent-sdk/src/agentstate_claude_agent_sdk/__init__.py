@@ -96,6 +96,7 @@ class AgentStateSessionStore(SessionStore):
             if key.get("subpath"):
                 return await self._logs.delete(_prefix(key))
             prefix = f"{_session_path(key)}/"
+            await self._objects.settle(prefix)
             # The main transcript is last, so that an interrupted deletion leaves the session in the list.
             for name in reversed(await self._objects.segments(prefix)):
                 await self._logs.delete(f"{prefix}{name}/")

@@ -123,8 +123,9 @@ class AgentStateMemoryService(BaseMemoryService):
         """Deletes a memory. Adding its event or session again does not restore it."""
         if memory_id:
             scope, memory = _scope(app_name, user_id), segment(memory_id)
+            await self._objects.settle(scope)
             await self._objects.batch({"op": "put", "id": f"{scope}{_DELETED}/{memory}", "type": "deleted-memory"})
-            await self._objects.delete_matching({"tags": _tags(scope, memory)})
+            await self._objects.delete_matching({"prefix": scope, "tags": _tags(scope, memory)})
 
     async def _replace(
         self,
@@ -135,6 +136,7 @@ class AgentStateMemoryService(BaseMemoryService):
         metadata: Mapping[str, object] | None,
     ) -> None:
         """Replaces some memories of a folder. Ids contain a digest, so unchanged passages are skipped."""
+        await self._objects.settle(scope)
         prefix = f"{scope}{folder}/"
         stored = {name for name in await self._objects.segments(prefix) if _memory_of(name) in replaced}
         latest = {entry.id: entry for entry in entries}.values()

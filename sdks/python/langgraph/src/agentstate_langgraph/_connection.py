@@ -5,20 +5,27 @@ The package is written as coroutines. With the synchronous client they never sus
 
 import asyncio
 import concurrent.futures
+import itertools
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from agentstate import AsyncClient, Client, Query, StoredObject
+from agentstate._answers import Answer, Request
 from agentstate._calls import Page, query_page
 from agentstate._per_process import PerProcess
 from agentstate._threads import THREADS
+from agentstate._unsettled import UnsettledWrites
+from agentstate._write_order import LOOP_ORDER, Turn, WriteOrder
 
 T = TypeVar("T")
+Work = Callable[[], Coroutine[Any, Any, T]]
 
 PAGE_OBJECTS = 1_000
 _LOOP_CHECK_SECONDS = 0.5
+_THREAD_ORDER = PerProcess(lambda: WriteOrder(concurrent.futures.Future))
+_PUT_NUMBERS = itertools.count()
 
 
 async def result(value: Awaitable[T] | T) -> T:
@@ -39,6 +46,7 @@ class Connection:
         self._owns_client = isinstance(client, str)
         self.namespace = self.client.namespace(namespace)
         self.is_async = isinstance(client, AsyncClient)
+        self._unsettled = UnsettledWrites(self.client._transport, namespace)
         # The first two loops that have used the client. A forked child inherits loops that only seem to run.
         self._loops: PerProcess[set[asyncio.AbstractEventLoop]] = PerProcess(set)
         self._note_loop()
@@ -82,6 +90,44 @@ class Connection:
             return await THREADS.run(self.run, work)
         self._note_loop()
         return await work
+
+    def write(self, prefix: str, work: Work[T], *, is_put: bool = False) -> T:
+        """Like ``run``, after the earlier writes to ids with a prefix. Puts run together, and can share a commit."""
+        if self.is_async:
+            return self.run(self.awrite(prefix, work, is_put=is_put))
+        with self._turn(_THREAD_ORDER.get(), prefix, is_put) as turn:
+            return self._run_in_turn(turn, prefix, work)
+
+    async def awrite(self, prefix: str, work: Work[T], *, is_put: bool = False) -> T:
+        """Like ``write``. In a thread, the work outlasts a cancellation, and keeps its turn."""
+        if self.is_async:
+            with self._turn(LOOP_ORDER.get(), prefix, is_put) as turn:
+                await turn.wait()
+                return await self.arun(self._settled(prefix, work))
+        turn = self._turn(_THREAD_ORDER.get(), prefix, is_put)
+        running: concurrent.futures.Future[T] = THREADS.start(self._run_in_turn, turn, prefix, work)
+        running.add_done_callback(turn.end)
+        return await asyncio.wrap_future(running)
+
+    def _turn(self, order: WriteOrder, prefix: str, is_put: bool) -> Turn:
+        return order.turn(self, [f"{prefix}{next(_PUT_NUMBERS)}"]) if is_put else order.turn(self, prefix=prefix)
+
+    def _run_in_turn(self, turn: Turn, prefix: str, work: Work[T]) -> T:
+        turn.block()
+        return self.run(self._settled(prefix, work))
+
+    async def _settled(self, prefix: str, work: Work[T]) -> T:
+        await self._unsettled.settle(prefix, self._send)
+        return await work()
+
+    async def send(self, prefix: str, request: Request) -> Answer:
+        """Sends a write to ids with a prefix. No earlier one that was cancelled or has failed is applied after it."""
+        await self._unsettled.settle(prefix, self._send)
+        with self._unsettled.sending(prefix, request):
+            return await self._send(request)
+
+    async def _send(self, request: Request) -> Answer:
+        return await result(self.client._transport.send(request))
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
         return await result(self.namespace.get_many(ids, consistency="linearizable")) if ids else []

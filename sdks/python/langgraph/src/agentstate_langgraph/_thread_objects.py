@@ -14,7 +14,7 @@ from pydantic_core import to_json
 
 from ._compression import compress, decompress
 from ._connection import Connection, items, result
-from ._ids import stream_prefix
+from ._ids import stream_prefix, thread_prefix
 from ._ownership import Ownership, StaleWriteOwnerError
 
 # Leaves room below the server's default request limit of 1 MiB.
@@ -73,7 +73,7 @@ class ThreadObjects:
             if self.ownership:
                 headers.update(await self.ownership.headers(thread_id))
             request = Request("POST", f"{self._path}/batch", headers, content, fits_channel=True)
-            return (await result(self.connection.client._transport.send(request))).position or 0
+            return (await self.connection.send(thread_prefix(thread_id), request)).position or 0
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error
 

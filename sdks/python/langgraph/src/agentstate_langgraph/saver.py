@@ -6,6 +6,7 @@ import builtins
 import copy
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from agentstate import AsyncClient, Client, Erasure, Fence
@@ -27,7 +28,7 @@ from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 
 from ._changes import Changes
 from ._checkpoints import Checkpoints, Draft, Found, RecentCheckpoints, scope_of
-from ._connection import Connection
+from ._connection import Connection, Work
 from ._deletion import delete_thread, erase_thread
 from ._expiry import Expiry
 from ._filters import contains
@@ -230,7 +231,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """Stores a checkpoint, and the parts of its values that its parent doesn't have."""
-        return self._connection.run(self._put(config, checkpoint, metadata, new_versions))
+        put = partial(self._put, config, checkpoint, metadata, new_versions)
+        return self._connection.write(_prefix(config), put, is_put=True)
 
     async def aput(
         self,
@@ -240,7 +242,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """Like ``put``."""
-        return await self._connection.arun(self._put(config, checkpoint, metadata, new_versions))
+        put = partial(self._put, config, checkpoint, metadata, new_versions)
+        return await self._connection.awrite(_prefix(config), put, is_put=True)
 
     async def _put(
         self,
@@ -288,13 +291,15 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
         """Stores the writes of a task atomically, before or after their checkpoint."""
-        self._connection.run(self._put_writes(config, writes, task_id=task_id, task_path=task_path))
+        put = partial(self._put_writes, config, writes, task_id=task_id, task_path=task_path)
+        self._connection.write(_prefix(config), put, is_put=True)
 
     async def aput_writes(
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
         """Like ``put_writes``."""
-        await self._connection.arun(self._put_writes(config, writes, task_id=task_id, task_path=task_path))
+        put = partial(self._put_writes, config, writes, task_id=task_id, task_path=task_path)
+        await self._connection.awrite(_prefix(config), put, is_put=True)
 
     async def _put_writes(self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], **task: str) -> None:
         scope, checkpoint_id = _scope(config), get_checkpoint_id(config)
@@ -309,37 +314,44 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     def delete_thread(self, thread_id: str) -> None:
         """Deletes all checkpoints, values and writes of a thread. After a failure, call it again."""
-        self._connection.run(delete_thread(self._checkpoints.objects, thread_id))
+        self._connection.write(thread_prefix(thread_id), partial(delete_thread, self._checkpoints.objects, thread_id))
 
     async def adelete_thread(self, thread_id: str) -> None:
         """Like ``delete_thread``."""
-        await self._connection.arun(delete_thread(self._checkpoints.objects, thread_id))
+        delete = partial(delete_thread, self._checkpoints.objects, thread_id)
+        await self._connection.awrite(thread_prefix(thread_id), delete)
 
     def erase_thread(self, thread_id: str, *, wait: bool = False) -> Erasure:
         """Deletes a thread, and erases its history and its streams from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        return self._connection.run(erase_thread(self._checkpoints.objects, thread_id, wait))
+        erase = partial(erase_thread, self._checkpoints.objects, thread_id, wait)
+        return self._connection.write(thread_prefix(thread_id), erase)
 
     async def aerase_thread(self, thread_id: str, *, wait: bool = False) -> Erasure:
         """Like ``erase_thread``."""
-        return await self._connection.arun(erase_thread(self._checkpoints.objects, thread_id, wait))
+        erase = partial(erase_thread, self._checkpoints.objects, thread_id, wait)
+        return await self._connection.awrite(thread_prefix(thread_id), erase)
 
     def copy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
         """Copies all checkpoints and writes to another thread. After a failure, call it again."""
-        self._connection.run(copy_thread(self._checkpoints.changes, source_thread_id, target_thread_id))
+        work = partial(copy_thread, self._checkpoints.changes, source_thread_id, target_thread_id)
+        self._connection.write(thread_prefix(target_thread_id), work)
 
     async def acopy_thread(self, source_thread_id: str, target_thread_id: str) -> None:
         """Like ``copy_thread``."""
-        await self._connection.arun(copy_thread(self._checkpoints.changes, source_thread_id, target_thread_id))
+        work = partial(copy_thread, self._checkpoints.changes, source_thread_id, target_thread_id)
+        await self._connection.awrite(thread_prefix(target_thread_id), work)
 
     def delete_for_runs(self, run_ids: Sequence[str]) -> None:
         """Deletes the checkpoints and writes of runs, even if a delta channel of a later run depends on them."""
+        self._connection.write("thread/", _nothing)
         self._connection.run(self._delete_for_runs(run_ids))
 
     async def adelete_for_runs(self, run_ids: Sequence[str]) -> None:
         """Like ``delete_for_runs``."""
+        await self._connection.awrite("thread/", _nothing)
         await self._connection.arun(self._delete_for_runs(run_ids))
 
     async def _delete_for_runs(self, run_ids: Sequence[str]) -> None:
@@ -352,22 +364,23 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
         ``keep_latest`` keeps the latest one of each graph and subgraph, and the ancestors that its delta channels need.
         """
-        self._connection.run(self._prune(thread_ids, strategy))
+        for prefix, work in self._prunings(thread_ids, strategy):
+            self._connection.write(prefix, work)
 
     async def aprune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
         """Like ``prune``."""
-        await self._connection.arun(self._prune(thread_ids, strategy))
+        for prefix, work in self._prunings(thread_ids, strategy):
+            await self._connection.awrite(prefix, work)
 
-    async def _prune(self, thread_ids: Sequence[str], strategy: str) -> None:
+    def _prunings(self, thread_ids: Sequence[str], strategy: str) -> builtins.list[tuple[str, Work[None]]]:
         if strategy not in ("keep_latest", "delete"):
             raise ValueError(f"unknown strategy {strategy!r}; use 'keep_latest' or 'delete'")
-        objects = self._checkpoints.objects
-        for thread_id in _checked(thread_ids, "thread_ids"):
-            if strategy == "delete":
-                await delete_thread(objects, thread_id)
-                continue
-            for scope, ids in (await self._ids_by_scope(prefix=f"{thread_prefix(thread_id)}c/")).items():
-                await delete_checkpoints(objects, scope, ids - await self._needed_by(scope, max(ids)))
+        prune = partial(delete_thread, self._checkpoints.objects) if strategy == "delete" else self._keep_latest
+        return [(thread_prefix(id), partial(prune, id)) for id in _checked(thread_ids, "thread_ids")]
+
+    async def _keep_latest(self, thread_id: str) -> None:
+        for scope, ids in (await self._ids_by_scope(prefix=f"{thread_prefix(thread_id)}c/")).items():
+            await delete_checkpoints(self._checkpoints.objects, scope, ids - await self._needed_by(scope, max(ids)))
 
     async def _needed_by(self, scope: Scope, checkpoint_id: str) -> set[str]:
         """Returns a checkpoint, and the ancestors that its delta channels need."""
@@ -441,6 +454,10 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         return [(task_id, channel, loads(self.serde, value)) for task_id, channel, value in writes]
 
 
+async def _nothing() -> None:
+    """A write that only waits for the earlier ones."""
+
+
 def _checked(ids: Iterable[str], name: str) -> list[str]:
     """Checks all ids before the first deletion. A single string would count as one id for each of its characters."""
     listed = list(ids)
@@ -451,6 +468,10 @@ def _checked(ids: Iterable[str], name: str) -> list[str]:
 
 def _scope(config: RunnableConfig) -> Scope:
     return scope_of(config.get("configurable", {}))
+
+
+def _prefix(config: RunnableConfig) -> str:
+    return thread_prefix(_scope(config).thread_id)
 
 
 def _config(scope: Scope, checkpoint_id: str) -> RunnableConfig:

@@ -12,3 +12,4 @@ export { type Change, type HeadBody, SessionLog } from './log.js';
 export { SessionLogs, type SessionLogsOptions, type TransactOptions } from './logs.js';
 export { LATEST } from './objects.js';
 export { type Message, refuseOddNumber, segment, type SessionStatus, textOf } from './texts.js';
+export { UnsettledWrites } from './unsettled-writes.js';

@@ -49,6 +49,7 @@ export class SessionLogs {
     { load = false, main }: TransactOptions = {},
   ): Promise<Result> {
     const log = new SessionLog(this.objects, this.expiry, this.framework, prefix, main);
+    await this.settle(main?.replace(/[^/]+\/$/, '') ?? prefix);
     await log.refresh(load);
     for (let conflicts = 0; ;) {
       try {
@@ -69,9 +70,15 @@ export class SessionLogs {
     }
   }
 
+  /** Ensures that no failed write of this client to ids with a prefix is applied later. `transact` and `delete` call it. */
+  settle(prefix: string): Promise<void> {
+    return this.objects.unsettled.settle(prefix);
+  }
+
   /** Deletes a log. */
   async delete(prefix: string): Promise<void> {
     const { objects } = this;
+    await this.settle(prefix);
     await objects.batch({ op: 'delete', id: `${prefix}head` }).catch(ignore(NotFoundError));
     const generations = await objects.namespace.prefixes({ prefix: `${prefix}log/`, ...LATEST }).all();
     const [head, marker] = await objects.get<HeadBody>([`${prefix}head`, `${prefix}renewal`]);

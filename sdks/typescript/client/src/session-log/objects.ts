@@ -1,10 +1,10 @@
 // The requests of a session log.
 import type { Client } from '../client.js';
 import { AgentStateError } from '../errors.js';
-import { randomId } from '../ids.js';
 import type { Namespace } from '../namespace.js';
 import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
 import type { ReadOptions } from '../request-options.js';
+import { UnsettledWrites } from './unsettled-writes.js';
 
 /** Reads must include the writes of other workers, even if the client prefers the nearest replica. */
 export const LATEST: ReadOptions = { consistency: 'linearizable' };
@@ -13,6 +13,7 @@ export const MAX_RESULTS = 1_000;
 
 export class Objects {
   readonly namespace: Namespace;
+  readonly unsettled: UnsettledWrites;
 
   constructor(
     private readonly client: Client,
@@ -20,6 +21,7 @@ export class Objects {
     private readonly author: string,
   ) {
     this.namespace = client.namespace(name);
+    this.unsettled = new UnsettledWrites(client, name);
   }
 
   async get<Body>(ids: readonly string[]): Promise<(StoredObject<Body> | undefined)[]> {
@@ -31,23 +33,22 @@ export class Objects {
   }
 
   async batch(...ops: readonly BatchOperation[]): Promise<void> {
-    await this.write('batch', { ops });
+    await this.write('batch', ops[0]?.id ?? '', { ops });
   }
 
   async deletePrefix(prefix: string): Promise<void> {
-    while ((await this.write<Deletion>('delete', { prefix })).more);
+    while ((await this.write<Deletion>('delete', prefix, { prefix })).more);
   }
 
   /** A plain request, because the calls of a namespace cannot name a default author. */
   private async write<Result extends { readonly commit_seq: number }>(
     route: string,
+    id: string,
     body: object,
   ): Promise<Result> {
     const { client } = this;
     const { name } = this.namespace;
-    const headers = { 'idempotency-key': randomId(), 'x-actor': this.author };
-    const path = `/v1/${encodeURIComponent(name)}/${route}`;
-    const result = (await client.request('POST', path, { body, headers })).json as Result;
+    const result = await this.unsettled.send<Result>(route, id, body, { 'x-actor': this.author });
     if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
     return result;
   }

@@ -80,6 +80,7 @@ class SessionLogs:
           together if the calls for both pass ``a/main/``.
         """
         log = SessionLog(self, prefix, main)
+        await self.objects.settle(log._session_prefix)
         if head and head.ttl_seconds is None and not (load or main or self._expiry.head):
             log._open({head.id: head})
         else:
@@ -111,6 +112,7 @@ class SessionLogs:
 
     async def delete(self, prefix: str) -> None:
         """Deletes a log."""
+        await self.objects.settle(prefix)
         with suppress(NotFoundError):
             await self.objects.batch({"op": "delete", "id": f"{prefix}head"})
         await self._sweep(prefix)

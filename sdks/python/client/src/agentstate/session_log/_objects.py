@@ -9,6 +9,7 @@ from typing import Any, TypeVar, cast
 
 from .. import _calls
 from .._threads import THREADS
+from .._unsettled import UnsettledWrites
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
 from ..models import Filter, Query, StoredObject
@@ -29,6 +30,7 @@ class Objects:
         self.name = name
         """The namespace."""
         self._namespace = client.namespace(name)
+        self._unsettled = UnsettledWrites(client._transport, name)
         self._headers = {"x-actor": author} if author and client._transport.settings.actor is None else {}
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
@@ -59,16 +61,21 @@ class Objects:
 
     async def batch(self, *operations: Operation) -> int:
         """Applies operations atomically, and returns their commit position."""
-        return (await self._write(_calls.batch(self.name, operations, {}))).commit_seq
+        first = operations[0].get("id", "") if operations else ""
+        return (await self._write(first, _calls.batch(self.name, operations, {}))).commit_seq
 
     async def delete_matching(self, filter: Filter) -> None:
         """Deletes all matching objects, in several commits if they are many."""
-        while (await self._write(_calls.delete_matching(self.name, filter, {}))).more:
+        while (await self._write(filter.get("prefix", ""), _calls.delete_matching(self.name, filter, {}))).more:
             pass
 
     async def delete_prefix(self, prefix: str) -> None:
         """Deletes all objects whose ids have a prefix."""
         await self.delete_matching({"prefix": prefix})
+
+    async def settle(self, prefix: str) -> None:
+        """Ensures that no cancelled or failed write of this client to ids with a prefix is applied later."""
+        await self._unsettled.settle(prefix, lambda request: self.call(lambda ns: ns._transport.send(request)))
 
     async def call(self, request: Callable[[Namespace | AsyncNamespace], Result | Awaitable[Result]]) -> Result:
         """Makes any other call of the namespace, for example ``call(lambda ns: ns.count())``."""
@@ -76,9 +83,11 @@ class Objects:
             return await cast(Awaitable[Result], request(self._namespace))
         return cast(Result, await THREADS.run(request, self._namespace))
 
-    async def _write(self, call: _calls.Call[Result]) -> Result:
-        request = call.request._replace(headers={**call.request.headers, **self._headers})
-        return await self._run(replace(call, request=request))
+    async def _write(self, id: str, call: _calls.Call[Result]) -> Result:
+        # In a shared request, the write would lose the idempotency key that settles it.
+        request = call.request._replace(headers={**call.request.headers, **self._headers}, op=None)
+        with self._unsettled.sending(id, request):
+            return await self._run(replace(call, request=request))
 
     async def _run(self, call: _calls.Call[Result]) -> Result:
         return await self.call(lambda ns: ns._transport.run(call))
