@@ -10,6 +10,7 @@ import httpx2
 import pytest
 from agentstate import AsyncClient, Client
 from agentstate_langgraph import AgentStateSaver, _group_commit
+from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 from langgraph.graph import END, START, MessagesState, StateGraph
 from threads import history, interleaved, put, streams_in, thread, values, written
 
@@ -17,11 +18,35 @@ GOLDEN = json.loads((Path(__file__).parents[3] / "typescript/langgraph/test/gold
 LARGE = Random(1).randbytes(300_000)
 
 
+class JsonSerializer(JsonPlusSerializer):
+    """Stores JSON, like TypeScript, which has written the golden threads."""
+
+    def dumps_typed(self, value: object) -> tuple[str, bytes]:
+        return "json", json.dumps(value).encode()
+
+
+@pytest.mark.parametrize("ttl_minutes", [None, 60])
+@pytest.mark.parametrize("format", ["1", "2"])
+def test_a_thread_of_typescript_is_not_written(client: Client, ns: str, format: str, ttl_minutes: int | None) -> None:
+    stored = client.batch(ns, [{"op": "put", **one} for one in GOLDEN[format]])
+    saver = AgentStateSaver(client, ns, ttl_minutes=ttl_minutes)
+    for write in (
+        lambda: put(saver, thread(), a=LARGE),
+        lambda: put(saver, history(saver)[0], a=1),
+        lambda: saver.put_writes(history(saver)[0], [("__resume__", "yes")], "task"),
+    ):
+        with pytest.raises(ValueError, match="as TypeScript does"):
+            write()
+    assert ({one.commit_seq for one in client.list(ns)}, streams_in(client, ns)) == ({stored.commit_seq}, [])
+    saver.delete_thread("t")
+    assert values(saver, put(saver, thread(), a=1)) == {"a": 1}
+
+
 @pytest.mark.parametrize("ttl_minutes", [None, 60])
 @pytest.mark.parametrize("format", ["1", "2"])
 def test_a_golden_thread_is_read_and_continued(client: Client, ns: str, format: str, ttl_minutes: int | None) -> None:
     client.batch(ns, [{"op": "put", **one} for one in GOLDEN[format]])
-    saver = AgentStateSaver(client, ns, ttl_minutes=ttl_minutes)
+    saver = AgentStateSaver(client, ns, ttl_minutes=ttl_minutes, serde=JsonSerializer())
     states = [
         {"messages": [{"role": "user", "content": f"turn {at}"} for at in range(count)], "notes": "ab" * 1_500 * count}
         for count in (3, 2, 1)
@@ -30,7 +55,7 @@ def test_a_golden_thread_is_read_and_continued(client: Client, ns: str, format: 
     states.insert(0, {**states[0], "notes": "ab" * 9_000})
     put(saver, history(saver)[0], **states[0])
     assert [values(AgentStateSaver(client, ns), config) for config in history(saver)] == states
-    assert [one.last_message for one in saver.list_threads()] == [("human", "turn 2")]
+    assert [one.thread_id for one in saver.list_threads()] == ["t"]
     assert {one.expires_at is None for one in client.list(ns)} == {ttl_minutes is None}
 
 

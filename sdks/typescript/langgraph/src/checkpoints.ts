@@ -12,7 +12,7 @@ import {
 import { Changes } from './changes.js';
 import { DELETION } from './deletion.js';
 import { WRITES } from './expiry.js';
-import { checkFormat, FORMAT, type Heads, THREAD } from './heads.js';
+import { checkFormat, CHECKPOINT, FORMAT, type Heads, THREAD } from './heads.js';
 import { checkpointObjectId, checkpointPrefix, digest, type Scope, valuePrefix } from './ids.js';
 import { firstRankOf, rankOf } from './ranks.js';
 import { ignoreChanged, LATEST } from './responses.js';
@@ -20,7 +20,6 @@ import { addedText, type News, newsOfWrites, type Seen } from './summaries.js';
 import { type Content, pack, type Streams, type ThreadObjects } from './thread-objects.js';
 import { isSettled, join, type Layout, split, tailOf, type Value } from './values.js';
 
-export const CHECKPOINT = 'langgraph.checkpoint';
 /** An attempt fails if another client deletes, prunes or renews the thread at the same time. */
 const ATTEMPTS = 8;
 /** Memory for the values of recent checkpoints, and the estimated overhead of each value and checkpoint. */
@@ -278,6 +277,7 @@ export class Checkpoints {
       else if (object.type !== CHECKPOINT) writes.push(object as StoredObject<WritesBody>);
       else {
         checkFormat(object);
+        await this.heads.sawCheckpoint(scope.thread_id, object);
         // The objects of an expired thread outlive its head.
         if (object.expires_at && !(isLive ||= await this.heads.isLive(scope.thread_id))) return;
         const own = writes.filter((one) => one.id.startsWith(object.id));

@@ -1,8 +1,9 @@
 // Lists the checkpoints of each kind of saver. The public methods can't do that in constant memory, and hide the paths
 // of tasks, which decide the order of writes.
 import type { BaseCheckpointSaver } from '@langchain/langgraph-checkpoint';
-import { type Address, CHECKPOINT } from './checkpoints.js';
+import type { Address } from './checkpoints.js';
 import type { Pool } from './copy-report.js';
+import { CHECKPOINT } from './heads.js';
 import { threadPrefix } from './ids.js';
 import { LATEST } from './responses.js';
 import { AgentStateSaver } from './saver.js';

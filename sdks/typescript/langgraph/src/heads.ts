@@ -2,13 +2,16 @@
 import type { BatchOperation, StoredObject } from '@agentstate/client';
 import { deleteThread, DELETION, finishDeletion } from './deletion.js';
 import { type Expiry, Renewal, ttlOf } from './expiry.js';
-import { headId, renewalId, threadPrefix } from './ids.js';
+import { checkpointPrefix, headId, renewalId, threadPrefix } from './ids.js';
 import { ignoreChanged } from './responses.js';
 import { metadataTags, type News, statusOf, updated } from './summaries.js';
 import type { ThreadObjects } from './thread-objects.js';
 
 export const FORMAT = 2;
 export const THREAD = 'langgraph.thread';
+export const CHECKPOINT = 'langgraph.checkpoint';
+/** The types of the serializers for Python. An encrypting one appends the name of its cipher. */
+const PYTHON_TYPE = /^(?:msgpack|pickle)/;
 const KNOWN_HEADS = 4_096;
 
 export interface HeadBody extends News {
@@ -44,6 +47,8 @@ export class Heads {
   constructor(
     readonly objects: ThreadObjects,
     readonly expiry: Expiry,
+    /** Returns the type that the saver's serializer gives a checkpoint. */
+    readonly ownType: () => Promise<string>,
   ) {}
 
   saw(threadId: string, stored: StoredObject): void {
@@ -51,6 +56,16 @@ export class Heads {
     const head = headOf(stored.commit_seq, stored.body as HeadBody);
     if (ttlOf(stored) === this.expiry.head && (!this.expiry.head || head.body.renewed))
       this.remember(threadId, head);
+  }
+
+  /** Whether a checkpoint is from Python, whose values and messages have another form. */
+  async isForeign({ body }: StoredObject): Promise<boolean> {
+    return PYTHON_TYPE.test((body as { type: string }).type) && !PYTHON_TYPE.test(await this.ownType());
+  }
+
+  /** Without a known head, the next commit checks the language of the thread. */
+  async sawCheckpoint(threadId: string, checkpoint: StoredObject): Promise<void> {
+    if (await this.isForeign(checkpoint)) this.known.delete(threadId);
   }
 
   async isLive(threadId: string): Promise<boolean> {
@@ -133,6 +148,7 @@ export class Heads {
     if (stored.type === DELETION) await finishDeletion(objects, threadId, stored.commit_seq);
     else {
       checkFormat(stored);
+      await this.checkLanguage(threadId);
       const head = headOf(stored.commit_seq, stored.body as HeadBody);
       const isRenewed = !expiry.head || (marker && marker.commit_seq === head.body.renewed);
       if (ttlOf(stored) === expiry.head && isRenewed) return head;
@@ -144,6 +160,7 @@ export class Heads {
   private async prepareWithoutHead(threadId: string): Promise<Head | undefined> {
     const first = await this.firstObject(threadId);
     const absent = { if_none_match: '*' } as const;
+    if (first && !first.expires_at) await this.checkLanguage(threadId);
     if (first?.expires_at) await deleteThread(this.objects, threadId, absent);
     else if (first && this.expiry.head) {
       // A thread of format 1 needs a head before it can get a time to live.
@@ -153,6 +170,19 @@ export class Heads {
       ]);
     } else return NO_HEAD;
     return undefined;
+  }
+
+  private async checkLanguage(threadId: string): Promise<void> {
+    const prefix = checkpointPrefix({ thread_id: threadId, checkpoint_ns: '' });
+    const [latest] = await this.objects.query(
+      { prefix, type: CHECKPOINT, order: '-id', fields: ['type'] },
+      1,
+    );
+    if (latest && (await this.isForeign(latest)))
+      throw new Error(
+        `thread ${JSON.stringify(threadId)} is stored in a format of Python, and would become unreadable there; ` +
+          'continue it with the language and serializer that wrote it, or use another thread id',
+      );
   }
 
   private async firstObject(threadId: string): Promise<StoredObject | undefined> {

@@ -1,9 +1,9 @@
 // Deletes old checkpoints of a thread, while other clients may use it.
 import type { BatchOperation, StoredObject } from '@agentstate/client';
 import { BUNDLE, type BundleBody } from './bundles.js';
-import { CHECKPOINT, type CheckpointBody, partIds } from './checkpoints.js';
+import { type CheckpointBody, partIds } from './checkpoints.js';
 import { UPLOAD } from './expiry.js';
-import { checkFormat } from './heads.js';
+import { checkFormat, CHECKPOINT } from './heads.js';
 import { checkpointObjectId, checkpointPrefix, type Scope, threadPrefix, valuesPrefix } from './ids.js';
 import { ignoreChanged } from './responses.js';
 import { BATCH_OPERATIONS, streamOf, type ThreadObjects } from './thread-objects.js';

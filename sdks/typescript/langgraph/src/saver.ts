@@ -73,7 +73,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     this.plainSerde = keepingNumbers(this.serde);
     this.serde = serde ?? this.plainSerde;
     const objects = new ThreadObjects(this.client, this.client.namespace(namespace));
-    this.checkpoints = new Checkpoints(new Heads(objects, new Expiry(ttlMinutes)));
+    const ownType = async (): Promise<string> => (await this.serde.dumpsTyped({}))[0];
+    this.checkpoints = new Checkpoints(new Heads(objects, new Expiry(ttlMinutes), ownType));
   }
 
   /** Creates a checkpointer from the URL of a node. */
@@ -329,7 +330,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const { objects, heads, recent } = this.checkpoints;
     const saver = new AgentStateSaver(this.client, { ...this.options, serde: this.serde });
     const owned = new ThreadObjects(this.client, objects.namespace, ownership);
-    saver.checkpoints = new Checkpoints(new Heads(owned, heads.expiry), recent);
+    saver.checkpoints = new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
     saver.plainSerde = this.plainSerde;
     saver.order = this.order;
     return saver;

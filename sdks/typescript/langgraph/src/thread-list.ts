@@ -1,7 +1,6 @@
 // Lists and searches the threads of a namespace.
 import type { Query, StoredObject } from '@agentstate/client';
-import { CHECKPOINT } from './checkpoints.js';
-import { checkFormat, type HeadBody, THREAD } from './heads.js';
+import { checkFormat, CHECKPOINT, type HeadBody, THREAD } from './heads.js';
 import { headId } from './ids.js';
 import { hasCode, LATEST } from './responses.js';
 import {

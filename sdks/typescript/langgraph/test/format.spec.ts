@@ -39,6 +39,22 @@ describe.each([{}, { ttlMinutes: 60 }])('with the options %j', (options) => {
   });
 });
 
+it('refuses to write to a thread of Python', async () => {
+  const { saver, namespace } = emptySaver();
+  const config = await put(saver, THREAD);
+  const id = `thread/t/c//${config.configurable?.['checkpoint_id'] as string}!`;
+  const { commit_seq } = await client.patch(namespace, id, { body: { type: 'msgpack' } });
+  const other = new AgentStateSaver(client, { namespace, ttlMinutes: 60 });
+  await expect(saver.getTuple(THREAD)).rejects.toThrow('msgpack');
+  for (const one of [saver, other]) {
+    await expect(put(one, config, { a: LARGE })).rejects.toThrow('a format of Python');
+    await expect(one.putWrites(config, [['a', 1]], 'task')).rejects.toThrow('a format of Python');
+  }
+  expect(await client.query(namespace, { order: '-commit_seq' }, { limit: 1 }).all()).toMatchObject([
+    { commit_seq },
+  ]);
+});
+
 it('refuses a later format', async () => {
   const { saver, namespace } = emptySaver();
   await put(saver, THREAD);

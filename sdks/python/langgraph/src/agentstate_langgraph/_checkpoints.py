@@ -13,14 +13,13 @@ from ._changes import Change, Changes
 from ._connection import T
 from ._deletion import DELETION
 from ._group_commit import Entry
-from ._heads import FORMAT, THREAD, check_format
+from ._heads import CHECKPOINT, FORMAT, THREAD, check_format
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
 from ._summaries import added_text, news_of_writes
 from ._thread_objects import CONFLICTS, Operation, Streams, pack
 from ._values import Serialized, Value, join, split
 
-CHECKPOINT = "langgraph.checkpoint"
 WRITES = "langgraph.writes"
 # An attempt fails if another client deletes, prunes or renews the thread at the same time.
 _ATTEMPTS = 8
@@ -268,6 +267,7 @@ class Checkpoints:
                     writes.append(one)
                 else:
                     check_format(one)
+                    heads.saw_checkpoint(scope.thread_id, one)
                     # The objects of an expired thread outlive its head.
                     if one.expires_at and not (is_live := is_live or await heads.is_live(scope.thread_id)):
                         return

@@ -10,10 +10,10 @@ from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple
 
 from ._changes import Change, Changes
-from ._checkpoints import CHECKPOINT, Checkpoints, RecentCheckpoints, part_ids, scope_of
+from ._checkpoints import Checkpoints, RecentCheckpoints, part_ids, scope_of
 from ._connection import Connection
 from ._copy_sql import Row, Sql, is_a
-from ._heads import Heads
+from ._heads import CHECKPOINT, Heads
 from ._ids import Scope, thread_prefix
 from ._summaries import updated
 from ._thread_objects import Operation, Streams, ThreadObjects
@@ -189,7 +189,7 @@ class _AgentStateThreads(Threads):
             some = needed[start : start + _PARTS_PER_REQUEST]
             parts.update(zip(some, await self._connection.get(some), strict=True))
         prefetched = ThreadObjects(_Prefetched(self._connection, parts))
-        reader = self._view(Changes(Heads(prefetched, self._buffer.heads.expiry)))
+        reader = self._view(Changes(Heads(prefetched, self._buffer.heads.expiry, self._buffer.heads.own_type)))
         self._paths = {
             one.body["checkpoint_id"]: {write.body["task_id"]: write.body["task_path"] for write in one.writes}
             for one in found

@@ -1,6 +1,6 @@
 """The head of a thread: its summary, which every commit replaces on condition that it is unchanged."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -8,12 +8,13 @@ from agentstate import StoredObject
 
 from ._deletion import DELETION, delete_thread, finish_deletion
 from ._expiry import Expiry, Renewal
-from ._ids import head_id, renewal_id, thread_prefix
+from ._ids import Scope, head_id, renewal_id, thread_prefix
 from ._summaries import tags_of, updated
 from ._thread_objects import CONFLICTS, Operation, ThreadObjects, encode
 
 FORMAT = 2
 THREAD = "langgraph.thread"
+CHECKPOINT = "langgraph.checkpoint"
 _KNOWN_HEADS = 4_096
 
 
@@ -34,9 +35,11 @@ def check_format(one: StoredObject) -> None:
 
 
 class Heads:
-    def __init__(self, objects: ThreadObjects, expiry: Expiry) -> None:
+    def __init__(self, objects: ThreadObjects, expiry: Expiry, own_type: Callable[[], str]) -> None:
+        """``own_type`` returns the type that the saver's serializer gives a checkpoint."""
         self.objects = objects
         self.expiry = expiry
+        self.own_type = own_type
         # Saves a read before each commit. An outdated entry fails the commit's condition.
         self._known: dict[str, Head] = {}
 
@@ -44,6 +47,23 @@ class Heads:
         check_format(head)
         if head.ttl_seconds == self.expiry.head and (head.ttl_seconds is None or "renewed" in head.body):
             self._remember(thread_id, Head.stored(head.commit_seq, head.body))
+
+    def is_foreign(self, checkpoint: Mapping[str, Any]) -> bool:
+        """Whether a body is from TypeScript, which stores JSON, and could not read what this saver stores."""
+        return str(checkpoint["type"]).startswith("json") and not self.own_type().startswith("json")
+
+    def saw_checkpoint(self, thread_id: str, checkpoint: StoredObject) -> None:
+        """Without a known head, the next commit checks the language of the thread."""
+        if self.is_foreign(checkpoint.body):
+            self._known.pop(thread_id, None)
+
+    async def _check_language(self, thread_id: str) -> None:
+        query = {"prefix": Scope(thread_id, "").checkpoints(), "type": CHECKPOINT, "order": "-id", "fields": ["type"]}
+        if any(self.is_foreign(latest.body) for latest in await self.objects.connection.query(query, 1)):
+            raise ValueError(
+                f"thread {thread_id!r} is stored as JSON, as TypeScript does, and would become unreadable there; "
+                "continue it with the language and serializer that wrote it, or use another thread id"
+            )
 
     def _remember(self, thread_id: str, head: Head) -> None:
         if len(self._known) >= _KNOWN_HEADS and thread_id not in self._known:
@@ -107,7 +127,9 @@ class Heads:
             first = await self._first_object(thread_id)
             if first and first.expires_at:
                 await delete_thread(objects, thread_id, if_none_match=True)
-            elif first and ttl:
+                return None
+            await self._check_language(thread_id)
+            if first and ttl:
                 # A thread of format 1 needs a head before it can get a time to live.
                 body = {"format": FORMAT, "thread_id": thread_id}
                 put = {"op": "put", "id": head_id(thread_id), "type": THREAD, "body": body, "if_none_match": True}
@@ -118,6 +140,7 @@ class Heads:
             await finish_deletion(objects, thread_id, stored.commit_seq)
         else:
             check_format(stored)
+            await self._check_language(thread_id)
             head = Head.stored(stored.commit_seq, stored.body)
             if stored.ttl_seconds == ttl and (not ttl or (marker and marker.commit_seq == head.body.get("renewed"))):
                 return head

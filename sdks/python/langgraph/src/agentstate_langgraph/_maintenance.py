@@ -6,10 +6,10 @@ from agentstate import IntegrityError, StoredObject
 
 from ._bundles import BUNDLE
 from ._changes import Changes, Upload
-from ._checkpoints import CHECKPOINT, WRITES, part_ids, scope_of
+from ._checkpoints import WRITES, part_ids, scope_of
 from ._deletion import DELETION
 from ._expiry import UPLOAD
-from ._heads import THREAD, check_format
+from ._heads import CHECKPOINT, THREAD, check_format
 from ._ids import Scope, thread_prefix
 from ._ranks import first_rank_of, rank_of
 from ._summaries import SUMMARY_FIELDS

@@ -10,10 +10,9 @@ from typing import Any, Literal, NamedTuple
 
 from agentstate import CompactedError, StoredObject
 
-from ._checkpoints import CHECKPOINT
 from ._connection import Connection, result
 from ._expiry import time_of
-from ._heads import THREAD, check_format
+from ._heads import CHECKPOINT, THREAD, check_format
 from ._ids import head_id
 from ._summaries import metadata_tags
 

@@ -71,7 +71,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._keep_last = keep_last
         super().__init__(serde=serde)
         self._connection = Connection(client, namespace)
-        heads = Heads(ThreadObjects(self._connection), Expiry(ttl_minutes))
+        heads = Heads(ThreadObjects(self._connection), Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
         self._checkpoints = Checkpoints(Changes(heads), RecentCheckpoints())
         self._written = WrittenMessages()
 
@@ -101,7 +101,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     def _owned_by(self, ownership: Ownership) -> AgentStateSaver:
         saver = copy.copy(self)
-        heads = Heads(ThreadObjects(self._connection, ownership), self._checkpoints.changes.heads.expiry)
+        shared = self._checkpoints.changes.heads
+        heads = Heads(ThreadObjects(self._connection, ownership), shared.expiry, shared.own_type)
         saver._checkpoints = Checkpoints(Changes(heads), self._checkpoints.recent)
         return saver
 
