@@ -4,17 +4,25 @@ from __future__ import annotations
 
 import json
 import uuid
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Generator
 from typing import Any
 
-from agents import SessionSettings, TResponseInputItem
+from agents import SessionABC, SessionSettings, TResponseInputItem
 from agentstate import AsyncClient, Client, Erasure
 from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
 
+from ._compaction import Snapshot, read_suffix
 from ._copy import copy_session
 from ._summary import messages_of, status_of
 
 __all__ = ["AgentStateSession", "copy_session"]
+
+
+class _Closed:
+    """The SDK's own sessions differ in whether their ``close`` must be awaited."""
+
+    def __await__(self) -> Generator[None, None, None]:
+        yield from ()
 
 
 class AgentStateSession:
@@ -45,7 +53,9 @@ class AgentStateSession:
         self.session_id = str(uuid.uuid4()) if session_id is None else session_id
         settings = session_settings or {}
         self.session_settings = SessionSettings(**settings) if isinstance(settings, dict) else settings
-        client = Client(client) if isinstance(client, str) else client
+        self._own_client = None
+        if isinstance(client, str):
+            client = self._own_client = Client(client)
         self._logs = SessionLogs(client, namespace, framework="openai-agents", ttl_minutes=ttl_minutes)
         self._prefix = f"{segment(self.session_id)}/"
         self._order = CallOrder()
@@ -54,6 +64,8 @@ class AgentStateSession:
         """Returns all items, or the latest ``limit``, oldest first."""
         if limit is None and self.session_settings is not None:
             limit = self.session_settings.limit
+        if window := self._take_history_window():
+            window.limit = limit
         if limit is not None and limit <= 0:
             return []
         # No chunk is empty, so `limit` chunks are enough.
@@ -62,6 +74,38 @@ class AgentStateSession:
         )
         items = [item for text in texts for item in json.loads(text)]
         return items if limit is None else items[-limit:]
+
+    # Behind a wrapper, the runner learns the limit only this way. It then drops tool results whose calls are cut off.
+    _windowed_get_items = get_items
+    _take_history_window = getattr(SessionABC, "_take_history_window", lambda _: None)
+
+    async def _get_compaction_snapshot(self, limit: int, *, prune_prefix: object = None) -> Snapshot | None:
+        """Returns the latest items, for the SDK's compaction. The expired ones that ``prune_prefix`` selects stay."""
+        # A subclass may transform items on their way, which the snapshot would bypass.
+        if type(self) is not AgentStateSession:
+            return None
+
+        async def read(log: SessionLog) -> Snapshot:
+            items, keep, rest = await read_suffix(log, limit)
+            version, text = (log.generation, log.length), json_text(items)
+
+            async def replace_suffix(start: int, output: list[TResponseInputItem]) -> bool:
+                return await self._transact(lambda log: self._replace(log, version, json.loads(text)[start:], output))
+
+            return Snapshot(items, not keep and not rest, replace_suffix)
+
+        return await self._transact(read)
+
+    async def _replace(
+        self, log: SessionLog, version: tuple[str, int], old: list[TResponseInputItem], new: list[TResponseInputItem]
+    ) -> bool:
+        current, keep, rest = await read_suffix(log, len(old))
+        if not old or (log.generation, log.length) != version or json_text(current) != json_text(old):
+            return False
+        items = [*rest, *new]
+        text, messages, status = json_text(items) if items else None, messages_of(items), status_of(items)
+        await log.commit(text, name=self.session_id, keep=keep, messages=messages, status=status)
+        return True
 
     async def add_items(self, items: list[TResponseInputItem]) -> None:
         """Appends items of any size. They stay together, and are stored completely or not at all."""
@@ -102,6 +146,12 @@ class AgentStateSession:
         """
         await self.clear_session()
         return await self._logs.erase(self._prefix, wait=wait)
+
+    def close(self) -> _Closed:
+        """Closes the client, if it was created from a URL. The items stay. Awaiting the result is optional."""
+        if self._own_client:
+            self._own_client.close()
+        return _Closed()
 
     async def _transact(self, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False) -> Result:
         async with self._order.lock(self._prefix):
