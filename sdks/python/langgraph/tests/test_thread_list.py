@@ -1,14 +1,16 @@
 """Goal: lists and searches show what real runs did, and nothing if the serializer encrypts."""
 
 from datetime import datetime
+from functools import reduce
 from typing import Annotated, TypedDict
 
 import pytest
 from agentstate import AsyncClient, Client
 from agentstate_langgraph import AgentStateSaver
+from langchain_core.messages import HumanMessage, RemoveMessage
 from langgraph.channels import DeltaChannel
 from langgraph.checkpoint.serde.encrypted import EncryptedSerializer
-from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.graph import START, MessagesState, StateGraph, add_messages
 from langgraph.types import Command, interrupt
 
 
@@ -64,6 +66,39 @@ async def test_a_search_finds_each_thread_once(either: Client | AsyncClient, sav
         ("b", "Is <b> & co. allergic to a peanut or not?"),
     ]
     assert await search("msgpack") == []
+
+
+def found(saver: AgentStateSaver, words: str) -> list[str]:
+    return [word for word in words.split() if saver.search_threads(f"{word} ")]
+
+
+@pytest.mark.parametrize("is_delta", [False, True])
+def test_a_search_finds_the_current_messages(saver: AgentStateSaver, is_delta: bool) -> None:
+    delta = DeltaChannel(lambda old, writes: reduce(add_messages, writes, old), snapshot_frequency=3)
+
+    class State(TypedDict):
+        messages: Annotated[list, delta if is_delta else add_messages]
+
+    graph = StateGraph(State).add_node("idle", lambda _: {}).add_edge(START, "idle").compile(saver)
+    config, words = {"configurable": {"thread_id": "a"}}, "kettle pot pan oven stove"
+    graph.invoke({"messages": [HumanMessage(word, id=word) for word in ("kettle", "pot", "pan")]}, config)
+    start = graph.get_state(config).config
+    graph.invoke({"messages": [HumanMessage("oven", id="kettle"), RemoveMessage("pot")]}, config)
+    assert found(saver, words) == ["pan", "oven"]
+    graph.invoke({"messages": [RemoveMessage("__remove_all__"), HumanMessage("stove", id="stove")]}, config)
+    assert found(saver, words) == ["stove"]
+    graph.update_state(start, {"messages": [RemoveMessage("pan")]})
+    assert found(saver, words) == ["kettle", "pot"]
+
+
+@pytest.mark.parametrize("keep_last", [None, 1, 4])
+def test_a_search_finds_the_messages_of_deleted_checkpoints(client: Client, ns: str, keep_last: int | None) -> None:
+    saver = AgentStateSaver(client, ns, keep_last=keep_last)
+    for text in ("kettle", "pot", "pan", "oven"):
+        run(saver, "a", text, "sync")
+        if keep_last is None:
+            saver.prune(["a"])
+        assert found(saver, f"kettle {text}") == ["kettle", text]
 
 
 def test_threads_from_before_the_history_are_listed(client: Client, ns: str, saver: AgentStateSaver) -> None:

@@ -16,7 +16,7 @@ import { checkFormat, CHECKPOINT, FORMAT, type Heads, THREAD } from './heads.js'
 import { checkpointObjectId, checkpointPrefix, digest, type Scope, valuePrefix } from './ids.js';
 import { firstRankOf, rankOf } from './ranks.js';
 import { ignoreChanged, LATEST } from './responses.js';
-import { addedText, type News, newsOfWrites, type Seen } from './summaries.js';
+import { type News, newsOfWrites, type Said } from './summaries.js';
 import { type Content, pack, type Streams, type ThreadObjects } from './thread-objects.js';
 import { isSettled, join, type Layout, split, tailOf, type Value } from './values.js';
 
@@ -41,7 +41,7 @@ export type CheckpointBody = Address &
     readonly parent?: string;
     readonly type: string;
     readonly values: readonly Layout[];
-    readonly seen?: Seen;
+    readonly said?: Said;
   };
 
 type WritesBody = Content & {
@@ -83,19 +83,19 @@ export interface Draft {
   readonly state: Serialized;
   readonly channels: readonly Channel[];
   readonly news: News;
-  /** The messages, if they may be stored as readable text. */
-  readonly messages: readonly unknown[] | undefined;
+  /** Returns the fields for searches, given the parent. Absent if the messages may not be stored as readable text. */
+  readonly searchable: ((base: Base | undefined) => Promise<{ readonly said: Said }>) | undefined;
 }
 
 /** A stored checkpoint whose values a child can share. */
-interface Base {
+export interface Base {
   readonly id: string;
   readonly commit_seq: number;
   readonly values: readonly Value[];
   /** Empty if its parts don't fit into bundles. */
   readonly parts: readonly BundledPart[];
   readonly bundles: Bundles;
-  readonly seen: Seen | undefined;
+  readonly said: Said | undefined;
 }
 
 /** The last used checkpoint of each scope. It saves a read before each write; reads never use it. */
@@ -210,12 +210,12 @@ export class Checkpoints {
   }
 
   private async putOn(base: Base | undefined, draft: Draft): Promise<void> {
-    const { address, parent, state, messages } = draft;
+    const { address, parent, state } = draft;
     const streams: Streams = new Map();
     const [values, added] = await valuesOf(base, draft, streams);
     const layouts = values.map(({ layout }) => layout);
     const content = pack(Buffer.concat([...values.map(tailOf), state[1]]), streams);
-    const text = messages && addedText(messages, base?.seen);
+    const text = await draft.searchable?.(base);
     const body = { format: FORMAT, ...address, parent, type: state[0], values: layouts, ...content, ...text };
     const inherited = (base?.parts ?? []).map(([id, data]): [string, Content] => [id, { data }]);
     const parts = bundled(address, layouts, new Map([...inherited, ...added]));
@@ -232,7 +232,7 @@ export class Checkpoints {
     const size = values.reduce((sum, { bytes }) => sum + bytes.length, 0);
     const news = address.checkpoint_ns ? {} : { ...draft.news, checkpoint_id: address.checkpoint_id, size };
     const commit_seq = await this.changes.store({ scope: address, last, first, streams, news });
-    this.recent.set(address, { id, commit_seq, values, parts, bundles, seen: text?.seen });
+    this.recent.set(address, { id, commit_seq, values, parts, bundles, said: text?.said });
   }
 
   /** Stores the writes of one call as one object. Its checkpoint need not exist yet. */
@@ -335,7 +335,7 @@ export class Checkpoints {
     const idsIn = (number: 0 | 1): readonly string[] =>
       found.bundles.get(bundleId(body.thread_id, number))?.ids ?? [];
     const parts = bundled(body, body.values, known);
-    const base: Base = { id, commit_seq, values, parts, bundles: [idsIn(0), idsIn(1)], seen: body.seen };
+    const base: Base = { id, commit_seq, values, parts, bundles: [idsIn(0), idsIn(1)], said: body.said };
     this.recent.set(body, base);
     return base;
   }

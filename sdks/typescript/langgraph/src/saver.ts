@@ -19,7 +19,14 @@ import {
   TASKS,
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
-import { type Address, type Channel, Checkpoints, type Found, type Serialized } from './checkpoints.js';
+import {
+  type Address,
+  type Base,
+  type Channel,
+  Checkpoints,
+  type Found,
+  type Serialized,
+} from './checkpoints.js';
 import { deleteThread } from './deletion.js';
 import { Expiry } from './expiry.js';
 import { contains, refuseUndefined } from './filters.js';
@@ -28,7 +35,8 @@ import { checkpointObjectId, type Scope, threadPrefix } from './ids.js';
 import { keepingNumbers } from './numbers.js';
 import { Ownership } from './ownership.js';
 import { Pruning } from './pruning.js';
-import { readableNews, WrittenMessages } from './summaries.js';
+import { ignoreChanged } from './responses.js';
+import { joined, readableNews, replayed, searchable, textsOf, WrittenMessages } from './summaries.js';
 import {
   checkCount,
   listThreads,
@@ -149,9 +157,14 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     return listThreads(this.checkpoints.objects, options);
   }
 
-  /** Returns the threads with one of the words in their channel `messages`, the best match first. Default: 10. */
+  /** Returns the threads with one of the words in their current `messages`, the best match first. Default: 10. */
   searchThreads(words: string, { limit = 10 }: { readonly limit?: number } = {}): Promise<ThreadMatch[]> {
-    return searchThreads(this.checkpoints.objects, words, limit);
+    return searchThreads(
+      this.checkpoints.objects,
+      words,
+      limit,
+      async (id) => (await this.latestTexts(id))?.texts,
+    );
   }
 
   /** Stores a checkpoint, and the parts of its values that its parent doesn't have. */
@@ -194,8 +207,18 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const fields = { ...config.metadata, ...metadata };
     const steps = Number.isInteger(fields.step) ? Math.max(fields.step, 0) : 0;
     const news = { steps, opaque, ...(!opaque && readableNews(messages, fields)) };
+    const texts = textsOf(messages);
+    const fieldsForSearches = (base: Base | undefined): ReturnType<typeof searchable> =>
+      searchable(texts, base?.said, async () => textsOf(await this.messagesOf(base)), this.options.keepLast);
     const [state, ...ready] = await Promise.all([this.serde.dumpsTyped([rest, metadata]), ...channels]);
-    await this.checkpoints.put({ address, parent, state, channels: ready, news, messages });
+    await this.checkpoints.put({
+      address,
+      parent,
+      state,
+      channels: ready,
+      news,
+      searchable: messages && fieldsForSearches,
+    });
     if (this.options.keepLast) await this.pruning().keepLast(address, this.options.keepLast);
     return { configurable: address };
   }
@@ -259,9 +282,44 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     // Checks all ids before the first deletion.
     threadIds.forEach(threadPrefix);
     for (const id of threadIds)
-      await (strategy === 'delete'
-        ? this.deleteThread(id)
-        : this.afterWrites(id, () => this.pruning().prune(id)));
+      await (strategy === 'delete' ? this.deleteThread(id) : this.afterWrites(id, () => this.keepLatest(id)));
+  }
+
+  /** The latest checkpoint first gets the text of all its messages, which searches have found in the others. */
+  private async keepLatest(threadId: string): Promise<void> {
+    const latest = this.serde === this.plainSerde ? await this.latestTexts(threadId) : undefined;
+    const text = joined(latest?.texts ?? []);
+    if (latest?.id && text) {
+      const patch = { op: 'patch', id: latest.id, patch: { body: { text } } } as const;
+      await this.checkpoints.objects.write(threadId, [patch]).catch(ignoreChanged);
+    }
+    await this.pruning().prune(threadId);
+  }
+
+  /** Returns the texts of a thread's current messages, and the id of their object; `undefined` for a thread of Python. */
+  private async latestTexts(threadId: string): Promise<{ id?: string; texts: string[] } | undefined> {
+    for (;;) {
+      const found = await this.checkpoints.find({ thread_id: threadId, checkpoint_ns: '' });
+      if (!found) return { texts: [] };
+      if (await this.checkpoints.heads.isForeign(found)) return undefined;
+      const texts = await this.checkpoints.unlessDeleted(found, async () => {
+        const value = await this.messagesOf(await this.checkpoints.load(found));
+        if (value !== undefined) return textsOf(Array.isArray(value) ? value : replayed([value]));
+        const { messages } = await this.getDeltaChannelHistory({
+          config: { configurable: found.body },
+          channels: ['messages'],
+        });
+        return textsOf(
+          replayed([messages?.seed ?? [], ...(messages?.writes ?? []).map((write) => write[2])]),
+        );
+      });
+      if (texts) return { id: found.id, texts };
+    }
+  }
+
+  private async messagesOf(base: Base | undefined): Promise<unknown> {
+    const value = base?.values.find(({ layout }) => layout.channel === 'messages');
+    return value && this.deserialize([value.layout.type, value.bytes]);
   }
 
   private pruning(): Pruning {

@@ -1,6 +1,6 @@
 // The readable fields of a thread: its summary for lists, and the text of its messages for searches.
 import type { PendingWrite } from '@langchain/langgraph-checkpoint';
-import type { Scope } from './ids.js';
+import { digest, type Scope } from './ids.js';
 import { isRecord, isWellFormed, wellFormed } from './json.js';
 
 const PREVIEW_CHARACTERS = 200;
@@ -16,6 +16,7 @@ const ROLES = new Map([
   ['user', 'human'],
   ['assistant', 'ai'],
 ]);
+const REMOVE_ALL = '__remove_all__';
 const NULL_TASK = '00000000-0000-0000-0000-000000000000';
 
 /** `waiting`: a node has called `interrupt`. `failed`: a node has thrown an error. `idle`: all other threads. */
@@ -39,8 +40,8 @@ export interface News {
   readonly pause?: readonly [checkpointId: string, status: ThreadStatus];
 }
 
-/** The number of messages in a checkpoint, and the id of the last one. */
-export type Seen = readonly [count: number, id: string | null];
+/** The number of a checkpoint's messages, the digest of their texts, and the checkpoints since one had all in `text`. */
+export type Said = readonly [count: number, digest: string, age: number];
 
 /** Adds news to a summary. They can arrive in any order, so those of an earlier checkpoint are ignored. */
 export function updated(summary: News, news: readonly News[]): News {
@@ -84,22 +85,58 @@ export function readableNews(messages: readonly unknown[] | undefined, metadata:
   };
 }
 
-/** Returns the text of the messages after those that the parent checkpoint has `seen`, and the new position. */
-export function addedText(
-  messages: readonly unknown[],
-  [count, lastId]: Seen = [0, null],
-): { seen: Seen; text?: string } {
-  const texts: string[] = [];
-  for (let at = messages.length - 1, room = TEXT_CHARACTERS; at >= 0 && room > 0; at--) {
-    if (lastId ? idOf(messages[at]) === lastId : at < count) break;
-    const text = textOf(messages[at]).slice(0, room);
+export const textsOf = (messages: unknown): string[] => (Array.isArray(messages) ? messages.map(textOf) : []);
+
+/** Returns the fields of a checkpoint for searches. `parent` is the `said` of its parent. */
+export async function searchable(
+  texts: readonly string[],
+  parent: Said | undefined,
+  parentTexts: () => Promise<readonly string[]>,
+  keepLast: number = Infinity,
+): Promise<{ said: Said; text?: string }> {
+  const [count, parentDigest, age] = parent ?? [0, '', Infinity];
+  const isWhole = age + 1 >= keepLast;
+  let added = isWhole ? texts : texts.slice(count);
+  if (!isWhole && digest(texts.slice(0, count).join('\0')) !== parentDigest) {
+    const known = new Set(await parentTexts());
+    added = texts.filter((text) => !known.has(text));
+  }
+  const text = joined(added);
+  return { said: [texts.length, digest(texts.join('\0')), isWhole ? 0 : age + 1], ...(text && { text }) };
+}
+
+/** Returns the last texts that fit into a checkpoint. */
+export function joined(texts: readonly string[]): string {
+  const kept: string[] = [];
+  for (let at = texts.length - 1, room = TEXT_CHARACTERS; at >= 0 && room > 0; at--) {
+    const text = texts[at]?.slice(0, room);
     if (!text) continue;
-    texts.push(text);
+    kept.push(text);
     room -= text.length + 1;
   }
-  const seen = [messages.length, idOf(messages.at(-1))] as const;
-  return texts.length > 0 ? { seen, text: wellFormed(texts.reverse().join('\n')) } : { seen };
+  return wellFormed(kept.reverse().join('\n'));
 }
+
+/** Applies a snapshot and writes of a delta channel. The saver lacks its reducer, and assumes LangGraph's for messages. */
+export function replayed(values: readonly unknown[]): unknown[] {
+  const messages = new Map<unknown, unknown>();
+  for (const value of values) {
+    if (replacementIn(value) !== undefined) messages.clear();
+    for (const message of messagesIn(value)) {
+      const id = fieldsOf(message)['id'] ?? Symbol();
+      if (preview(message).role !== 'remove') messages.set(id, message);
+      else if (id === REMOVE_ALL) messages.clear();
+      else messages.delete(id);
+    }
+  }
+  return [...messages.values()];
+}
+
+/** Returns the content of a snapshot or of an `Overwrite`. */
+const replacementIn = (value: unknown): unknown =>
+  fieldsOf(value)['__overwrite__'] ?? fieldsOf(value)['value'];
+
+const messagesIn = (value: unknown): unknown[] => [replacementIn(value) ?? value].flat();
 
 /** The recent writes to `messages`. If that is a delta channel, the next checkpoint does not contain them. */
 export class WrittenMessages {
@@ -111,7 +148,7 @@ export class WrittenMessages {
     task: string,
     writes: readonly PendingWrite[],
   ): void {
-    const messages = writes.flatMap(([channel, value]) => (channel === 'messages' ? value : []));
+    const messages = writes.flatMap(([channel, value]) => (channel === 'messages' ? messagesIn(value) : []));
     if (messages.length === 0) return;
     if (this.writes.size >= REMEMBERED_CHECKPOINTS) this.writes.clear();
     const key = `${checkpoint_id} ${thread_id}`;
@@ -125,12 +162,10 @@ export class WrittenMessages {
     this.writes.delete(key);
     if (Array.isArray(value)) return [...(value as unknown[])];
     // A snapshot of the channel can take the place of the writes.
-    const written =
-      tasks.length > 0 ? tasks.flatMap(([, ofTask]) => ofTask) : [fieldsOf(value)['value']].flat();
-    // No earlier checkpoint has seen this id, so all of them count as added.
+    const written = tasks.length > 0 ? tasks.flatMap(([, ofTask]) => ofTask) : messagesIn(value);
     const messages = written
       .filter((one) => typeof one === 'string' || fieldsOf(one)['content'] !== undefined)
-      .map((one) => ({ id: parent, role: preview(one).role, content: textOf(one) }))
+      .map((one) => ({ role: preview(one).role, content: textOf(one) }))
       .filter(({ role }) => role !== 'remove');
     return messages.length > 0 ? messages : undefined;
   }
@@ -158,11 +193,6 @@ function preview(message: unknown): MessagePreview {
   const name = role ?? type;
   const short = typeof name === 'string' ? wellFormed(name.slice(0, NAME_CHARACTERS)) : 'human';
   return { role: ROLES.get(short) ?? short, text: wellFormed(textOf(message).slice(0, PREVIEW_CHARACTERS)) };
-}
-
-function idOf(message: unknown): string | null {
-  const { id } = fieldsOf(message);
-  return typeof id === 'string' ? wellFormed(id.slice(-NAME_CHARACTERS)) : null;
 }
 
 function textOf(message: unknown): string {

@@ -2,6 +2,7 @@
 import type { Query, StoredObject } from '@agentstate/client';
 import { checkFormat, CHECKPOINT, type HeadBody, THREAD } from './heads.js';
 import { headId } from './ids.js';
+import { wellFormed } from './json.js';
 import { hasCode, LATEST } from './responses.js';
 import {
   type MessagePreview,
@@ -129,37 +130,55 @@ function queryFor({ status, metadata = {} }: ListThreadsOptions): Query {
   };
 }
 
+/** Earlier checkpoints also have edited and removed messages, and other branches, so each hit is verified. */
 export async function searchThreads(
   objects: ThreadObjects,
   words: string,
   limit: number,
+  currentTexts: (threadId: string) => Promise<readonly string[] | undefined>,
 ): Promise<ThreadMatch[]> {
   checkCount('limit', limit);
+  const known = new Map<string, readonly string[] | undefined>();
   for (let wanted = limit; ;) {
     wanted = Math.min(wanted * HITS_PER_THREAD, MAX_RESULTS);
     const [passages, hits] = await passagesOf(objects, words, wanted);
     const heads = await objects.get([...passages.keys()].map(headId));
-    const matches = [...passages.values()].flatMap((text, at) =>
-      heads[at]?.type === THREAD ? [{ thread: summaryOf(heads[at]), text }] : [],
-    );
-    if (matches.length >= limit || hits < wanted || wanted === MAX_RESULTS) return matches.slice(0, limit);
+    const matches: ThreadMatch[] = [];
+    for (const [at, [id, own]] of [...passages].entries()) {
+      const head = heads[at];
+      if (head?.type !== THREAD || matches.length === limit) continue;
+      if (!known.has(id) && !(head.body as HeadBody).opaque) known.set(id, await currentTexts(id));
+      const text = firstIn(known.get(id), own);
+      if (text) matches.push({ thread: summaryOf(head), text });
+    }
+    if (matches.length === limit || hits < wanted || wanted === MAX_RESULTS) return matches;
   }
 }
 
-/** Returns the best passage of each thread, and the number of hits. */
+/** Without the texts of a thread, any passage counts. */
+function firstIn(texts: readonly string[] | undefined, passages: readonly string[]): string | undefined {
+  const current = texts && wellFormed(texts.join('\n'));
+  return passages.find((passage) => current?.includes(passage) ?? true);
+}
+
+/** Returns the passages of each thread, the best first, and the number of hits. */
 async function passagesOf(
   { namespace }: ThreadObjects,
   words: string,
   limit: number,
-): Promise<[Map<string, string>, number]> {
+): Promise<[Map<string, string[]>, number]> {
   const query = { text: words, filter: { type: CHECKPOINT }, fields: ['thread_id', 'text'], highlight: true };
   const hits = await namespace.search({ ...query, limit }, LATEST);
-  const passages = new Map<string, string>();
+  const passages = new Map<string, string[]>();
   for (const { object, highlights = [] } of hits) {
     const { thread_id, text } = object.body as { thread_id: string; text?: string };
+    // A fragment can span several messages, of which only some remain.
+    const parts = highlights
+      .flatMap((one) => [one, ...one.split('\n')])
+      .filter((one) => one.includes('<mark>'));
     // Without search settings, the server also matches names and encoded data.
-    const passage = highlights.map(plainText).find((one) => text?.includes(one));
-    if (passage && !passages.has(thread_id)) passages.set(thread_id, passage);
+    const own = parts.map(plainText).filter((one) => text?.includes(one));
+    if (own.length > 0) passages.set(thread_id, [...(passages.get(thread_id) ?? []), ...own]);
   }
   return [passages, hits.length];
 }

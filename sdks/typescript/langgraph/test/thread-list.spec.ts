@@ -1,11 +1,13 @@
 // Goal: lists and searches show what real runs did, and nothing if the serializer may encrypt.
 import { AgentStateSaver, type ListThreadsOptions } from '@agentstate/langgraph';
+import { type BaseMessage, HumanMessage, RemoveMessage } from '@langchain/core/messages';
 import {
   Annotation,
   Command,
   DeltaChannel,
   interrupt,
   MessagesAnnotation,
+  messagesStateReducer,
   START,
   StateGraph,
 } from '@langchain/langgraph';
@@ -63,6 +65,45 @@ it('finds each thread once', async () => {
   ]);
   expect(await saver.searchThreads('json')).toEqual([]);
 });
+
+async function found(saver: AgentStateSaver, words: string): Promise<string[]> {
+  const matches = await Promise.all(words.split(' ').map((word) => saver.searchThreads(`${word} `)));
+  return words.split(' ').filter((_, at) => matches[at]?.length);
+}
+
+it.each([false, true])('finds the current messages; in a delta channel: %s', async (isDelta) => {
+  const { saver } = emptySaver();
+  const reducer = (old: BaseMessage[], writes: BaseMessage[][]): BaseMessage[] =>
+    writes.reduce((all, one) => messagesStateReducer(all, one), old);
+  const Delta = Annotation.Root({ messages: () => new DeltaChannel(reducer, { snapshotFrequency: 3 }) });
+  const graph = new StateGraph((isDelta ? Delta : MessagesAnnotation) as typeof MessagesAnnotation)
+    .addNode('idle', () => ({}))
+    .addEdge(START, 'idle')
+    .compile({ checkpointer: saver });
+  const [config, words] = [{ configurable: { thread_id: 'a' } }, 'kettle pot pan oven stove'];
+  const say = (content: string, id = content): BaseMessage => new HumanMessage({ content, id });
+  const remove = (id: string): BaseMessage => new RemoveMessage({ id });
+  await graph.invoke({ messages: [say('kettle'), say('pot'), say('pan')] }, config);
+  const start = (await graph.getState(config)).config;
+  await graph.invoke({ messages: [say('oven', 'kettle'), remove('pot')] }, config);
+  expect(await found(saver, words)).toEqual(['pan', 'oven']);
+  await graph.invoke({ messages: [remove('__remove_all__'), say('stove')] }, config);
+  expect(await found(saver, words)).toEqual(['stove']);
+  await graph.updateState(start, { messages: [remove('pan')] });
+  expect(await found(saver, words)).toEqual(['kettle', 'pot']);
+});
+
+it.each([{}, { keepLast: 1 }, { keepLast: 4 }])(
+  'finds the messages of deleted checkpoints with %j',
+  async (options) => {
+    const { saver } = emptySaver(options);
+    for (const text of ['kettle', 'pot', 'pan', 'oven']) {
+      await run(saver, 'a', text, { durability: 'sync' });
+      if (!('keepLast' in options)) await saver.prune(['a']);
+      expect(await found(saver, `kettle ${text}`)).toEqual(['kettle', text]);
+    }
+  },
+);
 
 it('lists threads from before the history', async () => {
   const { saver, namespace } = emptySaver();

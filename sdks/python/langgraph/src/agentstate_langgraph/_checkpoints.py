@@ -16,7 +16,7 @@ from ._group_commit import Entry
 from ._heads import CHECKPOINT, FORMAT, THREAD, check_format
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
-from ._summaries import added_text, news_of_writes
+from ._summaries import news_of_writes
 from ._thread_objects import CONFLICTS, Operation, Streams, pack
 from ._values import Serialized, Value, join, split
 
@@ -61,8 +61,8 @@ class Draft(NamedTuple):
     """Returns the value of an unchanged channel, in case the parent doesn't have it."""
     news: Mapping[str, Any]
     """Fields for the thread's summary."""
-    messages: Sequence[object] | None
-    """The messages, if they may be stored as readable text."""
+    searchable: Callable[["Base | None"], Mapping[str, Any]]
+    """Returns the fields for searches, given the parent."""
 
 
 class Base(NamedTuple):
@@ -74,7 +74,7 @@ class Base(NamedTuple):
     parts: dict[str, str]
     """The ``data`` of its parts, and possibly of earlier ones; empty if they don't fit into bundles."""
     bundles: Bundles
-    seen: Sequence[Any] | None
+    said: Sequence[int] | None
 
     @property
     def size(self) -> int:
@@ -175,7 +175,7 @@ class Checkpoints:
             "type": draft.state[0],
             "values": [value.layout for value in values.values()],
             **pack(b"".join([value.tail for value in values.values()] + [draft.state[1]]), streams),
-            **(added_text(draft.messages, base.seen if base else None) if draft.messages is not None else {}),
+            **draft.searchable(base),
         }
         parts, bundles = (base.parts, base.bundles) if base else ({}, NO_BUNDLES)
         puts: Sequence[Operation] = ()
@@ -190,7 +190,7 @@ class Checkpoints:
         size = sum(len(value.content) for value in values.values())
         news = {} if scope.checkpoint_ns else {**draft.news, "checkpoint_id": draft.checkpoint_id, "size": size}
         commit_seq = await self.changes.store(Change(scope, last, first, streams, news))
-        self.recent.set(scope, Base(id, commit_seq, values, parts, bundles, body.get("seen")))
+        self.recent.set(scope, Base(id, commit_seq, values, parts, bundles, body.get("said")))
 
     def _values_of(self, base: Base | None, draft: Draft, streams: Streams) -> tuple[dict[str, Value], list[Operation]]:
         """Returns the values of a new checkpoint, and the puts of their new parts."""
@@ -320,7 +320,7 @@ class Checkpoints:
         values = {layout["channel"]: join(layout, contents, tail) for layout, tail in layouts}
         parts = _bundled(scope, found.body, {id: body.get("data") for id, body in bodies.items()})
         small, large = (frozenset(found.bundles.get(id, ())) for id in bundle_ids(scope.thread_id))
-        base = Base(found.id, found.commit_seq, values, parts, (small, large), found.body.get("seen"))
+        base = Base(found.id, found.commit_seq, values, parts, (small, large), found.body.get("said"))
         self.recent.set(scope, base)
         return base
 

@@ -1,7 +1,8 @@
 """The readable fields of a thread: its summary for lists, and the text of its messages for searches."""
 
 import math
-from collections.abc import Mapping, Sequence
+import zlib
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ._json import is_well_formed, well_formed
@@ -17,6 +18,7 @@ _REMEMBERED_CHECKPOINTS = 1_000
 _OWN_METADATA = frozenset(("source", "step", "thread_id", "checkpoint_id", "checkpoint_ns"))
 _ROLES = {"user": "human", "assistant": "ai"}
 _NULL_TASK = "00000000-0000-0000-0000-000000000000"
+_REMOVE_ALL = "__remove_all__"
 SUMMARY_FIELDS = ("checkpoint_id", "steps", "size", "opaque", "message", "metadata", "pause")
 
 
@@ -72,19 +74,68 @@ def readable_news(messages: object, metadata: Mapping[str, Any]) -> dict[str, An
     return news
 
 
-def added_text(messages: Sequence[object], seen: Sequence[Any] | None) -> dict[str, Any]:
-    """Returns the text of the messages after those that the parent checkpoint has ``seen``, and the new position."""
-    count, last_id = seen or (0, None)
-    texts: list[str] = []
+def texts_of(messages: Sequence[object]) -> list[str]:
+    # Each step reads all messages, and most have a string as their content.
+    return [text if type(text := getattr(one, "content", None)) is str else _text_of(one) for one in messages]
+
+
+def searchable(
+    texts: Sequence[str], parent: Sequence[int] | None, parent_texts: Callable[[], Sequence[str]], keep_last: int | None
+) -> dict[str, Any]:
+    """Returns the fields ``said`` and ``text`` of a checkpoint. ``parent`` is the ``said`` of its parent."""
+    count, parent_checksum, age = parent or (0, 0, 0)
+    checksum = _checksum(texts[:count])
+    if parent is None or (keep_last and age + 1 >= keep_last):
+        added, age = texts, -1
+    elif checksum == parent_checksum:
+        added = texts[count:]
+    else:
+        known = set(parent_texts())
+        added = [text for text in texts if text not in known]
+    said = {"said": [len(texts), _checksum(texts[count:], checksum), age + 1]}
+    return {**said, "text": text} if (text := joined(added)) else said
+
+
+def joined(texts: Sequence[str]) -> str:
+    """Returns the last texts that fit into a checkpoint."""
+    kept: list[str] = []
     room = _TEXT_CHARACTERS
-    for at in reversed(range(len(messages))):
-        if room <= 0 or (_id_of(messages[at]) == last_id if last_id else at < count):
+    for text in filter(None, reversed(texts)):
+        kept.append(text[:room])
+        if (room := room - len(text) - 1) <= 0:
             break
-        if text := _text_of(messages[at])[:room]:
-            texts.append(text)
-            room -= len(text) + 1
-    position = {"seen": [len(messages), _id_of(messages[-1]) if messages else None]}
-    return {**position, "text": well_formed("\n".join(reversed(texts)))} if texts else position
+    return well_formed("\n".join(reversed(kept)))
+
+
+def _checksum(texts: Sequence[str], start: int = 0) -> int:
+    return zlib.crc32("\0".join([*texts, ""]).encode(errors="surrogatepass"), start)
+
+
+def replayed(values: Iterable[object]) -> list[object]:
+    """Applies a snapshot and writes of a delta channel. The saver lacks its reducer, and assumes ``add_messages``."""
+    messages: dict[object, object] = {}
+    for value in values:
+        if _replacement(value) is not None:
+            messages.clear()
+        for message in _messages_in(value):
+            id = _field(message, "id") or object()
+            if _role_of(message) != "remove":
+                messages[id] = message
+            elif id == _REMOVE_ALL:
+                messages.clear()
+            else:
+                messages.pop(id, None)
+    return list(messages.values())
+
+
+def _replacement(value: object) -> object:
+    """Returns the content of a snapshot or of an ``Overwrite``."""
+    return value.get("__overwrite__") if isinstance(value, dict) else getattr(value, "value", None)
+
+
+def _messages_in(value: object) -> list[object]:
+    content = value if (replacement := _replacement(value)) is None else replacement
+    return content if isinstance(content, list) else [content]
 
 
 class WrittenMessages:
@@ -107,11 +158,10 @@ class WrittenMessages:
         if isinstance(value, list):
             return value
         # A snapshot of the channel can take the place of the writes.
-        values = [one for task in sorted(tasks) for one in tasks[task]] or [getattr(value, "value", None)]
-        written = [message for one in values for message in (one if isinstance(one, list) else [one])]
-        # No earlier checkpoint has seen this id, so all of them count as added.
+        values = [one for task in sorted(tasks) for one in tasks[task]] or [value]
+        written = [message for one in values for message in _messages_in(one)]
         return [
-            {"id": parent, "role": role, "content": _text_of(one)}
+            {"role": role, "content": _text_of(one)}
             for one in written
             if (role := _role_of(one)) != "remove" and (isinstance(one, str) or _field(one, "content") is not None)
         ] or None
@@ -144,11 +194,6 @@ def _role_of(message: object) -> str:
     role = _field(message, "role") or _field(message, "type")
     role = well_formed(role[:_NAME_CHARACTERS]) if isinstance(role, str) else "human"
     return _ROLES.get(role, role)
-
-
-def _id_of(message: object) -> str | None:
-    id = _field(message, "id")
-    return well_formed(id[-_NAME_CHARACTERS:]) if isinstance(id, str) else None
 
 
 def _text_of(message: object) -> str:

@@ -3,7 +3,7 @@
 import html
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple
@@ -14,6 +14,7 @@ from ._connection import Connection, result
 from ._expiry import time_of
 from ._heads import CHECKPOINT, THREAD, check_format
 from ._ids import head_id
+from ._json import well_formed
 from ._summaries import metadata_tags
 
 ThreadStatus = Literal["idle", "waiting", "failed"]
@@ -109,28 +110,41 @@ def _query_for(status: ThreadStatus | None, metadata: Mapping[str, Scalar]) -> d
     }
 
 
-async def search_threads(connection: Connection, words: str, limit: int) -> list[ThreadMatch]:
+async def search_threads(
+    connection: Connection, words: str, limit: int, current_text: Callable[[str], Awaitable[str | None]]
+) -> list[ThreadMatch]:
+    """Earlier checkpoints also have edited and removed messages, and other branches, so each hit is verified."""
     _check_limit(limit)
     wanted = min(limit * _HITS_PER_THREAD, _MAX_HITS)
+    texts: dict[str, str | None] = {}
     while True:
         passages, hits = await _passages(connection, words, wanted)
-        heads = zip(await connection.get([head_id(id) for id in passages]), passages.values(), strict=True)
-        matches = [ThreadMatch(_summary_of(head), text) for head, text in heads if head and head.type == THREAD]
-        if len(matches) >= limit or hits < wanted or wanted == _MAX_HITS:
-            return matches[:limit]
+        matches: list[ThreadMatch] = []
+        for id, head in zip(passages, await connection.get([head_id(id) for id in passages]), strict=True):
+            if head is None or head.type != THREAD or len(matches) == limit:
+                continue
+            if id not in texts:
+                text = None if head.body.get("opaque") else await current_text(id)
+                texts[id] = text and well_formed(text)
+            if current := [one for one in passages[id] if (text := texts[id]) is None or one in text]:
+                matches.append(ThreadMatch(_summary_of(head), current[0]))
+        if len(matches) == limit or hits < wanted or wanted == _MAX_HITS:
+            return matches
         wanted = min(wanted * _HITS_PER_THREAD, _MAX_HITS)
 
 
-async def _passages(connection: Connection, words: str, limit: int) -> tuple[dict[str, str], int]:
-    """Returns the best passage of each thread, and the number of hits."""
+async def _passages(connection: Connection, words: str, limit: int) -> tuple[dict[str, list[str]], int]:
+    """Returns the passages of each thread, the best first, and the number of hits."""
     options: Any = {"filter": {"type": CHECKPOINT}, "fields": ["thread_id", "text"], "highlight": True, "limit": limit}
     hits = await result(connection.namespace.search(words, consistency="linearizable", **options))
-    passages: dict[str, str] = {}
+    passages: dict[str, list[str]] = {}
     for hit in hits:
-        # Without search settings, the server also matches names and encoded data.
-        for fragment in hit.highlights or ():
-            if (passage := html.unescape(_MARK.sub("", fragment)).strip("… ")) in hit.object.body.get("text", ""):
-                passages.setdefault(hit.object.body["thread_id"], passage)
+        # A fragment can span several messages, of which only some remain.
+        parts = [part for one in hit.highlights or () for part in (one, *one.split("\n")) if _MARK.search(part)]
+        for part in parts:
+            # Without search settings, the server also matches names and encoded data.
+            if (passage := html.unescape(_MARK.sub("", part)).strip("… ")) in hit.object.body.get("text", ""):
+                passages.setdefault(hit.object.body["thread_id"], []).append(passage)
     return passages, len(hits)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import builtins
 import copy
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -27,7 +28,7 @@ from langgraph.checkpoint.serde.base import SerializerProtocol
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 
 from ._changes import Changes
-from ._checkpoints import Checkpoints, Draft, Found, RecentCheckpoints, scope_of
+from ._checkpoints import Base, Checkpoints, Draft, Found, RecentCheckpoints, scope_of
 from ._connection import Connection, Work
 from ._deletion import delete_thread, erase_thread
 from ._expiry import Expiry
@@ -38,9 +39,9 @@ from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._messages import dumps, is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
-from ._summaries import WrittenMessages, readable_news
+from ._summaries import WrittenMessages, joined, readable_news, replayed, searchable, texts_of
 from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list_threads, search_threads
-from ._thread_objects import ThreadObjects
+from ._thread_objects import CONFLICTS, ThreadObjects
 from ._values import Serialized
 from ._versions import next_version, storable
 
@@ -74,6 +75,11 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         heads = Heads(ThreadObjects(self._connection), Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
         self._checkpoints = Checkpoints(Changes(heads), RecentCheckpoints())
         self._written = WrittenMessages()
+
+    @property
+    def _is_opaque(self) -> bool:
+        """Any other serializer may encrypt."""
+        return type(self.serde) is not JsonPlusSerializer
 
     def setup(self) -> Done:
         """Does nothing, because there are no tables to create. Code for the PostgreSQL checkpointer calls it."""
@@ -217,12 +223,33 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         return await self._connection.arun(list_threads(self._connection, status, metadata, active, limit))
 
     def search_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
-        """Returns the threads with one of the words in their channel ``messages``, the best match first."""
-        return self._connection.run(search_threads(self._connection, words, limit))
+        """Returns the threads with one of the words in their current ``messages``, the best match first."""
+        return self._connection.run(search_threads(self._connection, words, limit, self._current_text))
 
     async def asearch_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
         """Like ``search_threads``."""
-        return await self._connection.arun(search_threads(self._connection, words, limit))
+        return await self._connection.arun(search_threads(self._connection, words, limit, self._current_text))
+
+    async def _current_text(self, thread_id: str) -> str | None:
+        """Returns ``None`` for a thread of the other language."""
+        while found := await self._checkpoints.find(Scope(thread_id, "")):
+            if self._checkpoints.changes.heads.is_foreign(found.body):
+                return None
+            if (texts := await self._checkpoints.unless_deleted(found, self._texts_of(found))) is not None:
+                return "\n".join(texts)
+        return ""
+
+    async def _texts_of(self, found: Found) -> builtins.list[str]:
+        value = self._messages_of(await self._checkpoints.load(found))
+        if value is not None:
+            return texts_of(value if isinstance(value, list) else replayed([value]))
+        config = _config(scope_of(found.body), found.body["checkpoint_id"])
+        history = (await self._histories(config, {"messages"}))["messages"]
+        return texts_of(replayed([history.get("seed", []), *(write[2] for write in history["writes"])]))
+
+    def _messages_of(self, base: Base | None) -> object:
+        value = base.values.get("messages") if base else None
+        return loads(self.serde, (value.layout["type"], value.content)) if value else None
 
     def put(
         self,
@@ -266,11 +293,18 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         metadata = get_checkpoint_metadata(config, metadata)
         versions = {**dict.fromkeys(values, ""), **new_versions, **checkpoint["channel_versions"]}
         scope, parent, step = _scope(config), get_checkpoint_id(config), metadata.get("step")
-        # Any other serializer may encrypt.
-        is_opaque = type(self.serde) is not JsonPlusSerializer
-        is_readable = not is_opaque and not scope.checkpoint_ns
+        is_readable = not self._is_opaque and not scope.checkpoint_ns
         messages = self._written.after(scope.thread_id, parent, values.get("messages"))
-        news = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": is_opaque}
+        news = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": self._is_opaque}
+        texts = texts_of(messages) if is_readable and isinstance(messages, list) else None
+
+        def fields_for_searches(base: Base | None) -> Mapping[str, Any]:
+            def parent_texts() -> Sequence[str]:
+                return texts_of(before) if isinstance(before := self._messages_of(base), list) else []
+
+            said = base.said if base else None
+            return {} if texts is None else searchable(texts, said, parent_texts, self._keep_last)
+
         draft = Draft(
             scope=scope,
             checkpoint_id=checkpoint["id"],
@@ -281,7 +315,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             changed={channel: serialize(channel) for channel in new_versions},
             serialize=serialize,
             news={**news, **readable_news(messages, metadata)} if is_readable else news,
-            messages=messages if is_readable and isinstance(messages, list) else None,
+            searchable=fields_for_searches,
         )
         await self._checkpoints.put(draft)
         if self._keep_last:
@@ -359,6 +393,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         for run_id in _checked(run_ids, "run_ids"):
             for scope, ids in (await self._ids_by_scope(tags={"run_id": segment(run_id)})).items():
                 await delete_checkpoints(self._checkpoints.objects, scope, ids)
+                await self._keep_text(scope)
 
     def prune(self, thread_ids: Sequence[str], *, strategy: str = "keep_latest") -> None:
         """Deletes old checkpoints of threads or, with the strategy ``delete``, all of them.
@@ -381,7 +416,20 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     async def _keep_latest(self, thread_id: str) -> None:
         for scope, ids in (await self._ids_by_scope(prefix=f"{thread_prefix(thread_id)}c/")).items():
-            await delete_checkpoints(self._checkpoints.objects, scope, ids - await self._needed_by(scope, max(ids)))
+            if old := ids - await self._needed_by(scope, max(ids)):
+                await self._keep_text(scope)
+            await delete_checkpoints(self._checkpoints.objects, scope, old)
+
+    async def _keep_text(self, scope: Scope) -> None:
+        """Gives the latest checkpoint the text of all its messages, which searches have found in deleted ones."""
+        checkpoints = self._checkpoints
+        found = None if scope.checkpoint_ns or self._is_opaque else await checkpoints.find(scope)
+        if found is None or checkpoints.changes.heads.is_foreign(found.body):
+            return
+        if text := joined(await checkpoints.unless_deleted(found, self._texts_of(found)) or []):
+            patch = {"op": "patch", "id": found.id, "patch": {"body": {"text": text}}}
+            with suppress(*CONFLICTS):
+                await checkpoints.objects.write(scope.thread_id, [patch])
 
     async def _needed_by(self, scope: Scope, checkpoint_id: str) -> set[str]:
         """Returns a checkpoint, and the ancestors that its delta channels need."""
