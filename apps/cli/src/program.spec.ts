@@ -1,3 +1,4 @@
+import { devNull } from 'node:os';
 import { createDecoder, createSigner } from 'fast-jwt';
 import { runProgram } from './program';
 
@@ -152,6 +153,13 @@ describe('token mint', () => {
     const { out, err, code } = await run('token mint --ns a --ops GET'.split(' '), {});
     expect({ out, code }).toEqual({ out: '', code: 1 });
     expect(err).toContain('CAP_KEY_ACTIVE');
+  });
+
+  test('an empty key file counts as unset, and signing does not read the next key', async () => {
+    const empty = { CAP_KEY_ACTIVE: KEY, CAP_KEY_ACTIVE_ID_FILE: devNull, CAP_KEY_NEXT_FILE: devNull };
+    const mint = 'token mint --ns a --ops GET'.split(' ');
+    const { out } = await run(mint, { ...empty, CAP_KEY_NEXT_FILE: `${devNull}/missing` });
+    expect((await run(['token', 'inspect', out], empty)).out).toMatch(/key +active\nsignature +good/);
   });
 
   test('the error for a malformed key does not contain the key', async () => {

@@ -16,20 +16,21 @@ export interface KeyOptions {
   readonly kid?: string;
 }
 
-/** Returns all available keys, the active one first, from the options or from the server's environment variables. */
-export function signingKeys(options: KeyOptions, environment: NodeJS.ProcessEnv): readonly SigningKey[] {
+/**
+ * Yields all available keys, the active one first, from the options or from the server's environment variables. A key
+ * is read only when it is requested, so signing doesn't depend on the next key.
+ */
+export function* signingKeys(options: KeyOptions, environment: NodeJS.ProcessEnv): Generator<SigningKey> {
   if (options.key !== undefined) {
-    return [{ kid: options.kid ?? 'active', secret: decode(options.key, '--key') }];
+    yield { kid: options.kid ?? 'active', secret: decode(options.key, '--key') };
+    return;
   }
-  const found = [
-    { name: 'CAP_KEY_ACTIVE', idName: 'CAP_KEY_ACTIVE_ID', defaultId: 'active' },
-    { name: 'CAP_KEY_NEXT', idName: 'CAP_KEY_NEXT_ID', defaultId: 'next' },
-  ].flatMap(({ name, idName, defaultId }): SigningKey[] => {
+  for (const [name, defaultId] of Object.entries({ CAP_KEY_ACTIVE: 'active', CAP_KEY_NEXT: 'next' })) {
     const text = variable(environment, name);
-    if (text === undefined) return [];
-    return [{ kid: variable(environment, idName) ?? defaultId, secret: decode(text, name) }];
-  });
-  return options.kid === undefined ? found : found.filter(({ kid }) => kid === options.kid);
+    if (text === undefined) continue;
+    const kid = variable(environment, `${name}_ID`) ?? defaultId;
+    if ((options.kid ?? kid) === kid) yield { kid, secret: decode(text, name) };
+  }
 }
 
 /** Returns the key for signing new tokens. */
@@ -44,12 +45,12 @@ export function mintingKey(options: KeyOptions, environment: NodeJS.ProcessEnv):
   );
 }
 
-/** Reads a variable, or the file named by `…_FILE`. Empty variables count as unset. */
+/** Reads a variable, or the file named by `…_FILE`. Empty variables and files count as unset. */
 export function variable(environment: NodeJS.ProcessEnv, name: string): string | undefined {
   const file = environment[`${name}_FILE`];
   if (!file) return environment[name] || undefined;
   try {
-    return decodeText(readFileSync(file)).trim();
+    return decodeText(readFileSync(file)).trim() || undefined;
   } catch (error) {
     if (error instanceof InputError) throw new CommandFailure(`${name}_FILE: ${error.message}`);
     throw new CommandFailure(`${name}_FILE must be the path of a readable file`);

@@ -66,7 +66,7 @@ function inspectCommand(terminal: Terminal): Command {
 
 function checkHere(text: string, options: InspectOptions, terminal: Terminal): Promise<InspectedToken> {
   const issuers = variable(terminal.environment, 'OIDC_ISSUERS');
-  const keys = signingKeys(options, terminal.environment);
+  const keys = [...signingKeys(options, terminal.environment)];
   return readToken(text, keys, issuers === undefined ? [] : parseIssuers(issuers), terminal.nowMs());
 }
 
