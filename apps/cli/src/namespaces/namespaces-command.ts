@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { PermissionDeniedError } from '#client';
+import { ApiError, PermissionDeniedError } from '#client';
 import type { SearchSettings } from '#client';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from '../client/connection';
 import { printJson } from '../client/printing';
@@ -83,8 +83,10 @@ function namesWithObjects(options: RequestOptions, terminal: Terminal): Promise<
     try {
       return (await client.namespaces({ pageSize: 1_000 }).all()).map(({ ns }) => ns);
     } catch (error) {
-      if (!(error instanceof PermissionDeniedError)) throw error;
-      terminal.err('Namespaces without settings are not shown, because the token lacks GET.\n');
+      const isAdminPort = error instanceof ApiError && error.code === 'unknown_route';
+      if (!isAdminPort && !(error instanceof PermissionDeniedError)) throw error;
+      const reason = isAdminPort ? 'the admin port does not list them' : 'the token lacks GET';
+      terminal.err(`Namespaces without settings are not shown, because ${reason}.\n`);
       return [];
     }
   });
