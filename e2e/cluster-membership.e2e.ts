@@ -82,4 +82,39 @@ describe('a cluster whose members change', () => {
       expect(await clients.check()).toEqual([]);
     });
   });
+
+  test('a supervised node drains before its removal, and then stays alive but not ready', async () => {
+    // The drain outlasts the test, which ends it with a restart.
+    const environment = { REMOVAL_DRAIN_SECONDS: '1h', EXIT_ON_REMOVAL: 'false', SHARDS: '2' };
+    await Cluster.with({ nodes: 2, environment }, async (cluster) => {
+      const [staying, leaving] = [cluster.node('node-1'), cluster.node('node-2')];
+      const probe = (path: string): Promise<string> =>
+        fetch(`http://127.0.0.1:${leaving.ports.admin}${path}`).then(
+          async (response) => `${response.status} ${await response.text()}`,
+          () => 'no response',
+        );
+      const isRemoved = async (): Promise<boolean> =>
+        /^503 .*"membership":"removed from the cluster"/.test(await probe('/ready'));
+      await fetch(`${staying.url}/admin/cluster/nodes/${leaving.name}`, { method: 'DELETE' });
+      await until('the node to hand over its replicas', async () => {
+        const { voters } = await membership(staying);
+        return voters.join() === staying.name && (await leaving.group()) === undefined;
+      });
+      expect(await probe('/ready')).toMatch(/^503 .*"membership":"being removed from the cluster"/);
+      const forwarded = await fetch(`${leaving.url}/v1/${encodeURIComponent(NS)}/objects`);
+      expect([forwarded.status, forwarded.headers.get('connection')]).toEqual([200, 'close']);
+      expect((await membership(staying)).nodes).toContain(leaving.name);
+
+      await leaving.terminate();
+      for (let start = 1; start <= 2; start++) {
+        leaving.spawn({ REMOVAL_DRAIN_SECONDS: '0' });
+        await until('the node to report its removal', isRemoved);
+        expect(await probe('/health')).toBe('200 ok');
+        await expect(fetch(leaving.url)).rejects.toThrow();
+        // The signals of the chart's preStop hook and of Kubernetes.
+        process.kill(leaving.processId, 'SIGUSR2');
+        expect(await leaving.terminate()).toEqual({ code: 0, signal: null });
+      }
+    });
+  });
 });

@@ -72,14 +72,17 @@ export async function serve(
       'agentstate is serving',
     );
     const leave = async (): Promise<void> => {
+      if (edge.lifecycle.isDraining) return;
       edge.lifecycle.isLeaving = true;
       await Promise.all([nest.get<Engine>(ENGINE).handOver(), shards.leave()]);
     };
     const isReady = async (): Promise<boolean> =>
       (await nest.get(WholeNode).readiness()).every(({ ok }) => ok);
     let stopped: Promise<void> | undefined;
-    const stop = async (): Promise<void> => void (await Promise.all([nest.close(), shards.stop()]));
-    return { config, logger, shards, httpPort, adminPort, isReady, leave, stop: () => (stopped ??= stop()) };
+    const stop = (): Promise<void> =>
+      (stopped ??= Promise.all([nest.close(), shards.stop()]).then(() => undefined));
+    void edge.lifecycle.whenRemoved.then(stop).then(() => edge.listenAsRemoved(adminPort));
+    return { config, logger, shards, httpPort, adminPort, isReady, leave, stop };
   } catch (error) {
     await edge.abandon();
     throw startErrorOf(error, config.dataDir);

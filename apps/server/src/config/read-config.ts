@@ -82,6 +82,8 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     backupTimeoutSeconds: read('BACKUP_TIMEOUT') ?? 60,
     backupPathStyle: read('BACKUP_PATH_STYLE'),
     backupRetentionSeconds: read('BACKUP_RETENTION_SECONDS') ?? 2_592_000,
+    removalDrainSeconds: read('REMOVAL_DRAIN_SECONDS') ?? 0,
+    exitsOnRemoval: read('EXIT_ON_REMOVAL') ?? true,
     raftHeartbeatMs: read('RAFT_HEARTBEAT_MS') ?? 100,
     raftElectionTimeoutMs: read('RAFT_ELECTION_TIMEOUT_MS') ?? 1_000,
     raftSkipEntries: read('RAFT_SKIP_ENTRIES') ?? [],

@@ -130,6 +130,8 @@ export interface ServerConfig {
   readonly raftElectionTimeoutMs: number;
   /** Log entries that every node skips, because applying them fails. */
   readonly raftSkipEntries: readonly EntryName[];
+  readonly removalDrainSeconds: number;
+  readonly exitsOnRemoval: boolean;
   readonly maxClockOffsetMs: number;
   readonly logLevel: LogLevel;
   /** The signals to export. The OpenTelemetry SDK reads its other variables itself. */

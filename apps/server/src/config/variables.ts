@@ -34,6 +34,8 @@ export const VARIABLES = {
   CLUSTER_SECRET: forms.secret,
   CLUSTER_NODES: forms.list(forms.clusterNode),
   CLUSTER_JOIN: forms.list(forms.hostAndPort),
+  REMOVAL_DRAIN_SECONDS: forms.duration('seconds', 0, 86_400, '10s'),
+  EXIT_ON_REMOVAL: forms.flag,
   DEFAULT_REPLICAS: forms.wholeNumber(1, 9, 3),
   RAFT_GROUPS: forms.wholeNumber(1, MAX_HOME_GROUPS, 12),
   SHARDS: forms.wholeNumber(1, 16, 4),

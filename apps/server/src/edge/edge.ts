@@ -14,6 +14,7 @@ import type { Shards } from '../shards/shards';
 import { SharedPort } from '../shards/shared-port';
 import { type RunningExport, startExport } from '../telemetry/start-export';
 import { type HttpServers, createHttpServers } from './http-servers';
+import { removedNodeServer } from './removed-responses';
 
 /** The listening servers and their dependencies. They exist from the start, before the engine. */
 export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
@@ -88,6 +89,15 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
       () => servers.useTls(tls.material),
     );
     return { httpPort, adminPort };
+  }
+
+  /** Responds to probes on the admin port again, after a removed node has stopped. */
+  async listenAsRemoved(port: number): Promise<void> {
+    const address = { host: this.config.httpHost, port, variable: 'ADMIN_PORT' };
+    await listen(removedNodeServer(this.tls?.material), address);
+    this.logger.info(
+      'the removed node has stopped; only health probes are served until the process is ended',
+    );
   }
 
   async exportTelemetry(): Promise<void> {

@@ -102,7 +102,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
   registerRequestHooks(fastify, {
     config,
     ...host,
-    isDraining: () => lifecycle.isDraining,
+    isDraining: () => lifecycle.isDraining || lifecycle.isBeingRemoved,
     isOnAdminPort: (message) => onAdminPort.has(message),
   });
   const channelRequests = new ChannelRequests(fastify, { config, ...host });

@@ -9,6 +9,13 @@ export class Lifecycle {
   isDraining = false;
   /** The server will stop soon but still serves requests; load balancers stop sending new ones. */
   isLeaving = false;
+  /** The cluster is removing this node; clients should connect to another one. */
+  isBeingRemoved = false;
+  readonly removalChanged = (isBeingRemoved: boolean): void => void (this.isBeingRemoved = isBeingRemoved);
+  /** Resolves {@link whenRemoved}. */
+  removed: () => void = () => undefined;
+  /** The cluster has removed this node, and its process must keep running. */
+  readonly whenRemoved = new Promise<void>((resolve) => (this.removed = resolve));
   private hasStarted = false;
   private readonly waiting = new Set<() => void>();
 

@@ -8,6 +8,7 @@ import type { IdentityStore, NodeIdentity } from '../cluster/identity';
 import type { NodeAddress } from '../cluster/peer-book';
 import type { BalancerTuning } from '../features/balance/balancer';
 import type { WatchBus } from '../features/changes/watch-bus';
+import type { RemovalDrain } from '../features/membership/removal-drain';
 import type { RegionTuning } from '../features/regions/regions-part';
 import type { RepairEvents } from '../features/repair/repair-part';
 import type { LogTuning } from '../features/retention/log-trimming';
@@ -75,6 +76,7 @@ export interface NodeOptions {
   readonly tracer?: WriteTracer | undefined;
   /** The process must end: an invariant is broken, or the disk failed. */
   readonly onFatal: (error: Error) => void;
+  readonly removalDrain?: RemovalDrain;
   /** Called at least once after this node was removed from its cluster: it has no more work. */
   readonly onRemoved: () => void;
 }

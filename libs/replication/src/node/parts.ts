@@ -9,6 +9,7 @@ import { erasurePart } from '../features/erasure/erasure-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
 import { indexesPart } from '../features/indexes/indexes-part';
 import { membershipPart } from '../features/membership/membership-part';
+import { removalDrainPart } from '../features/membership/removal-drain';
 import { movesPart } from '../features/moves/moves-part';
 import { type NamespacesPart, namespacesPart } from '../features/namespaces/namespaces-part';
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
@@ -62,6 +63,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       namespaces,
       forks,
       membershipPart(context, settings, namespaces.operations),
+      removalDrainPart(context, settings.removalDrain),
       regions,
       balancePart(context, settings, {
         namespaces: namespaces.operations,

@@ -66,6 +66,8 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly rounds?: readonly RoundLoss[];
   /** Absent if there are none. */
   readonly damaged?: readonly GroupDamage[];
+  /** Whether it is leaving, and load balancers may still send it requests. */
+  readonly delaysRemoval?: boolean;
   /** Whether its disk has room for writes that grow the data. */
   readonly space: 'ok' | 'low';
 }

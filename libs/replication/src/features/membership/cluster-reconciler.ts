@@ -144,6 +144,7 @@ export class ClusterReconciler {
     const statuses = await gather();
     // Only documents that are up to date show that a group is no longer needed.
     if (driver.get(META_GROUP)?.isReadyLeader !== true) return false;
+    if (statuses.some((status) => status.member === member && status.delaysRemoval)) return false;
     const isGone = statuses.every((status) => status.member !== member);
     const isNeeded = (group: GroupDocument): boolean => {
       // A node that is gone can't erase the leftovers of a cancelled move.
