@@ -74,6 +74,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       ...engineSettings(config, groupsPerShard(identity, config)),
       observer: nodeObserver(context),
       onFatal: storage.fail,
+      removalDrain: { minimumMs: config.removalDrainSeconds * 1_000, onChange: lifecycle.removalChanged },
       // A second SIGTERM would interrupt the shutdown that the first one started.
       onRemoved: once(() => stopRemovedNode(context)),
     });
@@ -288,12 +289,13 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
 }
 
 /** Stops a node that was removed from its cluster; its data is no longer used. */
-function stopRemovedNode({ logger, shards }: NodeContext): void {
+function stopRemovedNode({ config, lifecycle, logger, shards }: NodeContext): void {
   if (shards.own > 0) return void shards.call(0, 'report', shards.own, 'removed');
   logger.warn(
     'this node was removed from its cluster; shutting down (to rejoin as a new node, empty its data folder)',
   );
-  process.kill(process.pid, 'SIGTERM');
+  if (config.exitsOnRemoval) process.kill(process.pid, 'SIGTERM');
+  else lifecycle.removed();
 }
 
 function once(act: () => void): () => void {
