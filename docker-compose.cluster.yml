@@ -11,6 +11,7 @@ x-node: &node
     nats:
       condition: service_healthy
   read_only: true
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
   stop_grace_period: 15s
@@ -23,6 +24,8 @@ x-settings: &settings
   CAP_KEY_NEXT: ${CAP_KEY_NEXT:-}
   CLUSTER_SECRET: ${CLUSTER_SECRET:?run npm run keys first}
   CLUSTER_NODES: node-1=node-1:7400@us-west-2,node-2=node-2:7400@eu-west-1,node-3=node-3:7400@ap-southeast-1
+  # Docker would restart a removed node that exits.
+  EXIT_ON_REMOVAL: 'false'
   NATS_URL: ${NATS_URL:-nats://nats:4222}
 
 services:

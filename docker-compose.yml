@@ -20,6 +20,7 @@ services:
     volumes:
       - agentstate-data:/data
     read_only: true
+    tmpfs: [/tmp]
     cap_drop: [ALL]
     security_opt: ['no-new-privileges:true']
     # A clean shutdown takes up to 10 s.
