@@ -183,7 +183,7 @@ monitoring:
       grafana_dashboard: '1'
 
 # Time between announcing the shutdown and SIGTERM. In this time the node transfers its leadership, and load balancers
-# stop sending requests.
+# stop sending requests. A node that is removed from the cluster drains for the same time.
 preStopSeconds: 10
 # At least preStopSeconds + 10. 0: preStopSeconds + 30.
 terminationGracePeriodSeconds: 0

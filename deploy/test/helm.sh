@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Tests the Helm chart and the alerts: `npm run test:helm`.
+# Tests the Helm chart and the alerts: `npm run build`, then `npm run test:helm`.
 #
 # helm lints the chart and renders it with every values file of deploy/helm/ci. kubeconform validates each rendered
 # object against the schemas of Kubernetes, its Gateway API, cert-manager and the Prometheus Operator. promtool tests the alerts, and
-# every alert must link to an existing section of the troubleshooting page.
+# every alert must link to an existing section of the troubleshooting page. pod.py runs the documented commands
+# with the variables and files of a pod.
 #
 # Missing tools are compiled from their Go modules. The schemas come from a Python package and from the Go modules that
 # define the resources. Only Go's caches remain afterwards.
@@ -154,6 +155,10 @@ expect_members "$(members agentstate $peers local 0 1),other-0=other-0.example.c
   -f "$CHART/ci/members-values.yaml" --set fullnameOverride=agentstate
 expect_members "$(members agentstate $peers ap-southeast-1 0) joins a:7400" agentstate-0 \
   -f "$CHART/ci/join-values.yaml" --set cluster.join=a:7400
+
+log "commands in a pod"
+python3 deploy/test/pod.py
+python3 deploy/test/pod.py --set existingSecret=own,service.type=LoadBalancer
 
 log "documented commands"
 # Runs all commands of the page. Only `helm` does something: it renders the chart with the same options.

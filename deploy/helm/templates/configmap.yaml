@@ -21,6 +21,10 @@ data:
   DEV_HOSTS: {{ printf "%s,%s.%s,%s.%s.svc,%s.%s.svc.cluster.local" $name $name $namespace $name $namespace $name $namespace }}
   {{- end }}
   {{- $variables := omit .Values.env "REGION" }}
+  {{- /* Kubernetes restarts a process that exits, and calls preStop only for a pod that it deletes. */}}
+  {{- range $variable, $value := dict "EXIT_ON_REMOVAL" false "REMOVAL_DRAIN_SECONDS" .Values.preStopSeconds }}
+  {{- if not (hasKey $variables $variable) }}{{ $_ := set $variables $variable $value }}{{ end }}
+  {{- end }}
   {{- with .Values.natsUrl }}{{ $_ := set $variables "NATS_URL" . }}{{ end }}
   {{- with .Values.cluster.defaultReplicas }}{{ $_ := set $variables "DEFAULT_REPLICAS" . }}{{ end }}
   {{- range $variable, $value := $variables }}
@@ -81,8 +85,27 @@ data:
       export CLUSTER_JOIN="${peer%@*}"
     fi
     {{- end }}
-    # An existing secret may lack the next key, or the ids.
-    for key in CAP_KEY_ACTIVE CAP_KEY_ACTIVE_ID CAP_KEY_NEXT CAP_KEY_NEXT_ID; do
-      [ -e "/keys/$key" ] || unset "${key}_FILE"
-    done
     exec node --max-semi-space-size=32 --heap-growing-percent=300 /app/bin/agentstate serve
+  admin.sh: |
+    #!/bin/sh
+    # Runs a command of agentstate against the node of this pod, as an administrator.
+    set -eu
+    if [ "${ADMIN_ON_API_PORT:-true}" = true ]; then port=8080; else port=9090; fi
+    export AGENTSTATE_ENDPOINT={{ .Values.tls.enabled | ternary "https://localhost" "http://127.0.0.1" }}:$port
+    {{- if .Values.tls.enabled }}
+    export NODE_EXTRA_CA_CERTS=/tls/ca.crt
+    [ -e /tls/ca.crt ] || NODE_EXTRA_CA_CERTS=/tls/tls.crt
+    {{- end }}
+    if [ -z "${AGENTSTATE_TOKEN:-}" ] && [ -s "${CAP_KEY_ACTIVE_FILE:-}" ]; then
+      AGENTSTATE_TOKEN=$(node /app/bin/agentstate token mint --ns 'admin://global,*' --ops ADMIN,GET --ttl 1h)
+      export AGENTSTATE_TOKEN
+    fi
+    exec node /app/bin/agentstate "$@"
+---
+# An existing secret may lack these keys. Their files must exist anyway; an empty file means that a key is not set.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-unset-keys
+  labels: {{- include "agentstate.labels" . | nindent 4 }}
+data: { CAP_KEY_ACTIVE: "", CAP_KEY_ACTIVE_ID: "", CAP_KEY_NEXT: "", CAP_KEY_NEXT_ID: "" }

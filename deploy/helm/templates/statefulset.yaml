@@ -100,6 +100,9 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            # For commands such as `backup list --verify`; the root file system is read-only.
+            - name: tmp
+              mountPath: /tmp
             - name: config
               mountPath: /config
               readOnly: true
@@ -120,10 +123,17 @@ spec:
         - name: config
           configMap:
             name: {{ include "agentstate.fullname" . }}-scripts
+        - name: tmp
+          emptyDir: {}
         - name: keys
-          secret:
-            secretName: {{ include "agentstate.secretName" . }}
+          projected:
             defaultMode: 0440
+            # Files of the second source replace those of the first.
+            sources:
+              - configMap:
+                  name: {{ include "agentstate.fullname" . }}-unset-keys
+              - secret:
+                  name: {{ include "agentstate.secretName" . }}
         {{- if .Values.tls.enabled }}
         - name: tls
           secret:
