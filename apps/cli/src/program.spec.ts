@@ -155,6 +155,12 @@ describe('token mint', () => {
     expect(err).toContain('CAP_KEY_ACTIVE');
   });
 
+  test('a key can have several lines', async () => {
+    const lines = ['A'.repeat(64), `${'A'.repeat(22)}==`];
+    const { out } = await run('token mint --ns a --ops GET'.split(' '), { CAP_KEY_ACTIVE: lines.join('\n') });
+    expect((await run(['token', 'inspect', out], { CAP_KEY_ACTIVE: lines.join('') })).out).toContain('good');
+  });
+
   test('an empty key file counts as unset, and signing does not read the next key', async () => {
     const empty = { CAP_KEY_ACTIVE: KEY, CAP_KEY_ACTIVE_ID_FILE: devNull, CAP_KEY_NEXT_FILE: devNull };
     const mint = 'token mint --ns a --ops GET'.split(' ');

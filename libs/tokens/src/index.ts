@@ -17,6 +17,7 @@ export { IssuerKeys, type StoredKeys } from './oidc/issuer-keys';
 export { type Issuer, parseIssuers } from './oidc/issuers';
 export { mappedPermissions } from './oidc/mapping';
 export { RecentMap } from './recent-map';
+export { decodeSharedKey } from './signing-key';
 export {
   checkTimes,
   type Decoded,

@@ -32,6 +32,23 @@ export class SigningKey {
   }
 }
 
+/** Common widths of wrapped base64: 64 is that of OpenSSL, and 76 that of `base64`. */
+const LINE_WIDTHS = [60, 64, 70, 72, 76, 80];
+
+/**
+ * Decodes standard or URL-safe base64 of at least 32 bytes; `undefined` for any other text. `openssl` and `base64` wrap
+ * their lines, and a shell or YAML may turn the line breaks into spaces.
+ */
+export function decodeSharedKey(text: string): Buffer | undefined {
+  const lines = text.trim().split(/\s+/);
+  // Only full lines are wrapped. Any other white space separates a comment, a second key or the words of a passphrase.
+  if (lines.slice(0, -1).some(({ length }) => !LINE_WIDTHS.includes(length))) return undefined;
+  const joined = lines.join('');
+  if (!/^[A-Za-z0-9+/_-]+={0,2}$/.test(joined)) return undefined;
+  const key = Buffer.from(joined, 'base64');
+  return key.length >= 32 ? key : undefined;
+}
+
 /** Retires the keys that are missing in `next`. Returns `next` with the current instance of every unchanged key. */
 export function replaceKeys(
   current: readonly SigningKey[],

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { decodeText, InputError } from '#contracts';
+import { decodeText, InputError, unquoted } from '#contracts';
+import { decodeSharedKey } from '#tokens';
 import { CommandFailure, UsageError } from '../terminal';
 
 /** A shared secret that signs tokens, with its id in the token header. */
@@ -7,9 +8,6 @@ export interface SigningKey {
   readonly kid: string;
   readonly secret: Buffer;
 }
-
-const MINIMUM_BYTES = 32;
-const BASE64 = /^[A-Za-z0-9+/_-]+={0,2}$/;
 
 export interface KeyOptions {
   readonly key?: string;
@@ -50,7 +48,7 @@ export function variable(environment: NodeJS.ProcessEnv, name: string): string |
   const file = environment[`${name}_FILE`];
   if (!file) return environment[name] || undefined;
   try {
-    return decodeText(readFileSync(file)).trim() || undefined;
+    return unquoted(decodeText(readFileSync(file))) || undefined;
   } catch (error) {
     if (error instanceof InputError) throw new CommandFailure(`${name}_FILE: ${error.message}`);
     throw new CommandFailure(`${name}_FILE must be the path of a readable file`);
@@ -59,10 +57,10 @@ export function variable(environment: NodeJS.ProcessEnv, name: string): string |
 
 /** Decodes a key. Errors never repeat the text, because even a malformed key is secret. */
 function decode(text: string, source: string): Buffer {
-  const secret = Buffer.from(text, 'base64');
-  if (!BASE64.test(text) || secret.length < MINIMUM_BYTES) {
+  const secret = decodeSharedKey(text);
+  if (secret === undefined) {
     throw new UsageError(
-      `${source} must be base64 of at least ${MINIMUM_BYTES} bytes. Create one with: openssl rand -base64 32`,
+      `${source} must be base64 of at least 32 bytes. Create one with: openssl rand -base64 32`,
     );
   }
   return secret;

@@ -65,6 +65,11 @@ describe('readConfig', () => {
     expect(config.capabilityKeys.map(({ id, key }) => [id, key.length])).toEqual([['active', 39]]);
   });
 
+  it('reads a key of several lines', () => {
+    const { capabilityKeys } = readConfig({ CAP_KEY_ACTIVE: `${'A'.repeat(64)}\n${'A'.repeat(22)}==\n` });
+    expect(capabilityKeys[0]?.key).toEqual(Buffer.alloc(64));
+  });
+
   it('reads secrets from files', () => {
     const path = join(mkdtempSync(join(tmpdir(), 'agentstate-')), 'key');
     writeFileSync(path, `${GUIDE_KEY}\n`);

@@ -8,7 +8,7 @@ import {
   parseDurationMs,
   parseSwitch,
 } from '#contracts';
-import { type Issuer, parseIssuers } from '#tokens';
+import { decodeSharedKey, type Issuer, parseIssuers } from '#tokens';
 import { StartError } from './start-error';
 import type { ClusterNode, HostAndPort, LogLevel } from './server-config';
 
@@ -132,15 +132,10 @@ export const logLevel = oneOf<LogLevel>(
 
 export const balancerMode = oneOf<BalancerMode>(['all', 'leaders', 'off'], 'leaders');
 
-/** Standard or URL-safe base64 of at least 32 bytes. */
 export const signingKey: ValueForm<Buffer> = {
   form: 'base64 of at least 32 random bytes',
   example: 'the output of: openssl rand -base64 32',
-  parse: (text) => {
-    if (!/^[A-Za-z0-9+/_-]+={0,2}$/.test(text)) return undefined;
-    const key = Buffer.from(text, 'base64');
-    return key.length >= 32 ? key : undefined;
-  },
+  parse: decodeSharedKey,
 };
 
 /** Verbatim, because nodes of every release must derive the same keys from one setting. */
