@@ -110,6 +110,7 @@ test('rejects algorithm confusion, a wrong audience and other forgeries', async 
     ['not valid yet', forged({}, { nbf: 1e11 }), 'token_malformed'],
     ['bound to a key', forged({}, { cnf: { jkt: 'a' } }), 'token_malformed'],
     ['logout token', forged({ typ: 'logout+jwt' }), 'token_malformed'],
+    ['ID token', forged({}, { typ: 'ID' }), 'token_malformed'],
     ['alg none', forged({ alg: 'none' }, {}, () => Buffer.of()), 'token_malformed'],
     ['no signature', forged({}, {}, () => Buffer.of()), 'token_bad_signature'],
     ['public key as secret', forged({ alg: 'HS256' }, {}, publicKeyAsSecret), 'token_unknown_key'],
@@ -202,7 +203,13 @@ test("inspects, derives from and revokes a provider's token", async () => {
   expect((await run(`token inspect ${alice}`)).out).toMatch(
     /good.*\nsubject +alice\nroles +research\nnamespaces +home-alice/,
   );
-  expect((await run(`token inspect ${await provider.token('alice', 'urn:other')}`)).err).toContain('aud');
+  expect(await run(`token inspect ${await provider.token('alice', 'urn:other')}`)).toMatchObject({
+    out: expect.stringMatching(/aud is urn:other.*Audience mapper/) as string,
+    err: expect.stringContaining('aud') as string,
+  });
+  expect((await run(`token inspect ${forged({}, { groups: ['/platform'] })}`)).out).toMatch(
+    /Rule 3 gives no role for "\/platform".*\n.*Full group path/,
+  );
   expect(await put(alice, 'papers')).toBe('namespace_denied');
   expect(await run('roles set research --grant papers=PUT,GET')).toMatchObject({ code: 0 });
 

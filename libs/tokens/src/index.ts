@@ -15,7 +15,7 @@ export {
 } from './grants';
 export { IssuerKeys, type StoredKeys } from './oidc/issuer-keys';
 export { type Issuer, parseIssuers } from './oidc/issuers';
-export { mappedPermissions } from './oidc/mapping';
+export { mappedPermissions, mappingNotes } from './oidc/mapping';
 export { RecentMap } from './recent-map';
 export { decodeSharedKey } from './signing-key';
 export {

@@ -12,6 +12,7 @@ import {
   IssuerKeys,
   linksOf,
   mappedPermissions,
+  mappingNotes,
   narrowed,
   TokenVerifier,
 } from '#tokens';
@@ -27,6 +28,8 @@ export interface InspectedToken {
   readonly signature: 'good' | 'bad' | 'unchecked';
   /** Reasons for which a server would reject the token; empty if none is known. */
   readonly problems: readonly string[];
+  /** Reasons for which rules of its issuer give it nothing. */
+  readonly notes?: readonly string[];
   readonly id?: string;
   readonly sub?: string;
   /** The earliest expiry of the token and its parents. */
@@ -63,7 +66,24 @@ export async function readToken(
   const meaning = isCapability || issuer ? meaningOf(token, issuer, { nowMs, problems }) : {};
   const id =
     linksOf(token).at(-1)?.id ?? (typeof claims['jti'] === 'string' ? claims['jti'] : digestOf(token.signed));
-  return { header, claims, signature, problems: [...problems], id, ...meaning };
+  const notes = issuer && notesOf(claims, issuer);
+  return { header, claims, signature, problems: [...problems], notes, id, ...meaning };
+}
+
+function notesOf(claims: Claims, issuer: Issuer): string[] {
+  const audiences = [claims['aud'] ?? claims['client_id']].flat();
+  if (!issuer.audiences.some((audience) => audiences.includes(audience)))
+    return [
+      `The claim aud is ${shown(claims['aud'])}, but must contain ${issuer.audiences.join(' or ')}. In Keycloak, add an Audience mapper to the client.`,
+    ];
+  const notes = mappingNotes(claims, issuer);
+  const hasPaths = [claims['groups']].flat().some((group) => isText(group) && group.startsWith('/'));
+  return hasPaths && notes.some((note) => note.includes('claim groups'))
+    ? [
+        ...notes,
+        'The groups are paths. In Keycloak, turn off "Full group path" in the mapper, or name the paths in "when".',
+      ]
+    : notes;
 }
 
 interface Inspection {
@@ -132,7 +152,7 @@ function meaningOf(
 
 /** Formats a token for people, one property per line. */
 export function explainToken(token: InspectedToken, nowMs: number): string {
-  const { header, claims, roles = [], grants = [] } = token;
+  const { header, claims, roles = [], grants = [], notes = [] } = token;
   const signature = {
     good: 'good: matches the key',
     bad: 'BAD: does not match the key',
@@ -159,6 +179,7 @@ export function explainToken(token: InspectedToken, nowMs: number): string {
     ['expires', shownTime(token.exp ?? claims['exp'], nowMs)],
     ['id', token.id],
     ['limits', limits(token)],
+    ...notes.map((note) => ['note', note] as const),
   ];
   return lines
     .flatMap(([name, value]) => (value === undefined ? [] : [`${name.padEnd(12)}${shown(value)}\n`]))

@@ -31,6 +31,7 @@ interface InspectOptions extends KeyOptions {
 const HELP = `
 Verifies the signature if the key is available: CAP_KEY_ACTIVE, CAP_KEY_NEXT, or --key.
 With OIDC_ISSUERS or OIDC_ISSUERS_FILE, it fetches the keys of the token's provider and applies the rules to its claims.
+A note explains each rule that gives the token nothing.
 With --endpoint, a node checks the token instead, including its roles and revocations.
 The exit code is 1 if the command finds a reason for which a server would reject the token.
 
@@ -41,6 +42,10 @@ Examples:
   $ agentstate token inspect --endpoint http://127.0.0.1:8080 "$TOKEN"
   $ agentstate token inspect --output json "$TOKEN"
 `;
+
+/** A node doesn't reveal its rules. */
+const NO_ROLE =
+  'No rule gives a role. To see the reasons, set OIDC_ISSUERS as on the nodes, and omit --endpoint.';
 
 function inspectCommand(terminal: Terminal): Command {
   return new Command('inspect')
@@ -80,10 +85,21 @@ async function checkAtNode(
     try {
       const { json } = await client.request('GET', '/v1/token');
       const { id, sub, roles, grants, expires_at: end } = json as InspectedToken & { expires_at: string };
+      const notes = local.header['alg'] !== 'HS256' && !roles?.length ? [NO_ROLE] : undefined;
       // An open server checks no tokens.
       return id === undefined
         ? local
-        : { ...local, id, sub, roles, grants, exp: Date.parse(end) / 1_000, signature: 'good', problems: [] };
+        : {
+            ...local,
+            notes,
+            id,
+            sub,
+            roles,
+            grants,
+            exp: Date.parse(end) / 1_000,
+            signature: 'good',
+            problems: [],
+          };
     } catch (error) {
       if (!(error instanceof ApiError) || error.status !== 401) throw error;
       return { ...local, problems: [error.message] };

@@ -5,6 +5,7 @@ import { isObject, isTextList, LIST_ENTRIES } from '../grants';
 export interface Issuer {
   readonly url: string;
   readonly audiences: readonly string[];
+  readonly acceptsIdTokens: boolean;
   readonly jwksUri?: string;
   readonly subjectClaim: string;
   readonly subjectPrefix: string;
@@ -70,6 +71,7 @@ function issuerOf(fields: Fields): Issuer {
   return fields.complete({
     url: fields.required('issuer', SECURE_URL, isSecureUrl),
     audiences: [fields.required('audience', 'a string or a list of strings', isAudience)].flat(),
+    acceptsIdTokens: fields.optional('accept_id_tokens', 'true or false', isBoolean) ?? false,
     jwksUri: fields.optional('jwks_uri', SECURE_URL, isSecureUrl),
     subjectClaim: text('subject_claim') ?? 'sub',
     subjectPrefix: text('subject_prefix') ?? '',
@@ -119,6 +121,7 @@ function sourceOf(fields: Fields, name: keyof typeof LIST_ENTRIES): ValueSource 
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== '';
+const isBoolean = (value: unknown): value is boolean => typeof value === 'boolean';
 const isAudience = (value: unknown): value is string | string[] =>
   isText(value) || (isFilled(value) && value.every(isText));
 const isFilled = (value: unknown): value is unknown[] => Array.isArray(value) && value.length > 0;

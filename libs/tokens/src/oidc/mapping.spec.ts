@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { grantJson } from '../grants';
 import { parseIssuers } from './issuers';
-import { mappedPermissions } from './mapping';
+import { mappedPermissions, mappingNotes } from './mapping';
 
 // Goal: rules grant what docs/reference/identity.md states, and unsafe ones stop the start. Method: examples.
 
@@ -55,6 +55,43 @@ test('different values never share a namespace, and an encoded value can be deco
 
 test('roles are not encoded', () => {
   expect(mapped({ rules: [{ roles: ['{groups}'] }] }, { groups: ['a', '/b'] }).roles).toEqual(['a']);
+});
+
+test.each([
+  { typ: 'Refresh' },
+  { typ: 'Offline' },
+  { typ: 'Logout' },
+  { token_type: 'refresh_token' },
+  { events: { 'http://schemas.openid.net/event/backchannel-logout': {} } },
+])('a token with %j is never accepted', (claims) => {
+  expect(() => mapped({ accept_id_tokens: true }, claims)).toThrow('send the access token');
+});
+
+test.each([{ typ: 'ID' }, { token_use: 'id' }, { tokenName: 'id_token' }])(
+  'a token with %j needs accept_id_tokens',
+  (claims) => {
+    expect(() => mapped({}, claims)).toThrow('send the access token');
+    expect(mapped({ accept_id_tokens: true }, claims).subject).toBe('ann');
+  },
+);
+
+test.each([{ typ: 'Bearer' }, { token_use: 'access' }, { nonce: 'n', at_hash: 'h' }])(
+  'a token with %j is accepted',
+  (claims) => expect(mapped({}, claims).subject).toBe('ann'),
+);
+
+test('the notes name each unmet condition, missing claim and skipped role', () => {
+  const rules = [
+    { when: { groups: ['a', 'b'] }, roles: ['r'] },
+    { roles: ['{groups}'] },
+    { roles: { claim: 'teams' } },
+    { ns: ['{groups}'], ops: ['GET'] },
+  ];
+  expect(mappingNotes({ groups: ['/a', 'c'] }, parse({ rules })[0]!)).toEqual([
+    'Rule 1 does not match: it needs "a" or "b", but the claim groups is ["/a","c"].',
+    expect.stringMatching(/^Rule 2 gives no role for "\/a" in the claim groups/),
+    'Rule 3 has no text to insert: the claim teams is missing.',
+  ]);
 });
 
 test('client_id stands for the audience only in a token without aud', () => {

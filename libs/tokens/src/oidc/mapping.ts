@@ -1,6 +1,7 @@
 import { type Claims, hasAudience, malformed, type Permissions, registeredClaims } from '../claims';
-import { grantOf, isObject, patternOf } from '../grants';
+import { grantOf, isObject, patternOf, ROLE_NAME } from '../grants';
 import { type Issuer, PLACEHOLDER, type Rule, type ValueSource } from './issuers';
+import { checkKind } from './token-kind';
 
 /** Claims that hold a list as one string with spaces (RFC 8693, section 4.2; `scp` at Microsoft Entra ID). */
 const SCOPE_CLAIMS = ['scope', 'scp'];
@@ -15,6 +16,7 @@ export function mappedPermissions(
   claims: Claims,
   issuer: Issuer,
 ): Permissions & { readonly subject: string } {
+  checkKind(claims, issuer.acceptsIdTokens);
   checkAudience(claims, issuer);
   // RFC 9449, section 7.2: a token that is bound to a key must not work without a proof of that key.
   if (claims['cnf'] !== undefined)
@@ -22,7 +24,7 @@ export function mappedPermissions(
   const subject = claimAt(claims, issuer.subjectClaim);
   if (typeof subject !== 'string' || subject === '')
     throw malformed(`the claim ${issuer.subjectClaim} must be a string`);
-  const rules = issuer.rules.filter((rule) => matches(rule, claims));
+  const rules = issuer.rules.filter((rule) => unmet(rule, claims).length === 0);
   const values = (source: ValueSource = [], segmentOf = plainSegment): string[] =>
     expanded(source, claims, segmentOf);
   return {
@@ -39,6 +41,38 @@ export function mappedPermissions(
     ...registeredClaims(claims),
   };
 }
+
+/** Explains each rule that a token doesn't match, and each value of a claim that a matching rule can't use as a role. */
+export function mappingNotes(claims: Claims, issuer: Issuer): string[] {
+  const stateOf = (name: string): string =>
+    `the claim ${name} is ${JSON.stringify(claimAt(claims, name)) ?? 'missing'}`;
+  const notesOf = (rule: Rule): string[] => {
+    const conditions = unmet(rule, claims).map(
+      ([name, wanted]) =>
+        `does not match: it needs ${wanted.map((one) => JSON.stringify(one)).join(' or ')}, but ${stateOf(name)}`,
+    );
+    if (conditions.length > 0) return conditions;
+    const unused = [rule.ns, rule.ops, rule.regions, rule.roles]
+      .flatMap(claimsIn)
+      .filter((name) => textsOf(claims, name).length === 0)
+      .map((name) => `has no text to insert: ${stateOf(name)}`);
+    const isUsable = (value: string): boolean =>
+      rule.roles && 'claim' in rule.roles ? ROLE_NAME.test(value) : SEGMENT.test(value);
+    const skipped = claimsIn(rule.roles).flatMap((name) =>
+      textsOf(claims, name)
+        .filter((value) => !isUsable(value))
+        .map(
+          (value) =>
+            `gives no role for ${JSON.stringify(value)} in the claim ${name}: only letters, digits and . _ : - can form its name`,
+        ),
+    );
+    return [...unused, ...skipped];
+  };
+  return issuer.rules.flatMap((rule, at) => notesOf(rule).map((note) => `Rule ${at + 1} ${note}.`));
+}
+
+const claimsIn = (source: ValueSource = []): string[] =>
+  'claim' in source ? [source.claim] : source.flatMap((template) => PLACEHOLDER.exec(template)?.[1] ?? []);
 
 /** Access tokens of Amazon Cognito have no `aud`. They name only the client that requested them. */
 function checkAudience(claims: Claims, { audiences }: Issuer): void {
@@ -64,9 +98,9 @@ function namespaceSegment(value: string): string[] {
   return [`${value.replace(/[^A-Za-z0-9._:-]+|:$/gu, escape)}:`];
 }
 
-function matches({ when }: Rule, claims: Claims): boolean {
-  return when.every(([name, wanted]) =>
-    valuesOf(claims, name).some((value) => wanted.some((one) => isMatch(value, one))),
+function unmet({ when }: Rule, claims: Claims): Rule['when'] {
+  return when.filter(
+    ([name, wanted]) => !valuesOf(claims, name).some((value) => wanted.some((one) => isMatch(value, one))),
   );
 }
 
@@ -77,17 +111,18 @@ function isMatch(value: unknown, wanted: unknown): boolean {
 }
 
 function expanded(source: ValueSource, claims: Claims, segmentOf: (value: string) => string[]): string[] {
-  const textsOf = (name: string): string[] =>
-    valuesOf(claims, name).filter((value) => typeof value === 'string');
-  if ('claim' in source) return textsOf(source.claim);
+  if ('claim' in source) return textsOf(claims, source.claim);
   return source.flatMap((template) => {
     const name = PLACEHOLDER.exec(template)?.[1];
     if (name === undefined) return template;
-    return textsOf(name)
+    return textsOf(claims, name)
       .flatMap(segmentOf)
       .map((value) => template.replace(PLACEHOLDER, value));
   });
 }
+
+const textsOf = (claims: Claims, name: string): string[] =>
+  valuesOf(claims, name).filter((value) => typeof value === 'string');
 
 function valuesOf(claims: Claims, name: string): readonly unknown[] {
   const claim = claimAt(claims, name);
