@@ -13,6 +13,7 @@ const golden = <Content>(file: string): Content =>
 const THREADS = golden<Record<string, PutObject[]>>('typescript/langgraph/test/golden-threads.json');
 const puts = (objects: readonly PutObject[]) => objects.map((object) => ({ op: 'put', ...object }) as const);
 const user = (content: string) => ({ role: 'user', content });
+const assistant = (content: string) => ({ role: 'assistant', content });
 
 if (installedChromium() === undefined)
   test.skip('left out: the console, because Chromium is not installed', () => undefined);
@@ -182,7 +183,7 @@ function conversationTests(): void {
     ];
     const requests: string[] = [];
     ui.page.on('request', (request) => requests.push(request.url()));
-    await objects.batch(threadPuts('<i>id</i>', [user(markup.join('\n\n'))]));
+    await objects.batch(threadPuts('<i>id</i>', [assistant(markup.join('\n\n'))]));
     await open();
     await ui.click('link', '<i>id</i>');
     await ui.shows(/<script>window.ran = 1<\/script>.*<b>raw<\/b>.*Image: logo.*deep/, chat());
@@ -190,6 +191,37 @@ function conversationTests(): void {
     expect(await chat().locator('a').allTextContents()).toEqual(['safe']);
     expect(await ui.page.evaluate('window.ran')).toBeUndefined();
     expect(requests.filter((one) => one.endsWith('.png'))).toEqual([]);
+  });
+
+  it('shows what the user typed and the sources of a reply, and copies a shortened block whole', async () => {
+    const typed = '2*3*4 in __init__.py\n\n    C:\\Users\\.ssh &amp; `a`\n# [1]: https://example.com';
+    const code = 'DELETE FROM parts WHERE id = 1234;\n'.repeat(300);
+    const reply = `[1]: https://example.com/source\n\n\`\`\`\nfirst\n\`\`\`\n\`\`\`sql\n${code}\`\`\``;
+    await objects.batch(threadPuts('t', [user(typed), assistant(reply)]));
+    await ui.page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+    await open('thread/t/');
+    await ui.shows('[1]: https://example.com/source', chat());
+    await chat().getByLabel('Copy the code').last().click();
+    expect(await ui.page.evaluate('navigator.clipboard.readText()')).toBe(code);
+    expect(await chat().locator('.user .markdown').innerText()).toBe(typed);
+  });
+
+  it('shows a thread whose task, question and earlier step are unreadable', async () => {
+    const checkpoint = (step: number, change: (body: { values: object[] }) => object) => {
+      const [put] = threadPuts('t', [user('Still here')], { step }) as [{ body: { values: object[] } }];
+      return { ...put, body: { ...put.body, ...change(put.body) } } as BatchOperation;
+    };
+    const tasks = { channel: '__pregel_tasks', type: 'pickle' };
+    const writes = { task_id: 'a', writes: [['__interrupt__', -3, 'json', 1]], data: 'AAAA' };
+    await objects.batch([
+      checkpoint(0, () => ({ data: '?' })),
+      checkpoint(1, ({ values }) => ({ values: [...values, tasks] })),
+      { op: 'put', id: 'thread/t/c//000001!a', type: 'langgraph.writes', body: writes },
+      threadPuts('t', [], { step: 1, status: 'waiting' })[1]!,
+    ]);
+    await open('thread/t/');
+    await ui.shows(/Still here.*Waiting for input<Unreadable: /, chat());
+    await ui.shows(/^Continue from hereTypeScriptimport/, ui.named('Continue from here'));
   });
 
   it('reads content from a renewed stream, and refuses content that expands beyond the limit', async () => {

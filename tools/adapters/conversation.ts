@@ -36,7 +36,7 @@ export function testConversation(
     try {
       const ui = await ConsolePage.open(browser, server.url);
       await expectApproval(ui, adapter);
-      if (adapter === 'langgraph') await expectSteps(ui);
+      if (adapter === 'langgraph') await expectSteps(ui, extension === 'py' ? 'Python' : 'TypeScript');
       expect(ui.errors).toEqual([]);
     } finally {
       await Promise.all([browser.close(), server.kill()]);
@@ -57,11 +57,12 @@ async function expectApproval(ui: ConsolePage, namespace: string): Promise<void>
   await ui.expectAccessible();
 }
 
-async function expectSteps(ui: ConsolePage): Promise<void> {
+async function expectSteps(ui: ConsolePage, language: string): Promise<void> {
   const [chat, steps] = [ui.named('Messages'), ui.named('Steps')];
   await ui.shows('636 in · 38 out tokens', chat);
   await ui.shows(/Nextrefund3agentmessages[\d.]+ m?s2look_up_order.*1agent.*0Start.*-1Input/, steps);
-  await ui.shows(/"thread_id": "order-4211".*Command\(resume=/s, ui.named('Continue from here'));
+  const code = new RegExp(`here${language}.*import.*"thread_id": "order-4211".*Command.*resume`, 's');
+  await ui.shows(code, ui.named('Continue from here'));
   await steps.getByRole('link', { name: /^1 agent/ }).click();
   await ui.shows(/look_up_order.*No result yet/, chat);
   await ui.shows(/messages\[1\].*Let me check/, ui.named('Changes in this step'));

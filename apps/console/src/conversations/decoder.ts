@@ -61,8 +61,8 @@ export interface History {
   readonly path: readonly Link[];
   /** All values before and after the shown step, if the user has selected it. */
   readonly change?: readonly [before: unknown, after: unknown];
-  /** By language, the code that continues from the shown step. */
-  readonly code: Readonly<Record<string, string>>;
+  /** The code that continues from the shown step, in the language that wrote it. */
+  readonly code: { readonly language: string; readonly text: string };
 }
 
 export interface Conversation extends Transcript {

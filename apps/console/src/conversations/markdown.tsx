@@ -1,6 +1,7 @@
-// Shows Markdown as React elements. No HTML is parsed, and no image is loaded.
+// Shows the text of messages, and Markdown as React elements. No HTML is parsed, and no image is loaded.
 import MarkdownIt from 'markdown-it';
 import { createElement, Fragment, type ReactNode, useMemo, useState } from 'react';
+import { clipped } from '../values/json';
 import { Copy } from '../widgets/notices';
 
 type Token = ReturnType<MarkdownIt['parse']>[number];
@@ -9,15 +10,19 @@ const CHARACTERS = 6_000;
 /** Deeper elements are left out, and their text is kept. */
 const LEVELS = 40;
 const SAFE_LINK = /^(https?:\/\/|mailto:)/i;
-const parser = new MarkdownIt({ html: false, linkify: true });
+// Definitions such as `[1]: https://…` would disappear, and models cite their sources in that form.
+const parser = new MarkdownIt({ html: false, linkify: true }).disable('reference');
 parser.linkify.set({ fuzzyLink: false });
 
-/** Long texts are parsed on demand. */
-export function Markdown({ text }: { text: string }) {
+/** Long texts are parsed on demand. With `isVerbatim`, every character is shown as it is. */
+export function Markdown({ text, isVerbatim = false }: { text: string; isVerbatim?: boolean }) {
   const [limit, setLimit] = useState(CHARACTERS);
-  const content = useMemo(() => elementsOf(parser.parse(text.slice(0, limit), {})), [text, limit]);
+  const content = useMemo(
+    () => (isVerbatim ? clipped(text, limit) : elementsOf(parser.parse(clipped(text, limit), {}), text)),
+    [text, limit, isVerbatim],
+  );
   return (
-    <div className="markdown" dir="auto">
+    <div className={isVerbatim ? 'markdown verbatim' : 'markdown'} dir="auto">
       {content}
       {text.length > limit && (
         <button className="link" onClick={() => setLimit(limit + 5 * CHARACTERS)}>
@@ -28,11 +33,12 @@ export function Markdown({ text }: { text: string }) {
   );
 }
 
-function elementsOf(tokens: readonly Token[]): ReactNode {
+/** The tokens may be those of only the beginning of `source`. */
+function elementsOf(tokens: readonly Token[], source: string): ReactNode {
   const open: { token?: Token; children: ReactNode[] }[] = [{ children: [] }];
   for (const token of tokens) {
     if (token.nesting === 1) open.push({ token, children: [] });
-    else if (token.nesting === 0) open.at(-1)!.children.push(leafOf(token));
+    else if (token.nesting === 0) open.at(-1)!.children.push(leafOf(token, source));
     else {
       const { token: start, children } = open.pop()!;
       const parent = open.at(-1)!.children;
@@ -65,11 +71,12 @@ function containerOf(token: Token, children: ReactNode): ReactNode {
   );
 }
 
-function leafOf(token: Token): ReactNode {
+function leafOf(token: Token, source: string): ReactNode {
   const { type, content } = token;
-  if (type === 'inline') return elementsOf(token.children ?? []);
+  if (type === 'inline') return elementsOf(token.children ?? [], source);
   if (type === 'code_inline') return <code>{content}</code>;
-  if (type === 'fence' || type === 'code_block') return <Code text={content} />;
+  if (type === 'fence' || type === 'code_block')
+    return <Code text={content} whole={() => wholeBlock(token, source)} />;
   if (type === 'softbreak' || type === 'hardbreak') return <br />;
   if (type === 'image')
     return (
@@ -78,6 +85,11 @@ function leafOf(token: Token): ReactNode {
       </span>
     );
   return type === 'hr' ? <hr /> : content;
+}
+
+function wholeBlock(shown: Token, source: string): string {
+  const isSame = ({ type, map }: Token): boolean => type === shown.type && map?.[0] === shown.map?.[0];
+  return (parser.parse(source, {}).find(isSame) ?? shown).content;
 }
 
 function Link({ href, children }: { href: string | null; children: ReactNode }) {
@@ -89,11 +101,12 @@ function Link({ href, children }: { href: string | null; children: ReactNode }) 
   );
 }
 
-export function Code({ text }: { text: string }) {
+/** `whole` returns the code to copy, if `text` may be shortened. */
+export function Code({ text, whole = () => text }: { text: string; whole?: () => string }) {
   return (
     <div className="code">
       <pre tabIndex={0}>{text}</pre>
-      <Copy label="Copy the code" text={() => text} />
+      <Copy label="Copy the code" text={whole} />
     </div>
   );
 }

@@ -37,7 +37,14 @@ export function Details({
             <JsonTree value={state} />
           </Section>
         )}
-        {history && <Continuation code={history.code} />}
+        {history && (
+          <Section
+            title="Continue from here"
+            controls={<span className="badge">{history.code.language}</span>}
+          >
+            <Code text={history.code.text} />
+          </Section>
+        )}
       </div>
     </div>
   );
@@ -170,24 +177,5 @@ function Rail({ lanes: { own, ending, passing, hasParent }, width }: { lanes: La
         <circle cx={x(own)} cy={DOT_PIXELS} r={3.5} />
       </svg>
     </span>
-  );
-}
-
-function Continuation({ code }: { code: History['code'] }) {
-  const [chosen, setChosen] = useState(Object.keys(code)[0]!);
-  const controls = Object.keys(code).map((language) => (
-    <button
-      key={language}
-      className="small"
-      aria-pressed={language === chosen}
-      onClick={() => setChosen(language)}
-    >
-      {language}
-    </button>
-  ));
-  return (
-    <Section title="Continue from here" controls={controls}>
-      <Code text={code[chosen] ?? ''} />
-    </Section>
   );
 }

@@ -4,7 +4,7 @@ export type Role = 'user' | 'assistant' | 'system' | 'tool';
 
 /** A piece of a message. */
 export type Part =
-  /** Shown as Markdown. */
+  /** Shown as Markdown in the assistant's messages, and verbatim in all others. */
   | { readonly kind: 'text' | 'reasoning'; readonly text: string }
   /** `input` is a value, or its JSON text. */
   | { readonly kind: 'call'; readonly id: string; readonly name: string; readonly input: unknown }

@@ -42,6 +42,7 @@ export const TurnView = memo(function TurnView({ turn, index, opened, awaited }:
           <PartView
             key={at}
             part={part}
+            isVerbatim={role !== 'assistant'}
             result={results[at]}
             isAwaited={part.kind === 'call' && awaited?.includes(part.id) === true}
             memory={[opened, `${index} ${at}`]}
@@ -66,18 +67,20 @@ type Memory = readonly [opened: Map<string, boolean>, key: string];
 
 function PartView({
   part,
+  isVerbatim,
   result,
   isAwaited,
   memory,
 }: {
   part: Part;
+  isVerbatim: boolean;
   result: Result | undefined;
   isAwaited: boolean;
   memory: Memory;
 }) {
   switch (part.kind) {
     case 'text':
-      return <Markdown text={part.text} />;
+      return <Markdown text={part.text} isVerbatim={isVerbatim} />;
     case 'file':
       return (
         <p className="row muted">

@@ -28,6 +28,7 @@ describe('the messages of frameworks', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((id) => ({ id, type: 'ai', content: id }));
     const edited = { ...a, content: 'edited' };
     expect(withUpdates([a, b], [c, [edited, { type: 'remove', id: 'b' }]])).toEqual([edited, c]);
+    expect(withUpdates([a, b, a], [edited])).toEqual([a, b, edited]);
     expect(withUpdates([a], [[{ type: 'remove', id: '__remove_all__' }, b]])).toEqual([b]);
     expect(withUpdates([a], [{ value: [b] }, { __overwrite__: [c] }, 'd'])).toEqual([c, 'd']);
     expect(
@@ -56,6 +57,17 @@ describe('the messages of frameworks', () => {
       'Paid',
       undefined,
     ]);
+  });
+
+  it('gives each call its own result if their ids repeat', () => {
+    const call = (name: string) => ({ type: 'function_call', call_id: '0', name });
+    const result = (output: string) => ({ type: 'function_call_output', call_id: '0', output });
+    const user = { role: 'user', content: 'Hi' };
+    const items = [call('abandoned'), user, call('a'), call('b'), call('c'), result('A'), result('B')];
+    const { messages, questions } = openAi(items, {});
+    const outputs = turnsOf(messages).map(({ results }) => results[0]?.output);
+    expect(outputs).toEqual([undefined, undefined, 'A', 'B', undefined]);
+    expect(questions).toEqual([{ callId: '0', value: 'Approve the call of `c`?' }]);
   });
 
   it('counts the tokens of a Claude response once, and reports its errors', () => {

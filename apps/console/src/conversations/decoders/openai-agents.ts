@@ -9,20 +9,22 @@ const LOCAL_CALL =
 
 export const decode: DecodeItems = (items) => {
   const messages: Message[] = [];
-  const open = new Map<string, Question>();
+  // Ids can repeat; a result completes the first call with its id.
+  let open: Question[] = [];
   for (const item of items.map(unwrapped)) {
     const type = textAt(item, 'type') ?? 'message';
     const message =
       type === 'message' ? messageOf(item) : ({ role: 'assistant', parts: activityOf(item, type) } as const);
-    if (message.role === 'user') open.clear();
+    if (message.role === 'user') open = [];
     for (const part of message.parts) {
-      if (part.kind === 'result') open.delete(part.id);
+      const completed = part.kind === 'result' ? open.findIndex(({ callId }) => callId === part.id) : -1;
+      if (completed >= 0) open.splice(completed, 1);
       if (part.kind === 'call' && LOCAL_CALL.test(type))
-        open.set(part.id, { value: `Approve the call of \`${part.name}\`?`, callId: part.id });
+        open.push({ value: `Approve the call of \`${part.name}\`?`, callId: part.id });
     }
     messages.push(message);
   }
-  return { messages, questions: [...open.values()] };
+  return { messages, questions: open };
 };
 
 /** TypeScript wraps the approvals of hosted MCP tools. */

@@ -85,7 +85,8 @@ async function graphsOf({ namespace, prefix }: ThreadObjects): Promise<Graph[]> 
     .prefixes({ prefix: `${prefix}c/`, limit: SUBGRAPHS, pageSize: SUBGRAPHS })
     .all();
   const nameOf = async (scope: string): Promise<string> => {
-    if (!scope.startsWith('+')) return decodeURIComponent(scope);
+    // `%ED` may begin a lone surrogate, which is not valid in a URI.
+    if (!/^\+|%ED/.test(scope)) return decodeURIComponent(scope);
     const [first] = await sample(namespace, {
       prefix: `${prefix}c/${scope}/`,
       type: CHECKPOINT,
@@ -102,8 +103,8 @@ async function stepTo(
   parent: Found | undefined,
   isBranch: boolean,
 ): Promise<Omit<Step, 'subgraphs'>> {
-  const { checkpoint, metadata } = await thread.open(found);
-  const before = parent && (await thread.open(parent)).checkpoint;
+  const { checkpoint, metadata } = await thread.openOrSkip(found);
+  const before = parent && (await thread.openOrSkip(parent)).checkpoint;
   const changedIn = (field: string): string[] =>
     keysOf(at(checkpoint, field)).filter(
       (key) =>
@@ -145,23 +146,3 @@ const titleOf = (nodes: readonly string[]): string =>
   [...Map.groupBy(nodes, (node) => (node === START ? 'Start' : node))]
     .map(([node, { length }]) => (length > 1 ? `${node} × ${length}` : node))
     .join(', ');
-
-/** JSON strings are literals of both languages, so no name can add code. */
-export function codeFor({ object: { body } }: Found, metadata: unknown, isWaiting: boolean): History['code'] {
-  const [thread_id, checkpoint_ns, checkpoint_id] = ['thread_id', 'checkpoint_ns', 'checkpoint_id'].map(
-    (key) => textAt(body, key) ?? '',
-  ) as [string, string, string];
-  const parents = keysOf(at(metadata, 'parents')).map((name) => [
-    name,
-    textAt(metadata, 'parents', name) ?? '',
-  ]);
-  const checkpoint_map = Object.fromEntries([...parents, [checkpoint_ns, checkpoint_id]]) as unknown;
-  const configurable = isWaiting
-    ? { thread_id }
-    : { thread_id, checkpoint_ns, checkpoint_id, ...(checkpoint_ns && { checkpoint_map }) };
-  const config = JSON.stringify({ configurable }, null, 2);
-  return {
-    Python: `config = ${config}\ngraph.invoke(${isWaiting ? 'Command(resume="yes")' : 'None'}, config)`,
-    TypeScript: `const config = ${config};\nawait graph.invoke(${isWaiting ? 'new Command({ resume: "yes" })' : 'null'}, config);`,
-  };
-}

@@ -3,10 +3,11 @@ import type { Namespace, Query, StoredObject } from '#client';
 import type { Conversation, Decoder, ListOptions, Selection, Summary } from '../../decoder';
 import { at, listAt, numberAt, textAt } from '../../fields';
 import { findHeads, headSummary, lastMessageOf, listHeads, pageOf } from '../heads';
+import { codeFor } from './continuation';
 import { deleteThread } from './deletion';
-import { codeFor, historyOf } from './history';
+import { historyOf } from './history';
 import { Unreadable } from './serialized';
-import { chatOf, ERROR, errorOf, INTERRUPT, questionsOf, unfinished, valuesOf } from './state';
+import { chatOf, ERROR, errorOf, INTERRUPT, interruptsOf, questionsOf, unfinished, valuesOf } from './state';
 import {
   CHECKPOINT,
   checkFormat,
@@ -182,14 +183,15 @@ async function conversationAt(
   const values = await valuesOf(thread, shown);
   const all = await thread.writes(shown);
   const writes = isPresent ? unfinished(all) : all;
-  const questions = !isPresent || summary.status === 'waiting' ? questionsOf(writes) : [];
+  const interrupts = !isPresent || summary.status === 'waiting' ? interruptsOf(writes) : [];
+  const questions = questionsOf(interrupts);
   const error = !isPresent || summary.status === 'failed' ? errorOf(writes) : undefined;
   const parentId = isPresent ? undefined : textAt(body, 'parent');
   const parent =
     parentId === undefined ? undefined : await find(thread, scopeOf(shown.object), escaped(parentId));
   const history = {
     ...(await historyOf(thread, shown, steps)),
-    code: codeFor(shown, metadata, isPresent && questions.length > 0),
+    code: codeFor(body, metadata, isPresent ? interrupts : []),
     change: parent && ([await valuesOf(thread, parent), values] as const),
   };
   const [checkpoint_ns, checkpoint_id] = [at(body, 'checkpoint_ns'), at(body, 'checkpoint_id')];

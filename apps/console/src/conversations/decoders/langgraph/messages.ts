@@ -2,9 +2,10 @@
 import { at, listAt, textAt, usageOf } from '../../fields';
 import type { Message, Part, Role } from '../../transcript';
 import { callIdOf, callOf, outputOf, partsOf } from '../content';
+import { isPlaceholder } from './serialized';
 
 const ROLES: readonly (readonly [RegExp, Role])[] = [
-  [/^(human|user)$/, 'user'],
+  [/^(human|user$)/i, 'user'],
   [/^(ai|assistant)/i, 'assistant'],
   [/^(tool|function)$/, 'tool'],
 ];
@@ -15,6 +16,7 @@ export const isMessage = (value: unknown): boolean =>
   kindOf(value) !== undefined && at(value, 'content') !== undefined;
 
 export function messageOf(stored: unknown): Message {
+  if (isPlaceholder(stored)) return { role: 'system', parts: partsOf(stored) };
   const [kind = 'user', content] = Array.isArray(stored)
     ? [textAt(stored, 0), at(stored, 1)]
     : [kindOf(stored), at(stored, 'content') ?? (kindOf(stored) ? undefined : stored)];
@@ -57,16 +59,20 @@ function messagesIn(update: unknown): unknown[] {
   return isPair ? [update] : [update].flat();
 }
 
-/** Applies updates as LangGraph's `add_messages` does. */
+/** Applies updates as LangGraph's `add_messages` does. A whole value keeps all its messages, even if their ids repeat. */
 export function withUpdates(start: unknown, updates: readonly unknown[]): unknown[] {
   const messages = new Map<unknown, unknown>();
-  for (const update of [start, ...updates]) {
+  for (const [index, update] of [start, ...updates].entries()) {
     const isMarked = at(update, 'value') !== undefined && !isMessage(update);
     const replacement = at(update, isMarked ? 'value' : '__overwrite__');
     if (replacement !== undefined) messages.clear();
-    for (const message of messagesIn(replacement ?? update ?? [])) {
+    const listed = messagesIn(replacement ?? update ?? []);
+    const isWhole = index === 0 || replacement !== undefined;
+    const lastById = new Map(listed.map((message, position) => [textAt(message, 'id'), position]));
+    for (const [position, message] of listed.entries()) {
       const id = textAt(message, 'id');
-      if (kindOf(message) !== 'remove') messages.set(id ?? Symbol(), message);
+      const isRepeated = isWhole && lastById.get(id) !== position;
+      if (kindOf(message) !== 'remove') messages.set(id === undefined || isRepeated ? Symbol() : id, message);
       else if (id === '__remove_all__') messages.clear();
       else messages.delete(id);
     }

@@ -35,22 +35,37 @@ describe('deserialize', () => {
     );
     const check = fc.property(values, (value) => {
       const text = JSON.stringify(value);
-      fc.pre(!text.includes('__proto__') && !text.includes('"lc"'));
+      fc.pre(!text.includes('"lc"'));
       expect(JSON.stringify(deserialize('msgpack', encode(value)))).toBe(text);
     });
     fc.assert(check, { seed: 1, numRuns: 50 });
+  });
+
+  it('keeps keys of every kind', () => {
+    const keys = ['__proto__', ['__proto__'], 1, instance(1, 'uuid', 'UUID', 'a'), { toString: 1 }];
+    const entries = keys.flatMap((key) => [encode(key), encode({ admin: true })]);
+    const value = deserialize('msgpack', Buffer.concat([Uint8Array.of(0x80 + keys.length), ...entries]));
+    expect(Object.keys(value as object)).toEqual(['1', '__proto__', '["__proto__"]', 'a', '{"toString":1}']);
+    expect(value).not.toHaveProperty('admin');
+  });
+
+  it('replaces only the member that it cannot read', () => {
+    const nested = Array.from({ length: 300 }).reduce<ExtData>(
+      (inner) => new ExtData(7, encode(inner)),
+      instance(0),
+    );
+    expect(deserialize('msgpack', encode([new ExtData(5, Uint8Array.of(0xc1)), nested, 'kept']))).toEqual([
+      expect.stringContaining('not in a format'),
+      expect.stringContaining('more than 256 levels'),
+      'kept',
+    ]);
+    expect(JSON.stringify(json(`[${'['.repeat(300)}${']'.repeat(300)},"kept"]`))).toMatch(/256 levels.*kept/);
   });
 
   it.each<[string, Uint8Array, RegExp]>([
     ['pickle', Buffer.from('cos\nsystem\n'), /would run code/],
     ['msgpack+aes', encode('text'), /custom serializer \(msgpack\+aes\)/],
     ['json', Buffer.from('{'), /not in a format/],
-    ['json', Buffer.from('['.repeat(300) + ']'.repeat(300)), /more than 256 levels/],
-    [
-      'msgpack',
-      Array.from({ length: 300 }).reduce<Uint8Array>((inner) => encode(new ExtData(7, inner)), encode(1)),
-      /more than 256 levels/,
-    ],
     // 2,000 nested lists, each of which claims 30 million members.
     ['msgpack', Buffer.from('dd01c9c380'.repeat(2_000), 'hex'), /not in a format/],
     [

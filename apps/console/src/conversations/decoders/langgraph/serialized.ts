@@ -1,6 +1,6 @@
 // Reads the bytes of LangGraph's serializers as plain data. Where LangGraph would call a constructor, this keeps its arguments.
 import { decode, type ExtensionCodecType } from '@msgpack/msgpack';
-import { parseJson } from '#client';
+import { parseJson, stringifyJson } from '#client';
 import { clipped, isContainer } from '../../../values/json';
 import { at, listAt, textAt } from '../../fields';
 
@@ -12,6 +12,17 @@ const NUMPY_ARRAY = 6;
 /** A value that the console can't show. The message gives the reason. */
 export class Unreadable extends Error {}
 
+const PLACEHOLDER = '<Unreadable: ';
+
+/** Returns the text that takes the place of an unreadable value. Throws any other error again. */
+export function placeholderOf(error: unknown): string {
+  if (error instanceof Unreadable) return `${PLACEHOLDER}${error.message}>`;
+  throw error;
+}
+
+export const isPlaceholder = (value: unknown): boolean =>
+  typeof value === 'string' && value.startsWith(PLACEHOLDER);
+
 const ENCRYPTION = 'If the saver’s serializer encrypts, only the application has the key.';
 
 export function deserialize(type: string, bytes: Uint8Array): unknown {
@@ -21,10 +32,17 @@ export function deserialize(type: string, bytes: Uint8Array): unknown {
     throw new Unreadable('The value is pickled. Reading it would run code, so the console doesn’t.');
   if (type !== 'msgpack' && type !== 'json' && type !== 'json+numbers')
     throw new Unreadable(`The content comes from a custom serializer (${clipped(type, 40)}). ${ENCRYPTION}`);
-  try {
-    return type === 'msgpack'
+  return decoding(() =>
+    type === 'msgpack'
       ? unpacked(bytes, 0, { members: 0 })
-      : plain(parseJson(new TextDecoder().decode(bytes), true), 0);
+      : plain(parseJson(new TextDecoder().decode(bytes), true), 0),
+  );
+}
+
+/** Runs a decoder of stored bytes, and reports its errors as {@link Unreadable}. */
+export function decoding<Value>(decoder: () => Value): Value {
+  try {
+    return decoder();
   } catch (cause) {
     if (cause instanceof Unreadable) throw cause;
     throw new Unreadable(`The content is not in a format that the console can read. ${ENCRYPTION}`, {
@@ -33,11 +51,16 @@ export function deserialize(type: string, bytes: Uint8Array): unknown {
   }
 }
 
-const bytesLabel = ({ length }: { length: number }): string => `<${length} bytes>`;
-
-function checkDepth(depth: number): void {
-  if (depth > DEPTH) throw new Unreadable(`The value has more than ${DEPTH} levels.`);
+/** Replaces a value that can't be decoded, so that the values around it stay readable. */
+export function orPlaceholder(decoder: () => unknown): unknown {
+  try {
+    return decoding(decoder);
+  } catch (error) {
+    return placeholderOf(error);
+  }
 }
+
+const bytesLabel = ({ length }: { length: number }): string => `<${length} bytes>`;
 
 /** The members of all lists and maps of one value, including those in extensions. */
 interface Tally {
@@ -51,8 +74,24 @@ function unpacked(bytes: Uint8Array, depth: number, tally: Tally): unknown {
     tryToEncode: () => null,
     decode: (data, code) => new Extension(code, (level) => unpacked(data, level, tally)),
   };
-  return plain(decode(bytes, { extensionCodec, useBigInt64: true, mapKeyConverter: String }), depth);
+  // Python's keys can also be numbers, tuples and instances.
+  const mapKeyConverter = (stored: unknown): string => {
+    const key = plain(stored, depth + 1);
+    return typeof key === 'string' ? escapedKey(key) : stringifyJson(key);
+  };
+  return plain(decode(bytes, { extensionCodec, useBigInt64: true, keyDecoder, mapKeyConverter }), depth);
 }
+
+/** The library refuses the key `__proto__`, so it gets a name with a lone surrogate, which valid UTF-8 can't contain. */
+const PROTO = '__proto__';
+const ESCAPED_PROTO = `\ud800${PROTO}`;
+const escapedKey = (key: string): string => (key === PROTO ? ESCAPED_PROTO : key);
+const utf8 = new TextDecoder();
+const keyDecoder = {
+  canBeCached: (length: number): boolean => length === PROTO.length,
+  decode: (bytes: Uint8Array, start: number, length: number): string =>
+    escapedKey(utf8.decode(bytes.subarray(start, start + length))),
+};
 
 class Extension {
   constructor(
@@ -89,11 +128,15 @@ function plain(value: unknown, depth: number): unknown {
   if (typeof value === 'bigint') return parseJson(String(value), true);
   if (typeof value === 'number' && !Number.isFinite(value)) return String(value);
   if (!isContainer(value)) return value;
-  checkDepth(depth);
+  if (depth > DEPTH) return `${PLACEHOLDER}The value has more than ${DEPTH} levels.>`;
   if (value instanceof Uint8Array) return bytesLabel(value);
-  if (value instanceof Extension) return fromPython(value, depth + 1);
+  if (value instanceof Extension) return orPlaceholder(() => fromPython(value, depth + 1));
   const members = value as Record<string, unknown>;
   for (const key of Object.keys(members)) members[key] = plain(members[key], depth + 1);
+  if (Object.hasOwn(members, ESCAPED_PROTO))
+    return Object.fromEntries(
+      Object.entries(members).map(([key, member]) => [key === ESCAPED_PROTO ? PROTO : key, member]),
+    );
   return Object.hasOwn(members, 'lc')
     ? fromTypeScript(members)
     : (textAt(members, '$agentstate_number') ?? members);

@@ -3,7 +3,7 @@ import { isRecord } from '../../../values/json';
 import { at, listAt, textAt } from '../../fields';
 import type { Question, Transcript } from '../../transcript';
 import { isMessage, messageOf, withUpdates } from './messages';
-import { Unreadable } from './serialized';
+import { isPlaceholder } from './serialized';
 import { channelsOf, type Found, scopeOf, stepOf, type ThreadObjects, type Write } from './thread-objects';
 
 export type Values = Readonly<Record<string, unknown>>;
@@ -15,21 +15,14 @@ export const ERROR = '__error__';
 export const isOfUser = (channel: string): boolean => !/^(__|branch:|join:|start:)/.test(channel);
 export const keysOf = (value: unknown): string[] => (isRecord(value) ? Object.keys(value) : []);
 
-/** An unreadable value is replaced by the reason, unless it holds the messages. */
 export async function valuesOf(thread: ThreadObjects, found: Found): Promise<Values> {
   const values = new Map<string, unknown>();
-  const { checkpoint, metadata } = await thread.open(found);
+  const { checkpoint, metadata } = await thread.openOrSkip(found);
   for (const channel of keysOf(at(metadata, 'counters_since_delta_snapshot')))
     if (at(checkpoint, 'channel_versions', channel) !== undefined)
       values.set(channel, '<stored as a series of updates>');
   for (const channel of channelsOf(found).filter(isOfUser))
-    values.set(
-      channel,
-      await thread.value(found, channel).catch((error: unknown) => {
-        if (error instanceof Unreadable && channel !== MESSAGES) return `<${error.message}>`;
-        throw error;
-      }),
-    );
+    values.set(channel, await thread.value(found, channel));
   if (!channelsOf(found).includes(MESSAGES) && at(checkpoint, 'channel_versions', MESSAGES) !== undefined)
     values.set(MESSAGES, await replayedMessages(thread, found));
   return Object.fromEntries(values);
@@ -55,11 +48,12 @@ async function replayedMessages(thread: ThreadObjects, found: Found): Promise<un
 
 /** The messages are in the channel `messages`, or else in the first one that has a list of them. */
 export function chatOf(values: Values): Pick<Transcript, 'messages' | 'state'> {
-  const channel = Array.isArray(values[MESSAGES])
-    ? MESSAGES
-    : Object.keys(values).find((name) => isMessage(listAt(values, name)[0]));
+  const channel =
+    Array.isArray(values[MESSAGES]) || isPlaceholder(values[MESSAGES])
+      ? MESSAGES
+      : Object.keys(values).find((name) => isMessage(listAt(values, name)[0]));
   return {
-    messages: channel === undefined ? [] : listAt(values, channel).map(messageOf),
+    messages: channel === undefined ? [] : [values[channel]].flat().map(messageOf),
     state: Object.fromEntries(Object.entries(values).filter(([name]) => name !== channel)),
   };
 }
@@ -72,15 +66,26 @@ export function unfinished(writes: readonly Write[]): Write[] {
   return writes.filter(({ task }) => !finished.has(task));
 }
 
-export function questionsOf(writes: readonly Write[]): Question[] {
+export interface Interrupt {
+  readonly id: string | undefined;
+  readonly value: unknown;
+}
+
+export function interruptsOf(writes: readonly Write[]): Interrupt[] {
   return writes
     .flatMap(({ channel, read }) => (channel === INTERRUPT ? read() : []))
-    .map((interrupt) => (isRecord(interrupt) ? interrupt['value'] : interrupt))
-    .flatMap((value) => {
-      // LangChain's middleware for approvals puts several calls into one interrupt.
-      const actions = [...listAt(value, 'action_requests'), ...listAt(value, 'actionRequests')];
-      return actions.length > 0 ? actions : [value];
-    })
+    .map((one) => ({ id: textAt(one, 'id'), value: isRecord(one) ? one['value'] : one }));
+}
+
+/** LangChain's middleware for approvals puts several calls into one interrupt. */
+export const actionsOf = (value: unknown): unknown[] => [
+  ...listAt(value, 'action_requests'),
+  ...listAt(value, 'actionRequests'),
+];
+
+export function questionsOf(interrupts: readonly Interrupt[]): Question[] {
+  return interrupts
+    .flatMap(({ value }) => (actionsOf(value).length > 0 ? actionsOf(value) : [value]))
     .map((value) => ({ value }));
 }
 

@@ -3,7 +3,7 @@ import { Unzlib } from 'fflate';
 import type { Namespace, StoredObject } from '#client';
 import { size } from '../../../values/format';
 import { at, listAt, numberAt, textAt } from '../../fields';
-import { deserialize, Unreadable } from './serialized';
+import { decoding, deserialize, orPlaceholder, placeholderOf, Unreadable } from './serialized';
 
 export const THREAD = 'langgraph.thread';
 export const CHECKPOINT = 'langgraph.checkpoint';
@@ -84,11 +84,19 @@ export class ThreadObjects {
     return { checkpoint: at(pair, 0), metadata: at(pair, 1) };
   }
 
-  /** Returns `undefined` if the checkpoint stores no value for this channel. */
+  /** Like {@link open}, but both are missing if the checkpoint is unreadable. */
+  openOrSkip(found: Found): Promise<{ checkpoint?: unknown; metadata?: unknown }> {
+    return this.open(found).catch((error: unknown) => {
+      if (error instanceof Unreadable) return {};
+      throw error;
+    });
+  }
+
+  /** Returns `undefined` if the checkpoint stores no value for this channel, and a placeholder for an unreadable one. */
   async value({ object }: Found, channel: string): Promise<unknown> {
     let start = 0;
     for (const layout of listAt(object.body, 'values')) {
-      if (textAt(layout, 'channel') === channel) return this.join(object, layout, start);
+      if (textAt(layout, 'channel') === channel) return this.join(object, layout, start).catch(placeholderOf);
       start += tailOf(layout);
     }
     return undefined;
@@ -111,7 +119,7 @@ export class ThreadObjects {
   /** A long name is stored as its digest. Browsers offer SHA-256 only on HTTPS, so this searches for a part instead. */
   private async folderOf(checkpoint: StoredObject, layout: unknown): Promise<string> {
     const values = `${this.prefix}v/${scopeOf(checkpoint)}/`;
-    const name = escaped(textAt(layout, 'channel') ?? '');
+    const name = decoding(() => escaped(textAt(layout, 'channel') ?? ''));
     const part = textAt(layout, 'parts', 0, 0);
     if (part && name.length > SEGMENT_CHARACTERS)
       for await (const { id } of this.namespace.query({ prefix: `${values}+`, fields: [] }))
@@ -129,16 +137,22 @@ export class ThreadObjects {
       const last = numberAt(body, 'rank') ?? commit_seq + merge_order / MERGE_ORDERS;
       const first = Math.floor(last) === created_seq ? last : created_seq;
       const task = textAt(body, 'task_id') ?? '';
-      let rest = await this.content(object);
+      const content = await this.content(object).catch(placeholderOf);
+      let end = 0;
       for (const write of listAt(body, 'writes')) {
         const [index = 0, length = 0] = [numberAt(write, 1), numberAt(write, 3)];
-        const bytes = rest.subarray(0, length);
-        const read = (): unknown => deserialize(textAt(write, 2) ?? '', bytes);
+        const start = end;
+        end += length;
+        const read = (): unknown =>
+          typeof content === 'string'
+            ? content
+            : orPlaceholder(() =>
+                deserialize(textAt(write, 2) ?? '', content.subarray(start, start + length)),
+              );
         const rank = index < 0 ? last : -first;
         const key = `${index} ${task}`;
         if (rank >= (winners.get(key)?.rank ?? rank))
           winners.set(key, { task, channel: textAt(write, 0) ?? '', read, rank });
-        rest = rest.subarray(length);
       }
     }
     return [...winners.values()];
@@ -165,7 +179,8 @@ export class ThreadObjects {
     let content = this.contents.get(object);
     if (content) this.spend(content.length);
     else {
-      content = this.inflate(await this.compressed(object.body));
+      const compressed = await this.compressed(object.body);
+      content = decoding(() => this.inflate(compressed));
       this.contents.set(object, content);
       this.cachedBytes += content.length;
     }
@@ -225,7 +240,7 @@ export const channelsOf = ({ object }: Found): string[] =>
 const tailOf = (layout: unknown): number => numberAt(layout, 'tail') ?? 0;
 
 function fromBase64(text: string): Uint8Array {
-  const characters = atob(text);
+  const characters = decoding(() => atob(text));
   const bytes = new Uint8Array(characters.length);
   for (let index = 0; index < bytes.length; index++) bytes[index] = characters.charCodeAt(index);
   return bytes;
