@@ -82,8 +82,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     backupTimeoutSeconds: read('BACKUP_TIMEOUT') ?? 60,
     backupPathStyle: read('BACKUP_PATH_STYLE'),
     backupRetentionSeconds: read('BACKUP_RETENTION_SECONDS') ?? 2_592_000,
-    removalDrainSeconds: read('REMOVAL_DRAIN_SECONDS') ?? 0,
-    exitsOnRemoval: read('EXIT_ON_REMOVAL') ?? true,
+    ...removal(read),
     raftHeartbeatMs: read('RAFT_HEARTBEAT_MS') ?? 100,
     raftElectionTimeoutMs: read('RAFT_ELECTION_TIMEOUT_MS') ?? 1_000,
     raftSkipEntries: read('RAFT_SKIP_ENTRIES') ?? [],
@@ -170,6 +169,13 @@ function capabilityKeys(read: Read, isOptional: boolean): CapabilityKey[] {
     );
   }
   return [{ id: activeId, key: active }, ...(next ? [{ id: nextId, key: next }] : [])];
+}
+
+function removal(read: Read): Pick<ServerConfig, 'removalDrainSeconds' | 'exitsOnRemoval'> {
+  return {
+    removalDrainSeconds: read('REMOVAL_DRAIN_SECONDS') ?? 0,
+    exitsOnRemoval: read('EXIT_ON_REMOVAL') ?? true,
+  };
 }
 
 function backupTargets(read: Read): ServerConfig['backupTargets'] {
