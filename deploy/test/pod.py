@@ -66,7 +66,8 @@ def documented_commands() -> str:
     """Returns the commands that the notes and the manual run in a pod, as one script."""
     texts = (CHECKOUT / name for name in ("deploy/helm/templates/NOTES.txt", "docs/operations/kubernetes.md"))
     lines = "\n".join(text.read_text() for text in texts).replace("\\\n", "").splitlines()
-    script = "\n".join(re.sub(r"kubectl .* exec .*? -- ", "", line) for line in lines if re.search("kubectl .* exec ", line))
+    in_pod = re.compile("kubectl .* exec .*? -- ")
+    script = "\n".join(in_pod.sub("", line) for line in lines if in_pod.search(line))
     for command in ("token mint", "cluster status", "cluster remove-node"):
         assert command in script, f"the manual doesn't show {command}"
     # The node is alone, so only its response shows that the request was authorized.
