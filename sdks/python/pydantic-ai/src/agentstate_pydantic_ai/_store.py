@@ -113,7 +113,8 @@ class AgentStateConversationStore(ConversationStore):
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
         prefix = f"{segment(conversation_id)}/"
-        await self._logs.delete(prefix)
+        async with self._order.lock(conversation_id):
+            await self._logs.delete(prefix)
         return await self._logs.erase(prefix, wait=wait)
 
     async def read_entry(self, entry_id: str) -> ConversationEntry:
