@@ -20,7 +20,7 @@ import { SearchThread } from './search-thread';
 type ReadOptions = Parameters<Engine['read']>[1];
 
 export interface SearchOptions {
-  readonly engine: Pick<Engine, 'read'> & {
+  readonly engine: Pick<Engine, 'read' | 'outvotedStates'> & {
     readonly namespaces: Pick<NamespaceOperations, 'settings' | 'searchable'>;
   };
   /** Memory of all indexes. */
@@ -53,6 +53,8 @@ interface Index {
   readonly number: number;
   /** The settings of the namespace. */
   readonly settings: SearchSettings | undefined;
+  /** The engine's count when the index was begun. */
+  readonly outvotedStates: number | undefined;
   /** A vector field that searches name instead of the settings. */
   readonly vectorField: VectorSettings | undefined;
   /** The offset of the next page in the namespace's feed. */
@@ -164,6 +166,7 @@ export class Search {
       key,
       number: ++this.lastNumber,
       settings: this.settingsOf(ns),
+      outvotedStates: this.options.engine.outvotedStates,
       vectorField,
       offset: STREAM_START,
       status: { isComplete: false, objects: 0, bytes: 0 },
@@ -283,7 +286,8 @@ export class Search {
     return this.options.engine.namespaces.settings(ns)?.search;
   }
 
-  private isOutdated({ ns, settings }: Index): boolean {
+  private isOutdated({ ns, settings, outvotedStates }: Index): boolean {
+    if (outvotedStates !== this.options.engine.outvotedStates) return true;
     return JSON.stringify(settings) !== JSON.stringify(this.settingsOf(ns));
   }
 
