@@ -5,16 +5,10 @@ export type { ClusterOperations, ClusterView, GroupView } from './cluster/cluste
 export type { ReadinessCheck } from './cluster/node-part';
 export type { AccessDocuments } from './features/access/access-operations';
 export type { NamespaceOperations, NamespaceView } from './features/namespaces/namespace-operations';
-export {
-  type FoundingMember,
-  hasOtherNodes,
-  type IdentityStore,
-  knownMembers,
-  type NodeIdentity,
-} from './cluster/identity';
+export { type FoundingMember, type IdentityStore, knownMembers, type NodeIdentity } from './cluster/identity';
 export { NO_PEERS } from './node/no-peers';
 export { DEFAULT_GROUP, homeGroupIds, homeOf } from './group/default-group';
-export { isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';
+export { hasOtherNodes, isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';
 export type { BalancerMode } from './protocol/balance-reports';
 export { cannotBegin, hasEnded } from './cluster/groups-in-use';
 export { Node } from './node/node';

@@ -1,7 +1,6 @@
 import type { GroupId, MemberId, NodeName } from '#contracts';
 import type { PeerAddress } from '../ports';
 import type { EntryId } from '../protocol/node-status';
-import { nodeOf } from './shards';
 
 /** An initial member of a cluster, as agreed by all initial members. */
 export interface FoundingMember extends PeerAddress {
@@ -36,9 +35,6 @@ export interface NodeIdentity {
 /** The members of the cluster, for a node that has not read its documents. */
 export const knownMembers = ({ members, founders }: NodeIdentity): readonly FoundingMember[] =>
   members ?? founders;
-
-export const hasOtherNodes = (identity: NodeIdentity): boolean =>
-  knownMembers(identity).some(({ name }) => nodeOf(name) !== nodeOf(identity.name));
 
 export interface IdentityStore {
   load(): Promise<NodeIdentity | undefined>;

@@ -1,5 +1,6 @@
 import { META_GROUP, type GroupId, type MemberId, type NodeName } from '#contracts';
 import type { GroupDocument, NodeDocument } from './documents';
+import { knownMembers, type NodeIdentity } from './identity';
 
 // A node runs one engine for each of its shards, and each is a member of the cluster. Shard 0 has the name of the node,
 // the others are called `node-1/1`, `node-1/2` and so on. See docs/adr/0130-groups-and-shards.md.
@@ -8,6 +9,9 @@ export const shardName = (node: string, shard: number): NodeName =>
   (shard === 0 ? node : `${node}/${shard}`) as NodeName;
 
 export const nodeOf = (name: string): NodeName => name.split('/')[0] as NodeName;
+
+export const hasOtherNodes = (identity: NodeIdentity): boolean =>
+  knownMembers(identity).some(({ name }) => nodeOf(name) !== nodeOf(identity.name));
 
 export const shardOf = (name: string): number => Number(name.split('/')[1] ?? 0);
 

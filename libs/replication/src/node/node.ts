@@ -4,7 +4,7 @@ import type { WatchStats } from '#watch';
 import type { ClusterAdmin } from '../cluster/cluster-admin';
 import { ComparedClock } from '../cluster/compared-clock';
 import type { Directory } from '../cluster/directory';
-import { hasOtherNodes } from '../cluster/identity';
+import { hasOtherNodes } from '../cluster/shards';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart } from '../cluster/node-part';
 import type { PeerStanding } from '../cluster/peer-book';
