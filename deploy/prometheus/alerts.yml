@@ -239,6 +239,25 @@ groups:
           summary: Two nodes have different states
           description: 'The state of {{ $labels.instance }} differs from that of a peer.'
           runbook: docs/operations/troubleshooting.md#two-nodes-hold-different-states
+      - alert: AgentStateGroupDamaged
+        expr: 'storage_group_damaged > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A group is damaged
+          description: 'Group {{ $labels.group }} on {{ $labels.instance }} is not repaired. Its /ready shows the next step: start the other members, or restore.'
+          runbook: docs/operations/troubleshooting.md#data-is-corrupt
+      - alert: AgentStateCorruptionFound
+        # Not increase(): a node can find corruption at its start, before the first scrape.
+        expr: 'storage_corruptions_total > 0 unless storage_corruptions_total == storage_corruptions_total offset 1h'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node has found corrupt data
+          description: '{{ $labels.instance }} has found corrupt data. Its log names the file; check the disk.'
+          runbook: docs/operations/troubleshooting.md#data-is-corrupt
       - alert: AgentStateReplicasMissing
         expr: 'max by (cluster, group) (placement_missing_replicas) > 0'
         for: 30m

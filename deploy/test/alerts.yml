@@ -85,6 +85,9 @@ tests:
       - { series: 'snapshot_log_held{cluster="good"}', values: '0x90' }
       - { series: 'snapshot_mismatch_total{cluster="bad"}', values: '0x80 1x10' }
       - { series: 'snapshot_mismatch_total{cluster="good"}', values: '0x90' }
+      - { series: 'storage_group_damaged{cluster="bad",group="1"}', values: '1x90' }
+      - { series: 'storage_corruptions_total{cluster="bad"}', values: '_x80 1x10' }
+      - { series: 'storage_corruptions_total{cluster="good"}', values: '1x90' }
       - { series: 'placement_missing_replicas{cluster="bad",group="1"}', values: '1x90' }
       - { series: 'placement_missing_replicas{cluster="good",group="1"}', values: '0x90' }
     promql_expr_test:
@@ -117,6 +120,8 @@ tests:
           - { labels: '{alertname="AgentStateClockOff",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateLogHeld",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateStatesDiffer",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateGroupDamaged",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateCorruptionFound",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateReplicasMissing",cluster="bad"}', value: 1 }
   - name: a region with its own Prometheus and without a leader, of a cluster without the label; then a pod disappears
     interval: 1m
