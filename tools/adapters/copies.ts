@@ -96,6 +96,46 @@ async function piecesOfStreams([node, ns]: Place, name: Name): Promise<Buffer[]>
   return pieces;
 }
 
+interface Observed {
+  readonly read: unknown;
+  readonly expiries: unknown;
+  readonly continued: readonly unknown[];
+}
+
+async function observed(adapter: Adapter, place: Place, continuedAt = place): Promise<Observed> {
+  const [read, expiries] = [await adapter.read(place), await expiriesOf(place)];
+  return { read, expiries, continued: await adapter.continued(continuedAt) };
+}
+
+async function takeSnapshot(node: ServerProcess): Promise<string> {
+  const { json } = await clientOf(node).request('POST', '/admin/snapshot');
+  return (json as { snapshot_id: string }).snapshot_id;
+}
+
+/** Writes the namespace `original`, a fork of `trunk`. Returns a snapshot with it, and what its copies must show. */
+async function writeOriginals(adapter: Adapter, node: ServerProcess): Promise<[string, Observed]> {
+  const client = clientOf(node);
+  // The positions of the originals must be higher than those of the other node.
+  for (let at = 0; at < 100; at++) await client.put('earlier', { id: 'object' });
+  await adapter.say([node, 'trunk'], 'first', 'renewed');
+  await client.fork('trunk', 'original');
+  await adapter.say([node, 'original'], 'second', 'large');
+  await endPeriod([node, 'original']);
+  await adapter.say([node, 'original'], 'third');
+  for (const ns of ['forked', 'pinned', 'control']) await client.fork('original', ns);
+  const snapshot = await takeSnapshot(node);
+  const original = await observed(adapter, [node, 'original'], [node, 'control']);
+  expect(JSON.stringify(original.read)).toMatch(/third.*<large>.*third.*third.*<large>.*third/);
+  return [snapshot, original];
+}
+
+async function pin(node: ServerProcess, ns: string): Promise<void> {
+  const request = (method: string, body?: object) =>
+    clientOf(node).request(method, `/admin/namespaces/${ns}`, { body });
+  await request('PUT', { regions: ['local'] });
+  await until('the move', async () => ((await request('GET')).json as { state: string }).state === 'active');
+}
+
 /**
  * Goal: after any copy, conversations read, expire and continue like their originals, and after an erasure no file has
  * them. Method: write the originals in a fork, copy them in every way, and compare the results of reads.
@@ -110,7 +150,7 @@ export function testCopies(
     let [project, adapter] = [] as unknown as [Project, Adapter];
     let [node, other] = [] as unknown as [ServerProcess, ServerProcess];
     let [dataDir, otherDir, snapshot] = ['', '', ''];
-    let original: { read: unknown; expiries: unknown; continued: unknown[] };
+    let original: Observed;
 
     const shell = (script: string): Promise<string> =>
       project.run('bash', ['-o', 'pipefail', '-c', script.replaceAll('agentstate ', '"$0" '), AGENTSTATE]);
@@ -118,13 +158,7 @@ export function testCopies(
       shell(
         `agentstate export ${from[1]} --endpoint ${from[0].url} | agentstate import ${ns} --endpoint ${url}`,
       );
-    const takeSnapshot = async (of: ServerProcess): Promise<string> =>
-      ((await clientOf(of).request('POST', '/admin/snapshot')).json as { snapshot_id: string }).snapshot_id;
-    const observe = async (place: Place): Promise<typeof original> => ({
-      read: await adapter.read(place),
-      expiries: await expiriesOf(place),
-      continued: await adapter.continued(place),
-    });
+    const observe = (place: Place): Promise<Observed> => observed(adapter, place);
 
     beforeAll(async () => {
       const [installation, interpreter] = installed();
@@ -134,19 +168,7 @@ export function testCopies(
       adapter = scratch.keep(new Adapter(interpreter, project.path(`copies/serve.${extension}`), name));
       [dataDir, otherDir] = [await scratch.folder(), await scratch.folder()];
       [node, other] = await Promise.all([scratch.start({ dataDir }), scratch.start({ dataDir: otherDir })]);
-      const client = clientOf(node);
-      // The positions of the originals must be higher than those of the other node.
-      for (let at = 0; at < 100; at++) await client.put('earlier', { id: 'object' });
-      await adapter.say([node, 'trunk'], 'first', 'renewed');
-      await client.fork('trunk', 'original');
-      await adapter.say([node, 'original'], 'second', 'large');
-      await endPeriod([node, 'original']);
-      await adapter.say([node, 'original'], 'third');
-      for (const ns of ['forked', 'pinned', 'control']) await client.fork('original', ns);
-      snapshot = await takeSnapshot(node);
-      const [read, expiries] = [await adapter.read([node, 'original']), await expiriesOf([node, 'original'])];
-      original = { read, expiries, continued: await adapter.continued([node, 'control']) };
-      expect(JSON.stringify(read)).toMatch(/third.*<large>.*third.*third.*<large>.*third/);
+      [snapshot, original] = await writeOriginals(adapter, node);
     });
     afterAll(() => Promise.all([adapter.stop(), node.kill(), other.kill()]));
 
@@ -167,13 +189,7 @@ export function testCopies(
     });
 
     test('a pin', async () => {
-      const request = (method: string, body?: object) =>
-        clientOf(node).request(method, '/admin/namespaces/pinned', { body });
-      await request('PUT', { regions: ['local'] });
-      await until(
-        'the move',
-        async () => ((await request('GET')).json as { state: string }).state === 'active',
-      );
+      await pin(node, 'pinned');
       expect(await observe([node, 'pinned'])).toEqual(original);
     });
 

@@ -62,7 +62,7 @@ it('needs the history of a change only while the origin differs', async () => {
 });
 
 const get = async (ns: string, id: string) =>
-  (await test.send('GET', `/v1/${ns}/objects/${id}`)).json() as Record<string, unknown>;
+  (await test.send('GET', `/v1/${ns}/objects/${id}`)).json<Record<string, unknown>>();
 
 it('keeps the order of commits at one position, and the expiry of changed and renewed objects', async () => {
   for (const id of ['renewed', 'lapsed']) await put('times', id, { ttl_seconds: id === 'lapsed' ? 60 : 600 });
@@ -73,7 +73,7 @@ it('keeps the order of commits at one position, and the expiry of changed and re
   for (const id of ['b', 'a']) await put('times-fork', id, { ttl_seconds: 600 });
   test.engine.skippedMs += 40_000;
   test.engine.run({ kind: 'expire', limit: 256 });
-  const { commit_seq } = (await merge('times')).json() as { commit_seq: number };
+  const { commit_seq } = (await merge('times')).json<{ commit_seq: number }>();
   for (const [at, id] of ['renewed', 'lapsed', 'b', 'a'].entries()) {
     const { ttl_seconds, expires_at, created_at } = await get('times-fork', id);
     expect(await get('times', id)).toMatchObject({
