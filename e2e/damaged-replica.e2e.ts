@@ -4,6 +4,8 @@ import path from 'node:path';
 import type { GroupId } from '#contracts';
 import { RocksStateStores } from '#storage';
 import { until } from '../tools/launcher/until';
+import { agentstate } from './launcher/agentstate';
+import { request } from './launcher/backups';
 import { Client } from './launcher/client';
 import { Cluster } from './launcher/cluster';
 import type { ClusterNode } from './launcher/cluster-node';
@@ -22,7 +24,7 @@ async function changeState(dataDir: string): Promise<void> {
       const at = Buffer.from(value).indexOf(NEEDLE);
       if (at < 0) continue;
       const changed = Uint8Array.from(value);
-      changed[at + 1] = (changed[at + 1] as number) ^ 0x20;
+      changed[at + 1] = (changed[at + 1] as number) + 1;
       store.write({ puts: [[key, changed]], deletes: [] });
       await store.flush();
       return;
@@ -33,55 +35,45 @@ async function changeState(dataDir: string): Promise<void> {
   }
 }
 
-interface Alarm {
-  readonly metric: number;
-  readonly ready: string;
-}
+const textAt = async (url: string): Promise<string> => (await fetch(url)).text();
+const hasRepaired = (node: ClusterNode) => () => node.output.includes('repaired a damaged group');
 
-async function alarmOf({ url }: ClusterNode): Promise<Alarm> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
-  const ready = await (await fetch(`${url}/ready`)).text();
-  return { metric: Number(/^snapshot_mismatch_total (\d+)$/m.exec(metrics)?.[1]), ready };
-}
-
-/** Goal: every node raises an alarm if replicas differ. Method: the stored state of one replica is changed. */
-test('a differing replica raises an alarm in the metrics, the log and /ready until it is repaired', async () => {
+/** Goal: a replica that differs from a majority is replaced, and never restored. Method: its stored state is changed. */
+test('an outvoted replica raises an alarm, is replaced with its search index, and its snapshot is refused', async () => {
   await Cluster.with({ nodes: 3 }, async (cluster) => {
     await cluster.ready();
     const [one, two, three] = [...cluster.nodes] as [ClusterNode, ClusterNode, ClusterNode];
     const client = new Client(one.url, NS);
-    for (let n = 0; n < 5; n++) expect((await client.put(`o${n}`, { body: 'kept whole' })).status).toBe(200);
+    expect((await client.put('o', { body: 'kept whole' })).status).toBe(200);
     await takeSnapshot(one.url);
     await three.terminate();
     await changeState(three.dataDir);
     await three.start();
+    const search = (text: string) =>
+      request(three.url, 'POST', `v1/${encodeURIComponent(NS)}/search?consistency=stale`, { text });
+    expect(JSON.stringify(await search('lept'))).toContain('lept whole');
 
     const { snapshot_id: id } = await takeSnapshot(two.url);
-    for (const node of cluster.nodes) {
-      // The changed replica differs from both others; each of the others differs only from it.
-      const others = node === three ? [one, two] : [three];
-      const alarm = await until(`the alarm of ${node.name}`, async () => {
-        const now = await alarmOf(node);
-        return now.metric >= others.length ? now : undefined;
-      });
-      expect(alarm.metric).toBe(others.length);
-      for (const other of others) {
-        const what = `the state of group 1 on ${other.name} differs from the one here, as of the snapshot ${id}`;
-        expect(alarm.ready).toContain(what);
-        const line = node.output.split('\n').find((one) => one.includes(what));
-        expect(JSON.parse(line ?? '{}')).toMatchObject({ alarm: 'states_differ', level: 'error' });
-      }
-    }
-
-    await three.kill();
-    await three.emptyDisk();
-    await three.start();
+    const what = `the state of group 1 on ${three.name} differs from the one here, as of the snapshot ${id}`;
     for (const node of [one, two]) {
-      await until(`no alarm of ${node.name} any more`, async () => {
-        await takeSnapshot(one.url);
-        return !(await alarmOf(node)).ready.includes('differs from the one here');
-      });
+      await until(`the alarm of ${node.name}`, async () =>
+        (await textAt(`${node.url}/ready`)).includes(what),
+      );
+      expect(await textAt(`${node.url}/metrics`)).toMatch(/^snapshot_mismatch_total 1$/m);
+      expect(node.output).toContain('"alarm":"states_differ"');
     }
+    await until('the repair', hasRepaired(three));
+    expect((await new Client(three.url, NS).get('o', '?consistency=stale')).body.body).toBe('kept whole');
+    expect(JSON.stringify(await search('kept'))).toContain('kept whole');
+    await three.terminate();
+    const { code, err } = await agentstate(['restore', '--data-dir', three.dataDir, '--snapshot-id', id]);
+    expect([code, err]).toEqual([1, expect.stringContaining('differs from that of the other replicas')]);
+
+    await three.start();
+    await until('the end of the alarm', async () => {
+      await takeSnapshot(one.url);
+      return !(await textAt(`${one.url}/ready`)).includes('differs from the one here');
+    });
   });
 }, 240_000);
 
@@ -103,33 +95,61 @@ async function corruptFiles(dataDir: string): Promise<number> {
   return files.length;
 }
 
-/** Goal: a node does not keep running with corrupt data. Method: flip bits in its files, then read all objects. */
-test('a node that reads corrupt data sets it aside and rejoins as a new member', async () => {
+/** Stores objects that are in files of their own, and corrupts one of them on some nodes. */
+async function corruptAnObject(cluster: Cluster, victims: readonly ClusterNode[]): Promise<void> {
+  const client = new Client(victims[0]!.url, NS);
+  // Random, because RocksDB compresses rows: the middle of the file must belong to an object.
+  const body = randomBytes(15_000).toString('base64');
+  for (let n = 0; n < 50; n++) expect((await client.put(`o${n}`, { body })).status).toBe(200);
+  await cluster.converged();
+  for (const node of victims) {
+    await node.terminate();
+    expect(await corruptFiles(node.dataDir)).toBeGreaterThan(0);
+  }
+  await Promise.all(victims.map((node) => node.start()));
+}
+
+const IDS = Array.from({ length: 50 }, (_, n) => `o${n}`);
+
+test('two of three nodes find corruption in data that no client reads, and copy the state of the third', async () => {
   await Cluster.with({ nodes: 3 }, async (cluster) => {
     await cluster.ready();
-    const [one, , three] = [...cluster.nodes] as [ClusterNode, ClusterNode, ClusterNode];
-    const client = new Client(one.url, NS);
-    // Random, because RocksDB compresses rows: the middle of the file must belong to an object.
-    const body = randomBytes(15_000).toString('base64');
-    for (let n = 0; n < 100; n++) expect((await client.put(`o${n}`, { body })).status).toBe(200);
-    // A start writes the content of RocksDB's own log to its data files.
-    await three.restart();
-    await three.terminate();
-    expect(await corruptFiles(three.dataDir)).toBeGreaterThan(0);
-    // The node may detect the corruption on its own before the first read.
-    const corrupted = three.spawn();
-    const local = new Client(three.url, NS);
-    await until('the node to detect the corruption', async () => {
-      for (let n = 0; n < 100; n++) await local.get(`o${n}`, '?consistency=stale').catch(() => undefined);
-      return !corrupted.isRunning;
-    });
-    expect(await corrupted.exit).toEqual({ code: 1, signal: null });
+    const victims = cluster.nodes.slice(1);
+    await corruptAnObject(cluster, victims);
+    for (const node of victims) await until(`the repair of ${node.name}`, hasRepaired(node));
+    await cluster.nodes[0]!.kill();
+    for (const { url } of victims) {
+      for (const id of IDS) await request(url, 'GET', `v1/${encodeURIComponent(NS)}/objects/${id}`);
+      expect(await textAt(`${url}/metrics`)).toMatch(/^storage_corruptions_total [1-9]/m);
+    }
+  });
+}, 240_000);
 
-    await three.start();
-    const aside = (await readdir(three.dataDir)).filter((name) => name.startsWith('quarantine-'));
-    expect(aside).toHaveLength(1);
-    await until('the new member to serve the data of the old one', async () => {
-      return (await local.get('o50', '?consistency=stale')).status === 200;
-    });
+test('a single node refuses a patch of a corrupt object, reports the group, and serves the rest', async () => {
+  await Cluster.with({ nodes: 1 }, async (cluster) => {
+    await cluster.ready();
+    const [node] = cluster.nodes as [ClusterNode];
+    await corruptAnObject(cluster, [node]);
+    const [client, other] = [new Client(node.url, NS), new Client(node.url, 'other')];
+    const statuses = await Promise.all(IDS.map(async (id) => (await client.get(id)).status));
+    expect(new Set(statuses)).toEqual(new Set([200, 503]));
+    const patched = await fetch(
+      `${node.url}/v1/${encodeURIComponent(NS)}/objects/o${statuses.indexOf(503)}`,
+      {
+        method: 'PATCH',
+        headers: { 'content-type': 'application/merge-patch+json' },
+        body: JSON.stringify({ tags: { a: 'b' } }),
+      },
+    );
+    expect([patched.status, await patched.text()]).toEqual([503, expect.stringContaining('corrupt')]);
+
+    const advice = 'damaged: the state is corrupt; no intact copy is reachable';
+    expect(await textAt(`${node.url}/ready`)).toContain(advice);
+    expect((await agentstate(['cluster', 'status', '--endpoint', node.url])).out).toContain(advice);
+    expect(await textAt(`${node.url}/metrics`)).toContain('storage_group_damaged{group="1"} 1');
+    expect((await other.put('before', { body: 1 })).status).toBe(200);
+    await node.restart();
+    expect((await other.put('after', { body: 1 })).status).toBe(200);
+    expect((await other.list()).body).toHaveLength(2);
   });
 }, 240_000);

@@ -16,7 +16,7 @@ const NS = 'agent://disks';
  * Method: change the folder of a stopped node, start it again under load, and check all responses to clients.
  */
 describe('a node of a cluster', () => {
-  test('cuts a torn tail; rejoins as a new member after a flipped bit or with an empty disk', async () => {
+  test('cuts a torn tail, repairs a flipped bit, and rejoins as a new member with an empty disk', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, nodes: () => cluster.up });
       const watcher = new RecordedWatcher(cluster, NS, () => cluster.up);
@@ -34,12 +34,7 @@ describe('a node of a cluster', () => {
       const flippedBefore = await memberOn(flipped);
       await flipped.kill();
       await flipByteInLog(flipped.dataDir);
-      await expectNewMember(cluster, flipped, flippedBefore);
-      expect(flipped.output).toContain('corrupt data was moved aside');
-      expect(flipped.output).toContain('agentstate wal verify --data-dir');
-      const folders = await readdir(flipped.dataDir);
-      expect(folders.filter((name) => name.startsWith('quarantine-'))).toHaveLength(1);
-      expect(folders).not.toContain('rejoin.json');
+      await expectRepairedLog(cluster, flipped, flippedBefore);
       await clients.writes(100);
 
       const leader = await cluster.leader();
@@ -61,7 +56,7 @@ describe('a node of a cluster', () => {
 });
 
 describe('a node of a cluster that has lost acknowledged entries', () => {
-  test('rejoins as a new member at once when its log ends before its state', async () => {
+  test('gets them again at once when its log ends before its state', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, nodes: () => cluster.up });
       await clients.writes(100);
@@ -71,13 +66,12 @@ describe('a node of a cluster that has lost acknowledged entries', () => {
       const before = await memberOn(node);
       await node.terminate();
       await loseLogTail(node.dataDir, 2_000);
-      await expectNewMember(cluster, node, before);
-      expect(node.output).toContain('was moved aside');
+      await expectRepairedLog(cluster, node, before);
       expect(await clients.check()).toEqual([]);
     });
   });
 
-  test('stops when the leader expects more entries, and rejoins as a new member at the next start', async () => {
+  test('stops when the leader expects more entries, and gets them at the next start', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, nodes: () => cluster.up });
       await clients.writes(50);
@@ -96,8 +90,7 @@ describe('a node of a cluster that has lost acknowledged entries', () => {
       await cp(copy, node.dataDir, { recursive: true });
       expect(await node.spawn().exit).toMatchObject({ code: 1 });
       expect(node.output).toContain('acknowledged entries are missing');
-      await expectNewMember(cluster, node, before);
-      expect(node.output).toContain('was moved aside');
+      await expectRepairedLog(cluster, node, before);
       expect(await clients.check()).toEqual([]);
     });
   });
@@ -115,20 +108,32 @@ describe('a single node', () => {
     await node.kill();
     await flipByteInLog(dataDir);
     await expect(scratch.start({ dataDir })).rejects.toThrow(`agentstate wal verify --data-dir ${dataDir}`);
-    expect((await readdir(dataDir)).filter((name) => name.startsWith('quarantine-'))).toEqual([]);
+    expect(await quarantined(dataDir)).toEqual([]);
   });
 
-  test('refuses to start when its log ends before its state', async () => {
+  test('refuses to start when its log has lost its end', async () => {
     const dataDir = await scratch.folder();
     const node = await scratch.start({ dataDir });
     const client = new Client(node.url, NS);
     for (let at = 0; at < 50; at++) await client.put(`key-${at}`, { body: 'x'.repeat(100) });
     await node.stop();
     await loseLogTail(dataDir, 2_000);
-    await expect(scratch.start({ dataDir })).rejects.toThrow('but its log ends at');
-    expect((await readdir(dataDir)).filter((name) => name.startsWith('quarantine-'))).toEqual([]);
+    await expect(scratch.start({ dataDir })).rejects.toThrow('records had been synced');
+    expect(await quarantined(dataDir)).toEqual([]);
   });
 });
+
+async function quarantined(dataDir: string): Promise<readonly string[]> {
+  return (await readdir(dataDir, { recursive: true })).filter((name) => /quarantine-[^/]*$/.test(name));
+}
+
+/** Starts a node whose log is corrupt. It must remain the same member, and keep only that log aside. */
+async function expectRepairedLog(cluster: Cluster, node: ClusterNode, member: number): Promise<void> {
+  await node.start();
+  expect(await memberOn(node)).toBe(member);
+  expect(await quarantined(node.dataDir)).toEqual([expect.stringMatching(/^wal\//)]);
+  await cluster.converged();
+}
 
 /** Starts a node whose data is lost and waits until it has the data again as a new member. */
 async function expectNewMember(cluster: Cluster, node: ClusterNode, before: number): Promise<void> {

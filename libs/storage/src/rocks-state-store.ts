@@ -229,8 +229,12 @@ export class RocksStateStore implements StateStore {
     let start: Uint8Array | undefined;
     const step = (): boolean => {
       let bytes = 0;
-      const range = this.database.getRange({ start, exclusiveStart: true, fillCache: false });
-      for (const { key, value } of range as Iterable<Row>) {
+      const range = this.database.getRange({
+        start,
+        exclusiveStart: true,
+        fillCache: false,
+      }) as Iterable<Row>;
+      for (const { key, value } of range) {
         start = key;
         bytes += key.length + value.length;
         if (bytes >= stepBytes) return true;
