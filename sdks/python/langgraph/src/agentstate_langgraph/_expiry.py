@@ -95,7 +95,7 @@ class Renewal:
         if one.type == UPLOAD:
             return {"op": "delete", **unchanged}
         # The patch changes the commit position, which orders the writes of a task.
-        body = {"rank": rank_of(one)} if one.type == "langgraph.writes" else {}
+        body: dict[str, float | str | None] = {"rank": rank_of(one)} if one.type == "langgraph.writes" else {}
         if "stream" in (one.body or ()):
             with suppress(NotFoundError):
                 body.update(await self._renew_stream(one, check))
