@@ -114,17 +114,17 @@ stopped_cleanly() {
   [ "$code" = 0 ] || fail "$1 stopped with exit code $code"
 }
 
-# Checks the hardening of a running node: no root user, no capabilities, only /data is writable, and no extra programs
-# for the healthcheck.
+# Checks the hardening of a running node: no root user, no capabilities, only /data and /tmp are writable, and no extra
+# programs for the healthcheck.
 check_hardening() {
   local id
   id=$(container "$1")
   [ "$(docker inspect -f '{{.HostConfig.ReadonlyRootfs}} {{.HostConfig.CapDrop}} {{.HostConfig.SecurityOpt}}' "$id")" = \
     'true [ALL] [no-new-privileges:true]' ] || fail "$1 has more privileges than it needs"
   docker exec "$id" /bin/sh -c '[ "$(stat -c %u /proc/1)" = 10001 ]' || fail "$1 runs as root"
-  docker exec "$id" /bin/sh -c 'touch /data/probe && rm /data/probe' || fail "$1 cannot write to /data"
-  # /tmp is writable for all users unless the root file system is read-only.
-  ! docker exec "$id" /bin/sh -c 'touch /tmp/probe' 2>/dev/null || fail "the root file system of $1 is writable"
+  docker exec "$id" /bin/sh -c 'touch /data/probe /tmp/probe && rm /data/probe /tmp/probe' ||
+    fail "$1 cannot write to /data and /tmp"
+  docker exec "$id" /bin/sh -c 'grep -Eq "^[^ ]+ / [^ ]+ ro[, ]" /proc/mounts' || fail "the root file system of $1 is writable"
   ! docker exec "$id" /bin/sh -c 'command -v curl wget' >/dev/null || fail 'the image contains curl or wget'
 }
 
