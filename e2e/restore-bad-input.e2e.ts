@@ -174,10 +174,10 @@ describe('restore', () => {
   const filesWhere = (isWanted: (name: string) => boolean): readonly string[] =>
     files(folder.dataDir).filter(isWanted);
   const isState = (name: string): boolean => name.startsWith('groups/');
-  const isNotRead = (name: string): boolean => ['wal/next.prepared', 'wal/owner'].includes(name);
+  const isNotNeeded = (name: string): boolean => /^wal\/(next\.prepared|owner|end-[ab])$/.test(name);
 
   test('a flipped bit in a snapshot, the log or the identity is reported with the file', async () => {
-    const names = filesWhere((name) => !isState(name) && !isNotRead(name));
+    const names = filesWhere((name) => !isState(name) && !isNotNeeded(name));
     expect(names).toHaveLength(5);
     await flipped(names, FLIPS, async (dataDir, name) => {
       const before = contents(dataDir);
@@ -186,9 +186,9 @@ describe('restore', () => {
     });
   });
 
-  test('flipped bits in the old state and in unused files do not prevent a restore', async () => {
+  test('flipped bits in the old state and in files that are not needed do not prevent a restore', async () => {
     const dataDir = await folder.copy();
-    for (const name of filesWhere((one) => isState(one) || isNotRead(one))) {
+    for (const name of filesWhere((one) => isState(one) || isNotNeeded(one))) {
       const file = path.join(dataDir, name);
       const { length } = readFileSync(file);
       if (length > 0) flipBit(file, Math.floor(length / 2), 4);

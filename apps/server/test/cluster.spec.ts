@@ -28,6 +28,7 @@ describe('/admin/cluster', () => {
       commit_index: 42,
       applied_index: 41,
       writes_per_second: 0,
+      damage: [],
       members,
     };
     const settled = { replicas: null, under_replicated: false, repair: [], namespaces: 0 };
@@ -60,6 +61,7 @@ describe('/admin/cluster', () => {
       commit_index: 42,
       applied_index: 41,
       writes_per_second: 0,
+      damage: [],
       replicas: 3,
       under_replicated: true,
       repair: ['adding node-3'],

@@ -1,4 +1,13 @@
-import { chmodSync, mkdtempSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { serve } from '../src/bootstrap';
@@ -42,16 +51,23 @@ describe('the data folder', () => {
       await start();
     });
 
-    it.each(['wal', 'groups', 'node.json'])(
-      'prevents the start without %s and stays unchanged',
-      async (name) => {
-        renameSync(join(DATA_DIR, name), join(DATA_DIR, 'aside'));
-        await expect(start()).rejects.toThrow('If a volume is not mounted, mount it');
-        rmSync(join(DATA_DIR, name), { recursive: true, force: true });
-        renameSync(join(DATA_DIR, 'aside'), join(DATA_DIR, name));
-        await start();
-      },
-    );
+    it.each(['wal', 'groups'])('prevents the start without %s and stays unchanged', async (name) => {
+      renameSync(join(DATA_DIR, name), join(DATA_DIR, 'aside'));
+      await expect(start()).rejects.toThrow('If a volume is not mounted, mount it');
+      rmSync(join(DATA_DIR, name), { recursive: true, force: true });
+      renameSync(join(DATA_DIR, 'aside'), join(DATA_DIR, name));
+      await start();
+    });
+
+    it('gets a missing node.json back from its copy, and prevents the start without both', async () => {
+      const [file, copy] = [join(DATA_DIR, 'node.json'), join(DATA_DIR, 'groups', 'node.json')];
+      const identity = readFileSync(file, 'utf8');
+      rmSync(file);
+      await start();
+      expect(readFileSync(file, 'utf8')).toBe(identity);
+      for (const one of [file, copy]) rmSync(one);
+      await expect(start()).rejects.toThrow('If a volume is not mounted, mount it');
+    });
 
     it.each(['wal', 'groups'])('prevents the start with the folder %s of another node', async (name) => {
       const other = mkdtempSync(join(tmpdir(), 'data-folder-'));
@@ -64,8 +80,8 @@ describe('the data folder', () => {
 
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
-    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":6}');
-    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 6');
+    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":7}');
+    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 7');
     expect(readdirSync(DATA_DIR)).toEqual(['node.json']);
   });
 });

@@ -1,5 +1,5 @@
 // Goal: a log that has lost synced records is reported, and only entries that certainly continue a state are salvaged.
-import type { EntryKind, GroupId, LogEntry, LogIndex, Term } from '#contracts';
+import type { GroupId, LogEntry, LogIndex, Term } from '#contracts';
 import { SimDisk } from '#testkit';
 import { type Log, LogCorruption, salvageLog } from './index';
 import { openOn } from '../testing/open-on';
@@ -12,7 +12,7 @@ const textOf = (index: number, term: number): string => `entry ${index} of term 
 async function append(log: Log, term: number, first: number, last: number): Promise<void> {
   for (let index = first; index <= last; index++) {
     const data = Buffer.from(textOf(index, term).padEnd(100));
-    const entries: LogEntry[] = [{ ...id(index, term), kind: 0 as EntryKind, data }];
+    const entries: LogEntry[] = [{ ...id(index, term), kind: 0, data }];
     await new Promise<void>((resolve) => log.append([{ group: GROUP, entries }], resolve));
   }
 }

@@ -42,7 +42,7 @@ test.each([true, false])('the whole log is missing (initial member: %s)', async 
   const lone = await stopped();
   lone.identity = { ...lone.identity, founder };
   lone.disk = new SimDisk();
-  await expectRefused(lone, StateCorruption);
+  await expectRefused(lone, LostEntries);
 });
 
 test.each([true, false])('the log is missing one group (initial member: %s)', async (founder) => {
@@ -52,7 +52,7 @@ test.each([true, false])('the log is missing one group (initial member: %s)', as
   await lone.drive(new Promise<void>((resolve) => run.log.append([], resolve)));
   await lone.crash(false);
   lone.identity = { ...lone.identity, founder };
-  await expectRefused(lone, StateCorruption);
+  await expectRefused(lone, LostEntries);
 });
 
 test('the log is shorter than the state', async () => {
