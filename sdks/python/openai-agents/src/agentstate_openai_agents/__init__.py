@@ -8,10 +8,11 @@ from collections.abc import Awaitable, Callable, Generator
 from typing import Any
 
 from agents import SessionABC, SessionSettings, TResponseInputItem
+from agents.memory import session as sdk_session
 from agentstate import AsyncClient, Client, Erasure
 from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
 
-from ._compaction import Snapshot, read_suffix
+from ._compaction import read_suffix
 from ._copy import copy_session
 from ._summary import messages_of, status_of
 
@@ -79,20 +80,22 @@ class AgentStateSession:
     _windowed_get_items = get_items
     _take_history_window = getattr(SessionABC, "_take_history_window", lambda _: None)
 
-    async def _get_compaction_snapshot(self, limit: int, *, prune_prefix: object = None) -> Snapshot | None:
+    async def _get_compaction_snapshot(self, limit: int, *, prune_prefix: object = None) -> object:
         """Returns the latest items, for the SDK's compaction. The expired ones that ``prune_prefix`` selects stay."""
+        # The fields of this class differ between versions. Without a snapshot, the SDK uses the public methods.
+        snapshot_class = getattr(sdk_session, "_CompactionSnapshot", None)
         # A subclass may transform items on their way, which the snapshot would bypass.
-        if type(self) is not AgentStateSession:
+        if snapshot_class is None or type(self) is not AgentStateSession:
             return None
 
-        async def read(log: SessionLog) -> Snapshot:
+        async def read(log: SessionLog) -> object:
             items, keep, rest = await read_suffix(log, limit)
             version, text = (log.generation, log.length), json_text(items)
 
             async def replace_suffix(start: int, output: list[TResponseInputItem]) -> bool:
                 return await self._transact(lambda log: self._replace(log, version, json.loads(text)[start:], output))
 
-            return Snapshot(items, not keep and not rest, replace_suffix)
+            return snapshot_class(items=items, complete=not keep and not rest, replace_suffix=replace_suffix)
 
         return await self._transact(read)
 

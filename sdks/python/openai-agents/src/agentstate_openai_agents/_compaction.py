@@ -1,22 +1,12 @@
-"""The snapshot with which ``OpenAIResponsesCompactionSession`` compacts a session that has a ``limit``."""
+"""Reads the items that ``OpenAIResponsesCompactionSession`` replaces in a session that has a ``limit``."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
 from agents import TResponseInputItem
 from agentstate.session_log import SessionLog
-
-
-class Snapshot(NamedTuple):
-    """Has the fields of the SDK's private class, which its older versions lack."""
-
-    items: list[TResponseInputItem]
-    complete: bool
-    replace_suffix: Callable[[int, list[TResponseInputItem]], Awaitable[bool]]
-    """Replaces the items from an index on. Returns ``False``, and changes nothing, if the session has changed."""
 
 
 class Suffix(NamedTuple):
