@@ -124,7 +124,8 @@ check_hardening() {
   docker exec "$id" /bin/sh -c '[ "$(stat -c %u /proc/1)" = 10001 ]' || fail "$1 runs as root"
   docker exec "$id" /bin/sh -c 'touch /data/probe /tmp/probe && rm /data/probe /tmp/probe' ||
     fail "$1 cannot write to /data and /tmp"
-  docker exec "$id" /bin/sh -c 'grep -Eq "^[^ ]+ / [^ ]+ ro[, ]" /proc/mounts' || fail "the root file system of $1 is writable"
+  grep -Eq '^[^ ]+ / [^ ]+ ro[, ]' "/proc/$(docker inspect -f '{{.State.Pid}}' "$id")/mounts" ||
+    fail "the root file system of $1 is writable"
   ! docker exec "$id" /bin/sh -c 'command -v curl wget' >/dev/null || fail 'the image contains curl or wget'
 }
 
