@@ -130,7 +130,14 @@ async function checkCluster(
   await until('the right data without the intact node', supervised(isRepaired));
 }
 
-test.each(SEEDS)('damage to a file loses nothing (DAMAGE_SEEDS=%i)', async (seed) => {
+/** Replaces random choices of a seed. */
+interface Choices {
+  readonly isKilled?: boolean;
+  readonly damage?: (typeof DAMAGES)[number];
+  readonly share?: number;
+}
+
+async function checkSeed(seed: number, fixed: Choices = {}): Promise<void> {
   const random = seededRandom(seed);
   const shape = SHAPES[(seed - 1) % SHAPES.length] as (typeof SHAPES)[number];
   const nodes = { 'single node': 1, cluster: 3, 'grown cluster': 2, 'restored cluster': 3 }[shape];
@@ -162,7 +169,7 @@ test.each(SEEDS)('damage to a file loses nothing (DAMAGE_SEEDS=%i)', async (seed
     const onlyCopy = nodes === 1 ? 1 : pinnedGroup;
     if (onlyCopy !== undefined) await endRecorded(victim, onlyCopy);
     if (victims.length > 1) await cluster.converged();
-    const isKilled = random(3) > 0;
+    const isKilled = fixed.isKilled ?? random(3) > 0;
     for (const node of victims) await (isKilled ? node.kill() : node.terminate());
     const done: string[] = [];
     for (const node of victims) {
@@ -171,8 +178,8 @@ test.each(SEEDS)('damage to a file loses nothing (DAMAGE_SEEDS=%i)', async (seed
       const files = ofKind.length > 0 ? ofKind : all;
       // The newest file, and the end of a file, are the hardest to tell from a crash.
       const file = (random(2) === 0 ? files.at(-1) : files[random(files.length)]) as string;
-      const damage = DAMAGES[random(DAMAGES.length)] as (typeof DAMAGES)[number];
-      const share = random(2) === 0 ? 1 - (1 + random(100)) / 1_000 : random(1_000) / 1_000;
+      const damage = fixed.damage ?? (DAMAGES[random(DAMAGES.length)] as (typeof DAMAGES)[number]);
+      const share = fixed.share ?? (random(2) === 0 ? 1 - (1 + random(100)) / 1_000 : random(1_000) / 1_000);
       done.push(`${damage} of ${file} at ${await damageFile(path.join(node.dataDir, file), damage, share)}`);
     }
     const what = `seed ${seed}, ${shape}, ${isKilled ? 'killed' : 'stopped'}: ${done.join(' and ')}`;
@@ -193,4 +200,10 @@ test.each(SEEDS)('damage to a file loses nothing (DAMAGE_SEEDS=%i)', async (seed
       process.stdout.write(`${what}: ${result}\n`);
     }
   });
-});
+}
+
+test.each(SEEDS)('damage to a file loses nothing (DAMAGE_SEEDS=%i)', (seed) => checkSeed(seed));
+
+// Few seeds hit this case, in which RocksDB forgets its newest table file without an error.
+test('a manifest that has lost its last record in a crash loses nothing', () =>
+  checkSeed(1, { isKilled: true, damage: 'truncation', share: 0.9 }));
