@@ -23,6 +23,8 @@ const JWT_TYPE = /^(?:application\/)?(?:at\+)?jwt$/i;
 /** Verified tokens kept in memory, so that the hot path checks no signature. */
 const VERIFIED_TOKENS_MAX = 4_096;
 const DERIVED_TOKENS_MAX = 512;
+/** Six retries, as the commands make them, outlast the 90 s in which Kubernetes updates a secret in all pods. */
+const EXPECTED_KEY_RETRY_SECONDS = 15;
 
 export type TokenResult =
   | 'ok'
@@ -64,6 +66,8 @@ export interface VerifierOptions {
   readonly issuers?: readonly IssuerKeys[];
   /** Returns the secret of sealed tokens, if there is one. With `mayWait` it can throw {@link Pending}. */
   readonly sealingSecret?: (mayWait: boolean) => Buffer | undefined;
+  /** Whether a shared key with this id is on its way to this node. */
+  readonly isKeyExpected?: (id: string) => boolean;
   /** Throws `token_revoked` for a revoked token. */
   readonly checkRevocation?: (token: VerifiedToken) => void;
 }
@@ -100,7 +104,7 @@ export class TokenVerifier {
   }
 
   /**
-   * Throws a `StateError` with one of the `token_…` codes, or `not_ready` if the token needs an unreachable provider.
+   * Throws a `StateError` with one of the `token_…` codes, or `not_ready` if the token's key is not available yet.
    * With `mayWait` it throws {@link Pending} instead of rejecting a token whose key may be new.
    */
   verify(text: string, nowMs: number, mayWait = false): VerifiedToken {
@@ -142,6 +146,14 @@ export class TokenVerifier {
     if (alg === 'HS256') {
       const key = this.keys.find(({ id }) => id === kid);
       if (key) return key;
+      if (typeof kid === 'string' && this.options.isKeyExpected?.(kid))
+        throw new StateError(
+          'not_ready',
+          'The key of the token has not reached this node yet. Retry later.',
+          {
+            retry_after: EXPECTED_KEY_RETRY_SECONDS,
+          },
+        );
       throw new StateError(
         'token_unknown_key',
         'The server has no key with the id (kid) of the token. Sign with a configured key.',

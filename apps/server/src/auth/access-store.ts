@@ -13,6 +13,7 @@ import {
 /** Every node holds all documents in memory. */
 const DOCUMENTS_MAX = { role: 1_000, revocation: 100_000 } as const;
 const SEALING_SECRET = 'sealing-secret';
+const NEW_KEY_SECONDS = 120;
 
 export const REVOCATION_KINDS = ['jti', 'sub', 'kid'] as const;
 type RevocationKind = (typeof REVOCATION_KINDS)[number];
@@ -106,6 +107,15 @@ export class AccessStore {
     return this.ensureSealingSecret();
   }
 
+  /** Tells the other nodes to expect a signing key. The key itself is never stored. */
+  announceKey(id: string): Promise<void> {
+    return this.documents.put(newKeyId(id), {}, { ttlSeconds: NEW_KEY_SECONDS });
+  }
+
+  isKeyAnnounced(id: string): boolean {
+    return this.documents.all.has(newKeyId(id));
+  }
+
   keysOf(issuer: Issuer): StoredKeys | undefined {
     return this.documents.all.get(keysId(issuer)) as StoredKeys | undefined;
   }
@@ -174,5 +184,6 @@ function targetsOf({ id, ancestors, subject, key }: VerifiedToken): readonly Rev
 
 /** A digest, because the value can be longer than the id of a document. */
 const nameOf = ({ kind, value }: RevocationTarget): string => `${kind}/${hash('sha256', value, 'hex')}`;
+const newKeyId = (id: string): string => `new-key/${hash('sha256', id, 'hex')}`;
 const keysId = ({ url, jwksUri = '' }: Issuer): string =>
   `keys/${hash('sha256', `${url} ${jwksUri}`, 'hex')}`;

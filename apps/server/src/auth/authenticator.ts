@@ -57,6 +57,8 @@ export class Authenticator implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly verifier: TokenVerifier;
   private readonly issuers: readonly IssuerKeys[];
   private readonly failures: AuthFailures;
+  /** Includes retired keys. */
+  private readonly loadedKeyIds: Set<string>;
   private capabilities = new WeakMap<VerifiedToken, Capability>();
   private timers: readonly NodeJS.Timeout[] = [];
   private isOpen: boolean;
@@ -72,6 +74,7 @@ export class Authenticator implements OnApplicationBootstrap, OnModuleDestroy {
   ) {
     this.isOpen = config.isOpen;
     this.failures = new AuthFailures(config.authFailureLimitQps);
+    this.loadedKeyIds = new Set(config.capabilityKeys.map(({ id }) => id));
     this.issuers = config.oidcIssuers.map((issuer) => this.keysOf(issuer));
     this.verifier = new TokenVerifier(
       config.capabilityKeys,
@@ -79,6 +82,7 @@ export class Authenticator implements OnApplicationBootstrap, OnModuleDestroy {
       {
         expected: config,
         issuers: this.issuers,
+        isKeyExpected: (id) => !this.loadedKeyIds.has(id) && store.isKeyAnnounced(id),
         checkRevocation: (token) => void this.capabilityOf(token),
         sealingSecret: (mayWait) => {
           const secret = store.sealingSecret();
@@ -106,6 +110,11 @@ export class Authenticator implements OnApplicationBootstrap, OnModuleDestroy {
   /** Replaces the keys of capability tokens. */
   useKeys(keys: readonly CapabilityKey[]): void {
     this.verifier.useKeys(keys);
+    for (const { id } of keys) {
+      // If this write fails, nodes without the key report it as unknown.
+      if (!this.loadedKeyIds.has(id)) this.store.announceKey(id).catch(() => undefined);
+      this.loadedKeyIds.add(id);
+    }
     this.isOpen = false;
     this.changed();
   }
