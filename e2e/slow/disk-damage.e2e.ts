@@ -178,7 +178,7 @@ async function checkSeed(seed: number, fixed: Choices = {}): Promise<void> {
       const files = ofKind.length > 0 ? ofKind : all;
       // The newest file, and the end of a file, are the hardest to tell from a crash.
       const file = (random(2) === 0 ? files.at(-1) : files[random(files.length)]) as string;
-      const damage = fixed.damage ?? (DAMAGES[random(DAMAGES.length)] as (typeof DAMAGES)[number]);
+      const damage = fixed.damage ?? DAMAGES[random(DAMAGES.length)];
       const share = fixed.share ?? (random(2) === 0 ? 1 - (1 + random(100)) / 1_000 : random(1_000) / 1_000);
       done.push(`${damage} of ${file} at ${await damageFile(path.join(node.dataDir, file), damage, share)}`);
     }
