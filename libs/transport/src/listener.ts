@@ -74,11 +74,14 @@ export class Listener {
     return { host: address, port };
   }
 
-  /** Stops accepting and drops unauthenticated connections. Resolves once every accepted socket is closed. */
-  close(): Promise<void> {
-    const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
-    for (const socket of this.unauthenticated.keys()) socket.destroy();
-    return closed;
+  /** Stops accepting and drops unauthenticated connections. Resolves once those are closed. */
+  async close(): Promise<void> {
+    // Node never calls back here if a process that got one of the sockets has ended.
+    this.server.close();
+    const sockets = [...this.unauthenticated.keys()];
+    await Promise.all(
+      sockets.map((socket) => new Promise((resolve) => socket.destroy().once('close', resolve))),
+    );
   }
 
   accept(socket: Socket): void {
