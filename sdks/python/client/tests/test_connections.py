@@ -13,7 +13,10 @@ import queue
 import signal
 import socket
 import socketserver
+import sys
 import threading
+import time
+import traceback
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
@@ -202,6 +205,11 @@ def test_a_cancellation_closes_the_connection(node: Server) -> None:
     asyncio.run(main())
 
 
+def functions_of_main_thread() -> list[str]:
+    top = sys._current_frames()[threading.main_thread().ident]
+    return [frame.f_code.co_name for frame, _ in traceback.walk_stack(top)]
+
+
 @pytest.mark.parametrize("kind", [TimeoutError, ConnectionResetError])
 @pytest.mark.parametrize("is_wrapped", [False, True])
 @pytest.mark.parametrize("way", ["direct", "httpx2", "watch"])
@@ -215,9 +223,12 @@ def test_the_exception_of_a_signal_handler_is_not_retried(node: Server, kind: ty
         raise error
 
     def interrupt() -> bytes:
+        # While httpx2 writes a request, it discards every OSError, and waits for a response.
+        while way == "httpx2" and "_receive_response_headers" not in functions_of_main_thread():
+            time.sleep(0.001)
         signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
-        raised.wait(60)
-        return b""
+        # A signal that arrives just before a blocking read is handled only after that read.
+        return b"" if raised.wait(1) else ok()
 
     node.responses = [interrupt]
     previous = signal.signal(signal.SIGUSR1, functools.partial(handler) if is_wrapped else handler)
