@@ -224,7 +224,7 @@ def test_the_exception_of_a_signal_handler_is_not_retried(node: Server, kind: ty
 
     def interrupt() -> bytes:
         # While httpx2 writes a request, it discards every OSError, and waits for a response.
-        while way == "httpx2" and "_receive_response_headers" not in functions_of_main_thread():
+        while way != "direct" and "_receive_response_headers" not in functions_of_main_thread():
             time.sleep(0.001)
         signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
         # A signal that arrives just before a blocking read is handled only after that read.
