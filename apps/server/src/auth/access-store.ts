@@ -107,7 +107,7 @@ export class AccessStore {
     return this.ensureSealingSecret();
   }
 
-  /** Tells the other nodes to expect a signing key. The key itself is never stored. */
+  /** Notifies the other nodes of a new signing key. The key itself is never stored. */
   announceKey(id: string): Promise<void> {
     return this.documents.put(newKeyId(id), {}, { ttlSeconds: NEW_KEY_SECONDS });
   }
