@@ -7,7 +7,7 @@ import { nodeStep, report } from './step.mjs';
 
 const E2E = '--config=jest.e2e.config.cjs';
 /** Tests of whole processes that `npm test` includes: a node, and a cluster under `npm run cluster`. */
-const SMOKE = ['e2e/single-node.e2e.ts', 'e2e/cluster-commands.e2e.ts'];
+const SMOKE = ['e2e/node/single-node.e2e.ts', 'e2e/cluster/cluster-commands.e2e.ts'];
 
 const CRUISER = 'dependency-cruiser/bin/dependency-cruise.mjs';
 /** Scenarios with whole simulated clusters, and tests with many random inputs. */
@@ -18,7 +18,7 @@ const SLOW_UNITS = [
   'libs/replication/src/features/changes/remote-history.spec.ts',
   'libs/wal/src/damage.spec.ts',
 ];
-const BACKUP = 'e2e/backup.e2e.ts';
+const BACKUP = 'e2e/restore/backup.e2e.ts';
 const ADAPTERS = [E2E, '--roots=<rootDir>/tools/adapters'];
 
 /**

@@ -8,7 +8,7 @@ const xmlError = (code: string): string => `<Error><Code>${code}</Code></Error>`
 
 /**
  * Goal: the target copes with the ways in which services differ from AWS, and with their faults. Method: the real SDK
- * and a loopback server with prepared responses; e2e/backup.e2e.ts uses a whole S3 server.
+ * and a loopback server with prepared responses; e2e/restore/backup.e2e.ts uses a whole S3 server.
  */
 describe('an S3 target', () => {
   const original = { ...process.env };

@@ -123,7 +123,7 @@ it('reports the flipped bit in a manifest that makes RocksDB loop', async () => 
 });
 
 describe('a lock that changes nothing', () => {
-  /** e2e/dump.e2e.ts tests this between processes: kernel locks do not conflict within one process. */
+  /** e2e/restore/dump.e2e.ts tests this between processes: kernel locks do not conflict within one process. */
   it('is visible to the kernel', async () => {
     await (await lockFolder(dataDir)).release();
     const before = snapshotOf(dataDir);

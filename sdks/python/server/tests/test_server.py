@@ -1,4 +1,4 @@
-"""Tests of the installed wheel. e2e/installed.e2e.ts runs them."""
+"""Tests of the installed wheel. e2e/release/installed.e2e.ts runs them."""
 
 import os
 import signal

@@ -5,5 +5,5 @@ import { Client } from './index.js';
 /** Goal: this client behaves like every other SDK. Method: the shared cases against the shared scripted server. */
 describe('conformance', () => testConformance(() => Client));
 
-// `e2e/client-package.e2e.ts` runs the same cases through `fetch`.
+// `e2e/sdk/client-package.e2e.ts` runs the same cases through `fetch`.
 beforeAll(exposeNodeDispatcher);
