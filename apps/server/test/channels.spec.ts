@@ -1,10 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { commitSeq, StateError } from '#contracts';
 import { Pending } from '#tokens';
 import { Authorizer } from '../src/auth';
 import { SERVER_LIMITS } from '../src/config/server-limits';
 import { CALLS_TYPE } from './shared-requests';
-import { frameOf, OPENING, TestChannel, WITH_PREVIEWS } from './test-channel';
+import { frameOf, OPENING, TestChannel } from './test-channel';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 // Goal: a request on a channel has the checks, effects and response of the same HTTP request, and a channel can't exhaust
@@ -91,14 +90,11 @@ const REQUESTS: readonly Request[] = [
 ];
 const ONLY_HTTP = /^(?:connection|content-length|date|keep-alive|vary)$/;
 
-it.each([
-  ['without previews', OPENING, 0],
-  ['with previews', WITH_PREVIEWS, 8],
-])('gives each request the response, audit line and metrics of HTTP, %s', async (_, opening, previews) => {
+it('gives each request the response, audit line and metrics of HTTP', async () => {
   jest.spyOn(Date, 'now').mockReturnValue(Date.now());
   const run = async (isOnChannel: boolean): Promise<Record<string, readonly unknown[]>> => {
     const test = await start({ LOG_LEVEL: 'error', AUDIT_DATA_ACCESS: 'all' });
-    const channel = await TestChannel.open(test.server.httpPort, opening);
+    const channel = await TestChannel.open(test.server.httpPort);
     const responses = [];
     output = '';
     for (const [at, [method, path, given, body]] of REQUESTS.entries()) {
@@ -110,7 +106,6 @@ it.each([
       const text = JSON.stringify(Object.fromEntries(kept.sort())).replace('; charset=utf-8', '');
       responses.push([response.status, text, response.text]);
     }
-    expect(channel.previews).toHaveLength(isOnChannel ? previews : 0);
     const audit = output.split('\n').filter((line) => line.includes('"audit":true'));
     const metrics = (await test.send('GET', '/metrics')).text.split('\n');
     return { responses, audit, metrics: metrics.filter((line) => line.startsWith('agentstate_ops_total')) };
@@ -122,28 +117,11 @@ it.each([
   expect(expected['audit']?.length).toBeGreaterThan(25);
 });
 
-it('replaces the preview of a write that is not committed by its error', async () => {
-  const test = await start();
-  const channel = await TestChannel.open(test.server.httpPort, WITH_PREVIEWS);
-  jest.spyOn(test.engine, 'write').mockImplementationOnce((_, options) => {
-    const results = [{ kind: 'object', json: Buffer.from('{}') }] as const;
-    options?.preview?.({ kind: 'done', commitSeq: commitSeq(9), results });
-    return Promise.reject(new StateError('no_leader', 'Leadership changed.'));
-  });
-  const { status, headers } = await channel.send(PUT);
-  expect(channel.previews).toMatchObject([{ status: 200, headers: { etag: '"9"' } }]);
-  expect([status, headers['etag'], headers['x-commit-seq']]).toEqual([503, undefined, undefined]);
-  expect((await channel.send(GET)).status).toBe(404);
-});
-
-it('sends no preview of a large response', async () => {
-  const test = await start();
-  const channel = await TestChannel.open(test.server.httpPort, WITH_PREVIEWS);
-  const body = 'x'.repeat(SERVER_LIMITS.frameBytes);
-  await test.send('PUT', '/v1/demo/objects/a', { headers: ALICE, json: { body } });
-  const headers = { ...ALICE, 'content-type': 'application/merge-patch+json' };
-  const { text } = await channel.send(frameOf(['PATCH', '/v1/demo/objects/a', headers], '{"type":"t"}'));
-  expect([text.includes(body), channel.previews]).toEqual([true, []]);
+it('sends only the response to a client that asks for previews', async () => {
+  const { httpPort } = (await start()).server;
+  const channel = await TestChannel.open(httpPort, `${OPENING}x-agentstate-previews: 1\r\n`);
+  expect((await channel.send(PUT)).status).toBe(200);
+  expect((await channel.send(GET)).text).toContain('"body":1');
 });
 
 it('continues a request that has waited for keys', async () => {

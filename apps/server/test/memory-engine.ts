@@ -62,11 +62,10 @@ export class MemoryEngine implements Engine {
     this.forks = new Forks({ ...defaultSettings(config), router: this, namespaces, random, digest: sha256 });
   }
 
-  write(command: ClientCommand, options?: Parameters<Engine['write']>[1]): Promise<CommandOutcome> {
+  write(command: ClientCommand): Promise<CommandOutcome> {
     if (this.failure) return Promise.reject(this.failure);
     this.commands.push(command);
     const outcome = this.run(command.kind === 'write' ? { ...command, withCreatedAt: true } : command);
-    options?.preview?.(outcome)?.();
     return Promise.resolve(outcome);
   }
 

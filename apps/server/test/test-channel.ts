@@ -9,8 +9,6 @@ export interface FrameResponse {
 
 export const OPENING = 'CONNECT agentstate-channel:1 HTTP/1.1\r\nhost: agentstate-channel:1\r\n';
 
-export const WITH_PREVIEWS = `${OPENING}x-agentstate-previews: 1\r\n`;
-
 export function frameOf(head: unknown, body: string | Buffer = ''): Buffer {
   const headBytes = Buffer.from(typeof head === 'string' ? head : JSON.stringify(head));
   const prefix = Buffer.alloc(8);
@@ -22,7 +20,6 @@ export function frameOf(head: unknown, body: string | Buffer = ''): Buffer {
 /** The client's end of a channel. */
 export class TestChannel {
   readonly closed: Promise<unknown>;
-  readonly previews: FrameResponse[] = [];
   private received = Buffer.alloc(0);
 
   private constructor(readonly socket: Socket) {
@@ -56,12 +53,10 @@ export class TestChannel {
     const frame = this.received.subarray(0, endOf(this.received));
     this.received = this.received.subarray(frame.length);
     const bodyStart = 8 + frame.readUInt32BE(0);
-    if (frame.length === 8) return this.previews.at(-1) as FrameResponse;
-    const head = JSON.parse(frame.toString('utf8', 8, bodyStart)) as unknown[];
-    const [status, headers] = head.slice(-2) as [number, FrameResponse['headers']];
-    const response = { status, headers, text: frame.toString('utf8', bodyStart) };
-    if (head[0] !== 'preview') return response;
-    this.previews.push(response);
-    return this.response();
+    const [status, headers] = JSON.parse(frame.toString('utf8', 8, bodyStart)) as [
+      number,
+      FrameResponse['headers'],
+    ];
+    return { status, headers, text: frame.toString('utf8', bodyStart) };
   }
 }

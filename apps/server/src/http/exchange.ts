@@ -19,9 +19,4 @@ export interface ApiReply {
   header(name: string, value: string): ApiReply;
   code(status: number): ApiReply;
   send(body?: Uint8Array | string): unknown;
-  /**
-   * Sends the response that `respond` builds as a preview, if the client accepts previews. The returned function makes it
-   * final, and a later `send` then sends nothing. Without that call, `send` replaces the preview.
-   */
-  preview?(respond: (reply: ApiReply) => void): (() => void) | undefined;
 }

@@ -27,7 +27,7 @@ export class EngineWrites {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
   /**
-   * Writes and calls `respond` with the results, possibly also for a preview; throws the rejection of the state machine.
+   * Writes and calls `respond` with the results; throws the rejection of the state machine.
    * `requested` holds the operations as the client sent them, without generated ids, so that a retry with other
    * generated ids still matches its idempotency record.
    */
@@ -50,21 +50,11 @@ export class EngineWrites {
       fence: fenceOf(headers),
       provenance: provenanceOf(exchange.request),
     };
-    const send = (reply: ApiReply, outcome: CommandOutcome): void => {
-      markReplayed(reply, outcome);
-      if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted, ns);
-      respond(reply, {
-        kind: 'done',
-        commitSeq: outcome.commitSeq,
-        results: visibleResults(access, outcome),
-      });
-    };
-    const outcome = await this.engine.write(command, {
-      timeoutMs: WRITE_TIMEOUT.timeoutMs,
-      preview: (expected) =>
-        expected.kind === 'done' ? exchange.reply.preview?.((reply) => send(reply, expected)) : undefined,
-    });
-    send(exchange.reply, outcome);
+    const outcome = await this.engine.write(command, WRITE_TIMEOUT);
+    markReplayed(exchange.reply, outcome);
+    if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted, ns);
+    const results = visibleResults(access, outcome);
+    respond(exchange.reply, { kind: 'done', commitSeq: outcome.commitSeq, results });
   }
 
   /** Sends any command, and throws the rejection of the state machine. */

@@ -15,17 +15,11 @@ export class Channel {
   /** `onFrame` must lead to one call of {@link respond}. It gets `undefined` for a frame that is too large. */
   constructor(
     readonly socket: Socket,
-    readonly acceptsPreviews: boolean,
     private readonly onFrame: (frame: Buffer | undefined, channel: Channel) => void,
   ) {
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('drain', () => socket.resume());
     socket.on('end', () => this.end());
-  }
-
-  /** The request continues to run. */
-  preview(frame: Buffer): void {
-    if (this.socket.writable) this.socket.write(frame);
   }
 
   respond(frame: Buffer): void {

@@ -10,7 +10,6 @@ import { Channel } from './channel';
 /** The target of the request that opens a channel. The port is the version of the frames. */
 const TARGET = 'agentstate-channel:1';
 const ACCEPTED = 'HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n';
-const PREVIEWS = 'x-agentstate-previews';
 /** A channel would hide its requests from the rules and logs of a gateway. */
 const GATEWAY_HEADERS = ['forwarded', 'via', 'x-forwarded-for'] as const;
 
@@ -58,7 +57,7 @@ export class Channels {
     }
     // Node would restart this timer for each read and write.
     socket.setTimeout(0);
-    const channel = new Channel(socket, message.headers[PREVIEWS] === '1', this.options.onFrame);
+    const channel = new Channel(socket, this.options.onFrame);
     this.open.add(channel);
     socket.once('close', () => this.open.delete(channel));
     this.timer ??= setInterval(() => this.closeIdle(), SERVER_LIMITS.checkIntervalMs).unref();

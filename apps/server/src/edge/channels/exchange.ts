@@ -1,11 +1,10 @@
-import { SERVER_LIMITS } from '../../config/server-limits';
 import { noteError, sendProblem } from '../../http/errors';
 import type { ApiReply, ApiRequest } from '../../http/exchange';
 import type { Logger } from '../../logging';
 import { requestIdOf } from '../client-errors';
 import type { RequestHookOptions } from '../request-hooks';
 import type { Channel } from './channel';
-import { CONFIRMATION, encodePreview, encodeResponse, type RequestFrame } from './frames';
+import { encodeResponse, type RequestFrame } from './frames';
 import { CollectedResponse } from './response';
 
 export interface ExchangeOptions extends Pick<RequestHookOptions, 'config' | 'onResponse'> {
@@ -72,20 +71,6 @@ export class Exchange implements ApiRequest, ApiReply {
       this.respond(encodeResponse(response.status, response.headers, response.body));
     }
     this.options.onResponse(this, response.status);
-  }
-
-  preview(respond: (reply: ApiReply) => void): (() => void) | undefined {
-    if (!this.channel.acceptsPreviews) return undefined;
-    const preview = new CollectedResponse({ ...this.response.headers });
-    try {
-      respond(preview);
-    } catch {
-      // The response meets the same error, and reports it.
-      return undefined;
-    }
-    if (preview.body.length > SERVER_LIMITS.frameBytes) return undefined;
-    this.channel.preview(encodePreview(preview.status, preview.headers, preview.body));
-    return () => this.respond(CONFIRMATION);
   }
 
   fail(thrown: unknown): void {

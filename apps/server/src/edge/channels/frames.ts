@@ -1,11 +1,8 @@
 // A frame has the length of its head, the length of its body (four bytes each, big-endian), the head and the body. The
-// head is JSON: [method, path, headers] in a request, [status, headers] in a response, and ['preview', status, headers] in a
-// preview.
+// head is JSON: [method, path, headers] in a request, and [status, headers] in a response.
 import type { IncomingHttpHeaders } from 'node:http';
 
 export const PREFIX_BYTES = 8;
-/** A frame without head and body turns the preview before it into the response. */
-export const CONFIRMATION = Buffer.alloc(PREFIX_BYTES);
 
 export interface RequestFrame {
   readonly method: string;
@@ -56,14 +53,7 @@ function areHeaders(headers: unknown): headers is IncomingHttpHeaders {
 }
 
 export function encodeResponse(status: number, headers: object, body: Uint8Array): Buffer {
-  return encodeFrame(JSON.stringify([status, headers]), body);
-}
-
-export function encodePreview(status: number, headers: object, body: Uint8Array): Buffer {
-  return encodeFrame(JSON.stringify(['preview', status, headers]), body);
-}
-
-function encodeFrame(head: string, body: Uint8Array): Buffer {
+  const head = JSON.stringify([status, headers]);
   const frame = Buffer.allocUnsafe(PREFIX_BYTES + head.length + body.length);
   frame.writeUInt32BE(head.length, 0);
   frame.writeUInt32BE(body.length, 4);
