@@ -1,8 +1,8 @@
 import { type DynamicModule, Module, type ModuleMetadata } from '@nestjs/common';
 import { ApiModule } from './api/api.module';
-import { AuthModule } from './auth';
 import { Backups } from './backup';
 import { Edge } from './edge/edge';
+import { PipelineModule } from './pipeline';
 import { ProcessModule } from './process.module';
 import { WholeNodeModule } from './whole-node/whole-node.module';
 
@@ -23,7 +23,7 @@ export class AppModule {
         ProcessModule.register(edge, environment),
         engineModule,
         WholeNodeModule,
-        AuthModule,
+        PipelineModule,
         ApiModule,
       ],
     };

@@ -1,17 +1,14 @@
 import { NestFactory } from '@nestjs/core';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Engine } from '#replication';
-import { CHANNEL_HANDLERS } from './api/channels/channels.module';
 import { registerOpenApi } from './api/openapi';
-import { RequestValidationPipe } from './api/requests/validation';
 import { AppModule, type EngineModule } from './app.module';
-import { Authorizer } from './auth';
 import { type ServerConfig, configWarnings, readConfig } from './config';
 import { consoleFiles, consoleUrl } from './edge/console-files';
 import { Edge } from './edge/edge';
 import { serveResourceMetadata } from './edge/resource-metadata';
-import { ProblemFilter } from './http/errors';
 import { type Logger, NestLogger, createLogger } from './logging';
+import { Pipeline } from './pipeline';
 import { ENGINE, ReplicationModule } from './replication';
 import { configOfShard, shardStartIn } from './shards/shard-settings';
 import { Shards } from './shards/shards';
@@ -101,15 +98,14 @@ async function createApplication(
     servers.adapter,
     { logger: new NestLogger(logger), bodyParser: false, abortOnError: false },
   );
-  edge.authorizer = nest.get(Authorizer);
   edge.engine = nest.get<Engine>(ENGINE);
-  nest.useGlobalFilters(new ProblemFilter(logger));
-  nest.useGlobalPipes(new RequestValidationPipe());
+  nest.useGlobalFilters(
+    servers.carryTo({ pipeline: nest.get(Pipeline), instanceOf: (type) => nest.get(type) }),
+  );
   registerOpenApi(nest);
   void servers.fastify.register(consoleFiles);
   serveResourceMetadata(servers.fastify, edge.config.oidcIssuers);
   await nest.init();
   await servers.fastify.ready();
-  servers.channelRequests.serve(nest.get(CHANNEL_HANDLERS));
   return nest;
 }

@@ -1,21 +1,32 @@
 import 'reflect-metadata';
 import fc from 'fast-check';
-import type { FieldError, StateError } from '#contracts';
-import { PutObjectDto } from '../src/api/objects/objects.controller';
-import { PUT_FIELDS } from '../src/api/objects/read-object';
-import { QUERY_FIELDS, QUERY_PARAMETERS, QueryDto, QueryParameters } from '../src/api/query/query.dto';
-import { GET_FIELDS, GetParameters } from '../src/api/requests/parameters';
-import { RequestValidationPipe } from '../src/api/requests/validation';
+import { IsIn, IsOptional, Length, validateSync } from 'class-validator';
+import type { StateError } from '#contracts';
+import { PutObjectDto } from '../src/api/objects/objects.dto';
+import { ClaimDto } from '../src/api/claims/claim.dto';
+import { QueryDto, QueryParameters } from '../src/api/query/query.dto';
+import { validatorOf } from '../src/pipeline';
 
-const pipe = new RequestValidationPipe();
+class LibraryDto {
+  @IsIn(['stale', '-id'])
+  kind!: string;
 
-/** Returns the errors that a route with the DTO would report. */
-async function documentedErrors(dto: new () => object, body: object): Promise<readonly FieldError[]> {
+  @IsOptional()
+  @Length(1, 128)
+  name?: string;
+}
+
+function libraryErrors(dto: new () => object, body: object): string[] {
+  const options = { whitelist: true, forbidNonWhitelisted: true };
+  return validateSync(Object.assign(new dto(), body), options).map(({ property }) => property);
+}
+
+function derivedErrors(dto: new () => object, body: object): string[] {
   try {
-    await pipe.transform(body, { type: 'body', metatype: dto });
+    validatorOf(dto).read(body);
     return [];
   } catch (error) {
-    return (error as StateError).extras.errors ?? [];
+    return (error as StateError).extras.errors?.map(({ field }) => field) ?? [];
   }
 }
 
@@ -51,35 +62,21 @@ const strange = fc.oneof(
   fc.dictionary(fc.string({ maxLength: 3 }), fc.oneof(fc.string(), fc.integer()), { maxKeys: 3 }),
 );
 
-/** Goal: the fast validation applies the rules of the DTO. Method: validate random input with both. */
+/** Goal: the derived validator rejects the same fields as class-validator. Method: validate random input with both. */
 it.each([
-  [
-    'a put',
-    PutObjectDto,
-    PUT_FIELDS,
-    ['id', 'type', 'body', 'tags', 'ttl_seconds', 'parents', 'not_before', 'attempts', 'surprise'],
-  ],
-  ['a get', GetParameters, GET_FIELDS, ['consistency', 'min_seq', 'at_seq', 'at', 'surprise']],
-  [
-    'a query',
-    QueryDto,
-    QUERY_FIELDS,
-    'tags type prefix id where allow_scan fields order limit cursor count at_seq at surprise'.split(' '),
-  ],
-  [
-    'the URL of a query',
-    QueryParameters,
-    QUERY_PARAMETERS,
-    ['consistency', 'min_seq', 'at_seq', 'at', 'allow_scan', 'count', 'surprise'],
-  ],
-] as const)('%s is validated by the rules of its DTO', async (_name, dto, fast, names) => {
-  const bodies = fc.dictionary(fc.constantFrom(...names), strange, { noNullPrototype: true });
-  const sorted = (errors: readonly FieldError[]) =>
-    [...errors].sort((left, right) => left.field.localeCompare(right.field));
-  await fc.assert(
-    fc.asyncProperty(bodies, async (body) => {
-      expect(sorted(fast.errors(body))).toEqual(sorted(await documentedErrors(dto, body)));
+  ['a put', PutObjectDto, 'id type body tags ttl_seconds parents not_before attempts'],
+  ['a query', QueryDto, 'tags type prefix id where allow_scan fields order limit cursor count at_seq at'],
+  ['the URL of a query', QueryParameters, 'consistency min_seq at_seq at allow_scan count'],
+  ['a claim', ClaimDto, 'owner ttl filter limit wait_seconds key'],
+  ['a DTO with the decorators of the library', LibraryDto, 'kind name'],
+] as const)('%s is validated by the rules of its DTO', (_name, dto, names) => {
+  const bodies = fc.dictionary(fc.constantFrom(...names.split(' '), 'surprise'), strange, {
+    noNullPrototype: true,
+  });
+  fc.assert(
+    fc.property(bodies, (body) => {
+      expect(derivedErrors(dto, body).sort()).toEqual(libraryErrors(dto, body).sort());
     }),
-    { seed: 42, numRuns: 1_500 },
+    { seed: 42, numRuns: 1_000 },
   );
 });

@@ -1,8 +1,6 @@
 import { Module } from '@nestjs/common';
-import { AdminModule } from './admin/admin.module';
 import { BatchModule } from './batch/batch.module';
 import { CallsModule } from './calls/calls.module';
-import { ChannelsModule } from './channels/channels.module';
 import { ClaimsModule } from './claims/claims.module';
 import { ClusterModule } from './cluster/cluster.module';
 import { DeletionsModule } from './deletions/deletions.module';
@@ -33,7 +31,6 @@ import { WatchModule } from './watch/watch.module';
     BatchModule,
     ImportsModule,
     CallsModule,
-    ChannelsModule,
     DeletionsModule,
     ErasuresModule,
     QueryModule,
@@ -52,7 +49,6 @@ import { WatchModule } from './watch/watch.module';
     SnapshotsModule,
     RolesModule,
     RevocationsModule,
-    AdminModule,
   ],
 })
 export class ApiModule {}

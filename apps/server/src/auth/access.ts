@@ -1,6 +1,5 @@
 import { StateError } from '#contracts';
 import { CLOCK_SKEW_SECONDS, type Grant, type Operation, type VerifiedToken } from '#tokens';
-import type { ApiRequest } from '../http/exchange';
 
 /** Result of authorizing a request, available before its body is read. */
 export interface Access {
@@ -14,16 +13,12 @@ export interface Access {
   readonly otherNamespaces: Pick<Access, 'ns' | 'operation'>[];
 }
 
-/** Returns the result of authorizing a request. Every API route declares a capability, so it always exists. */
-export function accessOf(request: ApiRequest): Access {
-  if (!request.access) throw new Error('an API route declares no capability in its RouteConfig');
-  return request.access;
-}
-
 /** The error for a body beyond the limit of its request. It names the setting that causes the limit. */
-export function bodyTooLarge(access: Access | undefined, maxBodyBytes: number): StateError {
-  const bytes = access?.bodyLimitBytes ?? maxBodyBytes;
-  const owner = access?.capability?.maxBodyBytes === bytes ? 'token' : 'namespace';
+export function bodyTooLarge(
+  { bodyLimitBytes: bytes, capability }: Access,
+  maxBodyBytes: number,
+): StateError {
+  const owner = capability?.maxBodyBytes === bytes ? 'token' : 'namespace';
   const name = bytes === maxBodyBytes ? 'MAX_BODY_BYTES of this node' : `max_bytes of the ${owner}`;
   return new StateError(
     'payload_too_large',

@@ -6,12 +6,10 @@ import type { ServerConfig } from '../config';
 import { writableOf } from '../http/http2';
 import { checkNamespace } from '../http/identifiers';
 import type { ServerMetrics } from '../metrics';
-import { type Access, accessOf, type Capability, type CapabilityOperation } from './access';
+import { type Access, type Capability, type CapabilityOperation } from './access';
 import type { Authenticator, Credentials } from './authenticator';
 import { RateLimiter } from './rate-limiter';
 
-const MCP_OPERATIONS = ['GET', 'PUT', 'DELETE', 'WATCH'] as const;
-const CALL_OPERATIONS = ['PUT', 'DELETE', 'GET'] as const;
 const MCP_NAMESPACE = 'mcp';
 
 /** The permissions that an open response depends on. Defaults: the operation and the namespace of its request. */
@@ -20,10 +18,7 @@ interface Needs {
   readonly namespaces?: readonly string[];
 }
 
-/**
- * Authorizes a request by its headers and path alone, so that no body is read in vain. Methods that take credentials can
- * throw `Pending`; see {@link Authenticator.authenticate}.
- */
+/** The checks of tokens, region pins and rate limits. The stages of the pipeline call them in that order. */
 export class Authorizer {
   private readonly limiter = new RateLimiter();
   /** For each open response, a function that authorizes it again. */
@@ -46,107 +41,65 @@ export class Authorizer {
     };
   }
 
-  /**
-   * Authorizes a request to a namespace. Checks run in a documented order: token, its regions, namespace, operation,
-   * region pin, rate limits.
-   */
-  authorize(operation: CapabilityOperation, nsParameter: string, credentials: Credentials): Access {
-    const nowMs = Date.now();
-    return this.admit(this.authenticator.authenticate(credentials, nowMs), operation, nsParameter, nowMs);
+  /** Can throw `Pending`; see {@link Authenticator.authenticate}. */
+  authenticate(credentials: Credentials): Capability | undefined {
+    return this.authenticator.authenticate(credentials, Date.now());
   }
 
   /**
-   * Authorizes a request to `/mcp`. Any operation on the namespace is enough, because each request of a tool is
-   * authorized again.
+   * Checks that a token grants one of the operations. Without `ns`, any namespace will do, and each one that the request
+   * names later needs {@link authorizeNamespace}. `ADMIN` applies to the reserved namespace of the cluster, which a
+   * token must grant by name and not by `*`.
    */
-  authorizeMcp(nsParameter: string | undefined, credentials: Credentials): Access {
-    const nowMs = Date.now();
-    const capability = this.authenticator.authenticate(credentials, nowMs);
-    const ns = nsParameter ?? mcpNamespaceOf(capability);
-    const granted = this.within(capability, ns)?.operations;
-    const operation = MCP_OPERATIONS.find((one) => granted?.has(one)) ?? 'GET';
-    return this.admit(capability, operation, ns, nowMs);
-  }
-
-  /** Authorizes a shared request, for which one operation is enough. Each call needs {@link authorizeCall}. */
-  authorizeCalls(nsParameter: string, credentials: Credentials): Access {
-    const nowMs = Date.now();
-    const capability = this.authenticator.authenticate(credentials, nowMs);
-    const granted = this.within(capability, nsParameter)?.operations;
-    const operation = CALL_OPERATIONS.find((one) => granted?.has(one)) ?? 'PUT';
-    return this.admit(capability, operation, nsParameter, nowMs);
-  }
-
-  authorizeCall({ capability, ns }: Access, operation: CapabilityOperation): void {
-    if (capability) this.checkCapability(capability, operation, ns);
-  }
-
-  /** Counts a call of a shared request for the rate limits, like a request of its own. */
-  limitCall({ capability, ns }: Access): void {
-    const nowMs = Date.now();
-    if (capability) this.limitToken(capability, ns, nowMs);
-    this.limitNamespace(ns, this.settingsOf(ns), nowMs);
-  }
-
-  private admit(
-    capability: Capability | undefined,
-    operation: CapabilityOperation,
-    nsParameter: string,
-    nowMs: number,
+  authorize(
+    token: Capability | undefined,
+    operations: readonly CapabilityOperation[],
+    ns: string | undefined,
   ): Access {
-    const ns = checkNamespace(nsParameter);
-    const settings = this.checkAccess(capability, operation, ns);
-    if (capability) this.limitToken(capability, ns, nowMs);
-    this.limitNamespace(ns, settings, nowMs);
-    const bodyLimitBytes = Math.min(this.bodyLimitBytes(capability), settings?.maxBytes ?? Infinity);
-    return { ns, operation, capability: this.within(capability, ns), bodyLimitBytes, otherNamespaces: [] };
-  }
-
-  /** Authorizes a request that names its namespaces in its body. Each of them needs {@link authorizeNamespace}. */
-  authorizeToken(operation: CapabilityOperation, credentials: Credentials): Access {
-    const nowMs = Date.now();
-    const capability = this.authenticator.authenticate(credentials, nowMs);
-    if (capability) {
-      this.checkCapability(capability, operation);
-      this.limitToken(capability, '', nowMs);
+    const first = operations[0];
+    const limitBytes = Math.min(this.config.maxBodyBytes, token?.maxBodyBytes ?? Infinity);
+    if (ns === undefined || first === undefined || first === 'ADMIN') {
+      if (token && first) this.checkCapability(token, first, first === 'ADMIN' ? ADMIN_NAMESPACE : undefined);
+      return {
+        ns: '',
+        operation: first ?? 'GET',
+        capability: token,
+        bodyLimitBytes: limitBytes,
+        otherNamespaces: [],
+      };
     }
-    return this.withoutNamespace(operation, capability);
+    const capability = this.within(token, checkNamespace(ns));
+    const operation = (capability && operations.find((one) => capability.operations.has(one))) ?? first;
+    this.checkPermission(token, operation, ns);
+    const bodyLimitBytes = Math.min(limitBytes, this.settingsOf(ns)?.maxBytes ?? Infinity);
+    return { ns, operation, capability, bodyLimitBytes, otherNamespaces: [] };
   }
 
-  /** Authorizes a request about the token itself, which needs no permission. */
-  authorizeAnyToken(credentials: Credentials): Access {
-    const nowMs = Date.now();
-    const capability = this.authenticator.authenticate(credentials, nowMs);
-    if (capability) this.limitToken(capability, '', nowMs);
-    return this.withoutNamespace('GET', capability);
+  checkRegionPin(ns: string, operation: CapabilityOperation): void {
+    const { region } = this.config;
+    const regions = this.settingsOf(ns)?.regions;
+    if (!regions || regions.includes(region)) return;
+    this.metrics.refusedByRegion(operation, 'pin');
+    throw new StateError(
+      'region_not_allowed',
+      'The namespace is pinned to other regions. Use a node in one of allowed_regions.',
+      { region, allowed_regions: regions },
+    );
   }
 
-  /** Authorizes a namespace in the body of a request that {@link authorizeToken} has accepted. */
+  /** Counts a request for the rate limits of its token and its namespace. */
+  limit({ capability, operation, ns }: Access): void {
+    if (capability?.maxQps !== undefined)
+      this.take(operation === 'ADMIN' ? ADMIN_NAMESPACE : ns, `t:${capability.owner}`, capability.maxQps);
+    if (ns !== '') this.limitNamespace(ns);
+  }
+
+  /** Applies all checks to a further namespace, which a request names in its body or query. */
   authorizeNamespace(ns: string, { operation, capability, otherNamespaces }: Access): void {
     otherNamespaces.push({ ns, operation });
-    this.limitNamespace(ns, this.checkAccess(capability, operation, ns), Date.now());
-  }
-
-  /**
-   * Authorizes a request to `/admin`: requires `ADMIN` on the reserved cluster namespace, granted by name and not by
-   * `*`.
-   */
-  authorizeAdmin(credentials: Credentials): Access {
-    const nowMs = Date.now();
-    const capability = this.authenticator.authenticate(credentials, nowMs);
-    if (capability) {
-      this.checkCapability(capability, 'ADMIN', ADMIN_NAMESPACE);
-      this.limitToken(capability, ADMIN_NAMESPACE, nowMs);
-    }
-    return this.withoutNamespace('ADMIN', capability);
-  }
-
-  /**
-   * Applies the region pin to a namespace that an operator's request names in its body or query instead of its path.
-   */
-  checkRegionPin(ns: string, operation: CapabilityOperation): void {
-    const regions = this.settingsOf(ns)?.regions;
-    if (regions) this.checkPin(operation, regions);
+    this.checkPermission(capability, operation, ns);
+    this.checkRegionPin(ns, operation);
+    this.limitNamespace(ns);
   }
 
   /** Returns the namespaces on which the token of a request has the request's operation. */
@@ -162,7 +115,7 @@ export class Authorizer {
    * revoked or loses a needed permission. Throws that error if this has happened since the request was authorized.
    */
   whileAuthorized({ request, raw }: FastifyReply, needs: Needs = {}): AbortSignal {
-    const { capability, operation, ns } = accessOf(request);
+    const { capability, operation, ns } = request.access;
     const { operations = [operation], namespaces = [operation === 'ADMIN' ? ADMIN_NAMESPACE : ns] } = needs;
     const lost = new AbortController();
     if (!capability || writableOf(raw).destroyed) return lost.signal;
@@ -182,16 +135,6 @@ export class Authorizer {
     return lost.signal;
   }
 
-  private withoutNamespace(operation: CapabilityOperation, capability: Capability | undefined): Access {
-    return {
-      ns: '',
-      operation,
-      capability,
-      bodyLimitBytes: this.bodyLimitBytes(capability),
-      otherNamespaces: [],
-    };
-  }
-
   /** Returns the capability with its operations on one namespace. */
   private within(capability: Capability | undefined, ns: string): Capability | undefined {
     if (!capability || capability.grants.length === 1) return capability;
@@ -205,12 +148,11 @@ export class Authorizer {
     return regions?.includes(this.config.region) ?? true;
   }
 
-  /** Returns the settings of the namespace. */
-  private checkAccess(
+  private checkPermission(
     capability: Capability | undefined,
     operation: CapabilityOperation,
     ns: string,
-  ): NamespaceSettings | undefined {
+  ): void {
     if (ns.startsWith(RESERVED_NAMESPACE_PREFIX)) {
       throw new StateError(
         'namespace_denied',
@@ -218,16 +160,13 @@ export class Authorizer {
       );
     }
     if (capability) this.checkCapability(capability, operation, ns);
-    const settings = this.settingsOf(ns);
-    // Before the rate limits: a node outside the pinned regions must not keep counters of the namespace.
-    if (settings?.regions) this.checkPin(operation, settings.regions);
-    return settings;
   }
 
-  private limitNamespace(ns: string, settings: NamespaceSettings | undefined, nowMs: number): void {
+  private limitNamespace(ns: string): void {
     const { rateLimitQps } = this.config;
-    if (rateLimitQps > 0) this.limit(ns, `n:${ns}`, rateLimitQps, nowMs);
-    if (settings?.maxQps !== undefined) this.limit(ns, `s:${ns}`, settings.maxQps, nowMs);
+    const maxQps = this.settingsOf(ns)?.maxQps;
+    if (rateLimitQps > 0) this.take(ns, `n:${ns}`, rateLimitQps);
+    if (maxQps !== undefined) this.take(ns, `s:${ns}`, maxQps);
   }
 
   private checkCapability({ grants }: Capability, operation: CapabilityOperation, ns?: string): void {
@@ -257,40 +196,18 @@ export class Authorizer {
         );
   }
 
-  private checkPin(operation: CapabilityOperation, regions: readonly string[]): void {
-    const { region } = this.config;
-    if (regions.includes(region)) return;
-    this.metrics.refusedByRegion(operation, 'pin');
-    throw new StateError(
-      'region_not_allowed',
-      'The namespace is pinned to other regions. Use a node in one of allowed_regions.',
-      {
-        region,
-        allowed_regions: regions,
-      },
-    );
-  }
-
-  private limitToken({ maxQps, owner }: Capability, ns: string, nowMs: number): void {
-    if (maxQps !== undefined) this.limit(ns, `t:${owner}`, maxQps, nowMs);
-  }
-
-  private limit(ns: string, subject: string, qps: number, nowMs: number): void {
+  private take(ns: string, subject: string, qps: number): void {
     try {
-      this.limiter.take(subject, qps, nowMs);
+      this.limiter.take(subject, qps, Date.now());
     } catch (error) {
       this.metrics.rateLimited(ns);
       throw error;
     }
   }
-
-  private bodyLimitBytes(capability: Capability | undefined): number {
-    return Math.min(this.config.maxBodyBytes, capability?.maxBodyBytes ?? Infinity);
-  }
 }
 
 /** The namespace of a request to `/mcp` that names none. */
-function mcpNamespaceOf(capability: Capability | undefined): string {
+export function mcpNamespaceOf(capability: Capability | undefined): string {
   if (capability === undefined || capability.grants.some((grant) => reaches(grant, MCP_NAMESPACE)))
     return MCP_NAMESPACE;
   const [only, ...others] = capability.grants.flatMap(({ namespaces }) => namespaces);

@@ -1,10 +1,7 @@
 import type { Server } from 'node:http';
 import type { AddressInfo, Server as TcpServer } from 'node:net';
 import type { BeforeApplicationShutdown, OnModuleDestroy } from '@nestjs/common';
-import { CALLS_LEVEL } from '#contracts';
 import type { Engine } from '#replication';
-import type { Authorizer } from '../auth';
-import { AuditLog } from '../auth/audit-log';
 import { type ServerConfig, StartError } from '../config';
 import { ReloadingTls } from '../http/tls';
 import type { Logger } from '../logging';
@@ -22,11 +19,9 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   readonly metrics: ServerMetrics;
   readonly servers: HttpServers;
   /** Set before the lifecycle leaves the starting phase. */
-  authorizer: Authorizer | undefined;
   engine: Engine | undefined;
   /** Set before the engine starts, if telemetry is exported. */
   telemetry: RunningExport | undefined;
-  private readonly audit: AuditLog;
   private sharedPort: SharedPort | undefined;
   private closed: Promise<void> | undefined;
   /** Certificates presented to clients. */
@@ -40,30 +35,11 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   ) {
     this.tls = config.tls && new ReloadingTls(config.tls, 'clients');
     this.metrics = new ServerMetrics(config.memoryLimitBytes);
-    this.audit = new AuditLog({
-      logger,
-      registry: this.metrics.registry,
-      linesPerSecond: config.auditLinesPerSecond,
-      levelOf: (ns) => this.engine?.namespaces.settings(ns)?.audit ?? config.auditDataAccess,
-    });
     this.servers = createHttpServers(config, {
       tls: this.tls?.material,
-      logger,
-      onRequest: (request, route) => this.telemetry?.tracing?.requestBegan(request, route),
-      onResponse: (request, status) => {
-        this.audit.record(request, status);
-        this.telemetry?.tracing?.responseBegan(request, status);
-      },
       lifecycle: this.lifecycle,
-      onOperation: (operation, errorCode, seconds) => this.metrics.ops.record(operation, errorCode, seconds),
       onConnectionRefused: (reason) => this.metrics.connectionRefused(reason),
       instance: () => this.engine?.instance,
-      leaderHint: (ns) => this.engine?.leaderHint(ns),
-      sharesCalls: () => (this.engine?.commandLevel ?? 0) >= CALLS_LEVEL,
-      authorizer: () => {
-        if (!this.authorizer) throw new Error('request received before the application was created');
-        return this.authorizer;
-      },
     });
   }
 
@@ -101,7 +77,7 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   }
 
   async exportTelemetry(): Promise<void> {
-    if (this.config.otlpSignals.length > 0) this.telemetry = await startExport(this, this.servers.fastify);
+    if (this.config.otlpSignals.length > 0) this.telemetry = await startExport(this);
   }
 
   /** Several shards share the API port. Each also has a port of its own, at which clients reach the leaders in it. */
@@ -126,7 +102,6 @@ export class Edge implements OnModuleDestroy, BeforeApplicationShutdown {
   /** Waits for running requests. By now, the engine has stopped and ended all watches. */
   async beforeApplicationShutdown(): Promise<void> {
     await this.closed;
-    this.audit.flush();
     await this.telemetry?.stop();
   }
 

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { SecureContextOptions, Server as TlsServer, TlsOptions } from 'node:tls';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { type ServerConfig, memoryBudget } from '../config';
+import type { ServerConfig } from '../config';
 import { SERVER_LIMITS } from '../config/server-limits';
 import { problemOf, stateErrorOf } from '../http/errors';
 import { createHttp2Server } from '../http/http2';
@@ -11,13 +11,12 @@ import { HTTP_SERVER_OPTIONS, limitServer } from '../http/server-options';
 import { nativeStreamUrl } from '../http/stream-urls';
 import type { TlsMaterial } from '../http/tls';
 import type { Lifecycle } from '../process/lifecycle';
-import { registerBodyParser } from './body-parser';
-import { ChannelRequests, type ChannelRequestsOptions } from './channels/channel-requests';
+import { ChannelRequests } from './channels/channel-requests';
 import { Channels, type ChannelsOptions } from './channels/channels';
 import { respondToClientError, requestIdOf } from './client-errors';
 import { ConnectionLimiter } from './connection-limiter';
+import { HttpRequests, type HttpRequestsHost } from './http-requests';
 import { closeWithConnection } from './pipelining';
-import { registerRequestHooks } from './request-hooks';
 import { respondWhileStarting } from './starting-responses';
 import { percentEncodedUrl } from './tilde-paths';
 
@@ -30,15 +29,15 @@ export interface HttpServers {
   readonly apiServer: Server;
   readonly adminServer: Server;
   readonly channels: Channels;
-  readonly channelRequests: ChannelRequests;
+  /** Connects both carriers to the pipeline. Must be called before routes are registered. */
+  carryTo(application: Pick<HttpRequestsHost, 'pipeline' | 'instanceOf'>): HttpRequests;
   /** Closes all remaining connections, including those in a TLS handshake. */
   destroyConnections(): void;
   /** Applies new certificates to new connections; existing ones keep theirs. */
   useTls(material: TlsMaterial): void;
 }
 
-export interface HttpServersHost
-  extends Omit<ChannelRequestsOptions, 'config'>, Pick<ChannelsOptions, 'instance'> {
+export interface HttpServersHost extends Pick<ChannelsOptions, 'instance'> {
   readonly lifecycle: Lifecycle;
   /** If undefined, the servers use plain HTTP. */
   readonly tls: TlsMaterial | undefined;
@@ -51,6 +50,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
   const connections = new ConnectionLimiter(config.maxConnectionsPerAddress, host.onConnectionRefused);
   const tlsServers: TlsServer[] = [];
   const { lifecycle } = host;
+  let channelRequests: ChannelRequests;
   const channels = new Channels({
     ...host,
     standing,
@@ -87,7 +87,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     routerOptions: {
       // Ids have their own length check with a specific error.
       maxParamLength: SERVER_LIMITS.headerBytes,
-      // The request hooks parse the query string by stricter rules.
+      // The pipeline parses the query string by stricter rules.
       querystringParser: () => ({}),
     },
     frameworkErrors: (error: Error, request: FastifyRequest, reply: FastifyReply) => {
@@ -98,15 +98,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     },
   });
   const fastify = adapter.getInstance<FastifyInstance>();
-  registerBodyParser(fastify, config.maxBodyBytes, memoryBudget(config.memoryLimitBytes).requestBytes);
-  registerRequestHooks(fastify, {
-    config,
-    ...host,
-    isDraining: () => lifecycle.isDraining || lifecycle.isBeingRemoved,
-    isOnAdminPort: (message) => onAdminPort.has(message),
-  });
-  const channelRequests = new ChannelRequests(fastify, { config, ...host });
-  // Health probes have no client certificate. On the admin port the request hooks require one for all others.
+  // Health probes have no client certificate. On the admin port `HttpRequests` requires one for all others.
   const adminServer = serverOf((message, response) => {
     onAdminPort.add(message);
     fastify.routing(message, response);
@@ -118,7 +110,11 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     apiServer: fastify.server,
     adminServer,
     channels,
-    channelRequests,
+    carryTo: (application) => {
+      channelRequests = new ChannelRequests(application.pipeline, standing);
+      const isOnAdminPort = (message: IncomingMessage): boolean => onAdminPort.has(message);
+      return new HttpRequests(fastify, { ...application, config, lifecycle, isOnAdminPort });
+    },
     destroyConnections: () => connections.destroyAll(),
     useTls: (material) => {
       for (const server of tlsServers) server.setSecureContext(tlsContext(material));
@@ -135,7 +131,7 @@ function tlsContext({ cert, key, ca }: TlsMaterial): SecureContextOptions {
 
 /**
  * Requests client certificates if an authority is configured to verify them. With `rejectUnauthorized`, a connection
- * without a valid certificate fails in the handshake; otherwise the request hooks respond with an error.
+ * without a valid certificate fails in the handshake; otherwise `HttpRequests` responds with an error.
  */
 function tlsOptions(material: TlsMaterial, rejectUnauthorized: boolean): TlsOptions {
   return {

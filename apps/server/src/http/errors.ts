@@ -1,6 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { type ArgumentsHost, Catch, type ExceptionFilter, HttpException, Inject } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import { HttpException } from '@nestjs/common';
 import {
   type ErrorCode,
   type ErrorExtras,
@@ -9,8 +8,6 @@ import {
   stringifyExactJson,
 } from '#contracts';
 import { StateCorruption, Unreadable } from '#replication';
-import { LOGGER, type Logger } from '../logging';
-import type { ApiReply, ApiRequest } from './exchange';
 import { http2StreamOf } from './http2';
 
 export const PROBLEM_CONTENT_TYPE = 'application/problem+json';
@@ -38,13 +35,6 @@ const UNKNOWN_ROUTE =
 /** The error for a path without a route. It differs from `not_found`, so that no client mistakes it for a missing object. */
 export function unknownRoute(): StateError {
   return new StateError('unknown_route', UNKNOWN_ROUTE);
-}
-
-export function unsupportedMediaType(mediaTypes: readonly string[]): StateError {
-  return new StateError(
-    'unsupported_media_type',
-    `The content type is not supported. Send JSON with Content-Type: ${mediaTypes.join(' or ')}.`,
-  );
 }
 
 /** Renders an error. `requestId` lets an operator find the request in the log. */
@@ -172,39 +162,6 @@ function statusOf(error: unknown): number | undefined {
   if (error instanceof HttpException) return error.getStatus();
   const isFastify = String((error as { code?: unknown } | undefined)?.code).startsWith('FST_ERR_');
   return isFastify ? (error as { statusCode?: number }).statusCode : undefined;
-}
-
-/** Records the error of a request for the metrics and the audit log, and logs the cause of an internal one. */
-export function noteError(thrown: unknown, request: ApiRequest, logger: Logger): StateError {
-  const error = stateErrorOf(thrown);
-  request.errorCode = error.code;
-  if (error.code === 'internal')
-    logger.error(
-      { request_id: request.id, err: error.cause ?? error },
-      'request failed with an internal error',
-    );
-  return error;
-}
-
-export function sendProblem(error: StateError, request: ApiRequest, reply: ApiReply): void {
-  const problem = problemOf(error, request.id);
-  for (const [name, value] of problem.headers) reply.header(name, value);
-  reply.code(problem.status).send(problem.json);
-}
-
-/** Converts every error into a response. */
-@Catch()
-export class ProblemFilter implements ExceptionFilter {
-  constructor(@Inject(LOGGER) private readonly logger: Logger) {}
-
-  catch(thrown: unknown, host: ArgumentsHost): void {
-    const request = host.switchToHttp().getRequest<FastifyRequest>();
-    const reply = host.switchToHttp().getResponse<FastifyReply>();
-    const error = noteError(thrown, request, this.logger);
-    if (reply.sent || reply.raw.headersSent) return;
-    sendProblem(error, request, reply);
-    discardRestOfBody(request.raw);
-  }
 }
 
 /** Bytes of a rejected body that are read and dropped before the connection is closed. */

@@ -42,7 +42,7 @@ export function idError(id: unknown): string | undefined {
 }
 
 /** Returns a required path segment. */
-export function pathParameter(params: unknown, name: 'ns' | 'id' | 'key' | 'node_id'): string {
+export function pathParameter(params: unknown, name: 'ns' | 'id' | 'key' | 'name' | 'node_id'): string {
   const value = (params as Record<string, string | undefined>)[name];
   if (value === undefined) throw unknownRoute();
   return value;

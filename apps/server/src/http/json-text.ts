@@ -2,6 +2,8 @@ import { isAscii, isUtf8 } from 'node:buffer';
 import { decodeText, InputError, JsonLimitError, readJson, StateError } from '#contracts';
 import { invalidField } from './errors';
 
+export const JSON_CONTENT_TYPE = 'application/json; charset=utf-8';
+
 const SURROGATE_ESCAPE = /\\u[dD][89a-fA-F]/;
 
 /**

@@ -1,4 +1,3 @@
 export { EngineMetrics } from './engine-metrics';
 export type { EngineGauges, EngineObserver } from './engine-metrics';
-export { type ApiOperation } from './op-metrics';
 export { ServerMetrics } from './server-metrics';

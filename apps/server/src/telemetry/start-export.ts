@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { FastifyInstance } from 'fastify';
 import { shardName } from '#replication';
 import type { ServerConfig } from '../config';
 import type { Logger } from '../logging';
@@ -26,12 +25,9 @@ export interface RunningExport {
 
 /**
  * Starts the configured exports over OTLP. Platforms inject `OTEL_*` variables into every container, so an unusable
- * value only causes a warning. Must be called before routes are registered.
+ * value only causes a warning.
  */
-export async function startExport(
-  { config, logger, metrics, shards }: ExportHost,
-  fastify: FastifyInstance,
-): Promise<RunningExport> {
+export async function startExport({ config, logger, metrics, shards }: ExportHost): Promise<RunningExport> {
   const { OtlpExport } = await import('#telemetry');
   const warn = limitedWarnings(logger);
   const otlp = new OtlpExport(
@@ -48,7 +44,6 @@ export async function startExport(
     traces: async () => {
       await otlp.exportTraces();
       tracing = new Tracing(otlp, metrics.registry, config.traceSpansPerSecond);
-      traceRequests(fastify, tracing);
     },
   };
   for (const signal of config.otlpSignals) {
@@ -58,16 +53,6 @@ export async function startExport(
     );
   }
   return { tracing, stop: () => Promise.race([otlp.stop(), delay(LAST_EXPORT_MS)]) };
-}
-
-function traceRequests(fastify: FastifyInstance, tracing: Tracing): void {
-  fastify.addHook('onRoute', (route) => {
-    const { url } = route;
-    route.preParsing = (request, _reply, _payload, done) => {
-      tracing.requestBegan(request, url);
-      done();
-    };
-  });
 }
 
 function limitedWarnings(logger: Logger): (message: string) => void {

@@ -1,18 +1,26 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import { Counter, type Registry } from 'prom-client';
 import type { CallOutcome, ChangeBatch, CommandOutcome, GroupId } from '#contracts';
 import type { TracedCommand, WriteTracer } from '#replication';
 import type { OtlpExport, SampledSpan } from '#telemetry';
 import { stateErrorOf } from '../http/errors';
-import type { ApiRequest } from '../http/exchange';
 import { traceOf } from '../http/identifiers';
 import { SharedBudget } from './shared-budget';
+
+interface TracedRequest {
+  readonly method: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly route: { readonly url: string } | undefined;
+  readonly access: { readonly ns: string; readonly capability?: { readonly actor?: string } };
+  readonly errorCode: string | undefined;
+}
 
 /**
  * Creates all spans of a node. They contain routes, namespaces, positions and error codes, but no ids, bodies, tokens or
  * error messages. Clients decide which of their traces are sampled, so each actor has a budget of spans.
  */
 export class Tracing implements WriteTracer {
-  private readonly requests = new WeakMap<ApiRequest, SampledSpan>();
+  private readonly requests = new WeakMap<TracedRequest, SampledSpan>();
   private readonly budget: SharedBudget;
   private readonly dropped: Counter;
   private readonly startedMs = Date.now();
@@ -31,24 +39,23 @@ export class Tracing implements WriteTracer {
   }
 
   /** Called after authorization, so that anonymous clients cause no spans. */
-  requestBegan(request: ApiRequest, route: string): void {
+  requestBegan(request: TracedRequest): void {
     const { access } = request;
-    if (access === undefined) return;
     const trace = traceOf(request.headers);
-    const span = this.otlp.startSpan(`${request.method} ${route}`, 'SERVER', trace);
+    const span = this.otlp.startSpan(`${request.method} ${request.route?.url}`, 'SERVER', trace);
     if (span === undefined || !this.affords(access.capability?.actor ?? access.ns)) return;
     this.requests.set(request, span);
     // A write stores the header of its client unchanged. Without one, it stores the trace that begins here.
     if (trace === undefined) request.headers['traceparent'] = span.traceparent;
   }
 
-  responseBegan(request: ApiRequest, status: number): void {
+  responseBegan(request: TracedRequest, status: number): void {
     this.requests.get(request)?.end(
       {
         'http.request.method': request.method,
-        'http.route': request.routeOptions.url,
+        'http.route': request.route?.url,
         'http.response.status_code': status,
-        'agentstate.namespace': request.access?.ns || undefined,
+        'agentstate.namespace': request.access.ns || undefined,
         'agentstate.code': request.errorCode,
       },
       status >= 500 ? request.errorCode : undefined,

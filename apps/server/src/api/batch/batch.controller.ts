@@ -1,19 +1,22 @@
-import { Controller, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiTags, ApiProperty, getSchemaPath } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Controller } from '@nestjs/common';
+import { ApiProperty, ApiTags, getSchemaPath } from '@nestjs/swagger';
 import { LIMITS } from '#contracts';
+import type { ApiReply, ApiRequest } from '../../pipeline';
 import { WrittenView } from '../objects/object.view';
-import { Describe } from '../openapi';
-import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS, WRITE_ERRORS } from '../requests/parameters';
-import { BatchService } from './batch.service';
+import { Route } from '../openapi';
+import { refuseConditions } from '../requests/conditions';
+import { Field, listOf } from '../requests/fields';
+import { FENCE_HEADERS, IDEMPOTENCY_HEADERS, NoParameters, WRITE_ERRORS } from '../requests/parameters';
+import { sendBatch, sendJson } from '../responses/responses';
+import { EngineWrites } from '../writes/engine-writes';
+import { OPS, readBatch } from './read-batch';
 
-/** Body of a batch request; used only for the documentation, because `read-batch.ts` validates it faster. */
+/** RFC 7240, section 4.2. */
+const PREFERS_MINIMAL = /(?:^|,)[ \t]*return="?minimal"?[ \t]*(?:[,;]|$)/i;
+
 class BatchDto {
-  @ApiProperty({
+  @Field(listOf('operations', LIMITS.batchOperations), {
     type: 'array',
-    minItems: 1,
-    maxItems: LIMITS.batchOperations,
     description:
       'Each id may occur once. put: the fields of a put request. patch: a merge patch (object) or a JSON Patch (list) in ' +
       '`patch`. check: requires the object to exist unless a condition says otherwise. `if_match` is a commit_seq, `if_none_match` is true.',
@@ -21,7 +24,7 @@ class BatchDto {
       type: 'object',
       required: ['op'],
       properties: {
-        op: { type: 'string', enum: ['put', 'patch', 'delete', 'check'] },
+        op: { type: 'string', enum: OPS },
         id: { type: 'string' },
         if_match: { type: 'integer' },
         if_none_match: { type: 'boolean' },
@@ -33,7 +36,7 @@ class BatchDto {
       { op: 'patch', id: 'task-1', patch: { body: { status: 'done' } } },
     ],
   })
-  ops!: readonly Readonly<Record<string, unknown>>[];
+  ops!: readonly unknown[];
 }
 
 /** Response to a batch; used only for the documentation. */
@@ -65,25 +68,33 @@ class BatchView {
 }
 
 @ApiTags('objects')
-@Controller('v1/:ns')
+@Controller()
 export class BatchController {
-  constructor(private readonly batches: BatchService) {}
+  constructor(private readonly writes: EngineWrites) {}
 
-  @Post('batch')
-  @RouteConfig({ capability: 'PUT', operation: 'batch' })
-  @Describe({
-    summary: 'Apply several writes and checks atomically, at one commit position',
-    status: 200,
-    response: BatchView,
+  @Route('POST /v1/:ns/batch', {
+    capability: 'PUT',
+    metric: 'batch',
+    isOnChannels: true,
     body: BatchDto,
+    query: NoParameters,
+    summary: 'Apply several writes and checks atomically, at one commit position',
+    response: BatchView,
     headers: [
       ...FENCE_HEADERS,
       ...IDEMPOTENCY_HEADERS,
       { name: 'Prefer', description: 'return=minimal: omit the results', example: 'return=minimal' },
     ],
-    errors: [...BODY_ERRORS, ...WRITE_ERRORS, 'not_found', 'conflict'],
+    errors: [...WRITE_ERRORS, 'not_found', 'conflict'],
   })
-  batch(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.batches.batch(request, reply);
+  async batch(request: ApiRequest<BatchDto>, reply: ApiReply): Promise<void> {
+    const { access, body, headers } = request;
+    const reason = 'does not apply to a batch; set if_match or if_none_match in each operation instead';
+    refuseConditions(headers, ['if-match', 'if-none-match'], reason);
+    const operations = readBatch(body.ops, access.bodyLimitBytes);
+    const done = await this.writes.write(request, reply, operations);
+    if (PREFERS_MINIMAL.test(String(headers['prefer'])))
+      sendJson(reply, done.commitSeq, `{"commit_seq":${done.commitSeq}}`);
+    else sendBatch(reply, operations, done);
   }
 }

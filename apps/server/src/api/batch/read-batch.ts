@@ -1,99 +1,80 @@
-import { LIMITS, type Operation, type Preconditions, commitSeq } from '#contracts';
-import { invalidField, invalidFields } from '../../http/errors';
+import { IntersectionType } from '@nestjs/swagger';
+import { commitSeq, type Operation, type Preconditions } from '#contracts';
+import { invalidField } from '../../http/errors';
 import { idError } from '../../http/identifiers';
-import { readPatch, PUT_FIELD_RULES, putOf } from '../objects/read-object';
-import { FastValidator, type FieldRule, NULL_CONDITION } from '../requests/validation';
+import { validatorOf } from '../../pipeline';
+import { PutObjectDto } from '../objects/objects.dto';
+import { putOf, readPatch } from '../objects/read-object';
+import { ANY_VALUE, Field, NULL_CONDITION, OptionalField } from '../requests/fields';
 
-/** A parsed batch request. */
-export interface ReadBatch {
-  readonly operations: readonly Operation[];
-  /** The operations as the client sent them; the id is empty where the server generated one. */
-  readonly requested: readonly Operation[];
-}
-
-export const NOT_FOR_BATCHES =
-  'does not apply to a batch; set if_match or if_none_match in each operation instead';
-
-const OPS = ['put', 'patch', 'delete', 'check'] as const;
+export const OPS = ['put', 'patch', 'delete', 'check'];
 const ETAG = /^(?:W\/)?"?(\d{1,16})"?$/;
 
-const BATCH = new FastValidator({ ops: opsError }, ['ops']);
+class ConditionsDto {
+  @Field(ANY_VALUE)
+  op!: Operation['op'];
 
-const CONDITION_RULES: Readonly<Record<string, FieldRule>> = {
-  op: () => undefined,
-  id: idError,
-  if_match: (value) => (seqOf(value) === undefined ? 'must be a commit_seq' : undefined),
-  if_none_match: (value) =>
-    value === true || value === false || value === '*' ? undefined : 'must be true, false or "*"',
-};
-const FIELDS = {
-  put: new FastValidator({ ...PUT_FIELD_RULES, ...CONDITION_RULES }),
-  patch: new FastValidator({ ...CONDITION_RULES, patch: () => undefined }, ['id', 'patch']),
-  delete: new FastValidator(CONDITION_RULES, ['id']),
-  check: new FastValidator(CONDITION_RULES, ['id']),
-} as const;
+  @OptionalField((value) => (seqOf(value) === undefined ? 'must be a commit_seq' : undefined))
+  if_match?: number | string | null;
 
-function opsError(ops: unknown): string | undefined {
-  return Array.isArray(ops) && ops.length >= 1 && ops.length <= LIMITS.batchOperations
-    ? undefined
-    : `must be a list of 1 to ${LIMITS.batchOperations} operations`;
+  @OptionalField((value) =>
+    typeof value === 'boolean' || value === '*' ? undefined : 'must be true, false or "*"',
+  )
+  if_none_match?: boolean | '*' | null;
 }
 
-/** Parses a batch request. Errors name the JSON path, for instance `ops[3].id`. */
-export function readBatch(
-  body: unknown,
-  source: { readonly makeId: () => string; readonly limitBytes: number },
-): ReadBatch {
-  const ops = BATCH.read(body)['ops'] as readonly unknown[];
-  const requested: Operation[] = [];
-  const operations: Operation[] = [];
+class PutDto extends IntersectionType(PutObjectDto, ConditionsDto) {}
+
+/** A deletion or a check. */
+class TargetDto extends ConditionsDto {
+  @Field(idError)
+  id!: string;
+}
+
+class PatchDto extends TargetDto {
+  @Field(ANY_VALUE)
+  patch!: unknown;
+}
+
+/** Parses the operations of a batch. Errors name the JSON path, for instance `ops[3].id`. */
+export function readBatch(ops: readonly unknown[], limitBytes: number): readonly Operation[] {
   const ids = new Map<string, number>();
-  ops.forEach((op, at) => {
-    const path = `ops[${at}]`;
-    const operation = readOperation(op, path, source.limitBytes);
-    requested.push(operation);
-    operations.push(operation.id === '' ? { ...operation, id: source.makeId() } : operation);
+  return ops.map((op, at) => {
+    const operation = readOperation(op, `ops[${at}]`, limitBytes);
     const same = operation.id === '' ? undefined : ids.get(operation.id);
-    if (same !== undefined) throw invalidField(`${path}.id`, `duplicates the id of ops[${same}]`);
+    if (same !== undefined) throw invalidField(`ops[${at}].id`, `duplicates the id of ops[${same}]`);
     ids.set(operation.id, at);
+    return operation;
   });
-  return { operations, requested };
 }
 
-/** Parses one operation. A put without an id gets an empty one. */
-function readOperation(op: unknown, path: string, limitBytes: number): Operation {
-  const kind =
-    typeof op === 'object' && op !== null && 'op' in op ? OPS.find((name) => name === op.op) : undefined;
-  if (kind === undefined) throw invalidField(`${path}.op`, `must be one of ${OPS.join(', ')}`);
-  const fields = op as Readonly<Record<string, unknown>>;
-  const errors = FIELDS[kind].errors(fields);
-  if (errors.length > 0) {
-    const located = errors.map(({ field, reason }) => ({ field: `${path}.${field}`, reason }));
-    throw invalidFields(located);
+/** A put without an id gets an empty one. */
+function readOperation(given: unknown, path: string, limitBytes: number): Operation {
+  const op = (given as { readonly op?: unknown } | null)?.op;
+  if (op === 'put') {
+    const put = validatorOf(PutDto).read(given, path);
+    return putOf(put, put.id ?? '', conditionsOf(put, path));
   }
-  const conditions = conditionsOf(fields, path);
-  const id = (fields['id'] as string | null | undefined) ?? '';
-  switch (kind) {
-    case 'put':
-      return putOf(fields, id, conditions);
-    case 'patch': {
-      const format = Array.isArray(fields['patch']) ? 'json' : 'merge';
-      const patchJson = readPatch(format, fields['patch'], `${path}.patch`);
-      return { op: 'patch', id, format, patchJson, limitBytes, ...conditions };
-    }
-    case 'delete':
-    case 'check':
-      return { op: kind, id, ...conditions };
+  if (op === 'patch') {
+    const fields = validatorOf(PatchDto).read(given, path);
+    const conditions = conditionsOf(fields, path);
+    const format = Array.isArray(fields.patch) ? 'json' : 'merge';
+    const patchJson = readPatch(format, fields.patch, `${path}.patch`);
+    return { op, id: fields.id, format, patchJson, limitBytes, ...conditions };
   }
+  if (op !== 'delete' && op !== 'check') throw invalidField(`${path}.op`, `must be one of ${OPS.join(', ')}`);
+  const target = validatorOf(TargetDto).read(given, path);
+  return { op, id: target.id, ...conditionsOf(target, path) };
 }
 
-function conditionsOf(fields: Readonly<Record<string, unknown>>, path: string): Preconditions {
-  const ifMatch = seqOf(fields['if_match']);
-  const wanted = fields['if_none_match'];
+function conditionsOf(
+  { op, if_match: version, if_none_match: wanted }: ConditionsDto,
+  path: string,
+): Preconditions {
+  const ifMatch = seqOf(version);
   const ifNoneMatch = wanted === true || wanted === '*';
   // A missing version in the client's program must not make a deletion or check unconditional.
-  const needsVersion = fields['op'] === 'delete' || fields['op'] === 'check';
-  if (needsVersion && fields['if_match'] === null && !ifNoneMatch)
+  if ((op === 'delete' || op === 'check') && version === null && !ifNoneMatch)
     throw invalidField(`${path}.if_match`, NULL_CONDITION);
   if (ifMatch !== undefined && ifNoneMatch)
     throw invalidField(`${path}.if_none_match`, 'cannot be combined with if_match');

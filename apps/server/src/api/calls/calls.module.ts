@@ -1,13 +1,6 @@
 import { Module } from '@nestjs/common';
-import { AuthModule } from '../../auth';
-import { ObjectsModule } from '../objects/objects.module';
+import { PipelineModule } from '../../pipeline';
 import { CallsController } from './calls.controller';
-import { CallsService } from './calls.service';
 
-@Module({
-  imports: [AuthModule, ObjectsModule],
-  controllers: [CallsController],
-  providers: [CallsService],
-  exports: [CallsService],
-})
+@Module({ imports: [PipelineModule], controllers: [CallsController] })
 export class CallsModule {}

@@ -1,11 +1,11 @@
-import { Body, Controller, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
+import type { HttpRequest } from '../../pipeline';
 import { LeaseView } from '../leases/leases.controller';
 import { ObjectView } from '../objects/object.view';
-import { Describe } from '../openapi';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
+import { Route } from '../openapi';
+import { IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
 import { ClaimDto } from './claim.dto';
 import { ClaimsService } from './claims.service';
 
@@ -19,22 +19,23 @@ class ClaimedView {
 }
 
 @ApiTags('leases')
-@Controller('v1/:ns')
+@Controller()
 export class ClaimsController {
   constructor(private readonly claims: ClaimsService) {}
 
-  @Post('claim')
-  @RouteConfig({ capability: 'LEASE', operation: 'claim' })
-  @Describe({
+  @Route('POST /v1/:ns/claim', {
+    capability: 'LEASE',
+    metric: 'claim',
+    body: ClaimDto,
+    query: NoParameters,
     summary: 'Lease the first matching objects that are due and not leased',
-    status: 200,
     response: ClaimedView,
     isArray: true,
     empty: 'No object is free',
     headers: IDEMPOTENCY_HEADERS,
-    errors: [...BODY_ERRORS, 'idempotency_key_reused', 'too_many_watchers', 'overloaded', 'storage_full'],
+    errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'storage_full'],
   })
-  claim(@Body() claim: ClaimDto, @Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.claims.claim(claim, request, reply);
+  claim(request: HttpRequest<ClaimDto>, reply: FastifyReply): Promise<void> {
+    return this.claims.claim(request, reply);
   }
 }

@@ -1,23 +1,22 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { encodeClaimRequest } from '#codec';
 import { type ClaimRequest, type OperationResult, StateError } from '#contracts';
 import type { Engine } from '#replication';
-import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
+import { Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
-import { refuseConditions } from '../requests/conditions';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { NULL_CONDITION } from '../requests/fields';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { provenanceOf } from '../requests/provenance';
-import { NULL_CONDITION, refuseParameters } from '../requests/validation';
 import { WaitingRequests } from '../requests/waiting-requests';
 import { sendClaimed } from '../responses/responses';
-import { type Done, doneOf, type Exchange, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { type Done, doneOf, WRITE_TIMEOUT } from '../writes/engine-writes';
 import type { ClaimDto } from './claim.dto';
-
-const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
 
 /** Converts claims for the engine, and limits how many of them wait. */
 @Injectable()
@@ -32,21 +31,18 @@ export class ClaimsService {
     this.waiting = new WaitingRequests(config, 'claims', 'claim with wait_seconds=0');
   }
 
-  async claim(
-    { filter, owner, ttl, limit, wait_seconds: waitSeconds }: ClaimDto,
-    request: FastifyRequest,
-    reply: FastifyReply,
-  ): Promise<void> {
-    refuseConditions(request.headers, CONDITIONS, 'does not apply to claims');
+  async claim(request: HttpRequest<ClaimDto>, reply: FastifyReply): Promise<void> {
+    const { filter, owner, ttl, limit, wait_seconds: waitSeconds } = request.body;
+    refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to claims');
     if (filter === null) throw invalidField('filter', NULL_CONDITION);
-    const { ns, capability } = accessOf(request);
+    const { ns, capability } = request.access;
     if (capability?.operations.has('GET') === false) {
       throw new StateError(
         'operation_denied',
         `A claim returns objects, but the token does not grant the operation GET on the namespace ${ns}. Use a token whose ops claim contains it.`,
       );
     }
-    const waitMs = permittedWaitMs(accessOf(request), (waitSeconds ?? 0) * 1_000);
+    const waitMs = permittedWaitMs(request.access, (waitSeconds ?? 0) * 1_000);
     const claim = {
       ns,
       filter: liveFilter(ns, filter ?? {}),
@@ -62,7 +58,7 @@ export class ClaimsService {
     reply.raw.on('close', () => ended.abort());
     revoked?.addEventListener('abort', () => ended.abort());
     try {
-      const { commitSeq, results } = await this.request({ request, reply }, claim, ended.signal);
+      const { commitSeq, results } = await this.request(request, reply, claim, ended.signal);
       if (!ended.signal.aborted) return sendClaimed(reply, results, commitSeq);
       await this.release(ns, results);
       revoked?.throwIfAborted();
@@ -73,11 +69,11 @@ export class ClaimsService {
 
   /** Claims objects; the results are empty if there was none. `signal` ends a wait for objects. */
   private async request(
-    { request, reply }: Exchange,
+    request: HttpRequest,
+    reply: FastifyReply,
     claim: ClaimRequest,
     signal: AbortSignal,
   ): Promise<Done> {
-    refuseParameters(request);
     const idempotency = idempotencyKeyOf(request.headers, () => encodeClaimRequest({ ...claim, waitMs: 0 }));
     const outcome = await this.engine.claim(
       { ...claim, idempotency, provenance: provenanceOf(request) },

@@ -1,85 +1,70 @@
-import { Body, Controller, Delete, Get, HttpCode, Post, Req } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
-import type { FastifyRequest } from 'fastify';
 import { pathParameter } from '../../http/identifiers';
-import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../requests/parameters';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
 import { MoveNamespaceDto, NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
 import { ClusterService } from './cluster.service';
 import { ClusterView, NewNodeView, RemovedNodeView, TransferView } from './cluster.view';
 
 @ApiTags('admin')
-@Controller('admin/cluster')
+@Controller()
 export class ClusterController {
   constructor(private readonly cluster: ClusterService) {}
 
-  @Get()
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/cluster', {
+    capability: 'ADMIN',
     summary: 'Get the nodes and groups of the cluster, as seen by this node',
-    path: [],
-    status: 200,
     response: ClusterView,
   })
   view(): Promise<ClusterView> {
     return this.cluster.view();
   }
 
-  @Post('nodes')
-  @HttpCode(200)
-  @RouteConfig({ capability: 'ADMIN', emptyBody: {} })
-  @Describe({
+  @Route('POST /admin/cluster/nodes', {
+    capability: 'ADMIN',
+    emptyBody: {},
+    body: NewNodeDto,
     summary:
       'Get the environment variables that a new node needs to join; changes nothing, because nodes join automatically',
-    path: [],
-    status: 200,
     response: NewNodeView,
-    errors: ['conflict', ...BODY_ERRORS],
+    errors: ['conflict'],
   })
-  newNode(@Body() node: NewNodeDto): Promise<NewNodeView> {
-    return this.cluster.newNode(node);
+  newNode(request: HttpRequest<NewNodeDto>): Promise<NewNodeView> {
+    return this.cluster.newNode(request.body);
   }
 
-  @Delete('nodes/:node_id')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('DELETE /admin/cluster/nodes/:node_id', {
+    capability: 'ADMIN',
     summary: 'Start removing a node: its replicas move to other nodes one at a time, then it stops',
     path: [{ name: 'node_id', description: 'Name of the node', example: 'node-3' }],
-    status: 200,
     response: RemovedNodeView,
     errors: ['not_found', 'conflict'],
   })
-  removeNode(@Req() request: FastifyRequest): Promise<RemovedNodeView> {
+  removeNode(request: HttpRequest): Promise<RemovedNodeView> {
     return this.cluster.removeNode(pathParameter(request.params, 'node_id'));
   }
 
-  @Post('move-namespace')
-  @HttpCode(200)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('POST /admin/cluster/move-namespace', {
+    capability: 'ADMIN',
+    body: MoveNamespaceDto,
     summary: 'Start moving a namespace to another group of its placement; returns before the move completes',
-    path: [],
-    status: 200,
     response: MoveNamespaceDto,
-    errors: ['conflict', ...BODY_ERRORS],
+    errors: ['conflict'],
   })
-  moveNamespace(@Body() move: MoveNamespaceDto): Promise<MoveNamespaceDto> {
-    return this.cluster.moveNamespace(move);
+  moveNamespace(request: HttpRequest<MoveNamespaceDto>): Promise<MoveNamespaceDto> {
+    return this.cluster.moveNamespace(request.body);
   }
 
-  @Post('transfer-leader')
-  @HttpCode(200)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('POST /admin/cluster/transfer-leader', {
+    capability: 'ADMIN',
+    body: TransferLeaderDto,
     summary:
       'Start transferring the leadership of a group to another voter; returns before the transfer completes',
-    path: [],
-    status: 200,
     response: TransferView,
-    errors: ['not_found', ...BODY_ERRORS],
+    errors: ['not_found'],
   })
-  transferLeader(@Body() transfer: TransferLeaderDto): Promise<TransferView> {
-    return this.cluster.transferLeader(transfer);
+  transferLeader(request: HttpRequest<TransferLeaderDto>): Promise<TransferView> {
+    return this.cluster.transferLeader(request.body);
   }
 }

@@ -1,11 +1,11 @@
-import { Body, Controller, Delete, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { LIMITS } from '#contracts';
-import { Describe } from '../openapi';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
 import { FilterDto } from '../query/query.dto';
-import { BODY_ERRORS, FENCE_HEADERS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
+import { FENCE_HEADERS, IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
 import { DeletionsService } from './deletions.service';
 
 /** The result of deleting several objects; used only for the documentation. */
@@ -21,37 +21,34 @@ class DeletionView {
 }
 
 @ApiTags('objects')
-@Controller('v1/:ns')
+@Controller()
 export class DeletionsController {
   constructor(private readonly deletions: DeletionsService) {}
 
-  @Post('delete')
-  @RouteConfig({ capability: 'DELETE', operation: 'delete_matching' })
-  @Describe({
+  @Route('POST /v1/:ns/delete', {
+    capability: 'DELETE',
+    metric: 'delete_matching',
+    body: FilterDto,
+    query: NoParameters,
     summary: `Delete the objects that match a filter, at most ${LIMITS.deletedObjects}, at one commit position`,
-    status: 200,
-    response: DeletionView,
-    headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
-    errors: [...BODY_ERRORS, 'fence_stale', 'idempotency_key_reused', 'overloaded'],
-  })
-  deleteMatching(
-    @Body() filter: FilterDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    return this.deletions.deleteMatching(filter, { request, reply });
-  }
-
-  @Delete()
-  @RouteConfig({ capability: 'DELETE', operation: 'delete_namespace' })
-  @Describe({
-    summary: 'Delete all objects and streams of a namespace',
-    status: 200,
     response: DeletionView,
     headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
     errors: ['fence_stale', 'idempotency_key_reused', 'overloaded'],
   })
-  deleteAll(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.deletions.deleteAll({ request, reply });
+  deleteMatching(request: HttpRequest<FilterDto>, reply: FastifyReply): Promise<void> {
+    return this.deletions.deleteMatching(request, reply);
+  }
+
+  @Route('DELETE /v1/:ns', {
+    capability: 'DELETE',
+    metric: 'delete_namespace',
+    query: NoParameters,
+    summary: 'Delete all objects and streams of a namespace',
+    response: DeletionView,
+    headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
+    errors: ['fence_stale', 'idempotency_key_reused', 'overloaded'],
+  })
+  deleteAll(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    return this.deletions.deleteAll(request, reply);
   }
 }

@@ -1,19 +1,18 @@
 import { Inject, Injectable } from '@nestjs/common';
+import type { FastifyReply } from 'fastify';
 import { type CommitSeq, LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
 import type { Engine } from '#replication';
 import { isUnfiltered } from '#state-machine';
-import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
-import type { ApiReply, ApiRequest } from '../../http/exchange';
+import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { type FilterDto, queryRequest } from '../query/query.dto';
 import { fenceOf, refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { refuseParameters } from '../requests/validation';
-import { JSON_CONTENT_TYPE, rejection } from '../responses/responses';
-import { EngineWrites, type Exchange, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { rejection, sendJson } from '../responses/responses';
+import { EngineWrites, WRITE_TIMEOUT } from '../writes/engine-writes';
 import { denied } from '../writes/permissions';
 
 /** A request continues to delete for this long. Then it responds with `more`, and the client repeats it. */
@@ -39,11 +38,11 @@ export class DeletionsService {
     private readonly writes: EngineWrites,
   ) {}
 
-  async deleteMatching(filter: FilterDto, exchange: Exchange): Promise<void> {
-    const query = deletionQuery(filter, exchange.request);
-    refusePreconditions(exchange.request);
+  async deleteMatching(request: HttpRequest<FilterDto>, reply: FastifyReply): Promise<void> {
+    const query = deletionQuery(request);
+    refusePreconditions(request);
     const found = await this.findObjects(query);
-    send(exchange.reply, await this.remove(exchange, found, { requested: JSON.stringify(query), part: 0 }));
+    send(reply, await this.remove(request, reply, found, { requested: JSON.stringify(query), part: 0 }));
   }
 
   /**
@@ -52,26 +51,32 @@ export class DeletionsService {
    * Each part has an idempotency record, and its result alone decides whether another part follows. A retry therefore
    * ends at the same part as the first request, with the same response, and deletes nothing that was written since.
    */
-  async deleteAll(exchange: Exchange): Promise<void> {
-    const { ns } = accessOf(exchange.request);
-    refusePreconditions(exchange.request);
+  async deleteAll(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    const { ns } = request.access;
+    refusePreconditions(request);
     const endMs = performance.now() + DELETE_MS;
     let deleted = 0;
     for (let part = 0; ; part++) {
       // An empty part records that the time is over.
       const found = performance.now() < endMs ? await this.findPart(ns) : { ns, objects: [], hasMore: true };
-      const removed = await this.deletePart(exchange, found, part);
+      const removed = await this.deletePart(request, reply, found, part);
       deleted += removed.deleted;
-      if (!removed.more || removed.deleted === 0) return send(exchange.reply, { ...removed, deleted });
+      if (!removed.more || removed.deleted === 0) return send(reply, { ...removed, deleted });
     }
   }
 
-  private async deletePart(exchange: Exchange, found: Found, part: number): Promise<Removed> {
-    const request = { requested: 'delete namespace', part };
+  private async deletePart(
+    request: HttpRequest,
+    reply: FastifyReply,
+    found: Found,
+    part: number,
+  ): Promise<Removed> {
+    const description = { requested: 'delete namespace', part };
     const { streams, ...rest } = found;
-    if (!streams || this.engine.commandLevel >= RETRIES_LEVEL) return this.remove(exchange, found, request);
+    if (!streams || this.engine.commandLevel >= RETRIES_LEVEL)
+      return this.remove(request, reply, found, description);
     // An older node can't delete streams in a removal. This one only checks the fence and the key.
-    const removed = await this.remove(exchange, rest, request);
+    const removed = await this.remove(request, reply, rest, description);
     if (removed.isReplayed) return removed;
     const operations = streams.map((id) => ({ op: 'delete', id }) as const);
     await this.engine.write({ kind: 'streams', ns: found.ns, operations }, WRITE_TIMEOUT);
@@ -83,11 +88,11 @@ export class DeletionsService {
    * record. A request that consists of several `part`s numbers them from 0.
    */
   private async remove(
-    { request, reply }: Exchange,
+    request: HttpRequest,
+    reply: FastifyReply,
     found: Found,
     { requested, part }: { readonly requested: string; readonly part: number },
   ): Promise<Removed> {
-    refuseParameters(request);
     const { headers } = request;
     const whole = idempotencyKeyOf(headers, () => Buffer.from(requested));
     // No client can send a key with a line break, so these keys belong to the parts alone.
@@ -138,10 +143,10 @@ function refusePreconditions({ headers }: ApiRequest): void {
 }
 
 /** Checks the filter of a request that deletes or erases objects. */
-export function deletionQuery(filter: FilterDto, request: ApiRequest): QueryRequest {
+export function deletionQuery({ access, body: filter }: ApiRequest<FilterDto>): QueryRequest {
   for (const name of ['tags', 'type', 'prefix', 'id', 'where'] as const)
     if (filter[name] === null) throw invalidField(name, 'must not be null; set or omit it');
-  const { ns, capability } = accessOf(request);
+  const { ns, capability } = access;
   const query = queryRequest(ns, filter);
   // A missing value in the client's program must not delete everything.
   const hasConditions = Object.values(filter).some((value) => value !== undefined);
@@ -153,7 +158,5 @@ export function deletionQuery(filter: FilterDto, request: ApiRequest): QueryRequ
 }
 
 function send(reply: ApiReply, { deleted, commitSeq, more }: Removed): void {
-  reply.header('x-commit-seq', String(commitSeq));
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.code(200).send(JSON.stringify({ deleted, commit_seq: commitSeq, more }));
+  sendJson(reply, commitSeq, JSON.stringify({ deleted, commit_seq: commitSeq, more }));
 }

@@ -1,9 +1,8 @@
 import { hash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Body, Controller, Get, Inject, Param, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller, Inject } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import {
   type CommitSeq,
   COPIES_LEVEL,
@@ -13,19 +12,19 @@ import {
   StateError,
 } from '#contracts';
 import { type Engine, PastReads } from '#replication';
-import { accessOf } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
+import { pathParameter } from '../../http/identifiers';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { deletionQuery } from '../deletions/deletions.service';
-import { Describe, NAMESPACE } from '../openapi';
+import { Route } from '../openapi';
 import { FilterDto } from '../query/query.dto';
-import { refuseConditions } from '../requests/conditions';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS, readOptions } from '../requests/parameters';
+import { IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { refuseParameters } from '../requests/validation';
-import { EngineWrites, type Exchange } from '../writes/engine-writes';
+import { EngineWrites } from '../writes/engine-writes';
 import { ErasureView, viewOf } from './erasure.view';
 
 /** A request waits this long for the removal of the rows, so that the client's next read usually finds none. */
@@ -34,7 +33,7 @@ const POLL_MS = 100;
 const EMPTY = ['null', '""', '{}'];
 
 @ApiTags('objects')
-@Controller('v1/:ns')
+@Controller()
 export class ErasuresController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
@@ -42,42 +41,37 @@ export class ErasuresController {
     private readonly writes: EngineWrites,
   ) {}
 
-  @Post('erase')
-  @RouteConfig({ capability: 'DELETE', operation: 'erase' })
-  @Describe({
+  @Route('POST /v1/:ns/erase', {
+    capability: 'DELETE',
+    metric: 'erase',
+    body: FilterDto,
+    query: NoParameters,
     summary: 'Start to erase matching objects and their history from the files of every node',
     status: 202,
     response: ErasureView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [...BODY_ERRORS, 'idempotency_key_reused', 'overloaded', 'not_ready'],
+    errors: ['idempotency_key_reused', 'overloaded', 'not_ready'],
   })
-  async erase(
-    @Body() body: FilterDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
+  async erase(request: HttpRequest<FilterDto>, reply: FastifyReply): Promise<void> {
+    const body = request.body;
     if (this.config.erasureRoundsPerDay === 0)
       throw new StateError(
         'operation_denied',
         'Erasures are disabled. An operator can enable them with ERASURE_ROUNDS_PER_DAY.',
       );
-    refuseConditions(
-      request.headers,
-      ['if-match', 'if-none-match', 'if-resource', 'if-fence'],
-      'does not apply to an erasure',
-    );
+    refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to an erasure');
     // A missing value in the client's program must not widen the filter.
     for (const [name, value] of Object.entries(body))
       if (EMPTY.includes(JSON.stringify(value)))
         throw invalidField(name, 'must not be empty; set or omit it');
-    const { ns, tags, type, prefix, ids, where } = deletionQuery(body, request);
+    const { ns, tags, type, prefix, ids, where } = deletionQuery(request);
     const filter = { tags, type, prefix, ids, where };
     if (Buffer.byteLength(JSON.stringify(filter)) > LIMITS.erasureFilterBytes)
       throw invalidField(
         'body',
         `the filter exceeds ${LIMITS.erasureFilterBytes} bytes; split it into several erasures`,
       );
-    const id = await this.start({ request, reply }, filter);
+    const id = await this.start(request, reply, filter);
     const endMs = performance.now() + REMOVAL_MS;
     let erasure = await this.read(ns, id, reply);
     while (erasure.state === 'removing' && performance.now() < endMs && !request.socket.destroyed) {
@@ -90,33 +84,28 @@ export class ErasuresController {
       .send(erasure);
   }
 
-  @Get('erasures/:id')
-  @RouteConfig({ capability: 'GET', operation: 'erasure' })
-  @Describe({
+  @Route('GET /v1/:ns/erasures/:id', {
+    capability: 'GET',
+    metric: 'erasure',
     summary: 'Get the progress of an erasure and, once it is done, its receipt',
-    path: [NAMESPACE, { name: 'id', description: 'Id of the erasure', example: '12' }],
-    status: 200,
+    path: [{ name: 'id', description: 'Id of the erasure', example: '12' }],
     response: ErasureView,
     errors: ['not_found'],
   })
-  async erasure(
-    @Param('id') id: string,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
+  async erasure(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    const id = pathParameter(request.params, 'id');
     const position = /^\d+$/.test(id) ? Number(id) : NaN;
     if (!Number.isSafeInteger(position)) throw unknownErasure();
-    reply.send(await this.read(accessOf(request).ns, position, reply));
+    reply.send(await this.read(request.access.ns, position, reply));
   }
 
   /** Starts an erasure, and returns its id. */
-  private async start({ request, reply }: Exchange, filter: ErasureFilter): Promise<CommitSeq> {
-    refuseParameters(request);
+  private async start(request: HttpRequest, reply: FastifyReply, filter: ErasureFilter): Promise<CommitSeq> {
     const given = idempotencyKeyOf(request.headers, () => Buffer.from(JSON.stringify(filter)));
     const digestsKeys = this.engine.commandLevel >= RETRIES_LEVEL || undefined;
     // The record outlives the erasure, and its key may name the erased person.
     const idempotency = given && !digestsKeys ? { ...given, key: `\n${hash('sha256', given.key)}` } : given;
-    const { ns } = accessOf(request);
+    const { ns } = request.access;
     const outcome = await this.writes.commit(reply, {
       kind: 'erasure',
       ns,

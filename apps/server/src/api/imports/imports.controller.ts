@@ -1,19 +1,19 @@
-import { Controller, Inject, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiConsumes, ApiProperty, ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import { Controller, Inject } from '@nestjs/common';
+import { ApiProperty, ApiTags } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
 import { IMPORT_MEDIA_TYPE, LIMITS, stringifyExactJson } from '#contracts';
-import { accessOf, bodyTooLarge } from '../../auth';
+import { bodyTooLarge } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
-import { Describe } from '../openapi';
-import { refuseConditions } from '../requests/conditions';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { Field } from '../requests/fields';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
+import { IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { refuseParameters } from '../requests/validation';
 import { EngineWrites } from '../writes/engine-writes';
 import { grantedOperations, rejectionOf } from '../writes/permissions';
-import { LEVELS_AROUND_OBJECTS, readImport } from './read-import';
+import { LEVELS_AROUND_OBJECTS, listError, readImport } from './read-import';
 
 const OVERTAKEN = {
   kind: 'rejected',
@@ -21,15 +21,14 @@ const OVERTAKEN = {
   detail: 'A commit was not stored. Send it in a request of its own to get the reason.',
 } as const;
 
-/** Body of an import; used only for the documentation, because `read-import.ts` validates it. */
 class ImportDto {
-  @ApiProperty({
+  @Field(listError, {
     type: 'array',
     items: { type: 'object', additionalProperties: true },
     description: 'Each has ts and objects. An object has the fields of a put, created_at and expires_at',
     example: [{ ts: '2026-11-23T09:00:00.000Z', objects: [{ id: 'task-1', body: { status: 'open' } }] }],
   })
-  commits!: readonly Readonly<Record<string, unknown>>[];
+  commits!: readonly unknown[];
 }
 
 class ImportView {
@@ -38,46 +37,29 @@ class ImportView {
 }
 
 @ApiTags('objects')
-@Controller('v1/:ns')
+@Controller()
 export class ImportsController {
   constructor(
     @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
     private readonly writes: EngineWrites,
   ) {}
 
-  @Post('import')
-  @RouteConfig({
+  @Route('POST /v1/:ns/import', {
     capability: 'PUT',
-    operation: 'import',
+    metric: 'import',
     mediaTypes: [IMPORT_MEDIA_TYPE],
     extra: { bytes: LIMITS.importExtraBytes, depth: LEVELS_AROUND_OBJECTS },
-  })
-  @ApiConsumes(IMPORT_MEDIA_TYPE)
-  @Describe({
-    summary: 'Store exported objects with their commits and times',
-    status: 200,
     body: ImportDto,
+    query: NoParameters,
+    summary: 'Store exported objects with their commits and times',
     response: ImportView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [
-      ...BODY_ERRORS,
-      'idempotency_key_reused',
-      'overloaded',
-      'not_ready',
-      'storage_full',
-      'quota_exceeded',
-    ],
+    errors: ['idempotency_key_reused', 'overloaded', 'not_ready', 'storage_full', 'quota_exceeded'],
   })
-  async import(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    const { headers } = request;
-    const access = accessOf(request);
-    refuseParameters(request);
-    refuseConditions(
-      headers,
-      ['if-match', 'if-none-match', 'if-resource', 'if-fence'],
-      'does not apply to an import',
-    );
-    const commits = readImport(request.body);
+  async import(request: HttpRequest<ImportDto>, reply: FastifyReply): Promise<void> {
+    const { access, headers } = request;
+    refuseConditions(headers, ALL_CONDITIONS, 'does not apply to an import');
+    const commits = readImport(request.body.commits);
     if (commits.flat().some(({ bodyJson }) => Buffer.byteLength(bodyJson) > access.bodyLimitBytes))
       throw bodyTooLarge(access, this.config.maxBodyBytes);
     const provenance = provenanceOf(request);

@@ -1,51 +1,59 @@
+import { OmitType } from '@nestjs/swagger';
 import { LIMITS, PREVIOUS_TIME, type PutOperation, readTime } from '#contracts';
-import { invalidField, invalidFields } from '../../http/errors';
-import { PUT_FIELD_RULES, putOf } from '../objects/read-object';
-import { FastValidator } from '../requests/validation';
-
-type Fields = Readonly<Record<string, unknown>>;
+import { invalidField } from '../../http/errors';
+import { idError } from '../../http/identifiers';
+import { validatorOf } from '../../pipeline';
+import { PutObjectDto, timeError } from '../objects/objects.dto';
+import { putOf } from '../objects/read-object';
+import { Field, OptionalField } from '../requests/fields';
 
 /** The request, its commits, a commit, and its objects. */
 export const LEVELS_AROUND_OBJECTS = 4;
 
-const timeError = (value: unknown): string | undefined => readTime(value).reason;
-const listError = (value: unknown): string | undefined =>
-  Array.isArray(value) && value.length > 0 && value.every((one) => typeof one === 'object' && one !== null)
+export function listError(value: unknown): string | undefined {
+  return Array.isArray(value) &&
+    value.length > 0 &&
+    value.every((one) => typeof one === 'object' && one !== null)
     ? undefined
     : 'must be a list of objects that is not empty';
+}
 
-const IMPORT = new FastValidator({ commits: listError }, ['commits']);
-const COMMIT = new FastValidator({ ts: timeError, objects: listError }, ['objects']);
-const OBJECT = new FastValidator({ ...PUT_FIELD_RULES, created_at: timeError, expires_at: timeError }, [
-  'id',
-]);
+class CommitDto {
+  @OptionalField(timeError)
+  ts?: string | null;
+
+  @Field(listError)
+  objects!: readonly unknown[];
+}
+
+class ImportedDto extends OmitType(PutObjectDto, ['id']) {
+  @Field(idError)
+  id!: string;
+
+  @OptionalField(timeError)
+  created_at?: string | null;
+
+  @OptionalField(timeError)
+  expires_at?: string | null;
+}
 
 /** Parses an import into the puts of each commit. Errors name the JSON path, for instance `commits[0].objects[3].id`. */
-export function readImport(body: unknown): readonly (readonly PutOperation[])[] {
+export function readImport(commits: readonly unknown[]): readonly (readonly PutOperation[])[] {
   let count = 0;
-  return (IMPORT.read(body)['commits'] as readonly Fields[]).map((commit, at) => {
-    check(COMMIT, commit, `commits[${at}]`);
-    const objects = commit['objects'] as readonly Fields[];
+  return commits.map((commit, at) => {
+    const { ts, objects } = validatorOf(CommitDto).read(commit, `commits[${at}]`);
     if ((count += objects.length) > LIMITS.importedObjects || at >= LIMITS.sharedCalls)
       throw invalidField(
         'commits',
         `must be at most ${LIMITS.sharedCalls}, with ${LIMITS.importedObjects} objects in total`,
       );
-    const timeMs = timeOf(commit['ts']) || PREVIOUS_TIME;
-    return objects.map((fields, index) => {
-      check(OBJECT, fields, `commits[${at}].objects[${index}]`);
-      const [createdMs, expiresAtMs] = [timeOf(fields['created_at']), timeOf(fields['expires_at'])];
-      return {
-        copied: { timeMs, createdMs, expiresAtMs, mergeOrder: 0 },
-        ...putOf(fields, fields['id'] as string, {}),
-      };
+    const timeMs = timeOf(ts) || PREVIOUS_TIME;
+    return objects.map((object, index) => {
+      const fields = validatorOf(ImportedDto).read(object, `commits[${at}].objects[${index}]`);
+      const [createdMs, expiresAtMs] = [timeOf(fields.created_at), timeOf(fields.expires_at)];
+      return { copied: { timeMs, createdMs, expiresAtMs, mergeOrder: 0 }, ...putOf(fields, fields.id, {}) };
     });
   });
-}
-
-function check(validator: Pick<typeof COMMIT, 'errors'>, fields: Fields, path: string): void {
-  const errors = validator.errors(fields).map(({ field, reason }) => ({ field: `${path}.${field}`, reason }));
-  if (errors.length > 0) throw invalidFields(errors);
 }
 
 function timeOf(value: unknown): number {

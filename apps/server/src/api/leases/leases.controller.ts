@@ -1,40 +1,40 @@
-import { Body, Controller, Get, Post, Query, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiTags, ApiProperty, PickType } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
-import { LIMITS } from '#contracts';
-import { idError } from '../../http/identifiers';
-import { Describe } from '../openapi';
-import { BODY_ERRORS, IDEMPOTENCY_HEADERS, LEASE_PATH, ReadParameters } from '../requests/parameters';
-import { Valid, wholeNumber } from '../requests/validation';
-import { LeasesService } from './leases.service';
+import { Controller, Inject } from '@nestjs/common';
+import { ApiProperty, ApiTags, PickType } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
+import { type LeaseCommand, LIMITS, StateError } from '#contracts';
+import type { Engine } from '#replication';
+import { checkId, idError, pathParameter } from '../../http/identifiers';
+import type { HttpRequest } from '../../pipeline';
+import { ENGINE } from '../../replication';
+import { Route } from '../openapi';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { Field, wholeNumber } from '../requests/fields';
+import { idempotencyOf } from '../requests/idempotency-key';
+import {
+  IDEMPOTENCY_HEADERS,
+  LEASE_PATH,
+  NoParameters,
+  readOptions,
+  ReadParameters,
+} from '../requests/parameters';
+import { rejection, sendDeleted, sendLease } from '../responses/responses';
+import { EngineWrites } from '../writes/engine-writes';
 
 /** Fields of all lease requests. */
 export class LeaseFields {
-  @ApiProperty({ example: 'task-1', description: 'Name of the lease; the rules for object ids apply' })
-  @Valid(idError)
+  @Field(idError, { example: 'task-1', description: 'Name of the lease; the rules for object ids apply' })
   key!: string;
 
-  @ApiProperty({ example: 'worker-7' })
-  @Valid(ownerError)
+  @Field(ownerError, { example: 'worker-7' })
   owner!: string;
 
-  @ApiProperty({
-    type: 'integer',
-    example: 12,
-    description: 'The fencing token returned by acquire',
-  })
-  @Valid(wholeNumber(0, Number.MAX_SAFE_INTEGER))
+  @Field(wholeNumber(0), { example: 12, description: 'The fencing token returned by acquire' })
   token!: number;
 
-  @ApiProperty({
-    type: 'integer',
-    minimum: LIMITS.leaseMinSeconds,
-    maximum: LIMITS.leaseMaxSeconds,
+  @Field(wholeNumber(LIMITS.leaseMinSeconds, LIMITS.leaseMaxSeconds), {
     example: 30,
     description: 'Time to live in seconds',
   })
-  @Valid(wholeNumber(LIMITS.leaseMinSeconds, LIMITS.leaseMaxSeconds))
   ttl!: number;
 }
 
@@ -65,74 +65,94 @@ export class LeaseView {
 }
 
 @ApiTags('leases')
-@Controller('v1/:ns/lease')
+@Controller()
 export class LeasesController {
-  constructor(private readonly leases: LeasesService) {}
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    private readonly writes: EngineWrites,
+  ) {}
 
-  @Post('acquire')
-  @RouteConfig({ capability: 'LEASE', operation: 'lease_acquire' })
-  @Describe({
+  @Route('POST /v1/:ns/lease/acquire', {
+    capability: 'LEASE',
+    metric: 'lease_acquire',
+    body: AcquireLeaseDto,
+    query: NoParameters,
     summary: 'Acquire a free lease; returns a new fencing token',
-    status: 200,
     response: LeaseView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [...BODY_ERRORS, 'lease_held', 'idempotency_key_reused', 'overloaded', 'storage_full'],
+    errors: ['lease_held', 'idempotency_key_reused', 'overloaded', 'storage_full'],
   })
-  acquire(
-    @Body() lease: AcquireLeaseDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    return this.leases.change({ action: 'acquire', ...lease }, request, reply);
+  acquire(request: HttpRequest<AcquireLeaseDto>, reply: FastifyReply): Promise<void> {
+    const lease = request.body;
+    return this.change({ action: 'acquire', ...lease }, request, reply);
   }
 
-  @Post('renew')
-  @RouteConfig({ capability: 'LEASE', operation: 'lease_renew' })
-  @Describe({
+  @Route('POST /v1/:ns/lease/renew', {
+    capability: 'LEASE',
+    metric: 'lease_renew',
+    body: RenewLeaseDto,
+    query: NoParameters,
     summary: 'Extend a lease to ttl seconds from now',
-    status: 200,
     response: LeaseView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [...BODY_ERRORS, 'lease_lost', 'idempotency_key_reused', 'overloaded'],
+    errors: ['lease_lost', 'idempotency_key_reused', 'overloaded'],
   })
-  renew(
-    @Body() lease: RenewLeaseDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    return this.leases.change({ action: 'renew', ...lease }, request, reply);
+  renew(request: HttpRequest<RenewLeaseDto>, reply: FastifyReply): Promise<void> {
+    const lease = request.body;
+    return this.change({ action: 'renew', ...lease }, request, reply);
   }
 
-  @Post('release')
-  @RouteConfig({ capability: 'LEASE', operation: 'lease_release' })
-  @Describe({
+  @Route('POST /v1/:ns/lease/release', {
+    capability: 'LEASE',
+    metric: 'lease_release',
+    body: ReleaseLeaseDto,
+    query: NoParameters,
     summary: 'Release a lease',
     status: 204,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [...BODY_ERRORS, 'lease_lost', 'idempotency_key_reused', 'overloaded'],
+    errors: ['lease_lost', 'idempotency_key_reused', 'overloaded'],
   })
-  release(
-    @Body() lease: ReleaseLeaseDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    return this.leases.change({ action: 'release', ...lease }, request, reply);
+  release(request: HttpRequest<ReleaseLeaseDto>, reply: FastifyReply): Promise<void> {
+    const lease = request.body;
+    return this.change({ action: 'release', ...lease }, request, reply);
   }
 
-  @Get(':key')
-  @RouteConfig({ capability: 'LEASE', operation: 'lease_get' })
-  @Describe({
+  @Route('GET /v1/:ns/lease/:key', {
+    capability: 'LEASE',
+    metric: 'lease_get',
+    query: ReadParameters,
     summary: 'Get the holder of a lease; 404 if it is free',
     path: LEASE_PATH,
-    status: 200,
     response: LeaseView,
     errors: ['not_found'],
   })
-  get(
-    @Query() parameters: ReadParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
+  async get(request: HttpRequest<unknown, ReadParameters>, reply: FastifyReply): Promise<void> {
+    const key = checkId(pathParameter(request.params, 'key'), 'key');
+    const { outcome, commitSeq } = await this.engine.read(
+      { kind: 'lease', ns: request.access.ns, key },
+      readOptions(request.query),
+    );
+    if (outcome.kind === 'rejected') throw rejection(outcome);
+    if (outcome.kind !== 'lease') throw new StateError('not_found', 'The lease is free. Acquire it first.');
+    sendLease(reply, outcome.lease, commitSeq);
+  }
+
+  private async change(
+    { ttl, ...lease }: Pick<LeaseCommand, 'action' | 'key' | 'owner' | 'token'> & { readonly ttl?: number },
+    request: HttpRequest,
+    reply: FastifyReply,
   ): Promise<void> {
-    return this.leases.get(parameters, request, reply);
+    refuseConditions(
+      request.headers,
+      ALL_CONDITIONS,
+      'does not apply to leases; send the fencing token as token in the body',
+    );
+    const ttlMs = ttl === undefined ? undefined : ttl * 1_000;
+    const command: LeaseCommand = { kind: 'lease', ns: request.access.ns, ...lease, ttlMs };
+    const idempotency = idempotencyOf(request.headers, command);
+    const { commitSeq, results } = await this.writes.commit(reply, { ...command, idempotency });
+    const result = results[0];
+    if (result?.kind === 'lease') sendLease(reply, result.lease, commitSeq);
+    else sendDeleted(reply, commitSeq);
   }
 }

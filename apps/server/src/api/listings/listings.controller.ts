@@ -1,47 +1,35 @@
-import { Controller, Get, Inject, Query, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import { IsIn, IsOptional } from 'class-validator';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { LIMITS } from '#contracts';
 import type { Engine, ReadResponse } from '#replication';
-import { accessOf } from '../../auth';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { LeaseView } from '../leases/leases.controller';
-import { Describe } from '../openapi';
-import { ListParameters, ReadParameters, readOptions } from '../requests/parameters';
-import { Valid, wholeNumber } from '../requests/validation';
+import { Route } from '../openapi';
+import { oneOf, OptionalField, wholeNumber } from '../requests/fields';
+import { ListParameters, readOptions, ReadParameters } from '../requests/parameters';
 import { sendPage } from '../responses/responses';
 
 /** Each commit costs a seek, so the limit is lower than that of pages. */
 const MAX_COMMITS = 250;
 const SELECTIONS = ['spread', 'newest'] as const;
-const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER);
+const POSITION = wholeNumber(0);
 
 class CommitsParameters extends ReadParameters {
-  @ApiProperty({ required: false, type: 'integer', description: 'Lowest commit position' })
-  @IsOptional()
-  @Valid(POSITION)
+  @OptionalField(POSITION, { description: 'Lowest commit position' })
   from_seq?: number;
 
-  @ApiProperty({ required: false, type: 'integer', description: 'Highest commit position' })
-  @IsOptional()
-  @Valid(POSITION)
+  @OptionalField(POSITION, { description: 'Highest commit position' })
   to_seq?: number;
 
-  @ApiProperty({ required: false, type: 'integer', description: `1 to ${MAX_COMMITS}`, example: 100 })
-  @IsOptional()
-  @Valid(wholeNumber(1, MAX_COMMITS))
+  @OptionalField(wholeNumber(1, MAX_COMMITS), { example: 100 })
   limit?: number;
 
-  @ApiProperty({
-    required: false,
-    enum: SELECTIONS,
+  @OptionalField(oneOf(SELECTIONS), {
     description:
       'If there are more commits than the limit: a sample of the whole range (default), or the newest',
   })
-  @IsOptional()
-  @IsIn(SELECTIONS, { message: 'must be spread or newest' })
   select?: 'spread' | 'newest';
 }
 
@@ -73,55 +61,54 @@ class ListedStreamView {
 }
 
 /** Lists the contents of a namespace other than its objects. */
-@Controller('v1/:ns')
+@Controller()
 export class ListingsController {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
-  @Get('leases')
+  @Route('GET /v1/:ns/leases', {
+    capability: 'LEASE',
+    metric: 'lease_list',
+    query: ListParameters,
+    summary: 'List the held leases by key',
+    response: LeaseView,
+    isArray: true,
+  })
   @ApiTags('leases')
-  @RouteConfig({ capability: 'LEASE', operation: 'lease_list' })
-  @Describe({ summary: 'List the held leases by key', status: 200, response: LeaseView, isArray: true })
-  async leases(
-    @Query() parameters: ListParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    sendPage(reply, await this.list('leases', accessOf(request).ns, parameters));
+  async leases(request: HttpRequest<unknown, ListParameters>, reply: FastifyReply): Promise<void> {
+    sendPage(reply, await this.list('leases', request.access.ns, request.query));
   }
 
-  @Get('streams')
+  @Route('GET /v1/:ns/streams', {
+    capability: 'GET',
+    metric: 'stream_list',
+    query: ListParameters,
+    summary: 'List the streams by id',
+    response: ListedStreamView,
+    isArray: true,
+  })
   @ApiTags('streams')
-  @RouteConfig({ capability: 'GET', operation: 'stream_list' })
-  @Describe({ summary: 'List the streams by id', status: 200, response: ListedStreamView, isArray: true })
-  async streams(
-    @Query() parameters: ListParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    sendPage(reply, await this.list('streamList', accessOf(request).ns, parameters));
+  async streams(request: HttpRequest<unknown, ListParameters>, reply: FastifyReply): Promise<void> {
+    sendPage(reply, await this.list('streamList', request.access.ns, request.query));
   }
 
-  @Get('commits')
-  @ApiTags('objects')
-  @RouteConfig({ capability: 'GET', operation: 'commits' })
-  @Describe({
+  @Route('GET /v1/:ns/commits', {
+    capability: 'GET',
+    metric: 'commits',
+    query: CommitsParameters,
     summary: 'List positions and times at which objects changed, oldest first',
-    status: 200,
     response: CommitView,
     isArray: true,
   })
-  async commits(
-    @Query() parameters: CommitsParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
+  @ApiTags('objects')
+  async commits(request: HttpRequest<unknown, CommitsParameters>, reply: FastifyReply): Promise<void> {
+    const parameters = request.query;
     const {
       from_seq: fromSeq,
       to_seq: toSeq,
       select = 'spread',
       limit = LIMITS.pageRowsDefault,
     } = parameters;
-    const read = { kind: 'commits', ns: accessOf(request).ns, fromSeq, toSeq, select, limit } as const;
+    const read = { kind: 'commits', ns: request.access.ns, fromSeq, toSeq, select, limit } as const;
     sendPage(reply, await this.engine.read(read, readOptions(parameters)));
   }
 

@@ -2,8 +2,8 @@ import { createServer, type IncomingMessage, request, type RequestListener, type
 import { type Duplex, duplexPair } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
-import type { FastifyRequest } from 'fastify';
 import { SERVER_LIMITS } from '../../config/server-limits';
+import type { HttpRequest } from '../../pipeline';
 
 const LARGE_BYTES = 65_536;
 
@@ -20,7 +20,7 @@ export class InnerApi {
   }
 
   /** Returns a `fetch` for the SDK that has the credentials and the trace of a request. */
-  fetchAs({ headers: { authorization, traceparent }, raw }: FastifyRequest): typeof fetch {
+  fetchAs({ headers: { authorization, traceparent }, raw }: HttpRequest): typeof fetch {
     const { remoteAddress, authorized } = raw.socket as TLSSocket;
     return (url, { method, headers, body, signal } = {}) =>
       new Promise((resolve, reject) => {

@@ -1,19 +1,21 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { Controller, Get, Inject, type OnModuleDestroy, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller, Inject, type OnModuleDestroy } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import type * as Mcp from '#mcp';
-import { accessOf, Authorizer } from '../../auth';
+import { Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, MethodNotAllowed } from '../../http/errors';
 import { writableOf } from '../../http/http2';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
 import { WaitingRequests } from '../requests/waiting-requests';
 import { EventStream } from '../responses/event-stream';
 import { ownerOf } from '../watch/watch.service';
 import { InnerApi } from './inner-api';
 
-const ROUTE = { capability: 'GET', isMcp: true } as const;
+/** Any operation on the namespace is enough, because each request of a tool is authorized again. */
+const ROUTE = { capability: ['GET', 'PUT', 'DELETE', 'WATCH'], isMcp: true, summary: 'MCP' } as const;
 /** A client with more unread notifications is disconnected. */
 const UNREAD_BYTES = 1_048_576;
 /** The longest delay of a timer. */
@@ -22,7 +24,7 @@ const PROTOCOL_HEADERS = /^(?:accept|authorization|content-type|last-event-id|mc
 
 /** Serves the Model Context Protocol over streamable HTTP. `libs/mcp` is loaded by the first authorized request. */
 @ApiExcludeController()
-@Controller('mcp')
+@Controller()
 export class McpController implements OnModuleDestroy {
   private endpoint: Mcp.HttpEndpoint | undefined;
   private api: InnerApi | undefined;
@@ -36,19 +38,17 @@ export class McpController implements OnModuleDestroy {
     this.waiting = new WaitingRequests(config, 'MCP streams', 'close some');
   }
 
-  @Post()
-  @RouteConfig(ROUTE)
-  message(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
+  @Route('POST /mcp', ROUTE)
+  message(request: HttpRequest, reply: FastifyReply): Promise<void> {
     return this.serve(request, reply);
   }
 
-  @Get()
-  @RouteConfig(ROUTE)
-  openStream(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
+  @Route('GET /mcp', ROUTE)
+  openStream(request: HttpRequest, reply: FastifyReply): Promise<void> {
     return this.serve(request, reply);
   }
 
-  private async serve(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  private async serve(request: HttpRequest, reply: FastifyReply): Promise<void> {
     checkMethod(request);
     const mcp = await import('#mcp');
     const { method, body: message, server } = request;
@@ -62,7 +62,7 @@ export class McpController implements OnModuleDestroy {
       method === 'GET' || (message as { method?: unknown } | null)?.method === 'subscriptions/listen';
     try {
       if (isStream) this.limitStream(reply, end);
-      const { ns, capability } = accessOf(request);
+      const { ns, capability } = request.access;
       const response = await this.endpoint.respond({
         method,
         message,
@@ -88,7 +88,7 @@ export class McpController implements OnModuleDestroy {
 
   /** Counts a stream, and ends it when its token expires or loses a permission. */
   private limitStream(reply: FastifyReply, end: AbortController): void {
-    const access = accessOf(reply.request);
+    const access = reply.request.access;
     const operations = (['GET', 'WATCH'] as const).filter((one) => access.capability?.operations.has(one));
     this.authorizer.whileAuthorized(reply, { operations }).addEventListener('abort', () => end.abort());
     const { owner, expiresAtMs = Infinity } = ownerOf(access);
@@ -104,13 +104,13 @@ export class McpController implements OnModuleDestroy {
 }
 
 /** After a 405 for its stream, a client continues without notifications. */
-function checkMethod(request: FastifyRequest): void {
-  const mayWatch = accessOf(request).capability?.operations.has('WATCH') !== false;
+function checkMethod(request: HttpRequest): void {
+  const mayWatch = request.access.capability?.operations.has('WATCH') !== false;
   const isStream = request.method === 'GET' && request.headers['mcp-session-id'] !== undefined;
   if (request.method !== 'POST' && !(isStream && mayWatch)) throw new MethodNotAllowed(['POST']);
 }
 
-function resultBytesOf({ query }: FastifyRequest, mcp: Pick<typeof Mcp, 'resultBytesOf'>): number {
+function resultBytesOf({ query }: HttpRequest, mcp: Pick<typeof Mcp, 'resultBytesOf'>): number {
   const parameters = query as Readonly<Record<string, string>>;
   const unknown = Object.keys(parameters).find((name) => name !== 'ns' && name !== 'max_tokens');
   if (unknown !== undefined) throw invalidField(unknown, 'is unknown; use ns or max_tokens');

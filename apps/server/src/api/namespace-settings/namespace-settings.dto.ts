@@ -1,187 +1,129 @@
-import { ApiProperty } from '@nestjs/swagger';
-import { IsOptional } from 'class-validator';
 import { LIMITS } from '#contracts';
-import { type AuditLevel, QUOTA_RESOURCES } from '#replication';
+import type { AuditLevel } from '#replication';
 import { AUDIT_LEVELS, auditLevel } from '../../config/value-forms';
 import { nameError } from '../cluster/node-name';
 import { pathsError } from '../query/query.dto';
-import { Valid, wholeNumber } from '../requests/validation';
-import { SearchSettingsDto, searchSettingsError } from '../search/search-settings.dto';
+import { nested, oneOf, OptionalField, wholeNumber } from '../requests/fields';
+import { SearchSettingsDto } from '../search/search-settings.dto';
 
 /** Upper limit of all numeric settings, well within the integers that a double represents exactly. */
 const SETTING_MAX = 1_000_000_000_000;
 
-const QUOTA_LIMIT = {
-  required: false,
-  type: 'integer',
-  nullable: true,
-  minimum: 0,
-  maximum: SETTING_MAX,
-} as const;
-
 /** Limits for the live data of a namespace. */
 export class QuotaDto {
-  @ApiProperty({ ...QUOTA_LIMIT, example: 100_000, description: 'null: QUOTA_OBJECTS' })
+  @OptionalField(wholeNumber(0, SETTING_MAX), {
+    nullable: true,
+    example: 100_000,
+    description: 'null: QUOTA_OBJECTS',
+  })
   objects?: number | null;
 
-  @ApiProperty({
-    ...QUOTA_LIMIT,
+  @OptionalField(wholeNumber(0, SETTING_MAX), {
+    nullable: true,
     example: 1_073_741_824,
     description: 'Of objects and streams; null: QUOTA_BYTES',
   })
   bytes?: number | null;
 
-  @ApiProperty({ ...QUOTA_LIMIT, example: 10_000, description: 'null: QUOTA_STREAMS' })
+  @OptionalField(wholeNumber(0, SETTING_MAX), {
+    nullable: true,
+    example: 10_000,
+    description: 'null: QUOTA_STREAMS',
+  })
   streams?: number | null;
 }
 
 /** All settings of a namespace; a request replaces them as a whole. */
 export class NamespaceSettingsDto {
-  @ApiProperty({
-    required: false,
+  @OptionalField(regionsError, {
     type: [String],
     nullable: true,
     example: ['local'],
     description:
       'Region pin: only nodes in these regions may store, serve or forward the namespace; null: any region',
   })
-  @IsOptional()
-  @Valid(regionsError)
   regions?: readonly string[] | null;
 
-  @ApiProperty({
-    required: false,
+  @OptionalField(nameError, {
     type: String,
     nullable: true,
     example: 'local',
     description: 'The region that leads the namespace; null: the leader follows the callers',
   })
-  @IsOptional()
-  @Valid(nameError)
   home_region?: string | null;
 
-  @ApiProperty({
-    required: false,
-    type: String,
-    enum: ['quorum', 'lease'],
+  @OptionalField(oneOf(['quorum', 'lease']), {
     nullable: true,
     example: 'quorum',
     description:
       'lease: the leader serves reads without a round trip, and relies on bounded clock drift; null: quorum',
   })
-  @IsOptional()
-  @Valid((value) => (value === 'quorum' || value === 'lease' ? undefined : 'must be quorum or lease'))
   reads?: 'quorum' | 'lease' | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(1, LIMITS.placementReplicas), {
     nullable: true,
-    minimum: 1,
-    maximum: LIMITS.placementReplicas,
     example: 3,
     description: 'Voting replicas; null: DEFAULT_REPLICAS',
   })
-  @IsOptional()
-  @Valid(wholeNumber(1, LIMITS.placementReplicas))
   replicas?: number | null;
 
-  @ApiProperty({
-    selfRequired: false,
+  @OptionalField(readReplicasError, {
     type: 'object',
     additionalProperties: { type: 'integer' },
     nullable: true,
     example: {},
     description: 'Additional read-only replicas by region',
   })
-  @IsOptional()
-  @Valid(readReplicasError)
   read_replicas?: Readonly<Record<string, number>> | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(1, SETTING_MAX), {
     nullable: true,
-    minimum: 1,
-    maximum: SETTING_MAX,
     example: 500,
     description: 'Requests per second and node; null: no limit for this namespace',
   })
-  @IsOptional()
-  @Valid(wholeNumber(1, SETTING_MAX))
   max_qps?: number | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(1, SETTING_MAX), {
     nullable: true,
-    minimum: 1,
-    maximum: SETTING_MAX,
     example: 65_536,
     description: 'Maximum size of a request body; null: MAX_BODY_BYTES',
   })
-  @IsOptional()
-  @Valid(wholeNumber(1, SETTING_MAX))
   max_bytes?: number | null;
 
-  @ApiProperty({ required: false, type: QuotaDto, nullable: true, description: 'Limits for the live data' })
-  @IsOptional()
-  @Valid(quotaError)
+  @OptionalField(nested(QuotaDto), { nullable: true, description: 'Limits for the live data' })
   quota?: QuotaDto | null;
 
-  @ApiProperty({
-    required: false,
+  @OptionalField((value) => (auditLevel.parse(value as string) ? undefined : `must be ${auditLevel.form}`), {
     type: String,
     enum: AUDIT_LEVELS,
     nullable: true,
     example: 'writes',
     description: 'Requests that the audit log records; null: AUDIT_DATA_ACCESS',
   })
-  @IsOptional()
-  @Valid((value) => (auditLevel.parse(value as string) ? undefined : `must be ${auditLevel.form}`))
   audit?: AuditLevel | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(0, SETTING_MAX), {
     nullable: true,
-    minimum: 0,
-    maximum: SETTING_MAX,
     example: 86_400,
     description: 'Retention time of the history; null: HISTORY_RETENTION_SECONDS',
   })
-  @IsOptional()
-  @Valid(wholeNumber(0, SETTING_MAX))
   history_retention_seconds?: number | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(0, SETTING_MAX), {
     nullable: true,
-    minimum: 0,
-    maximum: SETTING_MAX,
     example: 1_000_000,
     description: 'Retention of the history in commits of the group; null: HISTORY_RETENTION_COMMITS',
   })
-  @IsOptional()
-  @Valid(wholeNumber(0, SETTING_MAX))
   history_retention_commits?: number | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(0, SETTING_MAX), {
     nullable: true,
-    minimum: 0,
-    maximum: SETTING_MAX,
     example: 1_073_741_824,
     description: 'Maximum size of the history; null: HISTORY_RETENTION_BYTES',
   })
-  @IsOptional()
-  @Valid(wholeNumber(0, SETTING_MAX))
   history_retention_bytes?: number | null;
 
-  @ApiProperty({
-    required: false,
+  @OptionalField(pathsError, {
     type: [String],
     nullable: true,
     maxItems: LIMITS.fieldIndexes,
@@ -189,30 +131,13 @@ export class NamespaceSettingsDto {
     description:
       'JSON paths in the body to index for where conditions, as singular JSONPaths (RFC 9535); null: none',
   })
-  @IsOptional()
-  @Valid(pathsError)
   indexes?: readonly string[] | null;
 
-  @ApiProperty({
-    required: false,
-    type: SearchSettingsDto,
+  @OptionalField(nested(SearchSettingsDto), {
     nullable: true,
     description: 'Searchable fields; null: all strings of the body, and no vector',
   })
-  @IsOptional()
-  @Valid(searchSettingsError)
   search?: SearchSettingsDto | null;
-}
-
-function quotaError(value: unknown): string | undefined {
-  const form = 'must be an object with limits for objects, bytes or streams';
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return form;
-  for (const [name, limit] of Object.entries(value)) {
-    if (!QUOTA_RESOURCES.some((resource) => resource === name)) return form;
-    const reason = limit === null ? undefined : wholeNumber(0, SETTING_MAX)(limit);
-    if (reason !== undefined) return `${name} ${reason}`;
-  }
-  return undefined;
 }
 
 /** Describes why the regions of a pin are invalid; `undefined` if they are valid. */

@@ -1,26 +1,22 @@
-import { Body, Controller, Delete, Get, HttpCode, Put, Req } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
-import type { FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { pathParameter } from '../../http/identifiers';
-import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../requests/parameters';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
 import { SearchSettingsDto } from '../search/search-settings.dto';
 import { NamespaceSettingsDto } from './namespace-settings.dto';
 import { NamespaceView } from './namespace.view';
 import { NamespacesService } from './namespaces.service';
 
 @ApiTags('admin')
-@Controller('admin/namespaces')
+@Controller()
 export class NamespacesController {
   constructor(private readonly namespaces: NamespacesService) {}
 
-  @Get()
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/namespaces', {
+    capability: 'ADMIN',
     summary: 'List the configured namespaces by name',
-    path: [],
-    status: 200,
     response: NamespaceView,
     isArray: true,
   })
@@ -28,52 +24,47 @@ export class NamespacesController {
     return this.namespaces.list();
   }
 
-  @Get(':ns')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/namespaces/:ns', {
+    capability: 'ADMIN',
     summary: 'Get the settings and the placement of a namespace',
-    status: 200,
     response: NamespaceView,
     errors: ['not_found'],
   })
-  get(@Req() request: FastifyRequest): Promise<NamespaceView> {
+  get(request: HttpRequest): Promise<NamespaceView> {
     return this.namespaces.get(pathParameter(request.params, 'ns'));
   }
 
-  @Put(':ns')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('PUT /admin/namespaces/:ns', {
+    capability: 'ADMIN',
+    body: NamespaceSettingsDto,
     summary:
       'Replace the settings of a namespace: region pin, replicas, limits, retention, indexes and search. Omitted settings return to their defaults. Existing data moves to the new placement',
-    status: 200,
     response: NamespaceView,
-    errors: ['conflict', 'not_ready', ...BODY_ERRORS],
+    errors: ['conflict', 'not_ready'],
   })
-  set(@Body() settings: NamespaceSettingsDto, @Req() request: FastifyRequest): Promise<NamespaceView> {
-    return this.namespaces.set(pathParameter(request.params, 'ns'), settings);
+  set(request: HttpRequest<NamespaceSettingsDto>): Promise<NamespaceView> {
+    return this.namespaces.set(pathParameter(request.params, 'ns'), request.body);
   }
 
-  @Put(':ns/search')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('PUT /admin/namespaces/:ns/search', {
+    capability: 'ADMIN',
+    body: SearchSettingsDto,
     summary: 'Replace the searchable fields of a namespace, and keep its other settings',
-    status: 200,
     response: NamespaceView,
-    errors: ['conflict', 'not_ready', ...BODY_ERRORS],
+    errors: ['conflict', 'not_ready'],
   })
-  setSearch(@Body() search: SearchSettingsDto, @Req() request: FastifyRequest): Promise<NamespaceView> {
-    return this.namespaces.setSearch(pathParameter(request.params, 'ns'), search);
+  setSearch(request: HttpRequest<SearchSettingsDto>): Promise<NamespaceView> {
+    return this.namespaces.setSearch(pathParameter(request.params, 'ns'), request.body);
   }
 
-  @Delete(':ns')
-  @HttpCode(204)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('DELETE /admin/namespaces/:ns', {
+    capability: 'ADMIN',
     summary: 'Delete the settings of a namespace; its data moves to the default placement',
     status: 204,
     errors: ['not_found', 'conflict'],
   })
-  remove(@Req() request: FastifyRequest): Promise<void> {
-    return this.namespaces.remove(pathParameter(request.params, 'ns'));
+  async remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    await this.namespaces.remove(pathParameter(request.params, 'ns'));
+    reply.code(204).send();
   }
 }

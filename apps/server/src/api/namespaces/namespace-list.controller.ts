@@ -1,14 +1,14 @@
-import { Controller, Get, Inject, Query, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, type NamespaceTotals } from '#contracts';
 import type { Engine } from '#replication';
-import { accessOf, Authorizer } from '../../auth';
+import { Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
-import { Describe } from '../openapi';
+import { Route } from '../openapi';
 import { IdPageParameters, readOptions } from '../requests/parameters';
 
 /** A namespace in a list. */
@@ -44,7 +44,7 @@ class NamespaceTotalsView {
 }
 
 @ApiTags('objects')
-@Controller('v1/namespaces')
+@Controller()
 export class NamespaceListController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
@@ -52,22 +52,18 @@ export class NamespaceListController {
     private readonly authorizer: Authorizer,
   ) {}
 
-  @Get()
-  @RouteConfig({ capability: 'GET', operation: 'namespaces' })
-  @Describe({
+  @Route('GET /v1/namespaces', {
+    capability: 'GET',
+    metric: 'namespaces',
+    query: IdPageParameters,
     summary: 'List the namespaces with objects that the token may read and this node may serve',
-    path: [],
-    status: 200,
     response: NamespaceTotalsView,
     isArray: true,
   })
-  async list(
-    @Query() parameters: IdPageParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
+  async list(request: HttpRequest<unknown, IdPageParameters>, reply: FastifyReply): Promise<void> {
+    const parameters = request.query;
     const { prefix = '', limit = LIMITS.pageRowsDefault, cursor } = parameters;
-    const granted = this.authorizer.grantedNamespaces(accessOf(request));
+    const granted = this.authorizer.grantedNamespaces(request.access);
     const patterns = granted.flatMap((pattern) => within(pattern, prefix));
     const after = cursor === undefined ? undefined : nameOf(cursor);
     const page = await this.engine.listNamespaces({ patterns, after, limit }, readOptions(parameters));

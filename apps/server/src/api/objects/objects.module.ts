@@ -1,12 +1,6 @@
 import { Module } from '@nestjs/common';
 import { WritesModule } from '../writes/writes.module';
 import { ObjectsController } from './objects.controller';
-import { ObjectsService } from './objects.service';
 
-@Module({
-  imports: [WritesModule],
-  controllers: [ObjectsController],
-  providers: [ObjectsService],
-  exports: [ObjectsService],
-})
+@Module({ imports: [WritesModule], controllers: [ObjectsController] })
 export class ObjectsModule {}

@@ -1,5 +1,4 @@
 import {
-  LIMITS,
   type PatchOperation,
   type Preconditions,
   type PutOperation,
@@ -8,69 +7,25 @@ import {
   stringifyExactJson,
   type Tags,
 } from '#contracts';
-import { attemptsError, parseJsonPatch, parseTime, tagsError, ttlError, typeError } from '#state-machine';
+import { parseJsonPatch, parseTime } from '#state-machine';
 import { invalidField } from '../../http/errors';
-import { idError } from '../../http/identifiers';
-import { FastValidator } from '../requests/validation';
+import type { PutObjectDto } from './objects.dto';
 
 const NO_TAGS: Tags = Object.freeze(Object.create(null) as Record<string, string>);
 const NO_PARENTS: readonly string[] = Object.freeze([]);
 
-/** Validation rules for the fields of a put. */
-export const PUT_FIELD_RULES = {
-  id: idError,
-  type: typeError,
-  body: () => undefined,
-  tags: tagsError,
-  ttl_seconds: ttlError,
-  not_before: (value: unknown) => readTime(value).reason,
-  attempts: attemptsError,
-  parents: (value: unknown) =>
-    Array.isArray(value) && value.length <= LIMITS.parents && value.every(isParent)
-      ? undefined
-      : `must be a list of at most ${LIMITS.parents} strings of 1 to ${LIMITS.parentCharacters} characters`,
-};
-export const PUT_FIELDS = new FastValidator(PUT_FIELD_RULES);
-
-function isParent(value: unknown): boolean {
-  return typeof value === 'string' && value.length >= 1 && value.length <= LIMITS.parentCharacters;
-}
-
-/**
- * Parses a put request by the rules of `PutObjectDto`. `pathId` is the validated id from the path. If neither path
- * nor body has an id, `makeId` generates one.
- */
-export function readPutObject(
-  body: unknown,
-  source: { readonly pathId?: string; readonly makeId: () => string; readonly preconditions: Preconditions },
-): PutOperation {
-  const fields = PUT_FIELDS.read(body);
-  const bodyId = (fields['id'] ?? undefined) as string | undefined;
-  const { pathId } = source;
-  if (pathId !== undefined && bodyId !== undefined && bodyId !== pathId) {
-    throw new StateError('invalid_request', 'id: must match the id in the path, or be omitted', {
-      errors: [{ field: 'id', reason: 'must match the id in the path, or be omitted' }],
-    });
-  }
-  return putOf(fields, pathId ?? bodyId ?? source.makeId(), source.preconditions);
-}
-
 /** Builds a put operation from validated fields, with defaults for omitted ones. */
-export function putOf(
-  fields: Readonly<Record<string, unknown>>,
-  id: string,
-  preconditions: Preconditions,
-): PutOperation {
+export function putOf(fields: PutObjectDto, id: string, preconditions: Preconditions): PutOperation {
   return {
     op: 'put',
     id,
-    type: (fields['type'] as string | null | undefined) ?? 'object',
-    bodyJson: fields['body'] === undefined ? 'null' : stringifyExactJson(fields['body']),
-    tags: (fields['tags'] as Tags | null | undefined) ?? NO_TAGS,
-    ttlSeconds: (fields['ttl_seconds'] as number | null | undefined) ?? undefined,
-    parents: (fields['parents'] as readonly string[] | null | undefined) ?? NO_PARENTS,
-    notBeforeMs: typeof fields['not_before'] === 'string' ? readTime(fields['not_before']).timeMs : undefined,
-    attempts: (fields['attempts'] as number | null | undefined) ?? undefined,
+    type: fields.type ?? 'object',
+    bodyJson: fields.body === undefined ? 'null' : stringifyExactJson(fields.body),
+    tags: fields.tags ?? NO_TAGS,
+    ttlSeconds: fields.ttl_seconds ?? undefined,
+    parents: fields.parents ?? NO_PARENTS,
+    notBeforeMs: typeof fields.not_before === 'string' ? readTime(fields.not_before).timeMs : undefined,
+    attempts: fields.attempts ?? undefined,
     ifMatch: preconditions.ifMatch,
     ifNoneMatch: preconditions.ifNoneMatch,
   };

@@ -1,2 +1,3 @@
-export { Describe, NAMESPACE, type Parameter } from './describe';
 export { registerOpenApi } from './register-open-api';
+export { Route } from './route';
+export type { Parameter } from './route-docs';

@@ -1,26 +1,24 @@
-import { Body, Controller, Inject, Post, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiTags, ApiProperty, OmitType } from '@nestjs/swagger';
-import type { FastifyReply } from 'fastify';
+import { Controller, Inject } from '@nestjs/common';
+import { ApiProperty, ApiTags, OmitType } from '@nestjs/swagger';
 import { LIMITS } from '#contracts';
 import type { Engine } from '#replication';
 import { Authorizer } from '../../auth';
 import { dataNamespaceError } from '../../http/identifiers';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
-import { Describe } from '../openapi';
-import { BODY_ERRORS, readOptions } from '../requests/parameters';
-import { Valid } from '../requests/validation';
+import { Route } from '../openapi';
+import { Field } from '../requests/fields';
+import { readOptions } from '../requests/parameters';
 import { rejection } from '../responses/responses';
 import { QueryDto, queryRequest } from './query.dto';
 
 /** A query to explain, with its namespace. */
 class ExplainQueryDto extends OmitType(QueryDto, ['at', 'at_seq']) {
-  @ApiProperty({ example: 'agent://demo' })
-  @Valid(dataNamespaceError)
+  @Field(dataNamespaceError, { example: 'agent://demo' })
   ns!: string;
 }
 
-/** A query plan; used only for the documentation. */
+/** A query plan. */
 class QueryPlanView {
   @ApiProperty({
     example: 'field $.status',
@@ -54,23 +52,20 @@ class QueryPlanView {
 }
 
 @ApiTags('admin')
-@Controller('admin')
+@Controller()
 export class ExplainController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     private readonly authorizer: Authorizer,
   ) {}
 
-  @Post('explain-query')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('POST /admin/explain-query', {
+    capability: 'ADMIN',
+    body: ExplainQueryDto,
     summary: 'Get the query plan and the cost of the first page',
-    path: [],
-    status: 200,
     response: QueryPlanView,
-    errors: BODY_ERRORS,
   })
-  async explain(@Body() query: ExplainQueryDto, @Res() reply: FastifyReply): Promise<void> {
+  async explain({ body: query }: HttpRequest<ExplainQueryDto>): Promise<QueryPlanView> {
     const { ns } = query;
     this.authorizer.checkRegionPin(ns, 'ADMIN');
     const { outcome } = await this.engine.read(
@@ -82,17 +77,14 @@ export class ExplainController {
       throw new Error(`expected a query plan from the engine, got ${outcome.kind}`);
     const { index, rowsExpected, comparedPaths, buildingPaths, isAllowed, rowsRead, rowsReturned } =
       outcome.plan;
-    reply.header('content-type', 'application/json; charset=utf-8');
-    reply.code(200).send(
-      JSON.stringify({
-        index,
-        rows_expected: rowsExpected,
-        compared_paths: comparedPaths,
-        building_paths: buildingPaths,
-        allowed: isAllowed,
-        rows_read: rowsRead,
-        rows_returned: rowsReturned,
-      }),
-    );
+    return {
+      index,
+      rows_expected: rowsExpected,
+      compared_paths: comparedPaths,
+      building_paths: buildingPaths,
+      allowed: isAllowed,
+      rows_read: rowsRead,
+      rows_returned: rowsReturned,
+    };
   }
 }

@@ -1,22 +1,16 @@
 import { PickType } from '@nestjs/swagger';
 import { LIMITS, type QueryRequest } from '#contracts';
-import { tagsError } from '#state-machine';
 import { invalidField } from '../../http/errors';
-import { FastValidator, type FieldRule, NULL_CONDITION } from '../requests/validation';
-import { QueryDto, queryRequest, whereError } from './query.dto';
+import { type FieldRule, validatorOf } from '../../pipeline';
+import { NULL_CONDITION } from '../requests/fields';
+import { QueryDto, queryRequest } from './query.dto';
 
 /** The conditions of a query that watches, claims and searches support. */
 export class LiveFilterDto extends PickType(QueryDto, ['tags', 'type', 'prefix', 'where']) {}
 
-const textError: FieldRule = (value) => (typeof value === 'string' ? undefined : 'must be a string');
-const FILTER = new FastValidator({ tags: tagsError, type: textError, prefix: textError, where: whereError });
-
-/** Describes why a filter inside another object is invalid; `undefined` if it is valid. */
-export const liveFilterError = FILTER.nested;
-
-/** The same, but a condition that is `null` is an error: a missing value in a program must not match more objects. */
+/** Validates a filter inside another object. A condition that is `null` is an error: a missing value in a program must not match more objects. */
 export const strictFilterError: FieldRule = (filter) => {
-  const error = liveFilterError(filter);
+  const error = validatorOf(LiveFilterDto).nested(filter);
   if (error !== undefined) return error;
   const [name] = Object.entries(filter as object).find(([, value]) => value === null) ?? [];
   return name && `${name}: ${NULL_CONDITION}`;

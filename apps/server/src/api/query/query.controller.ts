@@ -1,30 +1,42 @@
-import { Controller, Post, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller, Inject } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { Engine } from '#replication';
+import type { ApiReply, ApiRequest } from '../../pipeline';
+import { ENGINE } from '../../replication';
 import { ObjectView } from '../objects/object.view';
-import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../requests/parameters';
-import { QueryDto, QueryParameters } from './query.dto';
-import { QueryService } from './query.service';
+import { Route } from '../openapi';
+import { readOptions } from '../requests/parameters';
+import { rejection, sendPage } from '../responses/responses';
+import { QueryDto, QueryParameters, queryRequest } from './query.dto';
 
 @ApiTags('objects')
-@Controller('v1/:ns')
+@Controller()
 export class QueryController {
-  constructor(private readonly queries: QueryService) {}
+  constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
-  @Post('query')
-  @RouteConfig({ capability: 'GET', operation: 'query' })
-  @Describe({
-    summary: 'Query objects by tags, type, id prefix and values in the body (where)',
-    status: 200,
-    response: ObjectView,
-    isArray: true,
+  @Route('POST /v1/:ns/query', {
+    capability: 'GET',
+    metric: 'query',
+    isOnChannels: true,
     body: QueryDto,
     query: QueryParameters,
-    errors: BODY_ERRORS,
+    summary: 'Query objects by tags, type, id prefix and values in the body (where)',
+    response: ObjectView,
+    isArray: true,
   })
-  query(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.queries.query(request, reply);
+  async query(request: ApiRequest<QueryDto, QueryParameters>, reply: ApiReply): Promise<void> {
+    const { body: query, query: parameters } = request;
+    const { ns } = request.access;
+    const search = queryRequest(ns, query, parameters);
+    const options = readOptions(parameters);
+    const page = await this.engine.read(search, options);
+    if (parameters.count ?? query.count) {
+      const all = { ...search, cursor: undefined };
+      const { outcome } = await this.engine.read({ kind: 'count', ns, query: all }, options);
+      if (outcome.kind === 'rejected') throw rejection(outcome);
+      if (outcome.kind !== 'count') throw new Error(`expected a count from the engine, got ${outcome.kind}`);
+      reply.header('x-total-count', String(outcome.count));
+    }
+    sendPage(reply, page);
   }
 }

@@ -1,5 +1,3 @@
-import { ApiHideProperty, ApiProperty } from '@nestjs/swagger';
-import { IsBoolean, IsIn, IsOptional, IsString } from 'class-validator';
 import {
   type IdRange,
   LIMITS,
@@ -9,112 +7,72 @@ import {
   type Tags,
 } from '#contracts';
 import { isSamePath, parseSingularPath, parseWhere, type SingularPath, tagsError } from '#state-machine';
-import { GET_FIELD_RULES, GetParameters, momentOf, PositionField, TimeField } from '../requests/parameters';
-import { FastValidator, type FieldRule, Valid, wholeNumber } from '../requests/validation';
-
-const TEXT = { message: 'must be a string' };
-export const TRUE_OR_FALSE = { message: 'must be true or false' };
-const ORDER = { message: `must be one of ${QUERY_ORDERS.join(', ')}` };
+import { oneOf, OptionalField, SWITCH, TEXT, wholeNumber } from '../requests/fields';
+import { GetParameters, momentOf, PositionField, TimeField } from '../requests/parameters';
 
 const ID_BOUNDS: readonly string[] = ['gt', 'gte', 'lt', 'lte'] satisfies (keyof IdRange)[];
 
 /** Conditions that an object must match, all of them. */
 export class FilterDto {
-  @ApiProperty({
-    selfRequired: false,
+  @OptionalField(tagsError, {
     type: 'object',
     additionalProperties: { type: 'string' },
     example: { priority: 'high' },
   })
-  @IsOptional()
-  @Valid(tagsError)
   tags?: Tags | null;
 
-  @ApiProperty({ required: false, type: String, example: 'task' })
-  @IsOptional()
-  @IsString(TEXT)
+  @OptionalField(TEXT, { example: 'task' })
   type?: string | null;
 
-  @ApiProperty({ required: false, type: String, description: 'Prefix of the object ids', example: 'task-' })
-  @IsOptional()
-  @IsString(TEXT)
+  @OptionalField(TEXT, { description: 'Prefix of the object ids', example: 'task-' })
   prefix?: string | null;
 
-  @ApiProperty({
-    selfRequired: false,
+  @OptionalField(idRangeError, {
     type: 'object',
     additionalProperties: { type: 'string' },
     description: 'Range of object ids, ordered by their UTF-8 bytes: gt, gte, lt, lte',
     example: { gte: 'task-1', lt: 'task-2' },
   })
-  @IsOptional()
-  @Valid(idRangeError)
   id?: IdRange | null;
 
-  @ApiProperty({
-    selfRequired: false,
+  @OptionalField(whereError, {
     type: 'object',
     additionalProperties: true,
     description:
       'Conditions on the body by singular JSONPath (RFC 9535): a value, or an object with eq, ne, gt, gte, lt, lte, in, exists',
     example: { '$.progress': { gte: 0, lt: 1 } },
   })
-  @IsOptional()
-  @Valid(whereError)
   where?: Readonly<Record<string, unknown>> | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'boolean',
+  @OptionalField(SWITCH, {
     description: `Allow reading more than ${LIMITS.scanObjects} objects if no index covers the query`,
     example: true,
   })
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
   allow_scan?: boolean | null;
 }
 
 /** Body of a query request. */
 export class QueryDto extends FilterDto {
-  @ApiProperty({
-    required: false,
+  @OptionalField(fieldsError, {
     type: [String],
     description: 'Top-level keys of the body to return',
     example: ['status'],
   })
-  @IsOptional()
-  @Valid(fieldsError)
   fields?: readonly string[] | null;
 
-  @ApiProperty({ required: false, enum: QUERY_ORDERS, default: 'id' })
-  @IsOptional()
-  @IsIn(QUERY_ORDERS, ORDER)
+  @OptionalField(oneOf(QUERY_ORDERS), { default: 'id' })
   order?: QueryOrder | null;
 
-  @ApiProperty({
-    required: false,
-    minimum: 1,
-    maximum: LIMITS.pageRows,
-    default: LIMITS.pageRowsDefault,
-    type: 'integer',
-  })
-  @IsOptional()
-  @Valid(wholeNumber(1, LIMITS.pageRows))
+  @OptionalField(wholeNumber(1, LIMITS.pageRows), { default: LIMITS.pageRowsDefault })
   limit?: number | null;
 
-  @ApiProperty({ required: false, type: String, description: 'X-Next-Cursor of the previous page' })
-  @IsOptional()
-  @IsString(TEXT)
+  @OptionalField(TEXT, { description: 'X-Next-Cursor of the previous page' })
   cursor?: string | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'boolean',
+  @OptionalField(SWITCH, {
     description: 'Return the number of all matching objects in X-Total-Count',
     example: true,
   })
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
   count?: boolean | null;
 
   @PositionField('Query the objects at this commit position')
@@ -126,39 +84,12 @@ export class QueryDto extends FilterDto {
 
 /** Query parameters of a query. */
 export class QueryParameters extends GetParameters {
-  @ApiHideProperty()
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
+  @OptionalField(SWITCH, false)
   allow_scan?: boolean;
 
-  @ApiHideProperty()
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
+  @OptionalField(SWITCH, false)
   count?: boolean;
 }
-
-const textError: FieldRule = (value) => (typeof value === 'string' ? undefined : TEXT.message);
-const switchError: FieldRule = (value) => (typeof value === 'boolean' ? undefined : TRUE_OR_FALSE.message);
-const SWITCHES = { allow_scan: switchError, count: switchError };
-
-/** Validates {@link QueryDto} fast. */
-export const QUERY_FIELDS = new FastValidator({
-  ...SWITCHES,
-  tags: tagsError,
-  type: textError,
-  prefix: textError,
-  id: idRangeError,
-  where: whereError,
-  fields: fieldsError,
-  order: (value) => (QUERY_ORDERS.includes(value as QueryOrder) ? undefined : ORDER.message),
-  limit: wholeNumber(1, LIMITS.pageRows),
-  cursor: textError,
-  at_seq: GET_FIELD_RULES.at_seq,
-  at: GET_FIELD_RULES.at,
-});
-
-/** Validates {@link QueryParameters} fast. */
-export const QUERY_PARAMETERS = new FastValidator({ ...GET_FIELD_RULES, ...SWITCHES });
 
 export function whereError(where: unknown): string | undefined {
   const parsed = parseWhere(where);

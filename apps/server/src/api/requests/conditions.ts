@@ -61,10 +61,12 @@ export function preconditionsOf(headers: IncomingHttpHeaders): Preconditions {
   throw invalidField('if-match', 'must be one commit_seq in quotes, for example "12"');
 }
 
+export const ALL_CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
+
 /** Rejects conditions that a request does not support. Ignoring one could apply a write that it should prevent. */
 export function refuseConditions(
   headers: IncomingHttpHeaders,
-  names: readonly ('if-match' | 'if-none-match' | 'if-resource' | 'if-fence')[],
+  names: readonly (typeof ALL_CONDITIONS)[number][],
   reason: string,
 ): void {
   const given = names.find((name) => headers[name] !== undefined);

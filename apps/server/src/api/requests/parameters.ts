@@ -1,39 +1,27 @@
-import { applyDecorators } from '@nestjs/common';
-import { ApiProperty } from '@nestjs/swagger';
-import { IsOptional, IsString, Length } from 'class-validator';
-import { type ErrorCode, LIMITS, commitSeq, type PastMoment, readTime } from '#contracts';
+import { isString, length } from 'class-validator';
+import { commitSeq, type ErrorCode, LIMITS, type PastMoment, readTime } from '#contracts';
 import type { Consistency, Engine } from '#replication';
 import { invalidField } from '../../http/errors';
-import { NAMESPACE, type Parameter } from '../openapi';
-import { FastValidator, Valid, wholeNumber } from './validation';
+import type { Parameter } from '../openapi';
+import { oneOf, OptionalField, rule, type Rule, TEXT, wholeNumber } from './fields';
 
-export const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER);
+export const POSITION = wholeNumber(0);
 
-/** Accepts the names of the consistency levels. */
-function consistencyError(value: unknown): string | undefined {
-  return value === 'linearizable' || value === 'stale' ? undefined : 'must be linearizable or stale';
-}
+/** Writes have no query parameters. */
+export class NoParameters {}
 
 /** Query parameters of all reads. */
 export class ReadParameters {
-  @ApiProperty({
-    required: false,
-    type: String,
+  @OptionalField(oneOf(['linearizable', 'stale']), {
     description: 'linearizable (default) or stale',
     example: 'stale',
   })
-  @IsOptional()
-  @Valid(consistencyError)
   consistency?: Consistency['kind'];
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(POSITION, {
     description: 'With consistency=stale: wait until this node has applied the commit position',
     example: 1,
   })
-  @IsOptional()
-  @Valid(POSITION)
   min_seq?: number;
 }
 
@@ -52,38 +40,28 @@ export function readOptions({ consistency, min_seq: minSeq }: ReadParameters): P
 
 /** Query parameters of a paged read. */
 export class PageParameters extends ReadParameters {
-  @ApiProperty({ required: false, type: 'integer', description: `1 to ${LIMITS.pageRows}`, example: 100 })
-  @IsOptional()
-  @Valid(wholeNumber(1, LIMITS.pageRows))
+  @OptionalField(wholeNumber(1, LIMITS.pageRows), { example: 100 })
   limit?: number;
 
-  @ApiProperty({ required: false, description: 'X-Next-Cursor of the previous page' })
-  @IsOptional()
+  @OptionalField(TEXT, { description: 'X-Next-Cursor of the previous page' })
   cursor?: string;
 }
 
-const PAST_POSITION = wholeNumber(1, Number.MAX_SAFE_INTEGER);
+const PAST_POSITION = wholeNumber(1);
+
+const TIME = rule({ type: String }, (value) =>
+  isString(value) ? undefined : 'must be an RFC 3339 time, for example 2026-11-23T10:00:00Z',
+);
 
 /** Declares a field with a commit position. It has no example, because no position exists on every server. */
-export function PositionField(description: string, rule = PAST_POSITION): PropertyDecorator {
-  return applyDecorators(
-    ApiProperty({ required: false, type: 'integer', description }),
-    IsOptional(),
-    Valid(rule),
-  );
+export function PositionField(description: string, position: Rule = PAST_POSITION): PropertyDecorator {
+  return OptionalField(position, { description });
 }
 
 /** Declares the field with a time that a client can send instead of a position. */
 export function TimeField(position: string): PropertyDecorator {
-  const description = `A time (RFC 3339) instead of ${position}`;
-  return applyDecorators(
-    ApiProperty({ required: false, type: String, description }),
-    IsOptional(),
-    IsString({ message: TIME_REASON }),
-  );
+  return OptionalField(TIME, { description: `A time (RFC 3339) instead of ${position}` });
 }
-
-const TIME_REASON = 'must be an RFC 3339 time, for example 2026-11-23T10:00:00Z';
 
 /** Reads a past position or time; `undefined` for the present. `field` is the name of the time in the request. */
 export function momentOf(
@@ -106,24 +84,9 @@ export class GetParameters extends ReadParameters {
   at?: string;
 }
 
-const READ_FIELD_RULES = { consistency: consistencyError, min_seq: POSITION };
-
-/** Validates {@link ReadParameters} fast. */
-export const READ_FIELDS = new FastValidator(READ_FIELD_RULES);
-
-export const GET_FIELD_RULES = {
-  ...READ_FIELD_RULES,
-  at_seq: PAST_POSITION,
-  at: (value: unknown) => (typeof value === 'string' ? undefined : TIME_REASON),
-};
-
-/** Validates {@link GetParameters} fast. */
-export const GET_FIELDS = new FastValidator(GET_FIELD_RULES);
-
 /** Query parameters of a paged read in id order. */
 export class IdPageParameters extends PageParameters {
-  @ApiProperty({ required: false, description: 'Prefix of the object ids', example: 'task-' })
-  @IsOptional()
+  @OptionalField(TEXT, { description: 'Prefix of the object ids', example: 'task-' })
   prefix?: string;
 }
 
@@ -136,17 +99,17 @@ export class ListParameters extends IdPageParameters {
   at?: string;
 }
 
+const DELIMITER: Rule = (value) =>
+  length(value, 1, LIMITS.delimiterCharacters)
+    ? undefined
+    : `must have 1 to ${LIMITS.delimiterCharacters} characters`;
+
 /** Query parameters of a list of prefixes. */
 export class PrefixParameters extends IdPageParameters {
-  @ApiProperty({
-    required: false,
+  @OptionalField(DELIMITER, {
     description: `Text between two segments of an id, 1 to ${LIMITS.delimiterCharacters} characters`,
     default: '/',
     example: '/',
-  })
-  @IsOptional()
-  @Length(1, LIMITS.delimiterCharacters, {
-    message: `must have 1 to ${LIMITS.delimiterCharacters} characters`,
   })
   delimiter?: string;
 }
@@ -188,7 +151,6 @@ export const WRITE_HEADERS: readonly Parameter[] = [
 ];
 
 export const LEASE_PATH: readonly Parameter[] = [
-  NAMESPACE,
   { name: 'key', description: 'Key of the lease, percent-encoded', example: 'task-1' },
 ];
 
@@ -199,9 +161,4 @@ export const WRITE_ERRORS: readonly ErrorCode[] = [
   'overloaded',
   'storage_full',
   'quota_exceeded',
-];
-export const BODY_ERRORS: readonly ErrorCode[] = [
-  'invalid_json',
-  'payload_too_large',
-  'unsupported_media_type',
 ];

@@ -1,13 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { LIMITS, type Provenance } from '#contracts';
-import { accessOf } from '../../auth';
 import { invalidField } from '../../http/errors';
-import type { ApiRequest } from '../../http/exchange';
 import { traceOf } from '../../http/identifiers';
+import type { ApiRequest } from '../../pipeline';
 
 /** Returns the author and the trace of a request. With a token, `X-Actor` has no effect: any client can send it. */
-export function provenanceOf(request: ApiRequest, headers = request.headers): Provenance | undefined {
-  const { capability } = accessOf(request);
+export function provenanceOf({ access: { capability }, headers }: ApiRequest): Provenance | undefined {
   const { 'x-actor': actor } = headers;
   const by = capability ? storable(capability.actor) : declaredActor(actor);
   const trace = traceOf(headers);

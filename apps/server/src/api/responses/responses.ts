@@ -7,14 +7,18 @@ import {
   StateError,
 } from '#contracts';
 import type { ReadResponse } from '#replication';
-import type { ApiReply } from '../../http/exchange';
+import { JSON_CONTENT_TYPE } from '../../http/json-text';
+import type { ApiReply } from '../../pipeline';
 
-export const JSON_CONTENT_TYPE = 'application/json; charset=utf-8';
 const OPEN = Buffer.from('[');
 const COMMA = Buffer.from(',');
 const CLOSE = Buffer.from(']');
 const FIRST_OBJECT = Buffer.from('[{"object":');
 const NEXT_OBJECT = Buffer.from(',{"object":');
+
+export function sendJson(reply: ApiReply, position: CommitSeq, json: Uint8Array | string): void {
+  reply.header('content-type', JSON_CONTENT_TYPE).header('x-commit-seq', String(position)).send(json);
+}
 
 /**
  * Sends an object's stored bytes unchanged. `position` is the current commit position, `version` the object's own.
@@ -23,11 +27,7 @@ export function sendObject(
   reply: ApiReply,
   object: { readonly json: Uint8Array; readonly version: CommitSeq; readonly position: CommitSeq },
 ): void {
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('etag', `"${object.version}"`);
-  reply.header('x-commit-seq', String(object.position));
-  // 200 also for POST, where Nest defaults to 201, because a put can replace an object.
-  reply.code(200).send(object.json);
+  sendJson(reply.header('etag', `"${object.version}"`), object.position, object.json);
 }
 
 export function sendDeleted(reply: ApiReply, position: CommitSeq): void {
@@ -37,20 +37,11 @@ export function sendDeleted(reply: ApiReply, position: CommitSeq): void {
 type Done = Pick<Extract<CommandOutcome, { kind: 'done' }>, 'commitSeq' | 'results'>;
 
 export function sendBatch(reply: ApiReply, operations: readonly Operation[], done: Done): void {
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('x-commit-seq', String(done.commitSeq));
-  reply.code(200).send(batchJson(operations, done));
-}
-
-/** Sends only the commit position of a batch. */
-export function sendMinimalBatch(reply: ApiReply, position: CommitSeq): void {
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('x-commit-seq', String(position));
-  reply.code(200).send(`{"commit_seq":${position}}`);
+  sendJson(reply, done.commitSeq, batchJson(operations, done));
 }
 
 /** Joins the result of each operation of a batch: objects as their stored bytes, the others as small JSON objects. */
-export function batchJson(operations: readonly Operation[], { commitSeq, results }: Done): Buffer {
+function batchJson(operations: readonly Operation[], { commitSeq, results }: Done): Buffer {
   const parts: Uint8Array[] = [Buffer.from(`{"commit_seq":${commitSeq},"results":[`)];
   results.forEach((result, index) => {
     if (index > 0) parts.push(COMMA);
@@ -65,9 +56,7 @@ export function batchJson(operations: readonly Operation[], { commitSeq, results
 }
 
 export function sendLease(reply: ApiReply, lease: Lease, position: CommitSeq): void {
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('x-commit-seq', String(position));
-  reply.code(200).send(leaseJson(lease));
+  sendJson(reply, position, leaseJson(lease));
 }
 
 function leaseJson({ key, owner, token, expiresAtMs }: Lease): string {
@@ -83,9 +72,7 @@ export function sendClaimed(reply: ApiReply, results: readonly OperationResult[]
     else if (result.kind === 'lease') parts.push(Buffer.from(`,"lease":${leaseJson(result.lease)}}`));
   }
   parts.push(CLOSE);
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('x-commit-seq', String(position));
-  reply.code(200).send(Buffer.concat(parts));
+  sendJson(reply, position, Buffer.concat(parts));
 }
 
 /** Sends a page of a list or query as one JSON array, without parsing any object. */
@@ -95,10 +82,8 @@ export function sendPage(reply: ApiReply, { outcome, commitSeq }: ReadResponse):
   const parts: Uint8Array[] = [OPEN];
   outcome.objects.forEach((object, index) => parts.push(...(index === 0 ? [object] : [COMMA, object])));
   parts.push(CLOSE);
-  reply.header('content-type', JSON_CONTENT_TYPE);
-  reply.header('x-commit-seq', String(commitSeq));
   if (outcome.nextCursor !== undefined) reply.header('x-next-cursor', outcome.nextCursor);
-  reply.code(200).send(Buffer.concat(parts));
+  sendJson(reply, commitSeq, Buffer.concat(parts));
 }
 
 /** Converts a command or read that the state machine rejected into the client's error. */

@@ -1,14 +1,12 @@
-import { Body, Controller, Delete, Get, HttpCode, Put, Req } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import { IsOptional } from 'class-validator';
-import type { FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { StateError } from '#contracts';
-import { accessOf, AccessStore, REVOCATION_KINDS, type RevocationTarget } from '../../auth';
+import { AccessStore, REVOCATION_KINDS, type RevocationTarget } from '../../auth';
 import { invalidField } from '../../http/errors';
-import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../requests/parameters';
-import { Valid, wholeNumber } from '../requests/validation';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
+import { OptionalField, wholeNumber } from '../requests/fields';
 
 const TEN_YEARS_SECONDS = 315_576_000;
 const path = [
@@ -17,14 +15,10 @@ const path = [
 ];
 
 class RevocationDto {
-  @ApiProperty({
-    required: false,
-    type: 'integer',
+  @OptionalField(wholeNumber(1, TEN_YEARS_SECONDS), {
     example: 86_400,
     description: 'Deletes the revocation after this time. Default: never',
   })
-  @IsOptional()
-  @Valid(wholeNumber(1, TEN_YEARS_SECONDS))
   ttl_seconds?: number | null;
 }
 
@@ -43,16 +37,13 @@ class RevocationView {
 }
 
 @ApiTags('admin')
-@Controller('admin/revocations')
+@Controller()
 export class RevocationsController {
   constructor(private readonly store: AccessStore) {}
 
-  @Get()
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/revocations', {
+    capability: 'ADMIN',
     summary: 'List the revocations',
-    path: [],
-    status: 200,
     response: RevocationView,
     isArray: true,
   })
@@ -60,42 +51,41 @@ export class RevocationsController {
     return this.store.revocations();
   }
 
-  @Put(':kind/:value')
-  @RouteConfig({ capability: 'ADMIN', emptyBody: {} })
-  @Describe({
+  @Route('PUT /admin/revocations/:kind/:value', {
+    capability: 'ADMIN',
+    emptyBody: {},
+    body: RevocationDto,
     summary: 'Revoke a token, a subject or a key, and end its open requests on every node',
     path,
-    status: 200,
     response: RevocationView,
-    errors: ['conflict', 'not_ready', ...BODY_ERRORS],
+    errors: ['conflict', 'not_ready'],
   })
-  revoke(@Body() body: RevocationDto, @Req() request: FastifyRequest): Promise<RevocationView> {
+  revoke(request: HttpRequest<RevocationDto>): Promise<RevocationView> {
     const { kind, value } = targetOf(request);
-    const own = accessOf(request).capability;
+    const own = request.access.capability;
     if ((kind === 'kid' && value === own?.keyId) || (kind === 'sub' && value === own?.subject)) {
       throw new StateError(
         'conflict',
         `Revoking the ${kind} of your own token could lock out every administrator. Use a token with another ${kind}.`,
       );
     }
-    return this.store.revoke({ kind, value }, body.ttl_seconds ?? undefined);
+    return this.store.revoke({ kind, value }, request.body.ttl_seconds ?? undefined);
   }
 
-  @Delete(':kind/:value')
-  @HttpCode(204)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('DELETE /admin/revocations/:kind/:value', {
+    capability: 'ADMIN',
     summary: 'Delete a revocation; its tokens are valid again',
     path,
     status: 204,
     errors: ['not_found'],
   })
-  remove(@Req() request: FastifyRequest): Promise<void> {
-    return this.store.deleteRevocation(targetOf(request));
+  async remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    await this.store.deleteRevocation(targetOf(request));
+    reply.code(204).send();
   }
 }
 
-function targetOf({ params }: FastifyRequest): RevocationTarget {
+function targetOf({ params }: HttpRequest): RevocationTarget {
   const { kind, value } = params as RevocationTarget;
   if (!REVOCATION_KINDS.includes(kind))
     throw invalidField('kind', `must be one of ${REVOCATION_KINDS.join(', ')}`);

@@ -1,12 +1,13 @@
-import { Body, Controller, Delete, Get, HttpCode, Param, Put } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
 import { grantError, OPERATIONS, ROLE_NAME } from '#tokens';
 import { AccessStore } from '../../auth';
 import { invalidField } from '../../http/errors';
-import { Describe } from '../openapi';
-import { BODY_ERRORS } from '../requests/parameters';
-import { Valid } from '../requests/validation';
+import { pathParameter } from '../../http/identifiers';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
+import { Field } from '../requests/fields';
 
 const GRANTS_MAX = 16;
 const path = [{ name: 'name', description: 'Name of the role, percent-encoded', example: 'reader' }];
@@ -24,15 +25,12 @@ export class GrantView {
 }
 
 class RoleDto {
-  @ApiProperty({
-    type: [GrantView],
-    maxItems: GRANTS_MAX,
-    example: [{ ns: ['agent://demo'], ops: ['GET', 'WATCH'] }],
-  })
-  @Valid((grants) =>
-    Array.isArray(grants) && grants.length <= GRANTS_MAX
-      ? grants.map(grantError).find(Boolean)
-      : `must be a list of at most ${GRANTS_MAX} grants`,
+  @Field(
+    (grants) =>
+      Array.isArray(grants) && grants.length <= GRANTS_MAX
+        ? grants.map(grantError).find(Boolean)
+        : `must be a list of at most ${GRANTS_MAX} grants`,
+    { type: [GrantView], maxItems: GRANTS_MAX, example: [{ ns: ['agent://demo'], ops: ['GET', 'WATCH'] }] },
   )
   grants!: readonly GrantView[];
 }
@@ -43,34 +41,42 @@ class RoleView extends RoleDto {
 }
 
 @ApiTags('admin')
-@Controller('admin/roles')
+@Controller()
 export class RolesController {
   constructor(private readonly store: AccessStore) {}
 
-  @Get()
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({ summary: 'List the roles by name', path: [], status: 200, response: RoleView, isArray: true })
+  @Route('GET /admin/roles', {
+    capability: 'ADMIN',
+    summary: 'List the roles by name',
+    response: RoleView,
+    isArray: true,
+  })
   list(): Promise<RoleView[]> {
     return this.store.roles();
   }
 
-  @Get(':name')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({ summary: 'Get a role', path, status: 200, response: RoleView, errors: ['not_found'] })
-  get(@Param('name') name: string): Promise<RoleView> {
-    return this.store.role(name);
+  @Route('GET /admin/roles/:name', {
+    capability: 'ADMIN',
+    summary: 'Get a role',
+    path,
+    response: RoleView,
+    errors: ['not_found'],
+  })
+  get(request: HttpRequest): Promise<RoleView> {
+    return this.store.role(pathParameter(request.params, 'name'));
   }
 
-  @Put(':name')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('PUT /admin/roles/:name', {
+    capability: 'ADMIN',
+    body: RoleDto,
     summary: 'Create or replace a role. The change applies to existing tokens',
     path,
-    status: 200,
     response: RoleView,
-    errors: ['conflict', 'not_ready', ...BODY_ERRORS],
+    errors: ['conflict', 'not_ready'],
   })
-  set(@Param('name') name: string, @Body() { grants }: RoleDto): Promise<RoleView> {
+  set(request: HttpRequest<RoleDto>): Promise<RoleView> {
+    const name = pathParameter(request.params, 'name');
+    const { grants } = request.body;
     if (!ROLE_NAME.test(name))
       throw invalidField(
         'name',
@@ -79,11 +85,15 @@ export class RolesController {
     return this.store.setRole({ name, grants });
   }
 
-  @Delete(':name')
-  @HttpCode(204)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({ summary: 'Delete a role', path, status: 204, errors: ['not_found'] })
-  remove(@Param('name') name: string): Promise<void> {
-    return this.store.deleteRole(name);
+  @Route('DELETE /admin/roles/:name', {
+    capability: 'ADMIN',
+    summary: 'Delete a role',
+    path,
+    status: 204,
+    errors: ['not_found'],
+  })
+  async remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    await this.store.deleteRole(pathParameter(request.params, 'name'));
+    reply.code(204).send();
   }
 }

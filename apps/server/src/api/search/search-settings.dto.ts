@@ -1,61 +1,43 @@
-import { ApiProperty } from '@nestjs/swagger';
-import { IsOptional } from 'class-validator';
 import { LIMITS, type SearchSettings, VECTOR_METRICS, type VectorMetric } from '#contracts';
 import { parseSingularPath } from '#state-machine';
 import { pathsError } from '../query/query.dto';
-import { FastValidator, Valid, wholeNumber } from '../requests/validation';
+import { Field, nested, oneOf, OptionalField, wholeNumber } from '../requests/fields';
 
-const VECTOR = new FastValidator(
-  { path: vectorPathError, dimensions: wholeNumber(1, LIMITS.vectorDimensions), metric: metricError },
-  ['path', 'dimensions'],
-);
+/** The vector field that a search names. */
+export class VectorFieldDto {
+  @Field(vectorPathError, { example: '$.embedding' })
+  path!: string;
 
-/** Validates the vector field that a search names. */
-export const vectorFieldError = new FastValidator({ path: vectorPathError, metric: metricError }, ['path'])
-  .nested;
+  @OptionalField(oneOf(VECTOR_METRICS), { default: 'cosine' })
+  metric?: VectorMetric | null;
+}
+
+class VectorSettingsDto extends VectorFieldDto {
+  @Field(wholeNumber(1, LIMITS.vectorDimensions))
+  dimensions!: number;
+}
 
 /** The searchable fields of a namespace. */
 export class SearchSettingsDto {
-  @ApiProperty({
-    required: false,
+  @OptionalField(pathsError, {
     type: [String],
     example: ['$.text'],
     description: 'JSON paths whose strings are searchable; default: the whole body',
   })
-  @IsOptional()
-  @Valid(pathsError)
   text?: readonly string[] | null;
 
-  @ApiProperty({
-    selfRequired: false,
-    type: 'object',
-    additionalProperties: true,
+  @OptionalField(nested(VectorSettingsDto), {
+    nullable: true,
     example: { path: '$.embedding', dimensions: 384, metric: 'cosine' },
-    description: `The vector field: path, dimensions, and metric (${VECTOR_METRICS.join(', ')})`,
   })
-  @IsOptional()
-  @Valid(VECTOR.nested)
-  vector?: {
-    readonly path: string;
-    readonly dimensions: number;
-    readonly metric?: VectorMetric | null;
-  } | null;
+  vector?: VectorSettingsDto | null;
 }
-
-/** Validates a {@link SearchSettingsDto} inside the settings of a namespace. */
-export const searchSettingsError = new FastValidator({ text: pathsError, vector: VECTOR.nested }).nested;
 
 /** Converts validated settings for the engine. */
 export function searchSettingsOf({ text, vector }: SearchSettingsDto): SearchSettings {
   if (!vector) return { text: text ?? undefined };
   const { path, dimensions, metric } = vector;
   return { text: text ?? undefined, vector: { path, dimensions, metric: metric ?? 'cosine' } };
-}
-
-function metricError(value: unknown): string | undefined {
-  return VECTOR_METRICS.includes(value as VectorMetric)
-    ? undefined
-    : `must be one of ${VECTOR_METRICS.join(', ')}`;
 }
 
 function vectorPathError(value: unknown): string | undefined {

@@ -1,66 +1,40 @@
 import { ApiProperty, PickType } from '@nestjs/swagger';
-import { IsBoolean, IsOptional } from 'class-validator';
-import { isVector, LIMITS, VECTOR_METRICS, type VectorMetric } from '#contracts';
+import { isVector, LIMITS } from '#contracts';
 import { ObjectView } from '../objects/object.view';
 import { LiveFilterDto, strictFilterError } from '../query/live-filter';
-import { QueryDto, TRUE_OR_FALSE } from '../query/query.dto';
-import { Valid, wholeNumber } from '../requests/validation';
-import { vectorFieldError } from './search-settings.dto';
-
-/** The vector field that a search names; used only for the documentation. */
-class VectorFieldDto {
-  @ApiProperty({ type: String, example: '$.embedding' })
-  path!: string;
-
-  @ApiProperty({ required: false, type: String, enum: VECTOR_METRICS, default: 'cosine' })
-  metric?: VectorMetric | null;
-}
+import { QueryDto } from '../query/query.dto';
+import { nested, OptionalField, SWITCH, wholeNumber } from '../requests/fields';
+import { VectorFieldDto } from './search-settings.dto';
 
 /** Body of a search. */
 export class SearchDto extends PickType(QueryDto, ['fields']) {
-  @ApiProperty({ required: false, type: String, description: 'Words to find', example: 'peanut allergy' })
-  @IsOptional()
-  @Valid(textError)
+  @OptionalField(textError, { type: String, description: 'Words to find', example: 'peanut allergy' })
   text?: string | null;
 
-  @ApiProperty({ required: false, type: [Number], description: 'The embedding of the query' })
-  @IsOptional()
-  @Valid((value) => (isVector(value) ? undefined : 'must be a list of numbers that fit 32-bit floats'))
+  @OptionalField(
+    (value) => (isVector(value) ? undefined : 'must be a list of numbers that fit 32-bit floats'),
+    { type: [Number], description: 'The embedding of the query' },
+  )
   vector?: readonly number[] | null;
 
-  @ApiProperty({
-    required: false,
-    type: VectorFieldDto,
+  @OptionalField(nested(VectorFieldDto), {
     description: 'For a namespace without a vector field in its settings',
   })
-  @IsOptional()
-  @Valid(vectorFieldError)
   vector_field?: VectorFieldDto | null;
 
-  @ApiProperty({ required: false, type: LiveFilterDto, description: 'Conditions that results must match' })
-  @IsOptional()
-  @Valid(strictFilterError)
+  @OptionalField(strictFilterError, {
+    type: LiveFilterDto,
+    description: 'Conditions that results must match',
+  })
   filter?: LiveFilterDto | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'integer',
-    minimum: 1,
-    maximum: LIMITS.pageRows,
-    default: LIMITS.searchHitsDefault,
-  })
-  @IsOptional()
-  @Valid(wholeNumber(1, LIMITS.pageRows))
+  @OptionalField(wholeNumber(1, LIMITS.pageRows), { default: LIMITS.searchHitsDefault })
   limit?: number | null;
 
-  @ApiProperty({ required: false, type: 'boolean', description: 'Add fragments that mark matching words' })
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
+  @OptionalField(SWITCH, { description: 'Add fragments that mark matching words' })
   highlight?: boolean | null;
 
-  @ApiProperty({ required: false, type: 'boolean', description: 'Add the parts of each score' })
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
+  @OptionalField(SWITCH, { description: 'Add the parts of each score' })
   explain?: boolean | null;
 }
 

@@ -1,43 +1,34 @@
-import { Controller, Get, HttpCode, Post, Query, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import { IsOptional } from 'class-validator';
+import { Controller } from '@nestjs/common';
+import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import { dataNamespaceError } from '../../http/identifiers';
-import { Describe } from '../openapi';
-import { Valid } from '../requests/validation';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
+import { OptionalField, TEXT } from '../requests/fields';
 import { SnapshotsService } from './snapshots.service';
 import { ManifestView, SnapshotListView, SnapshotView, TrimmedView } from './snapshots.view';
 
 class TrimParameters {
-  @ApiProperty({
-    required: false,
+  @OptionalField(TEXT, {
     description: 'The snapshot that covers the deleted segments',
     example: 'snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z',
   })
-  @IsOptional()
   snapshot_id?: string;
 }
 
 class DumpParameters {
-  @ApiProperty({ required: false, description: 'Only this namespace', example: 'agent://demo' })
-  @IsOptional()
-  @Valid(dataNamespaceError)
+  @OptionalField(dataNamespaceError, { description: 'Only this namespace', example: 'agent://demo' })
   ns?: string;
 }
 
 @ApiTags('admin')
-@Controller('admin')
+@Controller()
 export class SnapshotsController {
   constructor(private readonly snapshots: SnapshotsService) {}
 
-  @Post('snapshot')
-  @HttpCode(200)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('POST /admin/snapshot', {
+    capability: 'ADMIN',
     summary: 'Create a named snapshot on every node; returns once it is on the disk of this node',
-    path: [],
-    status: 200,
     response: SnapshotView,
     errors: ['overloaded', 'not_ready', 'storage_full'],
   })
@@ -45,55 +36,46 @@ export class SnapshotsController {
     return this.snapshots.take();
   }
 
-  @Get('snapshots')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/snapshots', {
+    capability: 'ADMIN',
     summary: 'List the snapshots that this node can be restored from',
-    path: [],
-    status: 200,
     response: SnapshotListView,
   })
   list(): Promise<SnapshotListView> {
     return this.snapshots.list();
   }
 
-  @Get('manifest')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/manifest', {
+    capability: 'ADMIN',
     summary: 'List the data of this node on disk: log segments, groups, snapshots, sizes and format versions',
-    path: [],
-    status: 200,
     response: ManifestView,
   })
   manifest(): Promise<ManifestView> {
     return this.snapshots.manifest();
   }
 
-  @Post('trim-wal')
-  @HttpCode(200)
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('POST /admin/trim-wal', {
+    capability: 'ADMIN',
+    query: TrimParameters,
     summary: 'Delete the log segments of this node that a snapshot covers',
-    path: [],
-    status: 200,
     response: TrimmedView,
     errors: ['not_found', 'conflict'],
   })
-  trim(@Query() { snapshot_id: snapshotId }: TrimParameters): Promise<TrimmedView> {
+  trim(request: HttpRequest<unknown, TrimParameters>): Promise<TrimmedView> {
+    const { snapshot_id: snapshotId } = request.query;
     return this.snapshots.trim(snapshotId);
   }
 
-  @Get('dump')
-  @RouteConfig({ capability: 'ADMIN' })
-  @Describe({
+  @Route('GET /admin/dump', {
+    capability: 'ADMIN',
+    query: DumpParameters,
     summary:
       'Export the live objects of one namespace, or of all namespaces on this node, at a consistent position; one object per line',
-    path: [],
-    status: 200,
     contentType: 'application/x-ndjson',
     errors: ['not_ready'],
   })
-  dump(@Query() { ns }: DumpParameters, @Res() reply: FastifyReply): Promise<void> {
+  dump(request: HttpRequest<unknown, DumpParameters>, reply: FastifyReply): Promise<void> {
+    const { ns } = request.query;
     return this.snapshots.dump(ns, reply);
   }
 }

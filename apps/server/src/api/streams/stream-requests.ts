@@ -1,22 +1,22 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import {
+  type AppendToStream,
+  type CreateStream,
   decodeText,
   isJsonStream,
   LIMITS,
+  type ProducerPosition,
   readJson,
   readTime,
   StateError,
   streamPlace,
-  type AppendToStream,
-  type CreateStream,
-  type ProducerPosition,
 } from '#contracts';
 import { toMessages } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import { checkId } from '../../http/identifiers';
 import { invalidJson } from '../../http/json-text';
 import { streamOfPath } from '../../http/stream-urls';
-import { refuseConditions } from '../requests/conditions';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
 
 /** The namespace and id of a stream. */
 export interface StreamName {
@@ -29,10 +29,8 @@ const DEFAULT_TYPE = 'application/octet-stream';
 const VISIBLE = /^[ -~]+$/;
 const WHOLE = /^(?:0|[1-9]\d{0,15})$/;
 
-const CONDITIONS = ['if-match', 'if-none-match', 'if-resource', 'if-fence'] as const;
-
 export function refuseStreamConditions(headers: IncomingHttpHeaders): void {
-  refuseConditions(headers, CONDITIONS, 'does not apply to streams; use the headers of a producer');
+  refuseConditions(headers, ALL_CONDITIONS, 'does not apply to streams; use the headers of a producer');
 }
 
 /** Converts a `PUT`. `typeOf` returns the content type of a fork's source. */

@@ -7,6 +7,7 @@ import {
   type StreamPage,
   type StreamResult,
 } from '#contracts';
+import { type ApiReply, setHeaders } from '../../pipeline';
 
 const OPEN = Buffer.from('[');
 const CLOSE = Buffer.from(']');
@@ -78,7 +79,7 @@ export function appendResponse(
   return { status: hasNewData ? 200 : 204, headers };
 }
 
-export function refusalHeaders({ extras = {} }: Refusal): Record<string, string> {
+function refusalHeaders({ extras = {} }: Refusal): Record<string, string> {
   const headers = Object.entries({
     'stream-closed': extras.closed,
     'stream-next-offset': extras.next_offset,
@@ -92,7 +93,7 @@ export function refusalHeaders({ extras = {} }: Refusal): Record<string, string>
 }
 
 /** Sets the headers of a refused operation, and throws its error. */
-export function refuse(reply: FastifyReply, refusal: Refusal): never {
-  reply.headers(refusalHeaders(refusal));
+export function refuse(reply: ApiReply, refusal: Refusal): never {
+  setHeaders(reply, refusalHeaders(refusal));
   throw new StateError(refusal.code, refusal.detail, refusal.extras);
 }

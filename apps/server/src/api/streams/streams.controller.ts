@@ -1,12 +1,12 @@
-import { Controller, Delete, Get, Post, Put, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
-import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
-import { Describe, NAMESPACE, type Parameter } from '../openapi';
+import { Controller } from '@nestjs/common';
+import { ApiProperty, ApiQuery, ApiTags } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
+import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
+import { type Parameter, Route } from '../openapi';
 import { IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { StreamsService } from './streams.service';
 
-/** Query parameters of a read; used only for the documentation. */
+/** Query parameters of a read. They are not validated, because the protocol requires a server to ignore unknown ones. */
 class StreamParameters {
   @ApiProperty({ required: false, description: '-1 (default), now, or the Stream-Next-Offset of a response' })
   offset?: string;
@@ -25,7 +25,6 @@ class StreamParameters {
 }
 
 const PATH: readonly Parameter[] = [
-  NAMESPACE,
   { name: 'id', description: 'Id of the stream, percent-encoded', example: 'answer-1' },
 ];
 const CLOSED: Parameter = { name: 'Stream-Closed', description: 'true: nothing follows', example: 'true' };
@@ -56,13 +55,14 @@ const ANY_TYPE = 'application/octet-stream';
 
 /** Streams by the Durable Streams protocol, which `docs/reference/streams.md` refers to. */
 @ApiTags('streams')
-@Controller('v1/:ns/streams/:id')
+@Controller()
 export class StreamsController {
   constructor(private readonly streams: StreamsService) {}
 
-  @Put()
-  @RouteConfig({ capability: 'PUT', operation: 'stream_create', hasRawBody: true })
-  @Describe({
+  @Route('PUT /v1/:ns/streams/:id', {
+    capability: 'PUT',
+    metric: 'stream_create',
+    hasRawBody: true,
     summary: 'Create a stream, or confirm that it exists',
     status: 201,
     path: PATH,
@@ -78,13 +78,14 @@ export class StreamsController {
       'quota_exceeded',
     ],
   })
-  create(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.streams.create({ request, reply });
+  create(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    return this.streams.create(request, reply);
   }
 
-  @Post()
-  @RouteConfig({ capability: 'PUT', operation: 'stream_append', hasRawBody: true })
-  @Describe({
+  @Route('POST /v1/:ns/streams/:id', {
+    capability: 'PUT',
+    metric: 'stream_append',
+    hasRawBody: true,
     summary: 'Append to a stream, close it, or both',
     status: 204,
     path: PATH,
@@ -101,57 +102,57 @@ export class StreamsController {
       'quota_exceeded',
     ],
   })
-  append(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.streams.append({ request, reply });
+  append(request: ApiRequest, reply: ApiReply): Promise<void> {
+    return this.streams.append(request, reply);
   }
 
-  @Get()
-  @RouteConfig({ capability: 'GET', liveCapability: 'WATCH', operation: 'stream_read' })
-  @Describe({
+  @Route('GET /v1/:ns/streams/:id', {
+    capability: 'GET',
+    liveCapability: 'WATCH',
+    metric: 'stream_read',
     summary: 'Read a stream from an offset on, or wait for more',
-    status: 200,
     contentType: ANY_TYPE,
     empty: 'The long-poll has ended without data',
     path: PATH,
-    query: StreamParameters,
     errors: ['not_found', 'gone', 'compacted', 'too_many_watchers'],
   })
-  get(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.streams.get({ request, reply });
+  @ApiQuery({ type: StreamParameters })
+  get(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    return this.streams.get(request, reply);
   }
 
-  @Delete()
-  @RouteConfig({ capability: 'DELETE', operation: 'stream_delete', hasRawBody: true })
-  @Describe({
+  @Route('DELETE /v1/:ns/streams/:id', {
+    capability: 'DELETE',
+    metric: 'stream_delete',
+    hasRawBody: true,
     summary: 'Delete a stream',
     status: 204,
     path: PATH,
     headers: IDEMPOTENCY_HEADERS,
     errors: ['not_found', 'gone', 'idempotency_key_reused'],
   })
-  remove(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.streams.remove({ request, reply });
+  remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    return this.streams.remove(request, reply);
   }
 }
 
 /** The changes of a namespace in the Durable State format. */
 @ApiTags('streams')
-@Controller('v1/:ns/feed')
+@Controller()
 export class FeedController {
   constructor(private readonly streams: StreamsService) {}
 
-  @Get()
-  @RouteConfig({ capability: 'GET', liveCapability: 'WATCH', operation: 'feed_read' })
-  @Describe({
+  @Route('GET /v1/:ns/feed', {
+    capability: 'GET',
+    liveCapability: 'WATCH',
+    metric: 'feed_read',
     summary: 'Read the objects of a namespace and their changes as a JSON stream',
-    status: 200,
     contentType: 'application/json',
     empty: 'The long-poll has ended without changes',
-    path: [NAMESPACE],
-    query: StreamParameters,
     errors: ['too_many_watchers'],
   })
-  get(@Req() request: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
-    return this.streams.feed({ request, reply });
+  @ApiQuery({ type: StreamParameters })
+  get(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    return this.streams.feed(request, reply);
   }
 }

@@ -1,15 +1,15 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { encodeCommand } from '#codec';
 import {
+  type CommandOutcome,
+  type CommitSeq,
   LIMITS,
+  type ReadRequest,
   RETRIES_LEVEL,
   StateError,
   STREAM_END,
   STREAM_START,
-  type CommandOutcome,
-  type CommitSeq,
-  type ReadRequest,
   type StreamAppend,
   type StreamOperation,
   type StreamPage,
@@ -17,10 +17,11 @@ import {
   type StreamResult,
 } from '#contracts';
 import type { Consistency, Engine } from '#replication';
-import { accessOf, Authorizer, permittedWaitMs } from '../../auth';
+import { Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
+import { type ApiReply, type ApiRequest, type HttpRequest, setHeaders } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { EventStream } from '../responses/event-stream';
@@ -47,11 +48,6 @@ const FIRST_POLL_MS = 3_000;
 const EVENTS_MS = 60_000;
 const LINEARIZABLE = { kind: 'linearizable' } as const;
 
-interface Exchange {
-  readonly request: FastifyRequest;
-  readonly reply: FastifyReply;
-}
-
 /** A stream, or the feed of a namespace if there is no id. */
 type Readable = Pick<StreamName, 'ns'> & Partial<StreamName> & Pick<StreamRequest, 'wholeCharacters'>;
 
@@ -67,8 +63,8 @@ export class StreamsService {
     private readonly authorizer: Authorizer,
   ) {}
 
-  async create({ request, reply }: Exchange): Promise<void> {
-    const name = this.begin({ request, reply });
+  async create(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    const name = this.begin(request, reply);
     const { streamsNamespace } = this.config;
     const typeOf = (id: string): Promise<string | undefined> =>
       this.read({ ...name, id }, STREAM_END).then(({ contentType }) => contentType);
@@ -78,7 +74,7 @@ export class StreamsService {
       { headers: request.headers, body },
       { streamsNamespace, typeOf },
     );
-    const result = await this.write(name, operation, { request, reply });
+    const result = await this.write(name, operation, request, reply);
     const isNew = result.effect === 'created';
     if (isNew) reply.header('location', `${request.protocol}://${request.host}${request.originalUrl}`);
     reply.header('content-type', result.contentType);
@@ -88,33 +84,30 @@ export class StreamsService {
       .send();
   }
 
-  async append({ request, reply }: Exchange): Promise<void> {
-    const name = this.begin({ request, reply });
+  async append(request: ApiRequest, reply: ApiReply): Promise<void> {
+    const name = this.begin(request, reply);
     const operation = readAppend(name.id, request.headers, request.body as Buffer);
-    const { status, headers } = appendResponse(
-      operation,
-      await this.write(name, operation, { request, reply }),
-    );
-    reply.status(status).headers(headers).send();
+    const { status, headers } = appendResponse(operation, await this.write(name, operation, request, reply));
+    setHeaders(reply, headers).code(status).send();
   }
 
-  async remove({ request, reply }: Exchange): Promise<void> {
-    const name = this.begin({ request, reply });
-    await this.write(name, { op: 'delete', id: name.id }, { request, reply });
+  async remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    const name = this.begin(request, reply);
+    await this.write(name, { op: 'delete', id: name.id }, request, reply);
     reply.status(204).send();
   }
 
-  get(exchange: Exchange): Promise<void> {
-    return this.send(this.begin(exchange), exchange);
+  get(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    return this.send(this.begin(request, reply), request, reply);
   }
 
   /** Serves the objects of a namespace and their changes as a stream. */
-  feed({ request, reply }: Exchange): Promise<void> {
+  feed(request: HttpRequest, reply: FastifyReply): Promise<void> {
     reply.headers(PROTECTIVE_HEADERS);
-    return this.send({ ns: accessOf(request).ns }, { request, reply });
+    return this.send({ ns: request.access.ns }, request, reply);
   }
 
-  private async send(name: Readable, { request, reply }: Exchange): Promise<void> {
+  private async send(name: Readable, request: HttpRequest, reply: FastifyReply): Promise<void> {
     if (request.method === 'HEAD') return this.head(name, reply);
     const query = request.query as Partial<Record<string, string>>;
     for (const [parameter, value] of Object.entries(query))
@@ -126,11 +119,10 @@ export class StreamsService {
     const wholeCharacters = live === 'sse' && encoding !== 'base64';
     const page = await this.read({ wholeCharacters, ...name }, offset ?? STREAM_START);
     this.touch(name, page);
-    if (live === 'sse')
-      return this.sendEvents({ wholeCharacters, ...name }, page, { request, reply }, cursor);
-    if (live === 'long-poll') return this.poll(name, page, { request, reply }, cursor);
+    if (live === 'sse') return this.sendEvents({ wholeCharacters, ...name }, page, request, reply, cursor);
+    if (live === 'long-poll') return this.poll(name, page, request, reply, cursor);
     if (offset === STREAM_END) reply.header('cache-control', 'no-store');
-    else if (this.isUnchanged(page, { request, reply })) return void reply.status(304).send();
+    else if (this.isUnchanged(page, request, reply)) return void reply.status(304).send();
     describePage(reply, page);
     reply.header('content-type', page.contentType).send(contentOf(page));
   }
@@ -146,7 +138,7 @@ export class StreamsService {
   }
 
   /** Sets the headers for caches, and returns whether the client already has this page. */
-  private isUnchanged(page: StreamPage, { request, reply }: Exchange): boolean {
+  private isUnchanged(page: StreamPage, request: HttpRequest, reply: FastifyReply): boolean {
     const etag = etagOf(page);
     // Data never changes, but more may follow the last page at any time.
     const caching = page.isAtEnd ? 'private, no-cache' : 'private, max-age=60, stale-while-revalidate=300';
@@ -160,7 +152,8 @@ export class StreamsService {
   private async poll(
     name: Readable,
     first: StreamPage,
-    { request, reply }: Exchange,
+    request: HttpRequest,
+    reply: FastifyReply,
     cursor: string | undefined,
   ): Promise<void> {
     let page = first;
@@ -168,7 +161,7 @@ export class StreamsService {
       const changes = new StreamChanges();
       const { offset } = request.query as { readonly offset?: string };
       const waitMs = offset === STREAM_END ? FIRST_POLL_MS : POLL_MS;
-      const stop = await this.follow(name, changes, { request, reply }, waitMs);
+      const stop = await this.follow(name, changes, request, reply, waitMs);
       try {
         page = (await this.nextPage(name, page.next, changes)) ?? page;
       } finally {
@@ -188,7 +181,8 @@ export class StreamsService {
   private async sendEvents(
     name: Readable,
     first: StreamPage,
-    { request, reply }: Exchange,
+    request: HttpRequest,
+    reply: FastifyReply,
     cursor: string | undefined,
   ): Promise<void> {
     const { contentType } = first;
@@ -197,7 +191,7 @@ export class StreamsService {
     const stream = new EventStream(reply, { 'content-type': 'text/event-stream' });
     const events = new StreamEvents({ contentType, encoding, cursor });
     const changes = new StreamChanges();
-    const stop = await this.follow(name, changes, { request, reply }, EVENTS_MS);
+    const stop = await this.follow(name, changes, request, reply, EVENTS_MS);
     const push = (append: StreamAppend): boolean => {
       const text = stream.needsDrain ? undefined : events.ofAppend(append);
       if (text) stream.write(text);
@@ -248,14 +242,15 @@ export class StreamsService {
   private async follow(
     { ns, id }: Readable,
     changes: StreamChanges,
-    { request, reply }: Exchange,
+    request: HttpRequest,
+    reply: FastifyReply,
     forMs: number,
   ): Promise<() => void> {
-    const { capability } = accessOf(request);
+    const { capability } = request.access;
     const end = (): void => changes.end();
     this.authorizer.whileAuthorized(reply).addEventListener('abort', end);
     const leave = await this.engine.followStream({ ns, stream: id, owner: capability?.owner }, changes);
-    const timer = setTimeout(end, permittedWaitMs(accessOf(request), forMs));
+    const timer = setTimeout(end, permittedWaitMs(request.access, forMs));
     reply.raw.once('close', end);
     return () => {
       clearTimeout(timer);
@@ -264,10 +259,10 @@ export class StreamsService {
     };
   }
 
-  private begin({ request, reply }: Exchange): StreamName {
-    reply.headers(PROTECTIVE_HEADERS);
+  private begin(request: ApiRequest, reply: ApiReply): StreamName {
+    setHeaders(reply, PROTECTIVE_HEADERS);
     if (request.method !== 'GET' && request.method !== 'HEAD') refuseStreamConditions(request.headers);
-    return { ns: accessOf(request).ns, id: checkId(pathParameter(request.params, 'id')) };
+    return { ns: request.access.ns, id: checkId(pathParameter(request.params, 'id')) };
   }
 
   /** Reads a page of a stream that includes the change at `seq`, or all changes so far. */
@@ -291,15 +286,15 @@ export class StreamsService {
   private async write(
     { ns }: StreamName,
     operation: StreamOperation,
-    { request, reply }: Exchange,
+    request: ApiRequest,
+    reply: ApiReply,
   ): Promise<Extract<StreamResult, { kind: 'stream' }>> {
     const requested = (): Uint8Array => encodeCommand({ kind: 'streams', ns, operations: [operation] }, 0);
     const idempotency = idempotencyKeyOf(request.headers, requested);
     const isSupported = this.engine.commandLevel >= RETRIES_LEVEL;
-    const outcome = await this.commit(
-      ns,
-      isSupported ? { idempotency, ...operation } : withoutEpoch(operation),
-    );
+    const outcome = await (request.sharing && operation.op === 'append'
+      ? request.sharing.write({ kind: 'append', operation })
+      : this.commit(ns, isSupported ? { idempotency, ...operation } : withoutEpoch(operation)));
     if (outcome.kind === 'rejected') throw rejection(outcome);
     const [result] = outcome.results;
     if (result && 'replayed' in result) reply.header('idempotency-replayed', 'true');

@@ -1,26 +1,20 @@
-import type { FastifyRequest } from 'fastify';
 import type { ForkRequest, MergeRequest } from '#replication';
-import { accessOf, type Authorizer } from '../../auth';
+import type { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
-import { fenceOf, refuseConditions } from '../requests/conditions';
+import type { HttpRequest } from '../../pipeline';
+import { ALL_CONDITIONS, fenceOf, refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { momentOf } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { refuseParameters } from '../requests/validation';
 import type { ForkDto, MergeDto } from './time.dto';
 
 /** Parses a fork, and authorizes its target. */
-export function forkRequest(body: ForkDto, request: FastifyRequest, authorizer: Authorizer): ForkRequest {
-  const access = accessOf(request);
+export function forkRequest(request: HttpRequest<ForkDto>, authorizer: Authorizer): ForkRequest {
+  const { access, body } = request;
   const { ns, capability } = access;
   const { to } = body;
   const at = momentOf(body);
-  refuseParameters(request);
-  refuseConditions(
-    request.headers,
-    ['if-match', 'if-none-match', 'if-resource', 'if-fence'],
-    'does not apply to a fork',
-  );
+  refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to a fork');
   if (to === ns) throw invalidField('to', 'must differ from the namespace in the path');
   authorizer.authorizeNamespace(to, { ...access, operation: 'PUT' });
   return {
@@ -32,11 +26,10 @@ export function forkRequest(body: ForkDto, request: FastifyRequest, authorizer: 
 }
 
 /** Parses a merge, and authorizes the reads of both namespaces. */
-export function mergeRequest(body: MergeDto, request: FastifyRequest, authorizer: Authorizer): MergeRequest {
-  const access = accessOf(request);
+export function mergeRequest(request: HttpRequest<MergeDto>, authorizer: Authorizer): MergeRequest {
+  const { access, body } = request;
   const { from } = body;
   const onConflict = body.on_conflict ?? 'fail';
-  refuseParameters(request);
   refuseConditions(request.headers, ['if-match', 'if-none-match'], 'does not apply to several objects');
   // Conflicts reveal objects of both namespaces.
   for (const ns of [from, access.ns]) authorizer.authorizeNamespace(ns, { ...access, operation: 'GET' });
@@ -52,11 +45,11 @@ export function mergeRequest(body: MergeDto, request: FastifyRequest, authorizer
 
 /** `content` describes the request for its idempotency record. */
 function senderOf(
-  request: FastifyRequest,
+  request: HttpRequest,
   authorizer: Authorizer,
   content: string,
 ): Pick<ForkRequest, 'ns' | 'client' | 'idempotency' | 'authorizeDeletion'> {
-  const access = accessOf(request);
+  const access = request.access;
   return {
     ns: access.ns,
     client: access.capability?.owner ?? access.ns,

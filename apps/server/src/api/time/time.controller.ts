@@ -1,18 +1,18 @@
-import { Body, Controller, Get, Inject, Post, Query, Req, Res } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller, Inject } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import type { TimedPosition } from '#contracts';
 import { type Engine, PastReads } from '#replication';
-import { accessOf, Authorizer } from '../../auth';
+import { Authorizer } from '../../auth';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
-import { Describe } from '../openapi';
+import { Route } from '../openapi';
 import {
-  BODY_ERRORS,
   FENCE_HEADERS,
   GetParameters,
   IDEMPOTENCY_HEADERS,
   momentOf,
+  NoParameters,
   readOptions,
 } from '../requests/parameters';
 import { sendPage } from '../responses/responses';
@@ -31,24 +31,25 @@ import {
 } from './time.dto';
 
 @ApiTags('time')
-@Controller('v1/:ns')
+@Controller()
 export class TimeController {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     private readonly authorizer: Authorizer,
   ) {}
 
-  @Get('timeline')
-  @RouteConfig({ capability: 'GET', operation: 'timeline' })
-  @Describe({
+  @Route('GET /v1/:ns/timeline', {
+    capability: 'GET',
+    metric: 'timeline',
+    query: GetParameters,
     summary: 'Get the oldest and the newest moment at which the namespace can be read',
-    status: 200,
     response: TimelineView,
     errors: ['compacted'],
   })
-  async timeline(@Query() parameters: GetParameters, @Req() request: FastifyRequest): Promise<TimelineView> {
+  async timeline(request: HttpRequest<unknown, GetParameters>): Promise<TimelineView> {
+    const parameters = request.query;
     const reads = new PastReads(this.engine, readOptions(parameters));
-    const { oldest, newest, at, origin } = await reads.timeline(accessOf(request).ns, momentOf(parameters));
+    const { oldest, newest, at, origin } = await reads.timeline(request.access.ns, momentOf(parameters));
     return {
       oldest: positionView(oldest),
       newest: positionView(newest),
@@ -57,58 +58,45 @@ export class TimeController {
     };
   }
 
-  @Get('diff')
-  @RouteConfig({ capability: 'GET', operation: 'diff' })
-  @Describe({
+  @Route('GET /v1/:ns/diff', {
+    capability: 'GET',
+    metric: 'diff',
+    query: DiffParameters,
     summary: 'List the objects that differ between two moments, or between two namespaces',
-    status: 200,
     response: DifferenceView,
     isArray: true,
     errors: ['compacted'],
   })
-  async diff(
-    @Query() parameters: DiffParameters,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    const access = accessOf(request);
+  async diff(request: HttpRequest<unknown, DiffParameters>, reply: FastifyReply): Promise<void> {
+    const parameters = request.query;
+    const access = request.access;
     if (parameters.with !== undefined) this.authorizer.authorizeNamespace(parameters.with, access);
     // `min_seq` is a position of one namespace, which the other may never reach.
     const reads = new PastReads(this.engine, readOptions(parameters.with === undefined ? parameters : {}));
     sendPage(reply, await readDiff(reads, access.ns, parameters));
   }
 
-  @Post('fork')
-  @RouteConfig({ capability: 'GET', operation: 'fork' })
-  @Describe({
+  @Route('POST /v1/:ns/fork', {
+    capability: 'GET',
+    metric: 'fork',
+    body: ForkDto,
+    query: NoParameters,
     summary: 'Copy the namespace at one moment into a new, independent namespace',
     status: 201,
     response: ForkView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [
-      ...BODY_ERRORS,
-      'namespace_not_empty',
-      'conflict',
-      'compacted',
-      'overloaded',
-      'storage_full',
-      'quota_exceeded',
-    ],
+    errors: ['namespace_not_empty', 'conflict', 'compacted', 'overloaded', 'storage_full', 'quota_exceeded'],
   })
-  async fork(
-    @Body() body: ForkDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
+  async fork(request: HttpRequest<ForkDto>, reply: FastifyReply): Promise<void> {
     const { origin, isReplayed } = await this.engine.forks.fork(
-      forkRequest(body, request, this.authorizer),
+      forkRequest(request, this.authorizer),
       WRITE_TIMEOUT,
     );
     if (isReplayed) reply.header('idempotency-replayed', 'true');
     const { source, seq, copied } = origin;
     const { objects, streams } = copied;
     const fork: ForkView = {
-      ns: body.to,
+      ns: request.body.to,
       from: source.ns,
       at_seq: source.seq,
       commit_seq: seq,
@@ -119,15 +107,15 @@ export class TimeController {
     reply.code(201).header('x-commit-seq', String(source.seq)).send(fork);
   }
 
-  @Post('merge')
-  @RouteConfig({ capability: 'PUT', operation: 'merge' })
-  @Describe({
+  @Route('POST /v1/:ns/merge', {
+    capability: 'PUT',
+    metric: 'merge',
+    body: MergeDto,
+    query: NoParameters,
     summary: 'Apply the changes of a fork since its creation or last merge, at one commit position',
-    status: 200,
     response: MergeView,
     headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
     errors: [
-      ...BODY_ERRORS,
       'merge_conflict',
       'compacted',
       'fence_stale',
@@ -137,15 +125,8 @@ export class TimeController {
       'quota_exceeded',
     ],
   })
-  async merge(
-    @Body() body: MergeDto,
-    @Req() request: FastifyRequest,
-    @Res() reply: FastifyReply,
-  ): Promise<void> {
-    const outcome = await this.engine.forks.merge(
-      mergeRequest(body, request, this.authorizer),
-      WRITE_TIMEOUT,
-    );
+  async merge(request: HttpRequest<MergeDto>, reply: FastifyReply): Promise<void> {
+    const outcome = await this.engine.forks.merge(mergeRequest(request, this.authorizer), WRITE_TIMEOUT);
     const { commitSeq, results } = doneOf(reply, outcome);
     if (results[0]?.kind !== 'merged') throw new Error('the engine returned no result for a merge');
     const { counts, streams = 0 } = results[0];

@@ -1,10 +1,9 @@
 import { ApiProperty } from '@nestjs/swagger';
-import { IsIn, IsOptional } from 'class-validator';
 import { NAMESPACE_PATTERN } from '#contracts';
 import type { ConflictResolution } from '#replication';
 import { ObjectView } from '../objects/object.view';
+import { Field, oneOf, OptionalField } from '../requests/fields';
 import { IdPageParameters, POSITION, PositionField, TimeField } from '../requests/parameters';
-import { Valid } from '../requests/validation';
 
 function namespaceError(value: unknown): string | undefined {
   return typeof value === 'string' && NAMESPACE_PATTERN.test(value)
@@ -26,13 +25,10 @@ export class DiffParameters extends IdPageParameters {
   @TimeField('to_seq')
   to?: string;
 
-  @ApiProperty({
-    required: false,
+  @OptionalField(namespaceError, {
     description: 'Namespace of the objects in after',
     example: 'agent://retry',
   })
-  @IsOptional()
-  @Valid(namespaceError)
   with?: string;
 }
 
@@ -85,8 +81,7 @@ export class TimelineView {
 }
 
 export class ForkDto {
-  @ApiProperty({ description: 'Name of the new namespace', example: 'agent://retry' })
-  @Valid(namespaceError)
+  @Field(namespaceError, { description: 'Name of the new namespace', example: 'agent://retry' })
   to!: string;
 
   @PositionField('Commit position to copy; the present if omitted', POSITION)
@@ -110,13 +105,10 @@ export class ForkView extends OriginView {
 const RESOLUTIONS = ['fail', 'ours', 'theirs'] as const;
 
 export class MergeDto {
-  @ApiProperty({ description: 'A fork of this namespace', example: 'agent://retry' })
-  @Valid(namespaceError)
+  @Field(namespaceError, { description: 'A fork of this namespace', example: 'agent://retry' })
   from!: string;
 
-  @ApiProperty({ required: false, enum: RESOLUTIONS, default: 'fail', description: 'theirs is the fork' })
-  @IsOptional()
-  @IsIn(RESOLUTIONS, { message: `must be one of ${RESOLUTIONS.join(', ')}` })
+  @OptionalField(oneOf(RESOLUTIONS), { default: 'fail', description: 'theirs is the fork' })
   on_conflict?: ConflictResolution | null;
 }
 

@@ -1,11 +1,11 @@
-import { Controller, Get, Header, HttpCode, Post, Req } from '@nestjs/common';
-import { RouteConfig } from '@nestjs/platform-fastify';
+import { Controller } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
-import type { FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { ADMIN_NAMESPACE } from '#contracts';
 import { grantJson, OPERATIONS, sealed, splitToken } from '#tokens';
-import { accessOf, AccessStore, bearerToken } from '../../auth';
-import { Describe } from '../openapi';
+import { AccessStore, bearerToken } from '../../auth';
+import type { HttpRequest } from '../../pipeline';
+import { Route } from '../openapi';
 import { GrantView } from '../roles/roles.controller';
 
 /** The current permissions of a token. An open server returns only `roles` and `grants`. */
@@ -34,23 +34,18 @@ class SealedView {
   token!: string;
 }
 
-const ROUTE = { capability: 'GET', acceptsAnyToken: true } as const;
-
 @ApiTags('tokens')
-@Controller('v1/token')
+@Controller()
 export class TokenController {
   constructor(private readonly store: AccessStore) {}
 
-  @Get()
-  @RouteConfig(ROUTE)
-  @Describe({
+  @Route('GET /v1/token', {
+    capability: [],
     summary: 'Get the current permissions of the token',
-    path: [],
-    status: 200,
     response: TokenView,
   })
-  get(@Req() request: FastifyRequest): TokenView {
-    const { capability } = accessOf(request);
+  get(request: HttpRequest): TokenView {
+    const { capability } = request.access;
     if (!capability) return { roles: [], grants: [{ ns: ['*', ADMIN_NAMESPACE], ops: OPERATIONS }] };
     return {
       id: capability.id,
@@ -62,21 +57,18 @@ export class TokenController {
     };
   }
 
-  @Post('seal')
-  @HttpCode(200)
-  @Header('cache-control', 'no-store')
-  @RouteConfig({ ...ROUTE, emptyBody: {} })
-  @Describe({
+  @Route('POST /v1/token/seal', {
+    capability: [],
+    emptyBody: {},
     summary:
       "Convert an identity provider's token into a form from which clients can derive tokens. Other tokens are returned unchanged",
-    path: [],
-    status: 200,
     response: SealedView,
     errors: ['not_ready'],
   })
-  async seal(@Req() request: FastifyRequest): Promise<SealedView> {
+  async seal(request: HttpRequest, reply: FastifyReply): Promise<SealedView> {
+    reply.header('cache-control', 'no-store');
     const token = bearerToken(request.raw) ?? '';
-    const verified = accessOf(request).capability?.token;
+    const verified = request.access.capability?.token;
     if (verified?.issuer === undefined || verified.ancestors.length > 0) return { token };
     return { token: sealed(splitToken(token), await this.store.ensureSealingSecret()) };
   }

@@ -1,50 +1,33 @@
-import { ApiHideProperty, ApiProperty, IntersectionType } from '@nestjs/swagger';
-import { IsBoolean, IsOptional } from 'class-validator';
+import { IntersectionType } from '@nestjs/swagger';
 import { LIMITS, type Tags } from '#contracts';
 import { tagsError } from '#state-machine';
-import { invalidField, invalidFields } from '../../http/errors';
+import { invalidField } from '../../http/errors';
 import { dataNamespaceError, idError } from '../../http/identifiers';
-import { LiveFilterDto, liveFilterError } from '../query/live-filter';
-import { FastValidator, Valid, wholeNumber } from '../requests/validation';
+import { validatorOf } from '../../pipeline';
+import { LiveFilterDto } from '../query/live-filter';
+import { Field, listOf, nested, OptionalField, SWITCH, TEXT, wholeNumber } from '../requests/fields';
 
 const POSITION = wholeNumber(0, Number.MAX_SAFE_INTEGER - 1);
-const TRUE_OR_FALSE = { message: 'must be true or false' };
 
 /** Parameters that say where a watch starts. */
 export class StartParameters {
-  @ApiProperty({
-    required: false,
-    type: 'integer',
-    description: 'First commit position to send, inclusive',
-    example: 1,
-  })
-  @IsOptional()
-  @Valid(POSITION)
+  @OptionalField(POSITION, { description: 'First commit position to send, inclusive', example: 1 })
   from_commit?: number;
 
-  @ApiProperty({
-    required: false,
-    description: 'Send the current state first; cannot be combined with from_commit',
-  })
-  @IsOptional()
-  @IsBoolean(TRUE_OR_FALSE)
+  @OptionalField(SWITCH, { description: 'Send the current state first; cannot be combined with from_commit' })
   initial?: boolean;
 }
 
 /** Query parameters of a watch. */
 export class WatchParameters extends StartParameters {
-  @ApiProperty({ required: false, description: 'Prefix of the object ids', example: 'task-' })
-  @IsOptional()
+  @OptionalField(TEXT, { description: 'Prefix of the object ids', example: 'task-' })
   prefix?: string;
 
-  @ApiProperty({ required: false, description: 'Type of the objects', example: 'task' })
-  @IsOptional()
+  @OptionalField(TEXT, { description: 'Type of the objects', example: 'task' })
   type?: string;
 
   /** All parameters such as `tag.priority=high`. */
-  @ApiHideProperty()
-  @IsOptional()
-  @Valid(tagsError)
+  @OptionalField(tagsError, false)
   'tag.'?: Tags;
 }
 
@@ -53,54 +36,26 @@ export class LiveQueryDto extends IntersectionType(LiveFilterDto, StartParameter
 
 /** One watch of a combined stream. */
 export class CombinedWatchDto {
-  @ApiProperty({ description: 'Value of the event field of its events', example: 'tasks' })
+  @Field(idError, { description: 'Value of the event field of its events', example: 'tasks' })
   name!: string;
 
-  @ApiProperty({ example: 'agent://demo' })
+  @Field(dataNamespaceError, { example: 'agent://demo' })
   ns!: string;
 
-  @ApiProperty({ required: false, type: LiveFilterDto })
+  @OptionalField(nested(LiveFilterDto))
   filter?: LiveFilterDto | null;
 
-  @ApiProperty({ required: false, type: 'integer', description: 'Commit position to resume after' })
+  @OptionalField(POSITION, { description: 'Commit position to resume after' })
   after?: number | null;
 
-  @ApiProperty({
-    required: false,
-    type: 'boolean',
-    description: 'Send the current state first; cannot be combined with after',
-  })
+  @OptionalField(SWITCH, { description: 'Send the current state first; cannot be combined with after' })
   initial?: boolean | null;
 }
 
 /** Body of a request for a combined stream. */
 export class CombinedWatchesDto {
-  @ApiProperty({ type: [CombinedWatchDto], minItems: 1, maxItems: LIMITS.combinedWatches })
-  @Valid(watchesError)
+  @Field(listOf('watches', LIMITS.combinedWatches), { type: [CombinedWatchDto] })
   watches!: readonly CombinedWatchDto[];
-}
-
-const WATCH = new FastValidator(
-  {
-    name: idError,
-    ns: dataNamespaceError,
-    filter: liveFilterError,
-    after: POSITION,
-    initial: (value) => (typeof value === 'boolean' ? undefined : TRUE_OR_FALSE.message),
-  },
-  ['name', 'ns'],
-);
-
-type Fields = Readonly<Record<string, unknown>>;
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-function watchesError(watches: unknown): string | undefined {
-  return Array.isArray(watches) && watches.length >= 1 && watches.length <= LIMITS.combinedWatches
-    ? undefined
-    : `must be a list of 1 to ${LIMITS.combinedWatches} watches`;
 }
 
 /** Validates the watches of a combined stream. Errors name the JSON path, for instance `watches[3].name`. */
@@ -108,11 +63,7 @@ export function checkWatches({ watches }: CombinedWatchesDto): void {
   const names = new Map<string, number>();
   watches.forEach((watch: unknown, at) => {
     const path = `watches[${at}]`;
-    if (!isObject(watch)) throw invalidField(path, 'must be a JSON object');
-    const errors = WATCH.errors(watch);
-    if (errors.length > 0)
-      throw invalidFields(errors.map(({ field, reason }) => ({ field: `${path}.${field}`, reason })));
-    const { name, after, initial } = watch as unknown as CombinedWatchDto;
+    const { name, after, initial } = validatorOf(CombinedWatchDto).read(watch, path);
     if (initial === true && typeof after === 'number')
       throw invalidField(`${path}.initial`, 'cannot be combined with after');
     const same = names.get(name);

@@ -1,13 +1,14 @@
 import { hash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyReply } from 'fastify';
 import { commitSeq, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { CLOCK_SKEW_SECONDS } from '#tokens';
 import type { WatchFilter, WatchHandle, WatchRequest } from '#watch';
-import { accessOf, Authorizer, type Access } from '../../auth';
+import { type Access, Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
+import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
 import { EventStream } from '../responses/event-stream';
@@ -31,10 +32,10 @@ export class WatchService {
   async watch(
     filter: WatchFilter,
     start: StartParameters,
-    request: FastifyRequest,
+    request: HttpRequest,
     reply: FastifyReply,
   ): Promise<void> {
-    const watch = watchRequest(filter, start, request.headers, accessOf(request));
+    const watch = watchRequest(filter, start, request.headers, request.access);
     const stream = new EventStream(reply);
     if (request.method === 'HEAD') return stream.end();
     let handle: WatchHandle | undefined = undefined;
@@ -53,12 +54,12 @@ export class WatchService {
   }
 
   /** Opens all watches or none. Errors name the watch that caused them. */
-  async watchMany(body: CombinedWatchesDto, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async watchMany(body: CombinedWatchesDto, request: HttpRequest, reply: FastifyReply): Promise<void> {
     checkWatches(body);
     const { watches } = body;
     const digest = digestOf(watches);
     const resumed = resumedPositions(request.headers, digest, watches.length);
-    const access = accessOf(request);
+    const access = request.access;
     // Each namespace counts once for its limits, because a client can only open all watches together.
     const authorized = new Set<string>();
     const requests = watches.map((watch, index) => {

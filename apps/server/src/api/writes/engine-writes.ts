@@ -1,60 +1,52 @@
 import { Inject, Injectable } from '@nestjs/common';
+import { monotonicFactory } from 'ulid';
 import type { ClientCommand, CommandOutcome, Operation, WriteCommand } from '#contracts';
 import type { Engine } from '#replication';
-import { accessOf } from '../../auth';
-import type { ApiReply, ApiRequest } from '../../http/exchange';
+import type { ApiReply, ApiRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { fenceOf } from '../requests/conditions';
 import { idempotencyOf } from '../requests/idempotency-key';
 import { provenanceOf } from '../requests/provenance';
-import { refuseParameters } from '../requests/validation';
 import { rejection } from '../responses/responses';
 import { grantedOperations, rejectionOf, visibleResults } from './permissions';
 
 /** After this time, a client receives `timeout`, because the outcome is unknown. */
 export const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;
 
-export interface Exchange {
-  readonly request: ApiRequest;
-  readonly reply: ApiReply;
-}
-
 export type Done = Extract<CommandOutcome, { kind: 'done' }>;
 
 /** Sends client commands to the engine, with the conditions from the request headers. */
 @Injectable()
 export class EngineWrites {
+  /** One for all requests, so that the generated ids of this node increase. */
+  readonly makeId = monotonicFactory();
+
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}
 
   /**
-   * Writes and calls `respond` with the results; throws the rejection of the state machine.
-   * `requested` holds the operations as the client sent them, without generated ids, so that a retry with other
-   * generated ids still matches its idempotency record.
+   * Returns the results that the token may see; throws the rejection of the state machine. A put with an empty id gets a
+   * generated one. The idempotency record covers the empty id, so that a retry with another generated id still matches.
    */
-  async write(
-    exchange: Exchange,
-    respond: (reply: ApiReply, done: Done) => void,
-    operations: readonly Operation[],
-    requested: readonly Operation[] = operations,
-  ): Promise<void> {
-    refuseParameters(exchange.request);
-    const access = accessOf(exchange.request);
+  async write(request: ApiRequest, reply: ApiReply, requested: readonly Operation[]): Promise<Done> {
+    const { access, headers, sharing } = request;
     const { ns } = access;
-    const { headers } = exchange.request;
-    const granted = grantedOperations(access, operations);
+    const named = requested.map((operation) =>
+      operation.id === '' ? { ...operation, id: this.makeId() } : operation,
+    );
+    const operations = grantedOperations(access, named);
+    const idempotency = idempotencyOf(headers, { kind: 'write', ns, operations: requested });
     const command: WriteCommand = {
       kind: 'write',
       ns,
-      operations: granted,
-      idempotency: idempotencyOf(headers, { kind: 'write', ns, operations: requested }),
+      operations,
+      idempotency,
       fence: fenceOf(headers),
-      provenance: provenanceOf(exchange.request),
+      provenance: provenanceOf(request),
     };
-    const outcome = await this.engine.write(command, WRITE_TIMEOUT);
-    markReplayed(exchange.reply, outcome);
-    if (outcome.kind === 'rejected') throw rejectionOf(outcome, operations, granted, ns);
-    const results = visibleResults(access, outcome);
-    respond(exchange.reply, { kind: 'done', commitSeq: outcome.commitSeq, results });
+    const outcome = await (sharing ? sharing.write(command) : this.engine.write(command, WRITE_TIMEOUT));
+    markReplayed(reply, outcome);
+    if (outcome.kind === 'rejected') throw rejectionOf(outcome, named, operations, ns);
+    return { kind: 'done', commitSeq: outcome.commitSeq, results: visibleResults(access, outcome) };
   }
 
   /** Sends any command, and throws the rejection of the state machine. */

@@ -1,120 +1,39 @@
-import type { FastifyContextConfig, FastifyInstance } from 'fastify';
 import { StateError } from '#contracts';
-import { Pending } from '#tokens';
-import { bodyTooLarge } from '../../auth';
 import { SERVER_LIMITS } from '../../config/server-limits';
-import type { ApiReply, ApiRequest } from '../../http/exchange';
-import { parseJsonBytes } from '../../http/json-text';
-import { mediaTypeError } from '../body-parser';
-import { queryParameters } from '../query-string';
-import { accessOf, addHints, type RequestHookOptions } from '../request-hooks';
+import type { Pipeline, ServedRoute } from '../../pipeline';
+import type { StandingHeaders } from '../client-errors';
 import type { Channel } from './channel';
-import { Exchange, type ExchangeOptions } from './exchange';
+import { FramedRequest } from './framed-request';
 import { decodeRequest, type RequestFrame } from './frames';
-
-export type ChannelHandler = (request: ApiRequest, reply: ApiReply) => Promise<void>;
-
-/** Handlers by method and route, such as `GET /v1/:ns/objects/:id`. */
-export type ChannelHandlers = Readonly<Record<string, ChannelHandler>>;
-
-export interface ChannelRequestsOptions
-  extends
-    ExchangeOptions,
-    Pick<RequestHookOptions, 'authorizer' | 'leaderHint' | 'sharesCalls' | 'onOperation'> {
-  /** Called once a request is authorized. */
-  readonly onRequest: (request: ApiRequest, route: string) => void;
-}
-
-interface Route {
-  readonly method: string;
-  readonly url: string;
-  readonly resource: string;
-  readonly hasId: boolean;
-  readonly config: FastifyContextConfig;
-  readonly handler: ChannelHandler;
-}
 
 const PATH = /^\/v1\/([^/?#]+)\/(\w+)(?:\/([^/?#]+))?(?:\?[^#]*)?$/;
 const NO_REQUEST: RequestFrame = { method: '', url: '', headers: {}, body: Buffer.alloc(0) };
 
-/** Runs the requests of channels with the checks of the request hooks and the body parser, in the same order. */
+/** Carries the requests of channels into the pipeline. */
 export class ChannelRequests {
-  private readonly configs = new Map<string, FastifyContextConfig | undefined>();
-  private readonly routes: Route[] = [];
-
-  /** A route has the capability and the other settings that its controller declares. */
   constructor(
-    fastify: FastifyInstance,
-    private readonly options: ChannelRequestsOptions,
-  ) {
-    fastify.addHook('onRoute', ({ method, url, config }) => {
-      this.configs.set(`${String(method)} ${url}`, config);
-    });
-  }
-
-  /** Must be called after the controllers have declared their routes. */
-  serve(handlers: ChannelHandlers): void {
-    for (const [name, handler] of Object.entries(handlers)) {
-      const config = this.configs.get(name);
-      if (config?.capability === undefined) throw new Error(`the route ${name} declares no capability`);
-      const [method = '', url = ''] = name.split(' ');
-      const [, , resource = '', id] = PATH.exec(url) ?? [];
-      this.routes.push({ method, url, resource, hasId: id !== undefined, config, handler });
-    }
-  }
+    private readonly pipeline: Pipeline,
+    private readonly standing: StandingHeaders,
+  ) {}
 
   receive(frame: Buffer | undefined, channel: Channel): void {
-    const request = frame && decodeRequest(frame);
-    const exchange = new Exchange(request ?? NO_REQUEST, channel, this.options);
+    const decoded = frame && decodeRequest(frame);
+    const request = new FramedRequest(decoded ?? NO_REQUEST, channel, this.pipeline, this.standing);
     try {
-      if (request === undefined) throw frame === undefined ? frameTooLarge() : malformedFrame();
-      void this.run(exchange, this.route(exchange), request.body);
+      if (decoded === undefined) throw frame === undefined ? frameTooLarge() : malformedFrame();
+      void this.pipeline.run(request, this.route(request), request);
     } catch (error) {
-      exchange.fail(error);
+      this.pipeline.fail(request, request, error);
     }
   }
 
-  private route(exchange: Exchange): Route {
-    const match = PATH.exec(exchange.url);
-    for (const route of match ? this.routes : []) {
-      const id = match?.[3];
-      if (route.method !== exchange.method || route.resource !== match?.[2]) continue;
-      if (route.hasId !== (id !== undefined)) continue;
-      exchange.routeOptions = route;
-      exchange.params = { ns: decodeSegment(match[1] as string), id: id && decodeSegment(id) };
-      return route;
-    }
-    throw new StateError('unknown_route', 'A channel does not serve this route. Send an HTTP request.');
-  }
-
-  private async run(exchange: Exchange, route: Route, body: Buffer): Promise<void> {
-    const { options } = this;
-    const { capability = 'ADMIN', operation } = route.config;
-    let startMs: number | undefined;
-    try {
-      exchange.access = accessOf(options.authorizer(), capability, exchange);
-      exchange.query = queryParameters(exchange.url);
-      addHints(capability, exchange, exchange, options);
-      options.onRequest(exchange, route.url);
-      exchange.body = this.bodyOf(exchange, route.config, body);
-      startMs = performance.now();
-      await route.handler(exchange, exchange);
-    } catch (error) {
-      if (error instanceof Pending) return error.ready.then(() => this.run(exchange, route, body));
-      exchange.fail(error);
-    }
-    if (operation !== undefined && startMs !== undefined)
-      options.onOperation(operation, exchange.errorCode, (performance.now() - startMs) / 1_000);
-  }
-
-  private bodyOf({ access, headers }: ApiRequest, config: FastifyContextConfig, body: Buffer): unknown {
-    if (config.hasCalls) return body;
-    if (body.length === 0) return undefined;
-    const error = mediaTypeError(headers, config);
-    if (error !== undefined) throw error;
-    if (body.length > (access?.bodyLimitBytes ?? 0))
-      throw bodyTooLarge(access, this.options.config.maxBodyBytes);
-    return parseJsonBytes(body);
+  private route(request: FramedRequest): ServedRoute {
+    const [, ns = '', resource, id] = PATH.exec(request.url) ?? [];
+    const route = this.pipeline.routes.get(`${request.method} /v1/:ns/${resource}${id ? '/:id' : ''}`);
+    if (!route?.isOnChannels)
+      throw new StateError('unknown_route', 'A channel does not serve this route. Send an HTTP request.');
+    request.params = { ns: decodeSegment(ns), id: id && decodeSegment(id) };
+    return route;
   }
 }
 

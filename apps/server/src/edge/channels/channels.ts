@@ -18,7 +18,7 @@ export interface ChannelsOptions {
   readonly standing: StandingHeaders;
   /** The identity of the node, as in the response to `GET /health`. */
   readonly instance: () => string | undefined;
-  readonly onFrame: ConstructorParameters<typeof Channel>[2];
+  readonly onFrame: ConstructorParameters<typeof Channel>[1];
 }
 
 /**

@@ -1,5 +1,5 @@
 import { StateError } from '#contracts';
-import { invalidField } from '../http/errors';
+import { invalidField } from './errors';
 
 /**
  * Parses the query string of a URL. A bad escape or a repeated name is `invalid_request`. The values of names such as

@@ -1,17 +1,20 @@
-import { applyDecorators, type Type } from '@nestjs/common';
+import type { Type } from '@nestjs/common';
 import {
   ApiBody,
+  ApiConsumes,
   ApiExtraModels,
   ApiHeader,
   ApiOperation,
+  type ApiOperationOptions,
   ApiParam,
+  ApiProperty,
   ApiQuery,
   ApiResponse,
   getSchemaPath,
-  ApiProperty,
 } from '@nestjs/swagger';
-import { type ErrorCode, ERROR_CODES } from '#contracts';
+import { ERROR_CODES, type ErrorCode } from '#contracts';
 import { PROBLEM_CONTENT_TYPE, STATUS_TABLE } from '../../http/errors';
+import type { RouteRules } from '../../pipeline';
 
 /** A documented path parameter or header, with a valid example. */
 export interface Parameter {
@@ -21,17 +24,17 @@ export interface Parameter {
   readonly example?: string | number;
 }
 
-/** The namespace path parameter. */
-export const NAMESPACE: Parameter = {
+const NAMESPACE: Parameter = {
   name: 'ns',
   description: 'Namespace, percent-encoded as one segment',
   example: 'agent://demo',
 };
 const ID: Parameter = { name: 'id', description: 'Id of the object, percent-encoded', example: 'task-1' };
 
-export interface RouteDescription {
+export interface RouteDocs {
   readonly summary: string;
-  readonly status: 200 | 201 | 202 | 204;
+  /** Default: 200. */
+  readonly status?: 201 | 202 | 204;
   /** Class of the object in a `200` response, or of its items with `isArray`. Text if absent. */
   readonly response?: Type<unknown>;
   readonly isArray?: boolean;
@@ -40,23 +43,20 @@ export interface RouteDescription {
   /** Describes when the response is 204 instead. */
   readonly empty?: string;
   readonly contentType?: string;
-  /** Class of the body, if the handler does not declare it. */
-  readonly body?: Type<unknown>;
   /** Replaces a plain JSON body: a merge patch, or a list of JSON Patch operations. */
   readonly patches?: { readonly merge: Type<unknown>; readonly json: Type<unknown> };
-  readonly hasId?: boolean;
-  /** Path parameters that replace the namespace and the id. */
+  /** Path parameters other than the namespace and the id of an object. */
   readonly path?: readonly Parameter[];
-  /** Class of the query parameters, if the handler does not declare it. */
-  readonly query?: Type<unknown>;
   readonly headers?: readonly Parameter[];
-  /** Errors in addition to those of every request. */
+  /** Errors in addition to those of every request, and of every JSON body. */
   readonly errors?: readonly ErrorCode[];
 }
 
-/** Documents an API route with a single decorator. */
-export function Describe(route: RouteDescription): MethodDecorator {
-  return applyDecorators(
+/** Returns the decorators that describe a route in the OpenAPI document. */
+export function documentationOf(url: string, route: RouteRules & RouteDocs): MethodDecorator[] {
+  const known = [...(route.path ?? []), NAMESPACE, ID];
+  const path = url.split('/').flatMap((segment) => known.find(({ name }) => segment === `:${name}`) ?? []);
+  return [
     ApiOperation({
       summary: route.summary,
       ...(route.patches ? { requestBody: patchBody(route.patches) } : {}),
@@ -66,19 +66,20 @@ export function Describe(route: RouteDescription): MethodDecorator {
       ...(route.response ? [route.response] : []),
       ...(route.patches ? Object.values(route.patches) : []),
     ),
-    ...(route.path ?? (route.hasId ? [NAMESPACE, ID] : [NAMESPACE])).map(
-      ({ type = 'string', example, ...parameter }) => ApiParam({ ...parameter, schema: { type, example } }),
+    ...path.map(({ type = 'string', example, ...parameter }) =>
+      ApiParam({ ...parameter, schema: { type, example } }),
     ),
+    ...(route.mediaTypes && !route.patches ? [ApiConsumes(...route.mediaTypes)] : []),
     ...(route.body ? [ApiBody({ type: route.body })] : []),
     ...(route.query ? [ApiQuery({ type: route.query })] : []),
     ...(route.headers ?? []).map(({ type = 'string', example, ...header }) =>
       ApiHeader({ ...header, required: false, schema: { type, example } }),
     ),
     ...responsesOf(route),
-  );
+  ];
 }
 
-function patchBody({ merge, json }: Required<RouteDescription>['patches']) {
+function patchBody({ merge, json }: Required<RouteDocs>['patches']): ApiOperationOptions['requestBody'] {
   const items = { $ref: getSchemaPath(json) };
   return {
     required: true,
@@ -108,18 +109,21 @@ const STANDING_ERRORS: readonly ErrorCode[] = [
   'timeout',
 ];
 
-function responsesOf(route: RouteDescription): MethodDecorator[] {
+const BODY_ERRORS: readonly ErrorCode[] = ['invalid_json', 'payload_too_large', 'unsupported_media_type'];
+
+function responsesOf(route: RouteRules & RouteDocs): MethodDecorator[] {
   const item = route.response ? { $ref: getSchemaPath(route.response) } : { type: 'string' };
   const items = route.hasNulls ? { nullable: true, allOf: [item] } : item;
   const schema = route.isArray ? { type: 'array', items } : item;
   const content = { [route.contentType ?? 'application/json']: { schema } };
   const success = ApiResponse({
-    status: route.status,
+    status: route.status ?? 200,
     description: 'Success',
     ...(route.status === 204 ? {} : { content }),
   });
   const codesByStatus = new Map<number, string[]>();
-  for (const code of [...STANDING_ERRORS, ...(route.errors ?? [])]) {
+  const hasBody = route.body ?? route.mediaTypes;
+  for (const code of [...STANDING_ERRORS, ...(hasBody ? BODY_ERRORS : []), ...(route.errors ?? [])]) {
     const { status } = STATUS_TABLE[code];
     codesByStatus.set(status, [...(codesByStatus.get(status) ?? []), code]);
   }

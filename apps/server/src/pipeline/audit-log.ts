@@ -1,11 +1,14 @@
-import { Counter, type Registry } from 'prom-client';
+import { Inject, Injectable, type OnApplicationShutdown } from '@nestjs/common';
+import { Counter } from 'prom-client';
 import { ADMIN_NAMESPACE, type ErrorCode, NAMESPACE_PATTERN } from '#contracts';
-import type { AuditLevel } from '#replication';
-import type { ApiRequest } from '../http/exchange';
-import type { Logger } from '../logging';
+import type { Engine } from '#replication';
+import type { Access } from '../auth';
+import { SERVER_CONFIG, type ServerConfig } from '../config';
+import { LOGGER, type Logger } from '../logging';
+import { ServerMetrics } from '../metrics';
+import { ENGINE } from '../replication';
 import { SharedBudget } from '../telemetry/shared-budget';
-import type { Credentials } from '.';
-import type { Access } from './access';
+import type { ApiRequest } from './request';
 
 const MESSAGES = { admin: 'admin request', denied: 'request denied', data: 'data access' } as const;
 type Kind = keyof typeof MESSAGES;
@@ -17,26 +20,12 @@ const DENIED_LINES_PER_SECOND = 20;
 /** Sources whose dropped lines are reported separately. */
 const REPORTED_SOURCES = 20;
 
-/** A call of a shared request. Its line names the ordinary route. */
-export interface AuditedCall {
-  readonly route: { readonly method: string; readonly url: string; readonly capability: Access['operation'] };
-  readonly id: string | undefined;
-  readonly status: number;
-  readonly code: ErrorCode | undefined;
-}
-
-export interface AuditOptions {
-  readonly logger: Logger;
-  readonly registry: Registry;
-  readonly linesPerSecond: number;
-  readonly levelOf: (ns: string) => AuditLevel;
-}
-
 /**
  * Logs admin requests, denied requests and access to audited namespaces, at every log level except `silent`. Lines
  * never contain tokens or bodies. Each kind of line has its own budget, so a flood of one kind doesn't hide the others.
  */
-export class AuditLog {
+@Injectable()
+export class AuditLog implements OnApplicationShutdown {
   private readonly log: Logger;
   private readonly budgets: Readonly<Record<Kind, SharedBudget>>;
   private readonly dropped = new Map<
@@ -45,8 +34,13 @@ export class AuditLog {
   >();
   private readonly droppedTotal: Counter;
 
-  constructor(private readonly options: AuditOptions) {
-    const { logger, registry, linesPerSecond } = options;
+  constructor(
+    @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+    @Inject(ENGINE) private readonly engine: Engine,
+    @Inject(LOGGER) logger: Logger,
+    { registry }: ServerMetrics,
+  ) {
+    const linesPerSecond = config.auditLinesPerSecond;
     this.log = logger.child({ audit: true }, logger.level === 'silent' ? {} : { level: 'info' });
     this.budgets = {
       admin: new SharedBudget(linesPerSecond),
@@ -64,12 +58,10 @@ export class AuditLog {
 
   /** Called once for each request, when its response begins. */
   record(request: ApiRequest, status: number): void {
-    const { access } = request;
-    if (access && request.calls?.length) {
-      for (const call of request.calls) this.recordCall(request, access, call);
-    } else if (access?.operation === 'ADMIN') {
+    const access = request.isAdmitted ? request.access : undefined;
+    if (access?.operation === 'ADMIN') {
       this.write('admin', request, status, adminTargetOf(request));
-    } else if (access === undefined && request.routeOptions.config?.capability === 'ADMIN') {
+    } else if (access === undefined && request.route?.capability[0] === 'ADMIN') {
       this.write('denied', request, status, adminTargetOf(request));
     } else if (isDenied(request.errorCode, status)) {
       // Without the id: this node may be outside the regions of the namespace.
@@ -87,31 +79,26 @@ export class AuditLog {
     }
   }
 
+  onApplicationShutdown(): void {
+    this.flush();
+  }
+
   /** Logs the number of lines that were dropped since the last call. */
-  flush(): void {
+  private flush(): void {
     for (const line of this.dropped.values()) this.log.warn(line, 'audit lines dropped; rate limit reached');
     this.dropped.clear();
   }
 
-  private recordCall(request: ApiRequest, { ns }: Access, call: AuditedCall): void {
-    const { route, id, status, code } = call;
-    if (isDenied(code, status)) this.write('denied', request, status, { ns }, call);
-    else if (this.isAudited(route, { ns, operation: route.capability }))
-      this.write('data', request, status, { ns, id: shortened(id) }, call);
-  }
-
-  private isAudited(
-    { method }: { readonly method: string },
-    { ns, operation }: Pick<Access, 'ns' | 'operation'>,
-  ): boolean {
-    const level = ns === '' ? 'none' : this.options.levelOf(ns);
+  private isAudited({ method }: ApiRequest, { ns, operation }: Pick<Access, 'ns' | 'operation'>): boolean {
+    const level =
+      ns === '' ? 'none' : (this.engine.namespaces.settings(ns)?.audit ?? this.config.auditDataAccess);
     if (level !== 'writes') return level === 'all';
     return method !== 'GET' && operation !== 'GET' && operation !== 'WATCH';
   }
 
-  private write(kind: Kind, request: ApiRequest, status: number, target: Target, call?: AuditedCall): void {
-    const code = call ? call.code : request.errorCode;
-    const capability = (request.raw as Credentials).verified;
+  private write(kind: Kind, request: ApiRequest, status: number, target: Target): void {
+    const code = request.errorCode;
+    const capability = request.raw.verified;
     const actor = shortened(capability?.actor ?? capability?.owner) ?? null;
     const source = (kind === 'data' ? target.ns : actor) ?? '';
     if (!this.budgets[kind].take(source)) return this.drop(kind, source);
@@ -123,8 +110,8 @@ export class AuditLog {
         token_id: shortened(capability?.id) ?? null,
         key_id: capability?.keyId ?? null,
         remote_address: request.raw.socket?.remoteAddress,
-        method: call?.route.method ?? request.method,
-        route: call?.route.url ?? request.routeOptions.url,
+        method: request.method,
+        route: request.route?.url,
         status,
         outcome: isDenied(code, status) ? 'denied' : status < 400 ? 'ok' : 'failed',
         code,
@@ -156,7 +143,7 @@ function isDenied(code: ErrorCode | undefined, status: number): boolean {
 }
 
 function adminTargetOf(request: ApiRequest): Target {
-  const [path, search] = (request.raw.url ?? '').split('?', 2);
+  const [path, search] = request.url.split('?', 2);
   const query = new URLSearchParams(search);
   return {
     ns: shortened(parametersOf(request).ns ?? query.get('ns')) ?? ADMIN_NAMESPACE,
@@ -166,8 +153,8 @@ function adminTargetOf(request: ApiRequest): Target {
 }
 
 /** A denied request has no parsed query. */
-function mcpNamespaceOf({ raw, routeOptions }: ApiRequest): string | null {
-  return routeOptions.config?.isMcp ? new URLSearchParams(raw.url?.split('?')[1]).get('ns') : null;
+function mcpNamespaceOf({ url, route }: ApiRequest): string | null {
+  return route?.isMcp ? new URLSearchParams(url.split('?')[1]).get('ns') : null;
 }
 
 function parametersOf({ params }: ApiRequest): { readonly ns?: string; readonly id?: string } {
