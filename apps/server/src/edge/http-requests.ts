@@ -111,7 +111,8 @@ export class HttpRequests implements ExceptionFilter {
     options.config = { ...config, served };
     options.handler = (request, reply) => {
       request.bodySource = new HttpBody(reply, this.bodies);
-      void pipeline.run(request, served, reply);
+      // It fails only if even the error can't be sent.
+      pipeline.run(request, served, reply).catch(() => reply.raw.destroy());
     };
   }
 

@@ -69,7 +69,7 @@ export class Pipeline {
     return route;
   }
 
-  /** Never rejects: an error becomes the response. */
+  /** The error of a stage becomes the response. */
   async run(request: ApiRequest, route: ServedRoute, reply: ApiReply): Promise<void> {
     request.route = route;
     try {

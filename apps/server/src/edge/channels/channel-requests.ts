@@ -30,7 +30,8 @@ export class ChannelRequests {
   private route(request: FramedRequest): ServedRoute {
     const [, ns = '', resource, id] = PATH.exec(request.url) ?? [];
     const route = this.pipeline.routes.get(`${request.method} /v1/:ns/${resource}${id ? '/:id' : ''}`);
-    if (!route?.isOnChannels)
+    // Fastify adds HEAD to each route for GET.
+    if (!route?.isOnChannels || route.method === 'HEAD')
       throw new StateError('unknown_route', 'A channel does not serve this route. Send an HTTP request.');
     request.params = { ns: decodeSegment(ns), id: id && decodeSegment(id) };
     return route;
