@@ -9,7 +9,7 @@ import { LISTEN, listenError, Subscriptions } from './subscriptions';
 import { Turns } from './turns';
 
 /** An HTTP request that the host has authorized. */
-export interface Exchange {
+export interface McpRequest {
   readonly method: string;
   readonly headers: Headers;
   /** The parsed body. */
@@ -24,7 +24,7 @@ export interface Exchange {
   readonly signal: AbortSignal;
 }
 
-/** `Exchange.fetch` ignores the address. */
+/** `McpRequest.fetch` ignores the address. */
 const ADDRESS = 'http://localhost';
 /** Enough for an election, or to wait for a rate limit in the middle of a call. */
 const RETRY = { maxRetries: 4, maxRetryAfterMs: 2_000 };
@@ -35,8 +35,8 @@ export class HttpEndpoint {
   private readonly ownerTurns = new SharedValues<Turns>();
   private readonly callers = new SharedValues<{ subscriptions: Subscriptions; sessions: Sessions }>();
 
-  async respond(exchange: Exchange): Promise<Response> {
-    const { method, headers, message, ns, owner, resultBytes, fetch, signal } = exchange;
+  async respond(given: McpRequest): Promise<Response> {
+    const { method, headers, message, ns, owner, resultBytes, fetch, signal } = given;
     const client = new Client({
       endpoints: ADDRESS,
       token: null,
@@ -56,7 +56,7 @@ export class HttpEndpoint {
       },
     );
     const sessionId = headers.get('mcp-session-id') ?? '';
-    if (method === 'GET') return sessionResponse(sessions, sessionId, exchange);
+    if (method === 'GET') return sessionResponse(sessions, sessionId, given);
     const problem = problemOf(message);
     if (problem !== undefined) return refusal(400, problem);
 
@@ -115,7 +115,7 @@ function problemOf(message: unknown): string | undefined {
   return `The message has more than ${MCP_LIMITS.envelopeCharacters} characters apart from the arguments of a tool. Send a smaller one.`;
 }
 
-function sessionResponse(sessions: Sessions, id: string, { headers, signal }: Exchange): Response {
+function sessionResponse(sessions: Sessions, id: string, { headers, signal }: McpRequest): Response {
   if (headers.has('last-event-id'))
     return refusal(
       404,
