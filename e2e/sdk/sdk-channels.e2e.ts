@@ -9,6 +9,7 @@ import {
 } from '../../sdks/typescript/client/src';
 import {
   exposeNodeDispatcher,
+  GLOBAL_DISPATCHER,
   observeSharedRequests,
 } from '../../sdks/typescript/client/testing/node-dispatcher';
 import { Scratch } from '../../tools/launcher/scratch';
@@ -152,6 +153,21 @@ describe('channels of the TypeScript SDK', () => {
     const relay = await startRelay({ isGateway: true });
     await becomeBusy(new Client(relay.url, { token: null }), relay, 60);
     expect(relay).toMatchObject({ openings: 0, frames: 0 });
+  });
+
+  test('are not opened to another address than the dispatcher reaches', async () => {
+    const [named, reached] = [await startRelay(), await startRelay()];
+    const Agent = (Reflect.get(globalThis, GLOBAL_DISPATCHER) as object).constructor as new (
+      options: object,
+    ) => object;
+    const redirect = (_: unknown, done: (error: null, socket: Socket) => void): void => {
+      const socket = connect(Number(new URL(reached.url).port), '127.0.0.1', () => done(null, socket));
+    };
+    const client = new Client(named.url, { token: null });
+    await client.put('busy', { id: 'a' });
+    Reflect.set(globalThis, GLOBAL_DISPATCHER, new Agent({ connect: redirect }));
+    await becomeBusy(client, named, 60);
+    expect(named).toMatchObject({ openings: 0, frames: 0 });
   });
 
   test('are not used while the program traces undici or has its own dispatcher', async () => {

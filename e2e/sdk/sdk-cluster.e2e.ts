@@ -1,5 +1,5 @@
 import { type ChangeEvent, Client, type Namespace } from '../../sdks/typescript/client/src';
-import { Channel } from '../../sdks/typescript/client/src/transport/channel';
+import { Channel } from '../../sdks/typescript/client/src/transport/carriers/channel';
 import {
   exposeNodeDispatcher,
   observeSharedRequests,
@@ -89,8 +89,8 @@ function loseOnChannels(): () => void {
   exposeNodeDispatcher();
   const send = Reflect.get(Channel.prototype, 'send');
   let responses = 0;
-  jest.spyOn(Channel.prototype, 'send').mockImplementation(async function (this: Channel, frame, reception) {
-    const response = await send.call(this, frame, reception);
+  jest.spyOn(Channel.prototype, 'send').mockImplementation(async function (this: Channel, frame, request) {
+    const response = await send.call(this, frame, request);
     const isShared = response.status === 200 && Buffer.from(frame).includes('/calls"');
     if (!isShared || responses++ % LOST_EVERY > 0) return response;
     this.close();

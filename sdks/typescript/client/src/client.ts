@@ -41,7 +41,8 @@ import { AppendWindow } from './streams/append-window.js';
 import type { Stream, StreamOptions } from './streams/stream.js';
 import type { Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline } from './time.js';
 import { deriveToken, ParentToken, type TokenLimits } from './tokens.js';
-import { type Answer, Transport } from './transport/transport.js';
+import { transportFor } from './transport/carriers/selection.js';
+import { type Answer, Sender } from './transport/sender.js';
 import { CONNECTION_DEFAULTS } from './watch/connection.js';
 import type { WatchOptions } from './watch/options.js';
 import { SharedConnection } from './watch/shared.js';
@@ -78,14 +79,14 @@ export class Client {
       : ((endpoints as ClientOptions['endpoints']) ?? merged.endpoints);
     this.#options = { ...merged, ...(given !== undefined && { endpoints: given }) };
     const settings = settingsOf(this.#options);
-    const transport = new Transport(settings);
+    const sender = new Sender(settings, transportFor(merged.fetch));
     this.#token = new ParentToken(settings.token);
     this.#parts = {
-      transport,
-      requests: new SharedRequests(transport, settings),
+      sender,
+      requests: new SharedRequests(sender, settings),
       order: new CallOrder(),
       appendWindow: new AppendWindow(),
-      watches: settings.shareWatches ? new SharedConnection(transport, CONNECTION_DEFAULTS) : undefined,
+      watches: settings.shareWatches ? new SharedConnection(sender, CONNECTION_DEFAULTS) : undefined,
       retry: settings.retry,
       session: merged.session ? new SessionPositions() : undefined,
     };
@@ -352,7 +353,7 @@ export class Client {
     for (const [name, value] of Object.entries(options.headers ?? {})) headers[name.toLowerCase()] = value;
     const content = body !== undefined && { body: stringifyJson(body) };
     const request = { method: method.toUpperCase(), path, headers, ...content };
-    const answer = await this.#parts.transport.send(request, { signal });
+    const answer = await this.#parts.sender.send(request, { signal });
     const received = new Headers();
     answer.headers.forEach((value, name) => received.append(name, value));
     return { ...answer, headers: received };

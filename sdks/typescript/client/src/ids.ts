@@ -10,7 +10,7 @@ export function randomId(): string {
   return id;
 }
 
-/** Encodes an id for a path. The transport protects the ids `.` and `..` from URL parsers. */
+/** Encodes an id for a path. The sender protects the ids `.` and `..` from URL parsers. */
 export function encodedId(id: string): string {
   if (id === '') throw new ConfigurationError('"" cannot be used as an id in a request path; use another id');
   return encodeURIComponent(id);

@@ -97,7 +97,7 @@ export type {
   Timeline,
 } from './time.js';
 export { deriveToken, type TokenLimits } from './tokens.js';
-export type { Answer } from './transport/transport.js';
+export type { Answer } from './transport/sender.js';
 export type { Checkpoint } from './watch/checkpoint.js';
 export type {
   BookmarkEvent,

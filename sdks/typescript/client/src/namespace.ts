@@ -54,7 +54,7 @@ import {
   momentParameter,
   type Timeline,
 } from './time.js';
-import type { JsonAnswer, Transport } from './transport/transport.js';
+import type { JsonAnswer, Sender } from './transport/sender.js';
 import { reasonOf, unlessAborted, wait } from './transport/waiting.js';
 import type { AppendWindow } from './streams/append-window.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
@@ -79,7 +79,7 @@ const COPY_MS = 300_000;
 
 /** The parts of a client that all its namespaces use. */
 export interface ClientParts {
-  readonly transport: Transport;
+  readonly sender: Sender;
   readonly requests: SharedRequests;
   readonly order: CallOrder;
   readonly appendWindow: AppendWindow;
@@ -392,8 +392,8 @@ export class Namespace<Body = unknown> {
   }
 
   private watchOf(options: WatchOptions, versionAt?: VersionSource): Watch {
-    const { transport, retry, watches } = this.client;
-    return new Watch({ transport, retry, shared: watches, versionAt }, this.name, options);
+    const { sender, retry, watches } = this.client;
+    return new Watch({ sender, retry, shared: watches, versionAt }, this.name, options);
   }
 
   /** Keeps an up-to-date copy of the namespace, or of the result of a query, in memory. */
@@ -647,11 +647,11 @@ export class Namespace<Body = unknown> {
       ...(body !== undefined && { body: typeof body === 'string' ? body : wellFormedJson(body) }),
       ...(options?.waitMs !== undefined && { waitMs: options.waitMs }),
     };
-    const { transport, requests, session } = this.client;
+    const { sender, requests, session } = this.client;
     const signal = options?.signal;
     const response = await (operation
       ? requests.send(this.name, operation, request, signal)
-      : transport.send(request, { signal }));
+      : sender.send(request, { signal }));
     const position = session && positionOf(response);
     if (position !== undefined) session?.saw(this.name, position);
     return response;

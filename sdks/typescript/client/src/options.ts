@@ -89,11 +89,9 @@ export interface Settings {
   readonly timeoutMs: number;
   readonly retry: Required<RetryOptions>;
   readonly shareWatches: boolean;
-  /** `undefined` depends on the `fetch` at the time of a call. */
+  /** `undefined` depends on the global `fetch` at the time of a call. */
   readonly shareRequests: boolean | undefined;
   readonly followLeader: boolean;
-  readonly fetch: typeof globalThis.fetch;
-  readonly hasOwnFetch: boolean;
   readonly maxResponseBytes: number;
   readonly warn: (message: string) => void;
   readonly exactNumbers: boolean;
@@ -119,23 +117,14 @@ export function settingsOf(options: ClientOptions): Settings {
     timeoutMs: options.timeoutMs ?? 15_000,
     retry: { ...DEFAULT_RETRY, ...options.retry },
     shareWatches: options.shareWatches ?? isBrowser(),
-    shareRequests: options.shareRequests,
+    shareRequests: options.shareRequests ?? (options.fetch ? false : undefined),
     followLeader: options.followLeader ?? !isBrowser(),
-    fetch: fetchOf(options.fetch),
-    hasOwnFetch: options.fetch !== undefined,
     maxResponseBytes: options.maxResponseBytes ?? 256 * 1024 * 1024,
     // eslint-disable-next-line no-console -- The only output that every runtime has.
     warn: options.warn ?? ((message) => console.warn(message)),
     exactNumbers: options.exactNumbers ?? false,
   };
 }
-
-/**
- * Looks up the global `fetch` on each call, because tracing tools may replace it later. Calls a custom `fetch` without
- * `this`: browsers and edge runtimes reject theirs as a method of another object.
- */
-const fetchOf = (given: typeof globalThis.fetch | undefined): typeof globalThis.fetch =>
-  given === undefined ? (input, init) => globalThis.fetch(input, init) : (input, init) => given(input, init);
 
 function endpointsOf(given: string | readonly (string | Endpoint)[]): readonly Endpoint[] {
   const items = typeof given === 'string' ? given.split(',') : given;

@@ -6,7 +6,7 @@ import { TASK_VERSIONS, TaskVersion } from './lease/task-version.js';
 import type { BatchOperation, Filter, MergePatch, StoredObject, Version } from './objects.js';
 import type { PageOptions, Pages } from './pages.js';
 import type { CallOptions, ReadOptions } from './request-options.js';
-import { isTransient } from './transport/transport.js';
+import { isTransient } from './transport/sender.js';
 import { backoffMs, reasonOf, wait } from './transport/waiting.js';
 import { beginningOf } from './unicode.js';
 import { HISTORY_VERSIONS, NEVER, resettingOperation, resettingPatch, runsOf } from './work-attempts.js';

@@ -1,5 +1,5 @@
 import { runInThisContext } from 'node:vm';
-import type { Dispatcher } from '../src/transport/node-client.js';
+import type { Dispatcher } from '../src/transport/carriers/runtime.js';
 
 export const GLOBAL_DISPATCHER = Symbol.for('undici.globalDispatcher.1');
 

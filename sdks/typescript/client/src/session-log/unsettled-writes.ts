@@ -1,7 +1,7 @@
 import type { Client } from '../client.js';
 import { ApiError, StorageFullError } from '../errors.js';
 import { randomId } from '../ids.js';
-import { isTransient } from '../transport/transport.js';
+import { isTransient } from '../transport/sender.js';
 
 /** No network or gateway holds a request for this long. */
 const LIFETIME_MS = 3_600_000;

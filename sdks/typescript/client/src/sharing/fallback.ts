@@ -1,6 +1,6 @@
 import { ApiError, CertificateError, ConnectionError, ProtocolError } from '../errors.js';
-import { RedirectError } from '../transport/attempt.js';
-import { isRetried } from '../transport/transport.js';
+import { RedirectError } from '../transport/failures.js';
+import { isRetried } from '../transport/sender.js';
 
 /**
  * Decides whether the calls of a failed shared request may use their ordinary routes. There, writes have new idempotency

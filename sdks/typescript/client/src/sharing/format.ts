@@ -1,6 +1,6 @@
 // The body of a shared request and of its response: a line with a JSON array of heads, then a line for each call.
 import { CHECK_ENDPOINT, ProtocolError } from '../errors.js';
-import type { HeaderLookup, HttpResponse, OutgoingRequest } from '../transport/http.js';
+import type { HeaderLookup, HttpResponse, OutgoingRequest } from '../transport/transport.js';
 import { textOf } from '../transport/response-body.js';
 
 export const CALLS_TYPE = 'application/vnd.agentstate.calls';

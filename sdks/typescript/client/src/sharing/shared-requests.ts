@@ -1,11 +1,11 @@
 import { apiError, ProtocolError } from '../errors.js';
 import { randomId } from '../ids.js';
 import type { Settings } from '../options.js';
-import { isSuccess, type OutgoingRequest } from '../transport/http.js';
-import { hasBuiltInFetch } from '../transport/node-client.js';
+import { isSuccess, type OutgoingRequest } from '../transport/transport.js';
+import { hasBuiltInFetch } from '../transport/carriers/runtime.js';
 import { problemOf } from '../transport/problems.js';
 import { tooLargeError } from '../transport/response-body.js';
-import { isRetried, type JsonAnswer, type Transport } from '../transport/transport.js';
+import { isRetried, type JsonAnswer, type Sender } from '../transport/sender.js';
 import { reasonOf } from '../transport/waiting.js';
 import { Fallback } from './fallback.js';
 import { CallResult, CALLS_TYPE, decodeResults, encodeCall, encodeCalls, type Operation } from './format.js';
@@ -33,10 +33,10 @@ export class SharedRequests {
   private readonly support: Support;
 
   constructor(
-    private readonly transport: Transport,
+    private readonly sender: Sender,
     private readonly settings: Settings,
   ) {
-    this.support = new Support(() => transport.maxCalls);
+    this.support = new Support(() => sender.maxCalls);
   }
 
   /** Sends a call. A write without an idempotency key gets that of its request. */
@@ -46,14 +46,14 @@ export class SharedRequests {
     request: OutgoingRequest,
     signal: AbortSignal | undefined,
   ): Promise<JsonAnswer> {
-    const { transport, support } = this;
+    const { sender, support } = this;
     const alone = (): OutgoingRequest => withKey(operation, request);
-    if (!this.mayShare(request)) return transport.send(alone(), { signal });
+    if (!this.mayShare(request)) return sender.send(alone(), { signal });
     if (support.isUnknown) {
-      if (support.mayDiscover) return support.discoverWith(transport.send(alone(), { signal }));
+      if (support.mayDiscover) return support.discoverWith(sender.send(alone(), { signal }));
       await support.discovered(signal);
     }
-    if (support.maxCalls === 0) return transport.send(alone(), { signal });
+    if (support.maxCalls === 0) return sender.send(alone(), { signal });
 
     const pending = this.settings.token();
     const token = typeof pending === 'object' ? await pending : pending;
@@ -61,7 +61,7 @@ export class SharedRequests {
     const outcome = await this.join({ ns, kind: kindOf(operation), token }, operation, request, signal);
     if (!(outcome instanceof CallResult)) {
       try {
-        return await transport.send(alone(), { signal, token });
+        return await sender.send(alone(), { signal, token });
       } finally {
         outcome?.();
       }
@@ -73,13 +73,12 @@ export class SharedRequests {
     // A write gets a new key, which is safe only if the result says that it had no effect.
     const isRepeatable = operation.op === 'get' ? isRetried(error) : status === 429 || status === 503;
     if (!isRepeatable) throw error;
-    return transport.retry(alone(), error, signal);
+    return sender.retry(alone(), error, signal);
   }
 
   /** A custom `fetch` may add credentials or a trace to each request, which must not apply to the calls of others. */
   private mayShare({ headers, body = '' }: OutgoingRequest): boolean {
-    const { shareRequests, hasOwnFetch } = this.settings;
-    if (!(shareRequests ?? (!hasOwnFetch && hasBuiltInFetch()))) return false;
+    if (!(this.settings.shareRequests ?? hasBuiltInFetch())) return false;
     return body.length <= MAX_CALL_LENGTH && !('idempotency-key' in headers || 'x-request-id' in headers);
   }
 
@@ -111,7 +110,7 @@ export class SharedRequests {
     if (calls.length === 1) return new Promise((onEnd) => group.resolve([onEnd]));
     const fallback = new Fallback(route.kind === 'write', () => this.support.pause());
     try {
-      const response = await this.transport.run({
+      const response = await this.sender.run({
         request: sharedRequest(route, calls),
         signal,
         token: route.token,
@@ -130,7 +129,7 @@ export class SharedRequests {
     const { maxResponseBytes } = this.settings;
     if (line.length * 3 > maxResponseBytes && new TextEncoder().encode(line).length > maxResponseBytes)
       throw tooLargeError(maxResponseBytes);
-    return this.transport.parseBody(line);
+    return this.sender.parseBody(line);
   }
 }
 

@@ -1,8 +1,8 @@
 import { CHECK_ENDPOINT, ConfigurationError, ProtocolError } from '../errors.js';
 import type { RetryOptions } from '../options.js';
-import type { OutgoingRequest } from '../transport/http.js';
+import type { OutgoingRequest } from '../transport/transport.js';
 import { joinedBytes } from '../transport/response-body.js';
-import { type BinaryAnswer, isTransient } from '../transport/transport.js';
+import { type BinaryAnswer, isTransient } from '../transport/sender.js';
 import { backoffMs, wait } from '../transport/waiting.js';
 import { completeLength, type ContentKind, contentKind, decoded } from './content.js';
 

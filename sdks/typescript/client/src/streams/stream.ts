@@ -2,8 +2,8 @@ import { ApiError, CompactedError, ConfigurationError, NotFoundError } from '../
 import { encodedId, randomId } from '../ids.js';
 import type { RetryOptions } from '../options.js';
 import type { SharedRequests } from '../sharing/shared-requests.js';
-import type { OutgoingRequest } from '../transport/http.js';
-import { type BinaryAnswer, isTransient, type Transport } from '../transport/transport.js';
+import type { OutgoingRequest } from '../transport/transport.js';
+import { type BinaryAnswer, isTransient, type Sender } from '../transport/sender.js';
 import { reasonOf } from '../transport/waiting.js';
 import type { AppendWindow } from './append-window.js';
 import { Appends } from './appends.js';
@@ -85,7 +85,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   /** @internal */
   constructor(
     private readonly client: {
-      readonly transport: Transport;
+      readonly sender: Sender;
       readonly requests: SharedRequests;
       readonly appendWindow: AppendWindow;
       readonly retry: Required<RetryOptions>;
@@ -235,10 +235,10 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   }
 
   private source(): StreamSource {
-    const { retry, transport } = this.client;
+    const { retry, sender } = this.client;
     return {
       retry,
-      parseJson: (text) => transport.parseJson(text),
+      parseJson: (text) => sender.parseJson(text),
       signal: this.options.signal,
       fetch: (search, waitMs) => this.fetch(search, waitMs),
     };
@@ -251,7 +251,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   private async send(request: OutgoingRequest): Promise<BinaryAnswer> {
     const { signal } = this.options;
     if (signal?.aborted) throw reasonOf(signal);
-    return this.client.transport.sendForBytes(request, signal);
+    return this.client.sender.sendForBytes(request, signal);
   }
 }
 

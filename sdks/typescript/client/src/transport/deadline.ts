@@ -5,7 +5,7 @@ import { reasonOf } from './waiting.js';
 export class Deadline {
   /** The error of the attempt, once it has ended early. */
   reason: Error | undefined;
-  /** Set by the HTTP client, to cancel its request. */
+  /** Set by the carrier, to cancel its request. */
   onEnd: ((reason: Error) => void) | undefined;
   private readonly timer: ReturnType<typeof setTimeout>;
   private readonly onAbort = (): void => this.signal && this.end(reasonOf(this.signal));

@@ -1,9 +1,9 @@
 import { ApiError, UnknownRouteError } from '../errors.js';
 import type { Settings } from '../options.js';
+import { Deadline } from './deadline.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
-import type { OutgoingRequest, ResponseHeaders } from './http.js';
+import { healthRequest, type OutgoingRequest, type ResponseHeaders, type Transport } from './transport.js';
 import { WorkingRoutes } from './working-routes.js';
-import { bodyBytes } from './response-body.js';
 
 /** Time that a leader's address gets to respond, before the client uses its endpoints again. */
 export const LEADER_TIMEOUT_MS = 2_000;
@@ -12,7 +12,6 @@ const VERIFY_EVERY_MS = 15_000;
 /** Fewer writes don't repay the additional request and connection. */
 const WRITES_PER_VERIFICATION = 10;
 const MAX_ENTRIES = 10_000;
-const MAX_HEALTH_BYTES = 1_024;
 const ORIGIN = /^https?:\/\/[\w.:[\]-]{1,260}$/;
 /** Statuses that the configured endpoints may not return: a proxy there may add credentials, for example. */
 const ROUTE_FAILURES = new Set([401, 403, 408, 451, 502, 503, 504]);
@@ -35,7 +34,10 @@ export class Leaders {
   private readonly byNamespace = new Map<string, Leader>();
   private readonly byHint = new Map<string, Leader>();
 
-  constructor(private readonly settings: Pick<Settings, 'fetch' | 'followLeader' | 'endpoints' | 'region'>) {}
+  constructor(
+    private readonly settings: Pick<Settings, 'followLeader' | 'endpoints' | 'region'>,
+    private readonly transport: Transport,
+  ) {}
 
   /** Returns the verified leader for a request. Never waits: verification runs in the background. */
   pick(request: OutgoingRequest): Leader | undefined {
@@ -92,17 +94,18 @@ export class Leaders {
   }
 
   private async isReached({ url, instance, region, isAnyRegion }: Leader): Promise<boolean> {
+    const deadline = new Deadline(url, LEADER_TIMEOUT_MS, undefined);
     try {
-      const signal = AbortSignal.timeout(LEADER_TIMEOUT_MS);
-      const response = await this.settings.fetch(`${url}/health`, { redirect: 'manual', signal });
-      if ((await bodyBytes(response, MAX_HEALTH_BYTES)) === undefined) return false;
-      const { headers } = response;
+      const { headers, bytes } = await this.transport.handleRequest(healthRequest(url, deadline));
       return (
+        bytes !== undefined &&
         headers.get('x-agentstate-instance') === instance &&
         (isAnyRegion || headers.get('x-agentstate-region') === region)
       );
     } catch {
       return false;
+    } finally {
+      deadline.clear({ isStreaming: false });
     }
   }
 }

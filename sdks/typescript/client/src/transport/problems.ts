@@ -1,6 +1,6 @@
 import { type Problem, UnknownRouteError } from '../errors.js';
 import { parseJson } from '../json.js';
-import type { HeaderLookup } from './http.js';
+import type { HeaderLookup } from './transport.js';
 import { retryAfterSeconds } from './response-body.js';
 
 /** Nodes without the code `unknown_route` report an unknown path as `not_found`, with one of these texts. */

@@ -11,8 +11,11 @@ export const tooLargeError = (maxBytes: number): ProtocolError =>
  * Reads the whole body, or returns `undefined` if it exceeds `maxBytes`. `Content-Length` is no bound for the size,
  * because it is the size before decompression.
  */
-export async function bodyBytes(response: Response, maxBytes: number): Promise<Uint8Array | undefined> {
-  const reader = (response.body as ReadableStream<Uint8Array> | null)?.getReader();
+export async function bodyBytes(
+  body: ReadableStream<Uint8Array> | null,
+  maxBytes: number,
+): Promise<Uint8Array | undefined> {
+  const reader = body?.getReader();
   const chunks: Uint8Array[] = [];
   for (let bytes = 0; reader !== undefined;) {
     const { done, value } = await reader.read();

@@ -1,6 +1,6 @@
 import { ConfigurationError, ProtocolError, UnknownRouteError } from '../errors.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
-import type { HttpResponse } from './http.js';
+import type { HttpResponse } from './transport.js';
 import { isOlderNodesUnknownRoute } from './problems.js';
 
 /** A path that a gateway can change: it has an escape or a dot segment. */

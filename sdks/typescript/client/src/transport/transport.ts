@@ -1,254 +1,93 @@
-import {
-  ApiError,
-  CertificateError,
-  CHECK_ENDPOINT,
-  ConnectionError,
-  ProtocolError,
-  RegionNotAllowedError,
-  UnavailableError,
-} from '../errors.js';
-import { parseJson } from '../json.js';
-import type { Settings } from '../options.js';
-import { attempt } from './attempt.js';
-import { Deadline } from './deadline.js';
-import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
-import type { HeaderLookup, HttpResponse, OutgoingRequest } from './http.js';
-import { LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
-import { Outage } from './outage.js';
-import { textOf } from './response-body.js';
-import { backoffMs, wait } from './waiting.js';
+import type { Deadline } from './deadline.js';
 
-/** A successful response. */
-export interface Answer {
-  /** The HTTP status, 2xx. */
-  readonly status: number;
-  /** The response headers. */
-  readonly headers: Headers;
-  /** The parsed body; `undefined` if it is empty. */
-  readonly json: unknown;
+/**
+ * Sends one request to one address, once. The choice of a node, retries and shared requests are above this interface,
+ * and the carriers in `carriers/` implement it.
+ */
+export interface Transport {
+  /** Resolves with a response of any status, and follows no redirect. Rejects without one, or when the deadline ends. */
+  handleRequest(request: HttpRequest): Promise<HttpResponse>;
 }
 
-/** An {@link Answer} inside the client, where a `Headers` object would cost too much. */
-export interface JsonAnswer {
-  readonly status: number;
-  readonly headers: HeaderLookup;
-  readonly json: unknown;
-}
-
-/** A successful response with any content. */
-export interface BinaryAnswer {
-  readonly headers: HeaderLookup;
-  readonly bytes: Uint8Array;
-}
-
-/** An open stream. */
-export interface OpenStream {
-  readonly response: HttpResponse;
-  /** Reports that the connection failed or the node closed the stream, so that other nodes are tried first. */
-  readonly failed: () => void;
-}
-
-interface SendOptions {
-  readonly signal: AbortSignal | undefined;
-  /** The token of the first attempt, if the caller already has it. */
-  readonly token?: string | undefined;
-  /** The retries that the call has already used. */
-  readonly retries?: number;
-}
-
-/** A request and the way to its response. */
-interface Exchange extends SendOptions {
-  readonly request: OutgoingRequest;
-  /** Whether the body is a stream, which the timeout does not cover. */
+/** A request with its address, and the limits for its response. */
+export interface HttpRequest extends OutgoingRequest {
+  /** The address of the endpoint. */
+  readonly baseUrl: string;
+  /** The whole URL for HTTP. Its path may be a tilde path, which gateways leave alone. */
+  readonly url: string;
+  readonly deadline: Deadline;
+  /** The limit for the body of a successful response. */
+  readonly maxBytes: number;
+  /** Whether the caller reads that body as a stream. */
   readonly streams?: boolean;
-  /** Replaces `maxResponseBytes`. */
-  readonly maxBytes?: number;
-  readonly onEndpoint?: (endpoint: PooledEndpoint) => void;
-  /** Receives the error of each attempt, and returns the error to continue with. */
-  readonly onFailure?: (error: unknown) => unknown;
 }
 
-const EMPTY = new Uint8Array();
-
-/** After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect. */
-const RETRIED = new Set([408, 429, 502, 503, 504]);
-
-/** Selects a node for each request and retries where that is safe. All views of a client share one transport. */
-export class Transport {
-  /** The most calls that may share a request, as the nodes have announced it. */
-  maxCalls = 0;
-  private readonly pool: EndpointPool;
-  private readonly leaders: Leaders;
-  private readonly outage: Outage;
-
-  constructor(private readonly settings: Settings) {
-    this.pool = new EndpointPool(settings.endpoints, settings.region);
-    this.leaders = new Leaders(settings);
-    this.outage = new Outage(settings.warn);
-  }
-
-  /** Parses JSON with the client's treatment of numbers. */
-  readonly parseJson = (text: string): unknown => parseJson(text, this.settings.exactNumbers);
-
-  /** Parses the body of a successful response. */
-  parseBody(text: string): unknown {
-    try {
-      return text === '' ? undefined : this.parseJson(text);
-    } catch {
-      throw new ProtocolError(`the response is not valid JSON; ${CHECK_ENDPOINT}`);
-    }
-  }
-
-  async send(
-    request: OutgoingRequest,
-    { signal, token, retries = 0 }: SendOptions,
-  ): Promise<JsonAnswer & Pick<HttpResponse, 'headers'>> {
-    const { status, headers, bytes = EMPTY } = await this.run({ request, signal, token, retries });
-    return { status, headers, json: this.parseBody(textOf(bytes)) };
-  }
-
-  /** Continues with the retries of a call whose first attempt was part of another request. */
-  async retry(
-    request: OutgoingRequest,
-    error: ApiError,
-    signal: AbortSignal | undefined,
-  ): Promise<JsonAnswer> {
-    const delayMs = this.settings.retry.maxRetries > 0 ? this.delayMs(error, 0) : undefined;
-    if (delayMs === undefined) throw error;
-    await wait(delayMs, signal);
-    return this.send(request, { signal, retries: 1 });
-  }
-
-  /** Like `send`, for a response that is not always JSON. */
-  async sendForBytes(request: OutgoingRequest, signal?: AbortSignal): Promise<BinaryAnswer> {
-    const { headers, bytes = EMPTY } = await this.run({ request, signal });
-    return { headers, bytes };
-  }
-
-  /** Opens a stream. The caller reads it and reopens it after a failure. */
-  async open(request: OutgoingRequest, signal: AbortSignal): Promise<OpenStream> {
-    let usedEndpoint: PooledEndpoint | undefined;
-    const failed = (): void => {
-      if (usedEndpoint) this.pool.failed(usedEndpoint);
-    };
-    const onEndpoint = (endpoint: PooledEndpoint): void => void (usedEndpoint = endpoint);
-    return { response: await this.run({ request, signal, streams: true, onEndpoint }), failed };
-  }
-
-  /** Sends a request until it succeeds or may not be retried. */
-  async run(exchange: Exchange): Promise<HttpResponse> {
-    const { retry } = this.settings;
-    const rejectedBy = new Set<PooledEndpoint>();
-    let allowedRegions: readonly string[] | undefined;
-    let { retries = 0, token } = exchange;
-    const startMs = Date.now();
-    for (;;) {
-      // If no endpoint qualifies, the best of all is used.
-      const endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
-      // A token function may have renewed the token since the last attempt.
-      const authorized = this.authorized(exchange.request, token ?? (await this.settings.token()));
-      token = undefined;
-      try {
-        const result = await this.attemptLeaderFirst(endpoint, { ...exchange, request: authorized });
-        exchange.onEndpoint?.(endpoint);
-        this.outage.end();
-        return result;
-      } catch (error) {
-        this.recordFailure(endpoint, error);
-        if (error instanceof RegionNotAllowedError || error instanceof CertificateError) {
-          // This node fails again, but another one may serve the request: retry there without a delay.
-          rejectedBy.add(endpoint);
-          if (error instanceof RegionNotAllowedError) allowedRegions = error.problem.allowed_regions;
-          if (this.pool.pick(rejectedBy, allowedRegions) === undefined) throw error;
-          continue;
-        }
-        if (!isRetried(error) || retries >= retry.maxRetries) throw error;
-        const delayMs = this.delayMs(error, retries);
-        if (delayMs === undefined) throw error;
-        retries++;
-        await this.outage.pause(delayMs, { error, url: endpoint.url, startMs }, exchange.signal);
-      }
-    }
-  }
-
-  private readonly onHeaders = (headers: HeaderLookup): void => {
-    const announced = Number(headers.get('x-agentstate-calls'));
-    if (announced > 0) this.maxCalls = announced;
-  };
-
-  private authorized(request: OutgoingRequest, token: string | undefined): OutgoingRequest {
-    const { actor } = this.settings;
-    if (token === undefined && actor === undefined) return request;
-    const identity = {
-      ...(actor && { 'x-actor': actor }),
-      ...(token && { authorization: `Bearer ${token}` }),
-    };
-    return { ...request, headers: { ...request.headers, ...identity } };
-  }
-
-  /** Returns `undefined` if the server's `Retry-After` exceeds the client's limit. */
-  private delayMs(error: unknown, retries: number): number | undefined {
-    const { retry } = this.settings;
-    const backoff = backoffMs(retries + 1, retry);
-    const retryAfterSeconds = error instanceof ApiError ? error.problem.retry_after : undefined;
-    // `Retry-After` applies to this node only: another one can be tried almost at once.
-    const hasOthers = this.pool.size > 1 && !(error instanceof ApiError && error.status === 429);
-    if (hasOthers && retries < this.pool.size - 1) return backoff / 10;
-    if (retryAfterSeconds === undefined) return backoff;
-    const retryAfterMs = retryAfterSeconds * 1_000;
-    return retryAfterMs > retry.maxRetryAfterMs
-      ? undefined
-      : Math.max(retryAfterMs, backoff) + Math.random() * 50;
-  }
-
-  private recordFailure(endpoint: PooledEndpoint, error: unknown): void {
-    // After 504, the node may be cut off from its cluster.
-    const isUnavailable = error instanceof ApiError && (error.status === 502 || error.status === 504);
-    if (error instanceof ConnectionError || error instanceof UnavailableError || isUnavailable)
-      this.pool.failed(endpoint);
-  }
-
-  /** Falling back from the leader to the endpoint is part of one attempt, so a leader's address never fails a write. */
-  private async attemptLeaderFirst(endpoint: PooledEndpoint, exchange: Exchange): Promise<HttpResponse> {
-    const { timeoutMs } = this.settings;
-    const leader = this.leaders.pick(exchange.request);
-    if (leader !== undefined) {
-      try {
-        return await this.attemptOnce(leader, exchange, Math.min(timeoutMs, LEADER_TIMEOUT_MS));
-      } catch (error) {
-        if (exchange.signal?.aborted || !this.leaders.dropAfter(leader, error)) throw error;
-      }
-    }
-    return this.attemptOnce(endpoint, exchange, timeoutMs);
-  }
-
-  private async attemptOnce(
-    endpoint: PooledEndpoint,
-    { request, signal, streams = false, maxBytes = this.settings.maxResponseBytes, onFailure }: Exchange,
-    limitMs: number,
-  ): Promise<HttpResponse> {
-    const { settings } = this;
-    const deadline = new Deadline(endpoint.url, limitMs + (request.waitMs ?? 0), signal);
-    let isStreaming = false;
-    try {
-      const reception = { deadline, streams, maxBytes, onHeaders: this.onHeaders };
-      const response = await attempt(settings, endpoint, request, reception);
-      isStreaming = streams;
-      this.pool.succeeded(endpoint, response.headers.get('x-agentstate-region'));
-      this.leaders.learn(request, endpoint, response.headers);
-      return response;
-    } catch (error) {
-      throw onFailure ? onFailure(error) : error;
-    } finally {
-      deadline.clear({ isStreaming });
-    }
-  }
+/** A request without its endpoint. */
+export interface OutgoingRequest {
+  readonly method: string;
+  /** The encoded path, from `/v1` on, with its query. */
+  readonly path: string;
+  /** Names are in lower case. */
+  readonly headers: Record<string, string>;
+  readonly body?: string | Uint8Array | undefined;
+  /** Time that the server may wait before it responds, in addition to the timeout. */
+  readonly waitMs?: number;
+  /** Marks a read that is cheapest at the leader. */
+  readonly prefersLeader?: boolean;
 }
 
-/** Whether a later attempt may succeed although all retries have failed. Watches, workers and live reads then continue. */
-export const isTransient = (error: unknown): boolean =>
-  (error instanceof ConnectionError && !(error instanceof CertificateError)) ||
-  (error instanceof ApiError && (error.status === 408 || error.status === 429 || error.status >= 500));
+/** The part of `Headers` that the client uses. Names are in lower case. */
+export interface HeaderLookup {
+  get(name: string): string | null;
+}
 
-export const isRetried = (error: unknown): boolean =>
-  error instanceof ConnectionError || (error instanceof ApiError && RETRIED.has(error.status));
+export interface ResponseHeaders extends HeaderLookup {
+  forEach(visit: (value: string, name: string) => void): void;
+}
+
+/** A response with any status. Browsers report a redirect with the status 0. */
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: ResponseHeaders;
+  /** The decompressed body; `undefined` if it exceeds its limit or is a stream. */
+  readonly bytes: Uint8Array | undefined;
+  /** The body of a successful response, if the caller reads it as a stream. */
+  readonly stream?: ReadableStream<Uint8Array> | null;
+}
+
+/** Limit for the body of an error response. Nodes send far less. */
+const MAX_PROBLEM_BYTES = 1024 * 1024;
+const MAX_HEALTH_BYTES = 1_024;
+
+/** A request that has no token and no effect, for an address that is not verified yet. */
+export function healthRequest(baseUrl: string, deadline: Deadline, query = ''): HttpRequest {
+  const path = `/health${query}`;
+  const url = baseUrl + path;
+  return { baseUrl, url, method: 'GET', path, headers: {}, deadline, maxBytes: MAX_HEALTH_BYTES };
+}
+
+export const isSuccess = (status: number): boolean => status >= 200 && status < 300;
+
+export const isRedirect = (status: number): boolean => status === 0 || (status >= 300 && status < 400);
+
+/** Returns the most bytes to read of a response with this status. */
+export const bodyLimit = (status: number, { maxBytes }: HttpRequest): number =>
+  isSuccess(status) ? maxBytes : isRedirect(status) ? 0 : MAX_PROBLEM_BYTES;
+
+/** Headers in a map, which costs a fraction of a `Headers` object. */
+export class HeaderMap implements ResponseHeaders {
+  private readonly values = new Map<string, string>();
+
+  append(name: string, value: string): void {
+    const earlier = this.values.get(name);
+    this.values.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
+  }
+
+  get(name: string): string | null {
+    return this.values.get(name) ?? null;
+  }
+
+  forEach(visit: (value: string, name: string) => void): void {
+    this.values.forEach(visit);
+  }
+}

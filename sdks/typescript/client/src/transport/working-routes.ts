@@ -1,5 +1,5 @@
 import { apiError, type ApiError, UnknownRouteError } from '../errors.js';
-import type { HeaderLookup, OutgoingRequest } from './http.js';
+import type { HeaderLookup, OutgoingRequest } from './transport.js';
 
 const MAX_ROUTES = 1_000;
 const NAMESPACE_AND_ID = /^\/v1\/[^/]+\/([^/]+)(\/[^/]+)?/;

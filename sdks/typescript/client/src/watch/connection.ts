@@ -1,6 +1,6 @@
 import { CHECK_ENDPOINT, ConnectionError, ProtocolError } from '../errors.js';
-import type { OutgoingRequest } from '../transport/http.js';
-import type { Transport } from '../transport/transport.js';
+import type { OutgoingRequest } from '../transport/transport.js';
+import type { Sender } from '../transport/sender.js';
 import { reasonOf } from '../transport/waiting.js';
 import { wellFormedJson } from '../unicode.js';
 import { EventStreamParser, type StreamEvent } from './event-stream.js';
@@ -64,7 +64,7 @@ export class EventConnection {
   private readonly parser: EventStreamParser;
 
   constructor(
-    private readonly transport: Transport,
+    private readonly sender: Sender,
     private readonly signal: AbortSignal,
     private readonly options: ConnectionOptions,
   ) {
@@ -75,7 +75,7 @@ export class EventConnection {
 
   async open({ headers, ...request }: OutgoingRequest): Promise<void> {
     const accepting = { ...request, headers: { ...headers, accept: 'text/event-stream' } };
-    const { response, failed } = await this.transport.open(accepting, this.closeController.signal);
+    const { response, failed } = await this.sender.open(accepting, this.closeController.signal);
     this.reportFailure = failed;
     const type = response.headers.get('content-type') ?? '';
     if (!type.startsWith('text/event-stream') || !response.stream) {
@@ -115,7 +115,7 @@ export class EventConnection {
   parsed({ data }: StreamEvent): WireEvent {
     let event: unknown;
     try {
-      event = this.transport.parseJson(data);
+      event = this.sender.parseJson(data);
     } catch {
       throw new ProtocolError(`a watch event is not valid JSON; ${CHECK_ENDPOINT}`);
     }

@@ -1,5 +1,5 @@
 import { ApiError, ConnectionError } from '../errors.js';
-import type { Transport } from '../transport/transport.js';
+import type { Sender } from '../transport/sender.js';
 import { reasonOf, wait } from '../transport/waiting.js';
 import { wellFormedJson } from '../unicode.js';
 import {
@@ -40,7 +40,7 @@ export class SharedConnection {
   private isUpdating = false;
 
   constructor(
-    private readonly transport: Transport,
+    private readonly sender: Sender,
     private readonly options: ConnectionOptions,
   ) {}
 
@@ -96,7 +96,7 @@ export class SharedConnection {
   private async reconnect(): Promise<void> {
     const watches = [...this.watches.values()];
     if (watches.length === 0) return;
-    const connection = new EventConnection(this.transport, new AbortController().signal, this.options);
+    const connection = new EventConnection(this.sender, new AbortController().signal, this.options);
     const headers = { 'content-type': 'application/json' };
     const body = wellFormedJson({ watches: watches.map((watch) => watch.request()) });
     try {

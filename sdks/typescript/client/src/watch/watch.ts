@@ -8,7 +8,7 @@ import {
 } from '../errors.js';
 import type { StoredObject } from '../objects.js';
 import type { RetryOptions } from '../options.js';
-import { isTransient, type Transport } from '../transport/transport.js';
+import { isTransient, type Sender } from '../transport/sender.js';
 import { backoffMs, wait } from '../transport/waiting.js';
 import { CheckpointWriter } from './checkpoint.js';
 import {
@@ -54,7 +54,7 @@ export class Watch {
 
   constructor(
     private readonly client: {
-      readonly transport: Transport;
+      readonly sender: Sender;
       readonly retry: Required<RetryOptions>;
       readonly shared: SharedConnection | undefined;
       /** Without it, `LEAVE` events have no object: a mirror takes that from its copy. */
@@ -136,13 +136,13 @@ export class Watch {
   private connection(): WatchStream {
     const { silenceMs, maxEventBytes } = this.options;
     const isPlain = silenceMs === undefined && maxEventBytes === undefined && !this.isSeparate;
-    const { transport, shared } = this.client;
+    const { sender, shared } = this.client;
     if (isPlain && shared?.isFull === false) return shared.watch(this.signal);
     const options = {
       silenceMs: silenceMs ?? CONNECTION_DEFAULTS.silenceMs,
       maxEventBytes: maxEventBytes ?? CONNECTION_DEFAULTS.maxEventBytes,
     };
-    return new SingleWatch(new EventConnection(transport, this.signal, options));
+    return new SingleWatch(new EventConnection(sender, this.signal, options));
   }
 
   private request(): WatchRequest {

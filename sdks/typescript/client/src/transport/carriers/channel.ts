@@ -1,32 +1,8 @@
 // A channel is a connection to a node that carries one request at a time in frames, which cost both sides less than HTTP.
 // A frame has the length of its head, the length of its body (four bytes each), a head in JSON, and the body.
-import { bodyLimit, HeaderMap, type HttpResponse, type OutgoingRequest, type Reception } from './http.js';
-import { joinedBytes } from './response-body.js';
-
-/** The parts of Node's `Buffer` and `Socket` that a channel uses. */
-interface NodeBuffer extends Uint8Array {
-  readUInt32BE(offset: number): number;
-  writeUInt32BE(value: number, offset: number): number;
-  write(text: string, offset: number, encoding: 'latin1' | 'utf8'): number;
-  toString(encoding?: 'latin1', start?: number, end?: number): string;
-}
-
-interface NodeBuffers {
-  allocUnsafe(bytes: number): NodeBuffer;
-  byteLength(content: string | Uint8Array): number;
-  from(memory: ArrayBufferLike, offset: number, length: number): NodeBuffer;
-}
-
-export interface NodeSocket {
-  readonly destroyed: boolean;
-  on(event: 'data', listener: (chunk: NodeBuffer) => void): unknown;
-  on(event: 'error' | 'end' | 'close', listener: (error?: unknown) => void): unknown;
-  write(content: Uint8Array | string): unknown;
-  destroy(): unknown;
-  unref(): unknown;
-}
-
-const buffers = (): NodeBuffers => (globalThis as unknown as { readonly Buffer: NodeBuffers }).Buffer;
+import { joinedBytes } from '../response-body.js';
+import { bodyLimit, HeaderMap, type HttpRequest, type HttpResponse } from '../transport.js';
+import { type NodeBuffer, nodeModule, type NodeSocket } from './runtime.js';
 
 const PREFIX_BYTES = 8;
 const MAX_FRAME_BYTES = 65_536;
@@ -35,17 +11,18 @@ const HEADER_NAME = /^[a-z\d-]+$/;
 const HEADER_VALUE = /^(?![ \t])[ -~\x80-\xff]*(?<! )$/;
 
 /** Returns `undefined` if the request needs HTTP. */
-export function frameOf({ method, path, headers, body = '' }: OutgoingRequest): Uint8Array | undefined {
+export function frameOf({ method, path, headers, body = '' }: HttpRequest): Uint8Array | undefined {
   if (body.length > MAX_FRAME_BYTES) return undefined;
   for (const name in headers) {
     const value: unknown = headers[name];
     if (typeof value !== 'string' || !HEADER_NAME.test(name) || !HEADER_VALUE.test(value)) return undefined;
   }
   const head = JSON.stringify([method, path, headers]);
-  const bodyBytes = buffers().byteLength(body);
+  const { Buffer } = nodeModule('node:buffer');
+  const bodyBytes = Buffer.byteLength(body);
   const bodyStart = PREFIX_BYTES + head.length;
   if (bodyStart + bodyBytes > MAX_FRAME_BYTES) return undefined;
-  const frame = buffers().allocUnsafe(bodyStart + bodyBytes);
+  const frame = Buffer.allocUnsafe(bodyStart + bodyBytes);
   frame.writeUInt32BE(head.length, 0);
   frame.writeUInt32BE(bodyBytes, 4);
   frame.write(head, PREFIX_BYTES, 'latin1');
@@ -55,7 +32,7 @@ export function frameOf({ method, path, headers, body = '' }: OutgoingRequest): 
 }
 
 interface Waiting {
-  readonly reception: Reception;
+  readonly request: HttpRequest;
   readonly resolve: (response: HttpResponse) => void;
   readonly reject: (error: Error) => void;
 }
@@ -81,10 +58,10 @@ export class Channel {
   }
 
   /** Sends a request and reads the whole response. After a failure, the channel is closed. */
-  send(frame: Uint8Array, reception: Reception): Promise<HttpResponse> {
+  send(frame: Uint8Array, request: HttpRequest): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
-      const waiting = (this.waiting = { reception, resolve, reject });
-      reception.deadline.onEnd = (reason) => this.waiting === waiting && this.fail(reason);
+      const waiting = (this.waiting = { request, resolve, reject });
+      request.deadline.onEnd = (reason) => this.waiting === waiting && this.fail(reason);
       this.socket.write(frame);
     });
   }
@@ -106,10 +83,11 @@ export class Channel {
     this.receivedBytes += chunk.length;
     if (this.receivedBytes < this.neededBytes) return;
     const joined = joinedBytes(this.chunks);
+    const { Buffer } = nodeModule('node:buffer');
     try {
       const response = this.read(
-        buffers().from(joined.buffer, joined.byteOffset, joined.length),
-        waiting.reception,
+        Buffer.from(joined.buffer, joined.byteOffset, joined.length),
+        waiting.request,
       );
       if (response === undefined) return;
       if (this.receivedBytes !== this.neededBytes) this.close();
@@ -122,7 +100,7 @@ export class Channel {
   }
 
   /** Returns `undefined` until `neededBytes` have arrived. Throws if the frame is malformed. */
-  private read(frame: NodeBuffer, reception: Reception): HttpResponse | undefined {
+  private read(frame: NodeBuffer, request: HttpRequest): HttpResponse | undefined {
     const bodyStart = PREFIX_BYTES + frame.readUInt32BE(0);
     if (bodyStart > MAX_FRAME_BYTES) throw new Error('the headers of the response are too long');
     this.neededBytes = bodyStart;
@@ -136,7 +114,7 @@ export class Channel {
     for (const [name, value] of Object.entries(given)) headers.append(name, String(value));
     const bodyBytes = frame.readUInt32BE(4);
     this.neededBytes += bodyBytes;
-    if (bodyBytes > bodyLimit(status, reception)) return { status, headers, bytes: undefined };
+    if (bodyBytes > bodyLimit(status, request)) return { status, headers, bytes: undefined };
     if (frame.length < this.neededBytes) return undefined;
     return { status, headers, bytes: new Uint8Array(frame.buffer, frame.byteOffset + bodyStart, bodyBytes) };
   }

@@ -1,14 +1,10 @@
 import { AgentStateError, apiError, ConnectionError, ProtocolError } from '../errors.js';
 import type { Settings } from '../options.js';
 import { certificateError } from './certificates.js';
-import { Channels } from './channels.js';
 import type { PooledEndpoint } from './endpoint-pool.js';
-import { sendWithFetch } from './fetch-client.js';
-import { type HttpResponse, isRedirect, isSuccess, type OutgoingRequest, type Reception } from './http.js';
-import { nodeDispatcher, sendWithDispatcher } from './node-client.js';
+import { type HttpResponse, isRedirect, isSuccess, type OutgoingRequest } from './transport.js';
 import { problemOf } from './problems.js';
 import { textOf, tooLargeError } from './response-body.js';
-import { sendWithTildePath } from './tilde-paths.js';
 
 /** No node has executed the request. Programs see a plain {@link ProtocolError}. */
 export class RedirectError extends ProtocolError {
@@ -18,47 +14,20 @@ export class RedirectError extends ProtocolError {
 }
 
 /**
- * Sends a request to one node, once. Resolves with a 2xx response. Throws an `ApiError` for any other status, a
- * {@link ConnectionError} without a response, and the deadline's reason if it ends first.
+ * Returns a 2xx response, and throws an `ApiError` for any other status.
  *
  * Redirects are not followed: nodes never send them, and the token must not reach another server.
  */
-export function attempt(
-  settings: Settings,
+export function checkedResponse(
   endpoint: PooledEndpoint,
   request: OutgoingRequest,
-  reception: Reception,
-): Promise<HttpResponse> {
-  return sendWithTildePath(endpoint, request, (path) => send(settings, endpoint, path, request, reception));
-}
-
-async function send(
+  response: HttpResponse,
   settings: Settings,
-  endpoint: PooledEndpoint,
-  path: string,
-  request: OutgoingRequest,
-  reception: Reception,
-): Promise<HttpResponse> {
-  const { deadline, streams } = reception;
-  if (deadline.reason !== undefined) throw deadline.reason;
-  const dispatcher = streams || settings.hasOwnFetch ? undefined : nodeDispatcher();
-  const url = endpoint.url + path;
-  const channels = dispatcher && Channels.for(dispatcher, endpoint.url, request);
-  let response: HttpResponse;
-  try {
-    const onChannel = channels?.send(request, reception);
-    response = await (dispatcher === undefined
-      ? sendWithFetch(settings.fetch, url, request, reception)
-      : (onChannel ?? sendWithDispatcher(dispatcher, url, request, reception)));
-    if (!onChannel) channels?.respondedByHttp(response.headers);
-  } catch (error) {
-    throw reception.deadline.reason ?? connectionError(endpoint, error);
-  }
+): HttpResponse {
   const { status, bytes } = response;
-  reception.onHeaders(response.headers);
   if (isSuccess(status)) {
     endpoint.routes.succeeded(request);
-    if (bytes !== undefined || streams) return response;
+    if (bytes !== undefined || response.stream !== undefined) return response;
     throw tooLargeError(settings.maxResponseBytes);
   }
   if (isRedirect(status)) throw new RedirectError(redirectMessage(endpoint, response));
@@ -67,15 +36,15 @@ async function send(
 }
 
 /** The error of `fetch` only says that it failed; its cause has the reason. */
-function connectionError(endpoint: PooledEndpoint, error: unknown): Error {
+export function connectionError(url: string, error: unknown): Error {
   if (error instanceof AgentStateError) return error;
   const { cause } = error as { readonly cause?: { readonly code?: string; readonly message?: string } };
   const reason = cause?.code ?? cause?.message ?? (error instanceof Error ? error.message : 'unknown');
   // Bun has the code in the error itself.
   const { code } = error as { readonly code?: unknown };
   return (
-    certificateError(endpoint.url, typeof code === 'string' ? code : String(reason), error) ??
-    new ConnectionError(`no response from ${endpoint.url} (${String(reason)})`, { cause: error })
+    certificateError(url, typeof code === 'string' ? code : String(reason), error) ??
+    new ConnectionError(`no response from ${url} (${String(reason)})`, { cause: error })
   );
 }
 
