@@ -69,7 +69,7 @@ export interface Task {
 }
 
 /** A channel of a new checkpoint. */
-export interface Channel {
+export interface DraftChannel {
   readonly channel: string;
   readonly version: string;
   readonly isChanged: boolean;
@@ -81,7 +81,7 @@ export interface Draft {
   readonly address: Address;
   readonly parent: string | undefined;
   readonly state: Serialized;
-  readonly channels: readonly Channel[];
+  readonly channels: readonly DraftChannel[];
   readonly news: News;
   /** Returns the fields for searches, given the parent. Absent if the messages may not be stored as readable text. */
   readonly searchable: ((base: Base | undefined) => Promise<{ readonly said: Said }>) | undefined;

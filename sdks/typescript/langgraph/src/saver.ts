@@ -22,7 +22,7 @@ import {
 import {
   type Address,
   type Base,
-  type Channel,
+  type DraftChannel,
   Checkpoints,
   type Found,
   type Serialized,
@@ -187,7 +187,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const parent = getCheckpointId(config) || undefined;
     const { channel_values: values, ...rest } = checkpoint;
     const versions = Object.entries({ ...newVersions, ...checkpoint.channel_versions });
-    const channels = versions.map(async ([channel, number]): Promise<Channel> => {
+    const channels = versions.map(async ([channel, number]): Promise<DraftChannel> => {
       const version = String(number);
       const isChanged = Object.hasOwn(newVersions, channel);
       const serialize = async (): Promise<Serialized | undefined> => {
