@@ -27,7 +27,7 @@ export class CallOrder {
     const names = isPrefix ? [keys.prefix] : typeof keys === 'string' ? [keys] : keys;
     const earlier = isPrefix
       ? this.endsBelow(keys.prefix)
-      : names.flatMap((name) => this.#keys.get(name) ?? []);
+      : names.map((name) => this.#keys.get(name)).filter((end) => end !== undefined);
     for (const [prefix, end] of this.#prefixes)
       if (names.some((name) => name.startsWith(prefix))) earlier.push(end);
     const turn = earlier.length > 0 ? Promise.all(earlier) : undefined;

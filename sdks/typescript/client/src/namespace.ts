@@ -515,7 +515,7 @@ export class Namespace<Body = unknown> {
     const keys =
       'prefix' in targets
         ? { prefix: `${this.name}\n${targets.prefix}` }
-        : targets.flatMap(({ id }) => (id === undefined ? [] : `${this.name}\n${id}`));
+        : targets.filter(({ id }) => id !== undefined).map(({ id }) => `${this.name}\n${id}`);
     return this.client.order.start(keys, (turn) =>
       write(turn && (() => unlessAborted(turn, options?.signal))),
     );
