@@ -1,4 +1,4 @@
-import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
+import { claims, KEY, mint, pretendSettings, startTestServer, type TestServer } from './test-server';
 
 /**
  * Goal: the audit log names the actor, namespace and outcome of requests, contains no secret, and counts the lines that
@@ -33,7 +33,8 @@ const put = (ns: string, id = 'a') =>
 const watchesOf = (...names: string[]): object => ({ watches: names.map((ns) => ({ name: ns, ns })) });
 
 it('records admin requests and denied requests, without tokens and ids', async () => {
-  await configure('team-eu', { regions: ['eu'] });
+  await configure('team-eu', {});
+  pretendSettings(test, 'team-eu', { regions: ['eu'] });
   await test.send('GET', '/admin/cluster', { token });
   await test.send('GET', `/admin/cluster?access_token=${ADMIN}`, { headers: { 'x-request-id': 'r-3' } });
   await put('foreign', 'secret');

@@ -14,7 +14,6 @@ beforeAll(async () => {
     REGION: 'eu-west-1',
   });
 });
-afterAll(() => test.server.stop());
 
 async function outcome(
   token: string | undefined,
@@ -38,6 +37,7 @@ function signed(header: Record<string, unknown>, payload: Record<string, unknown
 describe('tokens', () => {
   it('end a watch when they expire, including the tolerated clock skew', async () => {
     const nowSeconds = Math.floor(Date.now() / 1_000);
+    const watch = jest.spyOn(test.engine, 'watch');
     for (const [exp, ends] of [
       [nowSeconds + 10, nowSeconds + 10],
       [nowSeconds - 10, nowSeconds + 50],
@@ -47,8 +47,7 @@ describe('tokens', () => {
         headers: { authorization: `Bearer ${token}` },
       });
       expect(stream.status).toBe(200);
-      const [watcher] = [...test.engine.watchers].slice(-1);
-      expect(watcher?.request.expiresAtMs).toBe(ends * 1_000);
+      expect(watch.mock.lastCall?.[0].expiresAtMs).toBe(ends * 1_000);
       await stream.body?.cancel();
     }
   });
@@ -221,17 +220,13 @@ describe('tokens', () => {
 describe('the rate limit of a namespace', () => {
   it('rejects requests over the limit and counts them by namespace', async () => {
     const limited = await startTestServer({ RATE_LIMIT_QPS: '3' });
-    try {
-      const statuses: number[] = [];
-      for (let i = 0; i < 8; i++) statuses.push((await limited.send('GET', '/v1/busy/objects')).status);
-      expect(statuses.slice(0, 3)).toEqual([200, 200, 200]);
-      expect(statuses).toContain(429);
-      expect((await limited.send('GET', '/v1/idle/objects')).status).toBe(200);
-      const { text } = await limited.send('GET', '/metrics');
-      expect(text).toMatch(/rate_limit_exceeded_total\{ns="busy"\} [1-9]/);
-    } finally {
-      await limited.server.stop();
-    }
+    const statuses: number[] = [];
+    for (let i = 0; i < 8; i++) statuses.push((await limited.send('GET', '/v1/busy/objects')).status);
+    expect(statuses.slice(0, 3)).toEqual([200, 200, 200]);
+    expect(statuses).toContain(429);
+    expect((await limited.send('GET', '/v1/idle/objects')).status).toBe(200);
+    const { text } = await limited.send('GET', '/metrics');
+    expect(text).toMatch(/rate_limit_exceeded_total\{ns="busy"\} [1-9]/);
   });
 });
 
@@ -239,17 +234,13 @@ describe('CAP_ISSUER and CAP_AUDIENCE', () => {
   it('reject tokens with another issuer or audience', async () => {
     const settings = { CAP_KEY_ACTIVE: KEY, CAP_ISSUER: 'https://auth.example', CAP_AUDIENCE: 'state' };
     const strict = await startTestServer(settings);
-    try {
-      const status = async (more: Record<string, unknown>): Promise<number> =>
-        (await strict.send('PUT', PATH, { token: mint(claims(more)), json: {} })).status;
-      const iss = 'https://auth.example';
-      expect(await status({ iss, aud: 'state' })).toBe(200);
-      expect(await status({ iss, aud: ['other', 'state'] })).toBe(200);
-      for (const more of [{}, { iss }, { aud: 'state' }, { iss, aud: 'other' }, { iss: 'x', aud: 'state' }]) {
-        expect([more, await status(more)]).toEqual([more, 401]);
-      }
-    } finally {
-      await strict.server.stop();
+    const status = async (more: Record<string, unknown>): Promise<number> =>
+      (await strict.send('PUT', PATH, { token: mint(claims(more)), json: {} })).status;
+    const iss = 'https://auth.example';
+    expect(await status({ iss, aud: 'state' })).toBe(200);
+    expect(await status({ iss, aud: ['other', 'state'] })).toBe(200);
+    for (const more of [{}, { iss }, { aud: 'state' }, { iss, aud: 'other' }, { iss: 'x', aud: 'state' }]) {
+      expect([more, await status(more)]).toEqual([more, 401]);
     }
   });
 });

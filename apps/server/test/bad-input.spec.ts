@@ -7,7 +7,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ MAX_BODY_BYTES: String(LIMIT_BYTES) });
 });
-afterAll(() => test.server.stop());
 
 /** Sends a body and returns the status, the code and the invalid fields. */
 async function put(body: string | Buffer, headers: Record<string, string> = {}) {
@@ -54,14 +53,10 @@ describe('a request body', () => {
     expect((await put(nested(256))).status).toBe(200);
     expect(await put(nested(257))).toMatchObject({ status: 400, code: 'invalid_request' });
     const big = await startTestServer();
-    try {
-      const response = await big.send('PUT', `${OBJECTS}/x`, { body: nested(10_000) });
-      expect([response.status, response.json().code]).toEqual([400, 'invalid_request']);
-      const broken = await big.send('PUT', `${OBJECTS}/x`, { body: '['.repeat(100_000) });
-      expect([broken.status, broken.json().code]).toEqual([400, 'invalid_request']);
-    } finally {
-      await big.server.stop();
-    }
+    const response = await big.send('PUT', `${OBJECTS}/x`, { body: nested(10_000) });
+    expect([response.status, response.json().code]).toEqual([400, 'invalid_request']);
+    const broken = await big.send('PUT', `${OBJECTS}/x`, { body: '['.repeat(100_000) });
+    expect([broken.status, broken.json().code]).toEqual([400, 'invalid_request']);
   });
 
   it('may be as large as the limit, with and without Content-Length', async () => {
@@ -86,13 +81,13 @@ describe('a request body', () => {
   });
 
   it('that is incomplete is never stored', async () => {
-    const before = test.engine.commands.length;
+    const before = test.commands.length;
     const response = await test.sendRaw(
       `PUT ${OBJECTS}/half HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 100\r\n\r\n{"body":1}`,
       { endAfter: true },
     );
     expect(response).toMatch(/^(?:HTTP\/1\.1 400 [^]*"code":"invalid_request"|$)/);
-    expect(test.engine.commands.length).toBe(before);
+    expect(test.commands.length).toBe(before);
     expect((await test.send('GET', `${OBJECTS}/half`)).status).toBe(404);
   });
 
@@ -320,7 +315,6 @@ describe('a number in a request', () => {
     const post = (path: string, json: unknown) => ['POST', `${NS}${path}`, { json }] as const;
     for (const [method, path, options] of [
       ['GET', `${OBJECTS}?limit=${number}`, {}],
-      ['GET', `${OBJECTS}?consistency=stale&min_seq=${number}`, {}],
       ['GET', `${OBJECTS}/number?at_seq=${number}`, {}],
       ['GET', `${OBJECTS}/number/history?limit=${number}`, {}],
       ['GET', `${NS}/watch?from_commit=${number}`, { headers: { 'last-event-id': 'x' } }],
@@ -336,6 +330,14 @@ describe('a number in a request', () => {
       const { status } = await test.send(method, path, options);
       expect([method, path, options, status < 500]).toEqual([method, path, options, true]);
     }
+    // A read waits for a position in the future until its time is over.
+    const read = test.engine.read.bind(test.engine);
+    const impatient = jest
+      .spyOn(test.engine, 'read')
+      .mockImplementation((request, options) => read(request, { ...options, timeoutMs: 50 }));
+    const stale = await test.send('GET', `${OBJECTS}?consistency=stale&min_seq=${number}`);
+    impatient.mockRestore();
+    expect([200, 400, 504]).toContain(stale.status);
   });
 });
 
@@ -357,12 +359,8 @@ describe('malformed HTTP', () => {
 });
 
 describe('an error of the engine', () => {
-  afterEach(() => {
-    test.engine.failure = undefined;
-  });
-
   it('that is unexpected does not reach the client', async () => {
-    test.engine.failure = new Error('secret path /var/lib/x');
+    jest.spyOn(test.engine, 'read').mockRejectedValueOnce(new Error('secret path /var/lib/x'));
     const response = await test.send('GET', `${OBJECTS}/x`);
     expect([response.status, response.json().code]).toEqual([500, 'internal']);
     expect(response.text).not.toContain('secret');

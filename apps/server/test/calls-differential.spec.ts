@@ -14,7 +14,6 @@ let shared: TestServer;
 beforeAll(async () => {
   [alone, shared] = [await startTestServer(), await startTestServer()];
 });
-afterAll(() => Promise.all([alone.server.stop(), shared.server.stop()]));
 
 const id = fc.constantFrom(...IDS, ...IDS, 'control\u0001');
 /** Positions are relative to the start of a run. */

@@ -91,7 +91,9 @@ const REQUESTS: readonly Request[] = [
 const ONLY_HTTP = /^(?:connection|content-length|date|keep-alive|vary)$/;
 
 it('gives each request the response, audit line and metrics of HTTP', async () => {
+  // The engine derives its time from both clocks.
   jest.spyOn(Date, 'now').mockReturnValue(Date.now());
+  jest.spyOn(performance, 'now').mockReturnValue(performance.now());
   const run = async (isOnChannel: boolean): Promise<Record<string, readonly unknown[]>> => {
     const test = await start({ LOG_LEVEL: 'error', AUDIT_DATA_ACCESS: 'all' });
     const channel = await TestChannel.open(test.server.httpPort);
@@ -170,7 +172,7 @@ it('responds to malformed heads and other routes with an error, and stays open',
     ['GET', '/metrics'],
   ])
     expect([path, await codeOf([method, path, ALICE])]).toEqual([path, 'unknown_route']);
-  expect(test.engine.commands).toEqual([]);
+  expect(test.commands).toEqual([]);
   expect((await channel.send(PUT)).status).toBe(200);
 });
 
@@ -187,7 +189,7 @@ it('runs only the first of two requests that are sent at once, and then closes',
   const { test, channel } = await open();
   expect((await channel.send(Buffer.concat([PUT, PUT]))).status).toBe(200);
   await channel.closed;
-  expect(test.engine.commands).toHaveLength(1);
+  expect(test.commands).toHaveLength(1);
 });
 
 it('refuses gateways, other targets and the admin port', async () => {
@@ -225,10 +227,11 @@ it('closes idle channels at a stop, and the others after their responses', async
   const { test, channel } = await open();
   const idle = await TestChannel.open(test.server.httpPort);
   const write = test.engine.write.bind(test.engine);
-  jest.spyOn(test.engine, 'write').mockImplementation(async (command) => {
+  jest.spyOn(test.engine, 'write').mockImplementation(async (...request) => {
+    const outcome = await write(...request);
     void test.server.stop();
     await idle.closed;
-    return write(command);
+    return outcome;
   });
   expect((await channel.send(PUT)).status).toBe(200);
   await channel.closed;

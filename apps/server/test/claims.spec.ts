@@ -1,21 +1,27 @@
 import { request as httpRequest } from 'node:http';
+import { until } from '../../../tools/launcher/until';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 /** Goal: claims return free objects with their leases, and waits are limited. Method: a real server over HTTP. */
-const NS = '/v1/agent%3A%2F%2Fdemo';
 const OPS = ['PUT', 'GET', 'LEASE'];
 
 let test: TestServer;
-beforeEach(async () => {
+/** The path of a namespace. Each test has its own. */
+let base: string;
+let namespaces = 0;
+beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY, MAX_WATCHERS_PER_TOKEN: '2' });
 });
-afterEach(() => test.server.stop());
+beforeEach(() => {
+  base = `/v1/n${++namespaces}`;
+});
+afterEach(() => jest.restoreAllMocks());
 
-const token = (ops = OPS, jti = 'worker'): string => mint(claims({ ops, jti }));
+const token = (ops = OPS, jti = 'worker'): string => mint(claims({ ns: 'n*', ops, jti }));
 const claim = (json: object, as = token()) =>
-  test.send('POST', `${NS}/claim`, { json: { owner: 'w', ttl: 30, ...json }, token: as });
+  test.send('POST', `${base}/claim`, { json: { owner: 'w', ttl: 30, ...json }, token: as });
 const put = (id: string, json: object, headers = {}) =>
-  test.send('PUT', `${NS}/objects/${id}`, { json, token: token(), headers });
+  test.send('PUT', `${base}/objects/${id}`, { json, token: token(), headers });
 
 it('returns matching objects with their leases, which fence writes, and then 204', async () => {
   await put('a', { type: 'note' });
@@ -37,7 +43,7 @@ it('returns matching objects with their leases, which fence writes, and then 204
 it('repeats the response for an idempotency key', async () => {
   for (const id of ['a', 'b']) await put(id, {});
   const send = (ttl: number) =>
-    test.send('POST', `${NS}/claim`, {
+    test.send('POST', `${base}/claim`, {
       ...{ json: { owner: 'w', ttl }, token: token() },
       headers: { 'idempotency-key': 'k' },
     });
@@ -72,31 +78,29 @@ it('needs a token that may read', async () => {
 it('waits only while its token is accepted', async () => {
   await put('a', {});
   const engineClaim = jest.spyOn(test.engine, 'claim');
-  const expiring = mint(claims({ ops: OPS, exp: Math.floor(Date.now() / 1_000) + 100 }));
+  const expiring = mint(claims({ ns: 'n*', ops: OPS, exp: Math.floor(Date.now() / 1_000) + 100 }));
   expect((await claim({ wait_seconds: 240 }, expiring)).status).toBe(200);
   expect(engineClaim.mock.calls[0]?.[0].waitMs).toBeLessThanOrEqual(160_000);
 });
 
 it('limits the waiting claims of a token, and ends them when their clients disconnect', async () => {
   const wait = (): { readonly end: () => void } => {
-    const json = JSON.stringify({ owner: 'w', ttl: 5, wait_seconds: 60 });
+    const json = JSON.stringify({ owner: 'w', ttl: 5, wait_seconds: 240 });
     const headers = { authorization: `Bearer ${token()}`, 'content-type': 'application/json' };
-    const options = { host: '127.0.0.1', port: test.server.httpPort, path: `${NS}/claim`, headers };
+    const options = { host: '127.0.0.1', port: test.server.httpPort, path: `${base}/claim`, headers };
     const outgoing = httpRequest({ ...options, method: 'POST', agent: false }).on('error', () => undefined);
     outgoing.end(json);
     return { end: () => outgoing.destroy() };
   };
-  const isFull = async (): Promise<boolean> => {
-    // A claim of another token that doesn't wait never counts.
-    expect((await claim({}, token(OPS, 'other'))).status).toBe(204);
-    return test.engine.waitingClaims === 2;
-  };
+  const engineClaim = jest.spyOn(test.engine, 'claim');
   const waiting = [wait(), wait()];
-  while (!(await isFull()));
+  await until('two waiting claims', () => engineClaim.mock.calls.length === 2);
+  // A claim that doesn't wait never counts.
+  expect((await claim({}, token(OPS, 'other'))).status).toBe(204);
   expect((await claim({ wait_seconds: 1 })).json()).toMatchObject({ status: 429, code: 'too_many_watchers' });
   expect((await claim({})).status).toBe(204);
   for (const { end } of waiting) end();
-  while (test.engine.waitingClaims > 0) await new Promise((resolve) => setImmediate(resolve));
+  await Promise.allSettled(engineClaim.mock.results.map(({ value }) => value as unknown));
 });
 
 it('fences writes with an encoded key, which may have spaces at its ends', async () => {

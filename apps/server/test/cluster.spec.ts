@@ -1,17 +1,57 @@
-import { StateError } from '#contracts';
+import { groupId, memberId, type NodeName, StateError } from '#contracts';
+import type { ClusterView, NodeDocument, ReplicaStatus } from '#replication';
 import { KEY, type TestServer, claims, mint, startTestServer } from './test-server';
 
-/** Goal: /admin/cluster returns the documented responses. Method: a real server in front of a simulated cluster. */
+/** Goal: /admin/cluster returns the documented responses. Method: a single node that reports a larger cluster. */
+const MEMBERS = [1, 2, 3].map(memberId);
+
+function node(member: number, state: NodeDocument['state']): NodeDocument & { alive: boolean } {
+  return {
+    member: memberId(member),
+    name: (state === 'removed' ? 'node-3' : `node-${member}`) as NodeName,
+    region: 'local',
+    host: member === 2 ? '::1' : '127.0.0.1',
+    port: 7400 + member,
+    httpUrl: `http://127.0.0.1:${8080 + member}`,
+    incarnation: String(member).repeat(32),
+    state,
+    alive: member < 3,
+  };
+}
+
+/** Three nodes and two groups. Node-3 is down and still a learner; node-1 leads, or else no node does. */
+function threeNodes(hasLeader: boolean): ClusterView {
+  const voters = MEMBERS.slice(0, 2);
+  const configuration = { voters, votersOutgoing: [], learners: MEMBERS.slice(2), learnersNext: [] };
+  const matches = MEMBERS.map((member) => ({ member, match: 50 - 10 * member }));
+  const groups = [0, 1].map(groupId).map((group) => {
+    const replicas = voters.map((member) => {
+      const role = member > 1 ? 'follower' : hasLeader ? 'leader' : 'preCandidate';
+      const positions = {
+        term: 7,
+        commit: 42,
+        applied: 42 - member,
+        matches: role === 'leader' ? matches : [],
+      };
+      const status = { group, role, leader: Number(hasLeader), configuration, ...positions };
+      return { ...(status as unknown as ReplicaStatus), member };
+    });
+    const wanted = group === 0 ? undefined : { replicas: 3, voters: MEMBERS, learners: [], forming: false };
+    const leader = replicas.find(({ role }) => role === 'leader');
+    return { group, regions: group === 0 ? undefined : ['eu'], leader, replicas, wanted, namespaces: group };
+  });
+  const nodes = [...MEMBERS.map((member) => node(member, 'active')), node(4, 'removed')];
+  return { clusterId: 'c0ffee', member: memberId(1), nodes, groups };
+}
+
+let test: TestServer;
+beforeAll(async () => {
+  test = await startTestServer();
+});
+afterEach(() => jest.restoreAllMocks());
+
 describe('/admin/cluster', () => {
-  let test: TestServer;
-  beforeAll(async () => {
-    test = await startTestServer({ CLUSTER_NODES: 'node-1=127.0.0.1:7401@local,node-2=[::1]:7402@local' });
-  });
-  afterAll(() => test.server.stop());
-  afterEach(() => {
-    test.engine.cluster.failure = undefined;
-    test.engine.cluster.leaderless = false;
-  });
+  beforeEach(() => void jest.spyOn(test.engine.cluster, 'view').mockResolvedValue(threeNodes(true)));
 
   it('returns nodes and groups with node names', async () => {
     const response = await test.send('GET', '/admin/cluster');
@@ -51,7 +91,7 @@ describe('/admin/cluster', () => {
   });
 
   it('returns the known state of a group without a leader', async () => {
-    test.engine.cluster.leaderless = true;
+    jest.spyOn(test.engine.cluster, 'view').mockResolvedValue(threeNodes(false));
     const { groups } = (await test.send('GET', '/admin/cluster')).json<{ groups: unknown[] }>();
     expect(groups[1]).toEqual({
       group_id: 1,
@@ -99,13 +139,15 @@ describe('/admin/cluster', () => {
   });
 
   it('starts a removal and a leadership transfer', async () => {
+    jest.spyOn(test.engine.cluster, 'removeNode').mockResolvedValue(node(2, 'leaving'));
+    const transfer = jest.spyOn(test.engine.cluster, 'transferLeader').mockResolvedValue();
     const removed = await test.send('DELETE', '/admin/cluster/nodes/node-2');
     expect([removed.status, removed.json()]).toEqual([200, { node_id: 'node-2', state: 'leaving' }]);
     const asked = await test.send('POST', '/admin/cluster/transfer-leader', {
       json: { group_id: 1, node_id: 'node-2' },
     });
     expect([asked.status, asked.json()]).toEqual([200, { group_id: 1, node_id: 'node-2' }]);
-    expect(test.engine.cluster.transfers).toEqual([[1, 'node-2']]);
+    expect(transfer.mock.calls).toEqual([[1, 'node-2']]);
   });
 
   it.each([
@@ -155,28 +197,26 @@ describe('/admin/cluster', () => {
       ['timeout', 504, undefined],
     ] as const) {
       const failure = new StateError(code, 'why');
-      test.engine.failure = failure;
-      test.engine.cluster.failure = failure;
+      for (const name of ['read', 'write', 'watch'] as const)
+        jest.spyOn(test.engine, name).mockRejectedValue(failure);
+      for (const name of ['view', 'removeNode', 'transferLeader'] as const)
+        jest.spyOn(test.engine.cluster, name).mockRejectedValue(failure);
       for (const [method, path, json] of requests) {
         const response = await test.send(method, path, { json });
         const seen = [method, path, response.status, response.json().code, response.headers['retry-after']];
         expect(seen).toEqual([method, path, status, code, retryAfter]);
       }
     }
-    test.engine.failure = undefined;
   });
 });
 
 describe('a single node', () => {
   it('explains how to add nodes', async () => {
-    const test = await startTestServer();
-    test.engine.cluster.alone = true;
     const response = await test.send('POST', '/admin/cluster/nodes');
     expect([response.status, response.json().detail]).toEqual([
       409,
       expect.stringContaining('CLUSTER_NODES'),
     ]);
-    await test.server.stop();
   });
 });
 
@@ -194,6 +234,5 @@ describe('/admin/cluster with tokens', () => {
       expect([path, (await test.send(method, path)).status]).toEqual([path, 401]);
       expect([path, (await test.send(method, path, { token: mint(claims()) })).status]).toEqual([path, 403]);
     }
-    await test.server.stop();
   });
 });

@@ -1,18 +1,10 @@
-import {
-  chmodSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { serve } from '../src/bootstrap';
+import { testEnvironment } from './test-server';
 
-const ENVIRONMENT = { DEV_MODE: 'true', HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent' };
+const ENVIRONMENT = testEnvironment();
+const newFolder = (): string => testEnvironment().DATA_DIR;
 
 describe('the data folder', () => {
   it.each(['/proc/no-such-folder', '/etc/hostname/below'])(
@@ -25,7 +17,7 @@ describe('the data folder', () => {
   );
 
   it('can be used by one node at a time', async () => {
-    const DATA_DIR = join(mkdtempSync(join(tmpdir(), 'data-folder-')), 'new', 'folder');
+    const DATA_DIR = join(newFolder(), 'new', 'folder');
     const first = await serve({ ...ENVIRONMENT, DATA_DIR });
     await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('is in use by another node');
     await first.stop();
@@ -33,7 +25,7 @@ describe('the data folder', () => {
   });
 
   it('is not accessible to other users, even if an earlier version left it open', async () => {
-    const DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
+    const DATA_DIR = newFolder();
     chmodSync(DATA_DIR, 0o755);
     await (await serve({ ...ENVIRONMENT, DATA_DIR })).stop();
     expect(statSync(DATA_DIR).mode & 0o777).toBe(0o700);
@@ -47,7 +39,7 @@ describe('the data folder', () => {
     let DATA_DIR: string;
     const start = async (): Promise<void> => (await serve({ ...ENVIRONMENT, DATA_DIR })).stop();
     beforeEach(async () => {
-      DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
+      DATA_DIR = newFolder();
       await start();
     });
 
@@ -70,7 +62,7 @@ describe('the data folder', () => {
     });
 
     it.each(['wal', 'groups'])('prevents the start with the folder %s of another node', async (name) => {
-      const other = mkdtempSync(join(tmpdir(), 'data-folder-'));
+      const other = newFolder();
       await (await serve({ ...ENVIRONMENT, DATA_DIR: other })).stop();
       rmSync(join(DATA_DIR, name), { recursive: true });
       renameSync(join(other, name), join(DATA_DIR, name));
@@ -79,7 +71,7 @@ describe('the data folder', () => {
   });
 
   it('prevents the start if its format is newer', async () => {
-    const DATA_DIR = mkdtempSync(join(tmpdir(), 'data-folder-'));
+    const DATA_DIR = newFolder();
     writeFileSync(join(DATA_DIR, 'node.json'), '{"format":7}');
     await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 7');
     expect(readdirSync(DATA_DIR)).toEqual(['node.json']);

@@ -17,13 +17,9 @@ function routesIn(page: string): readonly string[] {
 // Goal: the reference lists every route, and no other. Method: compare its tables with the OpenAPI document.
 test('the tables of requests match the routes', async () => {
   const node = await startTestServer();
-  try {
-    const { paths } = (await node.send('GET', '/openapi.json')).json<{ paths: Record<string, object> }>();
-    const served = Object.entries(paths).flatMap(([path, operations]) =>
-      Object.keys(operations).map((method) => normalized(`${method.toUpperCase()} ${path}`)),
-    );
-    expect(new Set(PAGES.flatMap(routesIn).map(normalized))).toEqual(new Set(served));
-  } finally {
-    await node.server.stop();
-  }
+  const { paths } = (await node.send('GET', '/openapi.json')).json<{ paths: Record<string, object> }>();
+  const served = Object.entries(paths).flatMap(([path, operations]) =>
+    Object.keys(operations).map((method) => normalized(`${method.toUpperCase()} ${path}`)),
+  );
+  expect(new Set(PAGES.flatMap(routesIn).map(normalized))).toEqual(new Set(served));
 });

@@ -1,6 +1,7 @@
+import { until } from '../../../tools/launcher/until';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
-/** Goal: only a deliberate, permitted request erases data. Method: a real server with the real state machine. */
+/** Goal: only a deliberate, permitted request erases data. Method: a real server. */
 const NS = '/v1/agent%3A%2F%2Fdemo';
 const token = mint(claims({ sub: 'officer', ns: '*' }));
 
@@ -8,7 +9,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
-afterAll(() => test.server.stop());
 
 it.each<[number, string[], object | undefined]>([
   [403, ['PUT', 'GET'], { prefix: 'a' }],
@@ -28,10 +28,15 @@ it('starts one erasure for a repeated request, which only its namespace shows', 
   const erase = () =>
     test.send('POST', `${NS}/erase`, { json: { prefix: 'a' }, token, headers: { 'idempotency-key': 'k' } });
   const first = await erase();
-  expect([first.status, first.json()]).toMatchObject([202, { state: 'queued', by: 'officer', objects: 1 }]);
-  expect((await erase()).text).toBe(first.text);
+  expect([first.status, first.json()]).toMatchObject([202, { by: 'officer', objects: 1 }]);
+  // Every response shows the present progress, so they are only equal at the end.
   const { location = '' } = first.headers;
-  expect((await test.send('GET', location, { token })).text).toBe(first.text);
+  const done = await until('the erasure', async () => {
+    const response = await test.send('GET', location, { token });
+    return response.json().state === 'done' && response;
+  });
+  expect(done.json()).toMatchObject({ id: first.json().id, by: 'officer', objects: 1 });
+  expect((await erase()).text).toBe(done.text);
   for (const path of [location.replace('demo', 'other'), `${location}x`])
     expect((await test.send('GET', path, { token })).status).toBe(404);
 });

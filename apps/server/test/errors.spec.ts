@@ -21,10 +21,11 @@ describe('an error response', () => {
   beforeAll(async () => {
     test = await startTestServer();
   });
-  afterAll(() => test.server.stop());
 
   it.each(ERROR_CODES)('for %s has the documented status, code and fields', async (code) => {
-    test.engine.failure = new StateError(code, 'some detail', { current_commit_seq: 3 });
+    jest
+      .spyOn(test.engine, 'write')
+      .mockRejectedValueOnce(new StateError(code, 'some detail', { current_commit_seq: 3 }));
     const response = await test.send('PUT', '/v1/a/objects/x', { json: {} });
     const { status } = STATUS_TABLE[code];
     expect(response.status).toBe(status);
@@ -42,7 +43,9 @@ describe('an error response', () => {
   });
 
   it('omits fields that are only for other nodes', async () => {
-    test.engine.failure = new StateError('not_ready', 'some detail', { moved: true, retry_after: 3 });
+    jest
+      .spyOn(test.engine, 'write')
+      .mockRejectedValueOnce(new StateError('not_ready', 'some detail', { moved: true, retry_after: 3 }));
     const response = await test.send('PUT', '/v1/a/objects/x', { json: {} });
     expect(Object.keys(response.json()).sort()).toEqual([
       'code',

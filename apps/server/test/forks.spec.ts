@@ -1,12 +1,11 @@
+import { join } from 'node:path';
 import { commitSeq } from '#contracts';
-import { NO_SETTINGS, type NamespaceSettings } from '#replication';
+import { DEFAULT_GROUP, NO_SETTINGS, type NamespaceSettings } from '#replication';
 import { readApplied, skipPositions } from '#state-machine';
+import { DEFAULT_STATE_MEMORY, RocksStateStores } from '#storage';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
-/**
- * Goal: a fork is safe to retry, loosens no setting, and works after a restore. Method: a real server with the real state
- * machine.
- */
+/** Goal: a fork is safe to retry, loosens no setting, and works after a restore. Method: a real server. */
 let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({
@@ -17,7 +16,6 @@ beforeAll(async () => {
     HISTORY_RETENTION_BYTES: '1000000',
   });
 });
-afterAll(() => test.server.stop());
 
 const token = mint(claims({ ns: '*' }));
 const get = (path: string) => test.send('GET', `/v1/${path}`, { token });
@@ -86,7 +84,7 @@ describe('an idempotency key', () => {
 
 describe('the settings of a fork', () => {
   async function inherited(ns: string, settings: Partial<NamespaceSettings>): Promise<unknown> {
-    test.engine.namespaces.known.set(ns, { ...NO_SETTINGS, ...settings });
+    await test.engine.namespaces.set(ns, { ...NO_SETTINGS, ...settings });
     expect((await fork(ns, `${ns}-fork`)).status).toBe(201);
     return test.engine.namespaces.settings(`${ns}-fork`);
   }
@@ -94,7 +92,10 @@ describe('the settings of a fork', () => {
   it('are the defaults where the origin is looser', async () => {
     const looser = { audit: 'none', quota: { objects: 51 }, replicas: 1, historyBytes: 1_000_001 } as const;
     const retention = { seconds: 3_601, commits: undefined };
-    expect(await inherited('loose', { ...looser, retention })).toEqual(NO_SETTINGS);
+    expect(await inherited('loose', { ...looser, retention })).toEqual({
+      ...NO_SETTINGS,
+      inheritedFrom: 'loose',
+    });
   });
 
   it('are those of the origin where it is stricter', async () => {
@@ -103,16 +104,26 @@ describe('the settings of a fork', () => {
       ...{ quota: { objects: 49, bytes: 1e6 }, replicas: 5, historyBytes: 999_999 },
       ...{ maxQps: 1_000, maxBytes: 1_000, retention: { seconds: 60, commits: 9 }, indexes: ['$.n'] },
     };
-    expect(await inherited('strict', stricter)).toEqual({ ...NO_SETTINGS, ...stricter });
+    expect(await inherited('strict', stricter)).toEqual({
+      ...NO_SETTINGS,
+      ...stricter,
+      inheritedFrom: 'strict',
+    });
   });
 });
 
 it('forks, compares and reads the present after a restore, but not a discarded position', async () => {
-  const { store } = test.engine;
   await put('restored', 'a');
   const { commit_seq: keptSeq } = await put('other', 'x');
+  await test.server.stop();
+  const DATA_DIR = test.server.config.dataDir;
+  const stores = new RocksStateStores({ folder: join(DATA_DIR, 'groups'), memory: DEFAULT_STATE_MEMORY });
+  const store = await stores.open(DEFAULT_GROUP);
   const restoredSeq = readApplied(store).commitSeq + 1_000;
   store.write({ puts: [skipPositions(store, commitSeq(restoredSeq))], deletes: [] });
+  await store.flush();
+  await store.close();
+  test = await startTestServer({ CAP_KEY_ACTIVE: KEY, DATA_DIR });
   for (const path of ['new/timeline', 'restored/diff?with=new', `restored/objects?at_seq=${keptSeq}`])
     expect([path, (await get(path)).status]).toEqual([path, 200]);
   expect((await get(`restored/diff?from_seq=${keptSeq + 1}`)).status).toBe(410);

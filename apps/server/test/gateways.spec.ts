@@ -6,7 +6,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE_ID: 'active', CAP_KEY_ACTIVE: KEY });
 });
-afterAll(() => test.server.stop());
 
 const token = mint(claims({ ns: 'agent://demo*' }));
 const admin = mint(claims({ ns: 'admin://global', ops: ['ADMIN'] }));

@@ -1,10 +1,6 @@
-import { NO_SETTINGS } from '#replication';
 import { type SendOptions, type TestServer, startTestServer } from './test-server';
 
-/**
- * Goal: leases, fencing tokens and idempotency keys work as documented. Method: a real server with the real state
- * machine.
- */
+/** Goal: leases, fencing tokens and idempotency keys work as documented. Method: a real server. */
 const NS = '/v1/agent%3A%2F%2Fdemo';
 const OBJECTS = `${NS}/objects`;
 
@@ -12,7 +8,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer();
 });
-afterAll(() => test.server.stop());
 
 interface Lease {
   readonly key: string;
@@ -29,11 +24,12 @@ const put = (id: string, json: unknown, headers: Record<string, string> = {}) =>
 
 describe('a lease', () => {
   it('has one owner, is visible to others, can be renewed and released', async () => {
+    const startMs = Date.now();
     const taken = await acquire('l/1 ü', 'a');
     expect(taken.status).toBe(200);
     const held = taken.json<Lease>();
     expect(held).toMatchObject({ key: 'l/1 ü', owner: 'a' });
-    expect(Date.parse(held.expires_at)).toBeGreaterThan(Date.now() + 29_000);
+    expect(Date.parse(held.expires_at)).toBeGreaterThan(startMs + 29_000);
     const refused = await acquire('l/1 ü', 'b');
     expect([refused.status, refused.json()]).toEqual([
       409,
@@ -50,9 +46,9 @@ describe('a lease', () => {
   });
 
   it('expires, and its former owner gets lease_lost', async () => {
-    const first = (await acquire('e', 'a', 1)).json<Lease>();
+    const first = (await acquire('e', 'a')).json<Lease>();
     expect((await acquire('e', 'b')).status).toBe(409);
-    test.engine.skippedMs += 1_001;
+    await test.advanceClock(30_001);
     const second = (await acquire('e', 'b')).json<Lease>();
     expect(second.token).toBeGreaterThan(first.token);
     for (const [action, more] of [
@@ -181,7 +177,7 @@ describe('a condition in the headers', () => {
     ['/lease/renew', { ...LEASE, ttl: 5, token: 1 }, { 'if-fence': '1' }],
     ['/lease/release', { ...LEASE, token: 1 }, { 'if-resource': 'x' }],
   ])('is rejected where it does not apply: %s %j %j', async (path, json, headers) => {
-    const before = test.engine.commands.length;
+    const before = test.commands.length;
     const response = await refused(path, json, headers);
     const problem = response.json<{ code: string; errors: { field: string }[] }>();
     expect([response.status, problem.code, problem.errors[0]?.field]).toEqual([
@@ -189,7 +185,7 @@ describe('a condition in the headers', () => {
       'invalid_request',
       Object.keys(headers)[0],
     ]);
-    expect(test.engine.commands.length).toBe(before);
+    expect(test.commands.length).toBe(before);
   });
 
   it('for a batch is rejected with the right alternative', async () => {
@@ -209,7 +205,7 @@ describe('a fence', () => {
       headers: { ...fence, 'content-type': 'application/merge-patch+json' },
     });
     expect(patched.status).toBe(200);
-    test.engine.skippedMs += 31_000;
+    await test.advanceClock(31_000);
     const late = await put('fenced', { body: 3 }, fence);
     expect([late.status, late.json().code]).toEqual([409, 'fence_stale']);
     const next = (await acquire('büro', 'b')).json<Lease>();
@@ -309,14 +305,15 @@ describe('an idempotency key', () => {
       });
     const first = await send('PATCH', `${OBJECTS}/limited`, patch);
     const firstBatch = await send('POST', `${NS}/batch`, batch);
-    test.engine.namespaces.known.set('agent://demo', { ...NO_SETTINGS, maxBytes: 2_000 });
+    const settings = '/admin/namespaces/agent%3A%2F%2Fdemo';
+    expect((await test.send('PUT', settings, { json: { max_bytes: 2_000 } })).status).toBe(200);
     try {
       const again = await send('PATCH', `${OBJECTS}/limited`, patch);
       expect([again.status, again.text]).toEqual([200, first.text]);
       const againBatch = await send('POST', `${NS}/batch`, batch);
       expect([againBatch.status, againBatch.text]).toEqual([200, firstBatch.text]);
     } finally {
-      test.engine.namespaces.known.delete('agent://demo');
+      await test.send('DELETE', settings);
     }
   });
 
@@ -325,19 +322,19 @@ describe('an idempotency key', () => {
     const first = await put('d', { body: 1 }, headers);
     const elsewhere = await test.send('PUT', '/v1/other/objects/d', { json: { body: 2 }, headers });
     expect(elsewhere.status).toBe(200);
-    test.engine.skippedMs += 86_399_000;
+    await test.advanceClock(86_370_000);
     expect((await put('d', { body: 1 }, headers)).text).toBe(first.text);
-    test.engine.skippedMs += 2_000;
+    await test.advanceClock(31_000);
     const later = await put('d', { body: 1 }, headers);
     expect(later.headers['idempotency-replayed']).toBeUndefined();
     expect(later.text).not.toBe(first.text);
   });
 
   it.each(['', 'k'.repeat(256), '\u00fc', 'a\tb'])('is rejected if malformed: %j', async (key) => {
-    const before = test.engine.commands.length;
+    const before = test.commands.length;
     const response = await put('keyed', {}, { 'idempotency-key': key });
     const problem = response.json<{ errors: { field: string }[] }>();
     expect([response.status, problem.errors[0]?.field]).toEqual([400, 'idempotency-key']);
-    expect(test.engine.commands.length).toBe(before);
+    expect(test.commands.length).toBe(before);
   });
 });

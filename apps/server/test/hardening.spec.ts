@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readConfig } from '../src/config';
 import { SERVER_LIMITS } from '../src/config/server-limits';
+import { until } from '../../../tools/launcher/until';
 import { KEY, NEXT_KEY, type TestServer, claims, mint, startTestServer } from './test-server';
 
 // Goal: untrusted clients cost little and cannot affect others, and admin requests are logged.
@@ -61,7 +62,7 @@ describe('request bodies', () => {
     const watches = await Promise.all([1, 2].map(() => fetch(url, { method: 'POST', headers, body })));
     expect([await put(hostile), await put(other)]).toEqual([503, 200]);
     for (const watch of watches) await watch.body?.cancel();
-    await until(async () => (await put(hostile)) === 200);
+    await until('free memory', async () => (await put(hostile)) === 200);
   });
 
   it('in progress may only take a share of the memory', async () => {
@@ -73,17 +74,17 @@ describe('request bodies', () => {
     let waiting = 0;
     let release = (): void => undefined;
     const released = new Promise<void>((resolve) => (release = resolve));
-    engine.write = async (command) => {
+    engine.write = async (...request) => {
       waiting += 1;
       await released;
-      return write(command);
+      return write(...request);
     };
     const large = { json: { body: 'x'.repeat(1_000_000) } };
     const json = JSON.stringify(large.json);
     const head = `PUT ${PATH} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`;
     const open = await Promise.all([1, 2, 3, 4].map(() => connected(server.httpPort)));
     for (const socket of open) socket.write(`${head}content-length: ${json.length}\r\n\r\n${json}`);
-    await until(() => Promise.resolve(waiting === open.length));
+    await until('the writes', () => waiting === open.length);
     const refused = await send('PUT', PATH, large);
     expect([refused.status, refused.headers['retry-after'], refused.json()]).toEqual([
       503,
@@ -93,7 +94,7 @@ describe('request bodies', () => {
     // The memory is free again after the clients have disconnected.
     for (const socket of open) socket.destroy();
     release();
-    await until(async () => (await send('PUT', PATH, large)).status === 200);
+    await until('free memory', async () => (await send('PUT', PATH, large)).status === 200);
   });
 });
 
@@ -107,10 +108,10 @@ describe('connections', () => {
     const put = `PUT ${PATH} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`;
     const padded = '{}'.padEnd(1_000_000);
     socket.write(`${put}content-length: ${padded.length}\r\n\r\n${padded}`.repeat(4));
-    await until(async () => (await test.send('GET', PATH)).headers['etag'] === '"4"');
+    await until('the puts', async () => (await test.send('GET', PATH)).headers['etag'] === '"4"');
     expect((await test.send('PUT', PATH, { json })).status).toBe(503);
     socket.destroy();
-    await until(async () => (await test.send('PUT', PATH, { json })).status === 200);
+    await until('free memory', async () => (await test.send('PUT', PATH, { json })).status === 200);
   });
 
   it('over the limit of an address are closed before a byte is read', async () => {
@@ -123,9 +124,12 @@ describe('connections', () => {
     const metrics = await send('GET', '/metrics', { port: server.adminPort }).catch(() => undefined);
     expect(metrics).toBeUndefined();
     open[0]?.destroy();
-    await until(async () => (await send('GET', '/health').catch(() => undefined))?.status === 200);
+    await until(
+      'a free connection',
+      async () => (await send('GET', '/health').catch(() => undefined))?.status === 200,
+    );
     for (const socket of open) socket.destroy();
-    await until(async () =>
+    await until('the metric', async () =>
       (await send('GET', '/metrics').catch(() => undefined))?.text.includes(
         'http_connections_refused_total{reason="address"}',
       ),
@@ -142,7 +146,7 @@ describe('connections', () => {
     watch.on('data', (chunk: Buffer) => (seen += chunk.toString()));
     let watchEnded = false;
     watch.once('close', () => (watchEnded = true));
-    await until(() => Promise.resolve(seen.includes('BOOKMARK')));
+    await until('the watch', () => seen.includes('BOOKMARK'));
     const slow = await connected(server.httpPort);
     const text = 'GET /health HTTP/1.1\r\nhost: localhost\r\nx-slow: ';
     let sent = 0;
@@ -162,8 +166,11 @@ describe('idle connections', () => {
   const short = { headersTimeoutMs: 300, keepAliveTimeoutMs: 300, inactivityTimeoutMs: 500 };
   /** With one connection per address, the next request succeeds only after the server has closed this one. */
   const ONE = { MAX_CONNECTIONS_PER_ADDRESS: '1' };
-  const ended = (test: TestServer): Promise<void> =>
-    until(async () => (await test.send('GET', '/health').catch(() => undefined))?.status === 200);
+  const ended = (test: TestServer): Promise<boolean> =>
+    until(
+      'a free connection',
+      async () => (await test.send('GET', '/health').catch(() => undefined))?.status === 200,
+    );
 
   beforeEach(() => {
     for (const [name, value] of Object.entries(short))
@@ -234,7 +241,7 @@ describe('key files', () => {
         (await send('PUT', PATH, { token, json: {} })).status;
       expect([await status(old), await status(fresh)]).toEqual([200, 401]);
       writeFileSync(file, NEXT_KEY);
-      await until(async () => (await status(fresh)) === 200);
+      await until('the new key', async () => (await status(fresh)) === 200);
       expect(await status(old)).toBe(401);
     } finally {
       rmSync(folder, { recursive: true });
@@ -253,13 +260,4 @@ function connected(port: number): Promise<Socket> {
 function closed(socket: Socket): Promise<void> {
   socket.resume();
   return new Promise((resolve) => (socket.closed ? resolve() : void socket.once('close', () => resolve())));
-}
-
-/** The deadline only prevents a failed test from hanging. */
-async function until(condition: () => Promise<boolean | undefined>): Promise<void> {
-  const deadlineMs = performance.now() + 25_000;
-  while (!(await condition())) {
-    if (performance.now() > deadlineMs) throw new Error('the condition was not met within 25 s');
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
 }

@@ -1,9 +1,7 @@
+import { until } from '../../../tools/launcher/until';
 import { type TestServer, startTestServer } from './test-server';
 
-/**
- * Goal: history, reads in the past and queries over bodies work as documented. Method: a real server with the real
- * state machine.
- */
+/** Goal: history, reads in the past and queries over bodies work as documented. Method: a real server. */
 const NS = '/v1/agent%3A%2F%2Fdemo';
 const OBJECTS = `${NS}/objects`;
 
@@ -11,7 +9,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer();
 });
-afterAll(() => test.server.stop());
 
 interface Version {
   readonly id: string;
@@ -32,7 +29,7 @@ describe('history', () => {
     const first = await put('h', { body: 1 });
     const second = await put('h', { body: 2 });
     await test.send('DELETE', `${OBJECTS}/h`);
-    const third = await put('h', { body: 3, ttl_seconds: 1 });
+    const third = await put('h', { body: 3, ttl_seconds: 3_600 });
     await put('ha', { body: 'another' });
     const all = (await history('h')).json<Version[]>();
     expect(all.map(({ body, deleted }) => deleted ?? body)).toEqual([3, true, 2, 1]);
@@ -60,9 +57,9 @@ describe('history', () => {
 
   it('returns the object at a commit position or a time', async () => {
     const first = await put('t', { body: 1 });
-    test.engine.skippedMs += 60_000;
+    await test.advanceClock(60_000);
     const second = await put('t', { body: 2, ttl_seconds: 30 });
-    test.engine.skippedMs += 60_000;
+    await test.advanceClock(60_000);
     const other = await put('t2', {});
     const at = async (parameters: string) => {
       const response = await test.send('GET', `${OBJECTS}/t?${parameters}`);
@@ -190,11 +187,13 @@ describe('a query over bodies', () => {
     expect((await test.send('POST', '/admin/explain-query', { json: {} })).status).toBe(400);
 
     expect(refused.json().detail).toContain('index on $.n (');
-    test.engine.run({ kind: 'indexes', ns: 'many', paths: ['$.n'] });
+    const resume = test.holdCommands('build');
+    await test.send('PUT', '/admin/namespaces/many', { json: { indexes: ['$.n'] } });
+    await until('the index', async () => String((await explain({}))['building_paths']) === '$.n');
     expect((await ask({})).json().detail).toContain('wait until the index of $.n is complete');
     expect(await explain({})).toMatchObject({ index: 'objects', building_paths: ['$.n'], allowed: false });
-    for (let step = 0; step < 11; step++)
-      test.engine.run({ kind: 'build', ns: 'many', limit: 1_000, limitBytes: 1_000_000 });
+    resume();
+    await until('the build', async () => (await ask({})).status === 200);
     expect((await ask({})).json<Version[]>()).toHaveLength(12);
     expect(await explain({})).toEqual({
       index: 'field $.n',
@@ -205,5 +204,5 @@ describe('a query over bodies', () => {
       rows_read: 12,
       rows_returned: 12,
     });
-  }, 30_000);
+  });
 });

@@ -8,11 +8,11 @@ import {
 } from 'node:http2';
 import * as tls from 'node:tls';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
-import { serve, type RunningServer } from '../src/bootstrap';
+import { until } from '../../../tools/launcher/until';
+import type { RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
-import { MemoryEngine } from './memory-engine';
 import { frameOf, TestChannel } from './test-channel';
-import { engineModule } from './test-server';
+import { startTestServer, type TestServer } from './test-server';
 
 // Goal: HTTPS listeners serve HTTP/2 like HTTP/1.1, and one connection can't exhaust the server.
 // Method: a real server, and Node's HTTP/2 client. `tls.spec.ts` covers HTTP/1.1 on the same listeners.
@@ -51,7 +51,7 @@ interface Reply {
 describeTls('HTTP/2', () => {
   let authority: TestAuthority;
   let certificate: IssuedCertificate;
-  let engine: MemoryEngine;
+  let test: TestServer;
   let server: RunningServer;
   const sessions: ClientHttp2Session[] = [];
 
@@ -67,15 +67,9 @@ describeTls('HTTP/2', () => {
   });
 
   async function start(environment: NodeJS.ProcessEnv = {}): Promise<void> {
-    engine = new MemoryEngine();
-    server = await serve(
-      {
-        ...{ DEV_MODE: 'true', HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent' },
-        ...{ TLS_CERT_PATH: certificate.certPath, TLS_KEY_PATH: certificate.keyPath },
-        ...environment,
-      },
-      engineModule(() => engine),
-    );
+    const files = { TLS_CERT_PATH: certificate.certPath, TLS_KEY_PATH: certificate.keyPath };
+    test = await startTestServer({ ...files, ...environment });
+    server = test.server;
   }
 
   function open(
@@ -109,10 +103,6 @@ describeTls('HTTP/2', () => {
       if (body !== undefined) stream.end(body);
     });
   }
-
-  const until = async (condition: () => boolean): Promise<void> => {
-    while (!condition()) await new Promise((resolve) => setImmediate(resolve));
-  };
 
   it('opens a channel only on a connection of HTTP/1.1', async () => {
     const channel = await TestChannel.open(
@@ -162,35 +152,34 @@ describeTls('HTTP/2', () => {
     const watches = Array.from({ length: 50 }, () => session.request({ ':path': `${NS}/watch` }));
     const received = watches.map(() => '');
     watches.forEach((watch, at) => watch.on('data', (chunk: Buffer) => (received[at] += chunk.toString())));
-    await until(() => received.every((text) => text.includes('BOOKMARK')));
+    await until('the watches', () => received.every((text) => text.includes('BOOKMARK')));
     const replies = await Promise.all(
       Array.from({ length: 20 }, (_, at) => send(session, 'PUT', `${NS}/objects/o${at}`, { body: '{}' })),
     );
     expect(replies.every(({ status }) => status === 200)).toBe(true);
-    for (const { sink } of engine.watchers) sink.write(Buffer.from('data: 1\n\n'));
-    await until(() => received.every((text) => text.endsWith('data: 1\n\n')));
+    await until('the events', () => received.every((text) => text.match(/"type":"PUT"/g)?.length === 20));
     // A client that closes one of its streams ends only that watch.
     watches[0]!.close();
-    await until(() => engine.watchers.size === 49);
+    await until('the end of one watch', () => test.watchers() === 49);
     session.destroy();
-    await until(() => engine.watchers.size === 0);
+    await until('the end of all watches', () => test.watchers() === 0);
   });
 
   it('applies backpressure to each watch on its own', async () => {
     const session = open();
+    const opened = jest.spyOn(test.engine, 'watch');
     const [slow, fast] = [0, 1].map(() => session.request({ ':path': `${NS}/watch` }));
     slow!.pause();
     let text = '';
     fast!.on('data', (chunk: Buffer) => (text += chunk.toString()));
-    await until(() => engine.watchers.size === 2);
-    const [first, second] = [...engine.watchers];
-    while (first!.sink.write(Buffer.alloc(65_536, 'x')))
-      await new Promise((resolve) => setImmediate(resolve));
-    expect(first!.closed).toBe(false);
-    second!.sink.write(Buffer.from('data: 1\n\n'));
-    await until(() => text.endsWith('data: 1\n\n'));
-    first!.sink.end('stalled');
-    await until(() => engine.watchers.size === 1);
+    await until('the watches', () => test.watchers() === 2);
+    // Each event exceeds the window of a stream.
+    for (const id of ['first', 'last'])
+      await send(session, 'PUT', `${NS}/objects/${id}`, { body: `{"body":"${'x'.repeat(200_000)}"}` });
+    await until('the last event', () => text.includes('"id":"last"'));
+    expect(test.watchers()).toBe(2);
+    opened.mock.calls[0]![1].end('stalled');
+    await until('the end of the slow watch', () => test.watchers() === 1);
   });
 
   it('stops while connections are open, after the running requests', async () => {
@@ -199,7 +188,7 @@ describeTls('HTTP/2', () => {
     const watch = session.request({ ':path': `${NS}/watch` });
     let text = '';
     watch.on('data', (chunk: Buffer) => (text += chunk.toString()));
-    await until(() => text.includes('BOOKMARK'));
+    await until('the watch', () => text.includes('BOOKMARK'));
     const closed = new Promise((resolve) => session.once('close', resolve));
     await server.stop();
     await closed;

@@ -8,7 +8,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
-afterAll(() => test.server.stop());
 
 const token = mint(claims({ ns: '*', ops: ['PUT', 'GET', 'DELETE', 'LEASE'] }));
 const send = (method: string, path: string, json?: unknown) =>

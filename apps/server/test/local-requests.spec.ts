@@ -20,7 +20,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ DEV_HOSTS: 'Agentstate.test' });
 });
-afterAll(() => test.server.stop());
 
 async function status(method: string, path: string, headers: Record<string, string>, more: SendOptions = {}) {
   const json = method === 'PUT' ? {} : undefined;
@@ -91,10 +90,6 @@ describe('a server without keys', () => {
 
 it('a server with keys responds under any host name, because browsers do not store its tokens', async () => {
   const keyed = await startTestServer({ CAP_KEY_ACTIVE: KEY });
-  try {
-    const headers = { host: 'state.example', origin: 'https://app.example' };
-    expect((await keyed.send('GET', OBJECT, { headers })).status).toBe(401);
-  } finally {
-    await keyed.server.stop();
-  }
+  const headers = { host: 'state.example', origin: 'https://app.example' };
+  expect((await keyed.send('GET', OBJECT, { headers })).status).toBe(401);
 });

@@ -10,19 +10,17 @@ beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
 afterEach(() => jest.restoreAllMocks());
-afterAll(() => test.server.stop());
 
 const token = (ops: readonly string[], ns: string | readonly string[] = '*'): string =>
   mint(claims({ ns, ops }));
 const ALL = token(['PUT', 'GET', 'DELETE']);
 
 /** Stores objects with these ids, and returns the path of their namespace. */
-function store(ns: string, ids: readonly string[], tags: Record<string, string> = {}): string {
-  const operations = ids.map((id) => {
-    return { op: 'put', id, type: 'object', bodyJson: '{"n":1}', tags, parents: [] } as const;
-  });
-  test.engine.run({ kind: 'write', ns, operations });
-  return `/v1/${encodeURIComponent(ns)}`;
+async function store(ns: string, ids: readonly string[], tags: Record<string, string> = {}): Promise<string> {
+  const path = `/v1/${encodeURIComponent(ns)}`;
+  const ops = ids.map((id) => ({ op: 'put', id, body: { n: 1 }, tags }));
+  expect((await post(`${path}/batch`, { ops })).status).toBe(200);
+  return path;
 }
 
 const post = (path: string, json: unknown, as = ALL, headers: Record<string, string> = {}) =>
@@ -31,7 +29,7 @@ const idsOf = (objects: readonly ({ readonly id: string } | null)[]): readonly (
   objects.map((object) => object?.id);
 
 it('gets objects by their ids', async () => {
-  const ns = store('get', ['a', 'b']);
+  const ns = await store('get', ['a', 'b']);
   const response = await post(`${ns}/get`, { ids: ['b', 'none', 'a'] });
   expect([response.status, idsOf(response.json())]).toEqual([200, ['b', undefined, 'a']]);
   expect((await post(`${ns}/get`, { ids: [] })).json()).toEqual([]);
@@ -41,7 +39,7 @@ it('gets objects by their ids', async () => {
 });
 
 it('lists the segments of ids', async () => {
-  const ns = store('prefixes', ['a/1', 'a/2', 'b']);
+  const ns = await store('prefixes', ['a/1', 'a/2', 'b']);
   const get = (query: string) => test.send('GET', `${ns}/prefixes${query}`, { token: ALL });
   expect((await get('')).json()).toEqual(['a', 'b']);
   expect((await get('?prefix=a/')).json()).toEqual(['1', '2']);
@@ -52,7 +50,7 @@ it('lists the segments of ids', async () => {
 });
 
 it('queries ranges of ids in descending order, and counts all matches', async () => {
-  const ns = store('query', ['a', 'b', 'c', 'd']);
+  const ns = await store('query', ['a', 'b', 'c', 'd']);
   const query = { id: { gte: 'b' }, order: '-id', limit: 2, count: true };
   const response = await post(`${ns}/query`, query);
   expect([idsOf(response.json()), response.headers['x-total-count']]).toEqual([['d', 'c'], '3']);
@@ -65,8 +63,8 @@ it('queries ranges of ids in descending order, and counts all matches', async ()
 describe('a deletion by a filter', () => {
   it('deletes a limited number of objects at one position, and reports whether more match', async () => {
     jest.replaceProperty(LIMITS, 'deletedObjects', 3 as never);
-    const ns = store('large', ['a', 'b', 'c', 'd'], { k: 'v' });
-    store('large', ['kept']);
+    const ns = await store('large', ['a', 'b', 'c', 'd'], { k: 'v' });
+    await store('large', ['kept']);
     const first = (await post(`${ns}/delete`, { tags: { k: 'v' } })).json<{ commit_seq: number }>();
     expect(first).toEqual({ deleted: 3, commit_seq: first.commit_seq, more: true });
     const rest = { deleted: 1, commit_seq: first.commit_seq + 1, more: false };
@@ -76,17 +74,17 @@ describe('a deletion by a filter', () => {
   });
 
   it('deletes fewer objects at once if they have many tags', async () => {
+    const ns = await store('tagged', ['a', 'b', 'c'], { k: 'v', l: 'v' });
     jest.replaceProperty(LIMITS, 'changedTags', 4 as never);
-    const ns = store('tagged', ['a', 'b', 'c'], { k: 'v', l: 'v' });
     expect((await post(`${ns}/delete`, {})).json()).toMatchObject({ deleted: 2, more: true });
     expect((await post(`${ns}/delete`, {})).json()).toMatchObject({ deleted: 1, more: false });
   });
 
   it('happens once for an idempotency key', async () => {
-    const ns = store('once', ['a']);
+    const ns = await store('once', ['a']);
     const key = { 'idempotency-key': 'k' };
     const first = await post(`${ns}/delete`, { prefix: 'a' }, ALL, key);
-    store('once', ['a']);
+    await store('once', ['a']);
     const second = await post(`${ns}/delete`, { prefix: 'a' }, ALL, key);
     expect([second.text, second.headers['idempotency-replayed']]).toEqual([first.text, 'true']);
     expect((await post(`${ns}/delete`, { prefix: 'b' }, ALL, key)).status).toBe(422);
@@ -94,7 +92,7 @@ describe('a deletion by a filter', () => {
   });
 
   it('rejects empty conditions and versions, but accepts an empty filter', async () => {
-    const ns = store('conditions', ['a']);
+    const ns = await store('conditions', ['a']);
     const empty = [{ prefix: null }, { prefix: '' }, { tags: {}, id: {}, where: {} }, { allow_scan: true }];
     for (const filter of [...empty, { limit: 1 }, { prefx: 'a' }])
       expect((await post(`${ns}/delete`, filter)).status).toBe(400);
@@ -104,7 +102,7 @@ describe('a deletion by a filter', () => {
   });
 
   it('needs DELETE, and GET for conditions on bodies, which its result reveals', async () => {
-    const ns = store('grants', ['a', 'b']);
+    const ns = await store('grants', ['a', 'b']);
     const statusOf = async (filter: object, ...ops: string[]): Promise<number> =>
       (await post(`${ns}/delete`, filter, token(ops))).status;
     expect(await statusOf({ prefix: 'a' }, 'PUT', 'GET')).toBe(403);
@@ -117,7 +115,7 @@ describe('a deletion by a filter', () => {
 
 it('deletes all objects of a namespace', async () => {
   jest.replaceProperty(LIMITS, 'deletedObjects', 2 as never);
-  const ns = store('whole', ['a', 'b', 'c', 'd', 'e']);
+  const ns = await store('whole', ['a', 'b', 'c', 'd', 'e']);
   const send = (as: string) => test.send('DELETE', ns, { token: as });
   expect((await send(token(['PUT', 'GET']))).status).toBe(403);
   expect((await send(token(['DELETE']))).json()).toMatchObject({ deleted: 5, more: false });
@@ -127,11 +125,11 @@ it('deletes all objects of a namespace', async () => {
 
 it('keeps objects that are newer than the first deletion with the same idempotency key', async () => {
   jest.replaceProperty(LIMITS, 'deletedObjects', 2 as never);
-  const ns = store('whole-once', ['a', 'b', 'c']);
+  const ns = await store('whole-once', ['a', 'b', 'c']);
   const send = () => test.send('DELETE', ns, { token: ALL, headers: { 'idempotency-key': 'k' } });
   const first = await send();
   expect(first.json()).toMatchObject({ deleted: 3, more: false });
-  store('whole-once', ['new']);
+  await store('whole-once', ['new']);
   expect((await send()).text).toBe(first.text);
   expect(idsOf((await post(`${ns}/query`, {})).json())).toEqual(['new']);
 });
@@ -143,8 +141,8 @@ describe('the list of namespaces', () => {
   };
 
   it('contains only those that the token grants and that have objects', async () => {
-    for (const ns of ['team-a/1', 'team-a/2', 'team-b', 'team-b/1']) store(ns, ['x']);
-    const emptied = store('team-a/3', ['x']);
+    for (const ns of ['team-a/1', 'team-a/2', 'team-b', 'team-b/1']) await store(ns, ['x']);
+    const emptied = await store('team-a/3', ['x']);
     await test.send('DELETE', emptied, { token: ALL });
     expect(await list(token(['GET'], 'team-a/*'))).toEqual(['team-a/1', 'team-a/2']);
     expect(await list(token(['GET'], ['team-b', 'none', 'team-a/2', 'team-a/*']))).toEqual([
@@ -161,7 +159,7 @@ describe('the list of namespaces', () => {
   it('has totals and pages', async () => {
     const text = (await test.send('GET', '/v1/paged-1/objects', { token: ALL })).text;
     expect(text).toBe('[]');
-    for (const number of [1, 2, 3]) store(`paged-${number}`, ['x', 'y']);
+    for (const number of [1, 2, 3]) await store(`paged-${number}`, ['x', 'y']);
     const listed = await test.send('GET', '/v1/namespaces?prefix=paged-1', { token: ALL });
     const stored = (await test.send('GET', '/v1/paged-1/objects', { token: ALL })).json<object[]>();
     const bytes = stored.reduce((sum, object) => sum + Buffer.byteLength(JSON.stringify(object)), 0);

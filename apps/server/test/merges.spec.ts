@@ -1,18 +1,22 @@
 import { LIMITS } from '#contracts';
+import { until } from '../../../tools/launcher/until';
 import { startTestServer, type TestServer } from './test-server';
 
-/** Goal: a merge is bounded, and its retry is safe. Method: a real server with the real state machine. */
+/** Goal: a merge is bounded, and its retry is safe. Method: a real server. */
 let test: TestServer;
 beforeAll(async () => {
-  test = await startTestServer({ DEV_MODE: 'true' });
+  test = await startTestServer();
 });
 afterEach(() => jest.restoreAllMocks());
-afterAll(() => test.server.stop());
 
 const put = (ns: string, id: string, json: object) => test.send('PUT', `/v1/${ns}/objects/${id}`, { json });
 const fork = (ns: string) => test.send('POST', `/v1/${ns}/fork`, { json: { to: `${ns}-fork` } });
 const merge = (ns: string, headers: Record<string, string> = {}) =>
   test.send('POST', `/v1/${ns}/merge`, { json: { from: `${ns}-fork` }, headers });
+const expiryOf = (ns: string, id: string) =>
+  until(`the expiry of ${id}`, async () =>
+    (await test.send('GET', `/v1/${ns}/objects/${id}/history`)).text.includes('"deleted":true'),
+  );
 
 it('returns the first result to a retry, although both namespaces are in conflict by then', async () => {
   const key = { 'idempotency-key': 'k' };
@@ -52,9 +56,10 @@ it('needs the history of a change only while the origin differs', async () => {
   await put('old', 'brief', { body: 1, ttl_seconds: 60 });
   await fork('old');
   await put('old-fork', 'a', { body: 2 });
-  test.engine.skippedMs += 60_000;
-  test.engine.run({ kind: 'expire', limit: 256 });
-  test.engine.run({ kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 256 });
+  await test.advanceClock(60_000);
+  await expiryOf('old', 'brief');
+  await expiryOf('old-fork', 'brief');
+  await test.forgetHistory();
   await put('old-fork', 'b', { body: 1 });
   expect((await merge('old')).json()).toMatchObject({ code: 'compacted' });
   await put('old', 'a', { body: 2 });
@@ -65,14 +70,15 @@ const get = async (ns: string, id: string) =>
   (await test.send('GET', `/v1/${ns}/objects/${id}`)).json<Record<string, unknown>>();
 
 it('keeps the order of commits at one position, and the expiry of changed and renewed objects', async () => {
-  for (const id of ['renewed', 'lapsed']) await put('times', id, { ttl_seconds: id === 'lapsed' ? 60 : 600 });
-  await fork('times');
-  test.engine.skippedMs += 30_000;
   for (const id of ['renewed', 'lapsed'])
-    await put('times-fork', id, { ttl_seconds: id === 'lapsed' ? 60 : 600 });
-  for (const id of ['b', 'a']) await put('times-fork', id, { ttl_seconds: 600 });
-  test.engine.skippedMs += 40_000;
-  test.engine.run({ kind: 'expire', limit: 256 });
+    await put('times', id, { ttl_seconds: id === 'lapsed' ? 600 : 6_000 });
+  await fork('times');
+  await test.advanceClock(300_000);
+  for (const id of ['renewed', 'lapsed'])
+    await put('times-fork', id, { ttl_seconds: id === 'lapsed' ? 600 : 6_000 });
+  for (const id of ['b', 'a']) await put('times-fork', id, { ttl_seconds: 6_000 });
+  await test.advanceClock(400_000);
+  await expiryOf('times', 'lapsed');
   const { commit_seq } = (await merge('times')).json<{ commit_seq: number }>();
   for (const [at, id] of ['renewed', 'lapsed', 'b', 'a'].entries()) {
     const { ttl_seconds, expires_at, created_at } = await get('times-fork', id);
@@ -93,7 +99,7 @@ it('keeps the time of a version, unless the origin has a later one', async () =>
     one.split(' '),
   )) {
     await put(ns!, id!, {});
-    test.engine.skippedMs += 1_000;
+    await test.advanceClock(1_000);
   }
   await merge('clock');
   const [ours, last] = [await timeOf('clock', 'ours'), await timeOf('clock-fork', 'c')];
@@ -172,8 +178,7 @@ describe('streams', () => {
       expect([(await merge('again')).json(), await read('again')]).toMatchObject([{ streams: 1 }, expected]);
     }
     await change('again-fork', '+d');
-    test.engine.skippedMs += 1;
-    test.engine.run({ kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 10_000 });
+    await test.forgetHistory();
     await merge('again');
     expect(await read('again')).toBe('cd');
   });

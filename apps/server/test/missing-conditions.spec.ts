@@ -10,7 +10,6 @@ beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
   await post('objects', { id: 'a', type: 'note', body: 'hello' });
 });
-afterAll(() => test.server.stop());
 
 it.each<[string, object]>([
   ['delete', { type: 'note', prefix: null }],

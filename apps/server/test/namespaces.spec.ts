@@ -1,11 +1,11 @@
 import { StateError } from '#contracts';
-import { NO_SETTINGS } from '#replication';
-import { KEY, type TestServer, claims, mint, startTestServer } from './test-server';
+import { until } from '../../../tools/launcher/until';
+import { KEY, type TestServer, claims, mint, pretendSettings, startTestServer } from './test-server';
 
 const PATH = `/admin/namespaces/${encodeURIComponent('agent://pinned')}`;
 const PINNED = {
   regions: ['eu-west-1'],
-  replicas: 2,
+  replicas: 1,
   read_replicas: { 'eu-west-1': 1 },
   max_qps: 100,
   max_bytes: 64,
@@ -15,14 +15,13 @@ const PINNED = {
   indexes: ['$.status', "$['owner'].id"],
 };
 
-/** Goal: namespace settings work as documented. Method: a real server with settings in memory. */
+/** Goal: namespace settings work as documented. Method: a real server. */
 describe('/admin/namespaces', () => {
   let test: TestServer;
   beforeAll(async () => {
-    test = await startTestServer({ REGION: 'local' });
+    test = await startTestServer({ REGION: 'eu-west-1' });
   });
-  afterAll(() => test.server.stop());
-  afterEach(() => test.engine.namespaces.known.clear());
+  const configure = (ns: string, json: object) => test.send('PUT', `/admin/namespaces/${ns}`, { json });
 
   it('replaces, returns and deletes settings', async () => {
     expect((await test.send('GET', PATH)).status).toBe(404);
@@ -30,21 +29,21 @@ describe('/admin/namespaces', () => {
     const shown = {
       ns: 'agent://pinned',
       ...PINNED,
-      indexes_building: PINNED.indexes,
+      indexes_building: [],
       group_id: 2,
       moving_to_group_id: null,
       state: 'active',
       under_replicated: false,
     };
-    expect([set.status, set.json()]).toEqual([200, shown]);
+    // The response can come before or after the end of the move and of the builds.
+    const progress = { state: expect.any(String) as string, indexes_building: expect.any(Array) as string[] };
+    expect([set.status, set.json()]).toEqual([200, { ...shown, ...progress }]);
+    await until('the indexes', async () => {
+      const { state, indexes_building: building } = (await test.send('GET', PATH)).json();
+      return state === 'active' && String(building) === '';
+    });
     expect((await test.send('GET', PATH)).json()).toEqual(shown);
     expect((await test.send('GET', '/admin/namespaces')).json()).toEqual([shown]);
-    // The serving group reports which indexes are complete, regardless of the notation of the path.
-    test.engine.run({ kind: 'indexes', ns: 'agent://pinned', paths: ['$.owner.id'] });
-    expect((await test.send('GET', PATH)).json().indexes_building).toEqual(['$.status']);
-    test.engine.failure = new StateError('no_leader', 'none');
-    expect((await test.send('GET', PATH)).json().indexes_building).toBeNull();
-    test.engine.failure = undefined;
 
     const again = await test.send('PUT', PATH, { json: { regions: null, max_qps: 5 } });
     expect(again.json()).toEqual({
@@ -53,6 +52,8 @@ describe('/admin/namespaces', () => {
       replicas: 3,
       read_replicas: {},
       max_qps: 5,
+      group_id: 1,
+      state: progress.state,
       max_bytes: null,
       history_retention_seconds: null,
       history_retention_commits: null,
@@ -64,6 +65,18 @@ describe('/admin/namespaces', () => {
     expect((await test.send('DELETE', PATH)).status).toBe(204);
     expect((await test.send('DELETE', PATH)).status).toBe(404);
     expect((await test.send('GET', '/admin/namespaces')).json()).toEqual([]);
+  });
+
+  it('reports the indexes that are incomplete, regardless of the notation of their paths', async () => {
+    const building = async () => (await test.send('GET', '/admin/namespaces/built')).json().indexes_building;
+    await configure('built', { indexes: ['$.owner.id'] });
+    await until('the index', async () => String(await building()) === '');
+    const resume = test.holdCommands('indexes');
+    await configure('built', { indexes: PINNED.indexes });
+    expect(await building()).toEqual(['$.status']);
+    jest.spyOn(test.engine, 'read').mockRejectedValueOnce(new StateError('no_leader', 'none'));
+    expect(await building()).toBeNull();
+    resume();
   });
 
   it.each([
@@ -93,7 +106,12 @@ describe('/admin/namespaces', () => {
     expect(response.status).toBe(400);
     const { code, errors } = response.json<{ code: string; errors: { field: string }[] }>();
     expect([code, errors.map(({ field }) => field).sort()]).toEqual(['invalid_request', fields]);
-    expect(test.engine.namespaces.known.size).toBe(0);
+    expect((await test.send('GET', PATH)).status).toBe(404);
+  });
+
+  it('serves a namespace that is pinned to its own region', async () => {
+    expect((await configure('here', { regions: ['eu-west-1'] })).status).toBe(200);
+    expect((await test.send('PUT', '/v1/here/objects/x', { json: {} })).status).toBe(200);
   });
 
   it('rejects an invalid namespace', async () => {
@@ -105,7 +123,7 @@ describe('/admin/namespaces', () => {
   });
 
   it('rejects a request over the limits of its namespace', async () => {
-    test.engine.namespaces.known.set('small', { ...NO_SETTINGS, maxBytes: 20 });
+    await configure('small', { max_bytes: 20 });
     const tooLarge = await test.send('PUT', '/v1/small/objects/x', { json: { body: 'x'.repeat(20) } });
     expect([tooLarge.status, tooLarge.json()]).toEqual([
       413,
@@ -114,7 +132,7 @@ describe('/admin/namespaces', () => {
     expect(tooLarge.json().detail).toContain('max_bytes of the namespace');
     expect((await test.send('PUT', '/v1/small/objects/x', { json: {} })).status).toBe(200);
 
-    test.engine.namespaces.known.set('slow', { ...NO_SETTINGS, maxQps: 2 });
+    await configure('slow', { max_qps: 2 });
     const statuses: number[] = [];
     for (let count = 0; count < 20; count++)
       statuses.push((await test.send('GET', '/v1/slow/objects')).status);
@@ -174,10 +192,7 @@ const OPERATORS_OTHER_VERBS = [
 describe('a namespace pinned to other regions', () => {
   it('gets 451 for every request, before the body is read and without a metric label', async () => {
     const test = await startTestServer({ REGION: 'us-west-2', CAP_KEY_ACTIVE: KEY, RATE_LIMIT_QPS: '1' });
-    test.engine.namespaces.known.set('secret-name', {
-      ...NO_SETTINGS,
-      regions: ['eu-west-1', 'eu-central-1'],
-    });
+    pretendSettings(test, 'secret-name', { regions: ['eu-west-1', 'eu-central-1'] });
     const ops = ['PUT', 'GET', 'DELETE', 'WATCH', 'LEASE'];
     const token = mint(claims({ ns: 'secret-name', ops, max_qps: 1 }));
     for (const [method, path] of VERBS) {
@@ -211,8 +226,7 @@ describe('a namespace pinned to other regions', () => {
     expect(text).toMatch(/^region_refused_total\{op="ADMIN",reason="pin"\} 2$/m);
     expect(text).toMatch(/^region_refused_total\{op="PUT",reason="pin"\} 4$/m);
     expect(text).not.toContain('secret-name');
-    expect(test.engine.commands).toEqual([]);
-    await test.server.stop();
+    expect(test.commands).toEqual([]);
   });
 
   it('is rejected for a token of other regions', async () => {
@@ -228,38 +242,25 @@ describe('a namespace pinned to other regions', () => {
       expect([path, response.status, response.json().allowed_regions]).toEqual([path, 451, ['eu-west-1']]);
     }
     expect((await test.send('GET', '/metrics')).text).toContain('reason="token"');
-    await test.server.stop();
   });
 
   it('loses its metric label as soon as the node applies the pin', async () => {
     const test = await startTestServer({ REGION: 'us-west-2' });
     const label = 'rate_limit_exceeded_total{ns="moves"}';
     const metrics = async () => (await test.send('GET', '/metrics')).text;
-    const pin = (regions: string[] | undefined) =>
-      test.engine.namespaces.known.set('moves', { ...NO_SETTINGS, maxQps: 1, regions });
+    const pin = (regions: string[] | undefined) => pretendSettings(test, 'moves', { maxQps: 1, regions });
     const exceed = async () => {
       for (let count = 0; count < 5; count++) await test.send('GET', '/v1/moves/objects');
     };
-    try {
-      pin(undefined);
-      await exceed();
-      expect(await metrics()).toContain(label);
-      pin(['us-west-2', 'eu-west-1']);
-      expect(await metrics()).toContain(label);
-      pin(['eu-west-1']);
-      expect(await metrics()).not.toContain('moves');
-      pin(undefined);
-      await exceed();
-      expect(await metrics()).toContain(label);
-    } finally {
-      await test.server.stop();
-    }
-  });
-
-  it('is served in its own regions', async () => {
-    const test = await startTestServer({ REGION: 'eu-west-1' });
-    test.engine.namespaces.known.set('here', { ...NO_SETTINGS, regions: ['eu-west-1'] });
-    expect((await test.send('PUT', '/v1/here/objects/x', { json: {} })).status).toBe(200);
-    await test.server.stop();
+    pin(undefined);
+    await exceed();
+    expect(await metrics()).toContain(label);
+    pin(['us-west-2', 'eu-west-1']);
+    expect(await metrics()).toContain(label);
+    pin(['eu-west-1']);
+    expect(await metrics()).not.toContain('moves');
+    pin(undefined);
+    await exceed();
+    expect(await metrics()).toContain(label);
   });
 });

@@ -6,7 +6,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer();
 });
-afterAll(() => test.server.stop());
 
 describe('objects', () => {
   it('stores an object and returns it with the documented headers', async () => {

@@ -32,7 +32,6 @@ beforeAll(async () => {
   test = await startTestServer();
   document = (await test.send('GET', '/openapi.json')).json<Document>();
 });
-afterAll(() => test.server.stop());
 
 const resolve = (schema: Schema): Schema =>
   schema.$ref ? (document.components.schemas[schema.$ref.split('/').at(-1) ?? ''] ?? {}) : schema;
@@ -298,8 +297,10 @@ describe('the OpenAPI document', () => {
     const path = '/v1/{ns}/watch';
     const operation = document.paths[path]?.get;
     if (!operation) throw new Error('not documented');
+    // The other examples have removed the first commits from the history of their namespace.
+    const url = exampleOf(path, operation).url.replace('demo', 'unused');
     const contentType = await new Promise<string | undefined>((done, reject) => {
-      get({ port: test.server.httpPort, path: exampleOf(path, operation).url, agent: false }, (incoming) => {
+      get({ port: test.server.httpPort, path: url, agent: false }, (incoming) => {
         done(incoming.headers['content-type']);
         incoming.destroy();
       }).on('error', reject);

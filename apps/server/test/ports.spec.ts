@@ -6,7 +6,6 @@ describe('the ports', () => {
   beforeAll(async () => {
     test = await startTestServer();
   });
-  afterAll(() => test.server.stop());
 
   it('both serve health, readiness and metrics; only one serves the API', async () => {
     for (const port of [test.server.httpPort, test.server.adminPort]) {
@@ -14,7 +13,8 @@ describe('the ports', () => {
       expect([health.status, health.text]).toEqual([200, 'ok']);
       expect(health.headers['content-type']).toMatch(/^text\/plain/);
       const ready = await test.send('GET', '/ready', { port });
-      expect(ready.json()).toEqual({ status: 'ready', failed: [], storage: 'ok', nats: 'degraded' });
+      const checks = { storage: 'open', wal: 'open', group_0: 'caught up', group_1: 'caught up' };
+      expect(ready.json()).toEqual({ status: 'ready', failed: [], ...checks });
       expect((await test.send('GET', '/metrics', { port })).status).toBe(200);
     }
     const port = test.server.adminPort;
@@ -50,12 +50,13 @@ describe('the ports', () => {
   });
 
   it('report a failed readiness check while the process stays healthy', async () => {
-    test.engine.checks.push({ name: 'group 1', ok: false, detail: 'no leader' });
+    const checks = [{ name: 'group 1', ok: false, detail: 'no leader' }];
+    const readiness = jest.spyOn(test.engine, 'readiness').mockReturnValue(checks);
     const ready = await test.send('GET', '/ready');
     expect(ready.status).toBe(503);
     expect(ready.json()).toMatchObject({ status: 'not_ready', failed: ['group 1'], 'group 1': 'no leader' });
-    test.engine.checks.pop();
     expect((await test.send('GET', '/health')).status).toBe(200);
+    readiness.mockRestore();
   });
 
   it('respond despite a thousand silent connections', async () => {
@@ -79,15 +80,11 @@ describe('the ports', () => {
 describe('ADMIN_ON_API_PORT=false', () => {
   it('moves metrics and admin to the admin port', async () => {
     const test = await startTestServer({ ADMIN_ON_API_PORT: 'false' });
-    try {
-      const port = test.server.adminPort;
-      expect((await test.send('GET', '/metrics')).status).toBe(404);
-      expect((await test.send('GET', '/metrics', { port })).status).toBe(200);
-      expect((await test.send('GET', '/admin/manifest')).json().code).toBe('unknown_route');
-      expect((await test.send('GET', '/admin/manifest', { port })).status).toBe(200);
-    } finally {
-      await test.server.stop();
-    }
+    const port = test.server.adminPort;
+    expect((await test.send('GET', '/metrics')).status).toBe(404);
+    expect((await test.send('GET', '/metrics', { port })).status).toBe(200);
+    expect((await test.send('GET', '/admin/manifest')).json().code).toBe('unknown_route');
+    expect((await test.send('GET', '/admin/manifest', { port })).status).toBe(200);
   });
 });
 
@@ -96,35 +93,27 @@ describe('CORS', () => {
     const dev = await startTestServer();
     const closed = await startTestServer({ CAP_KEY_ACTIVE: KEY });
     const named = await startTestServer({ CORS_ORIGINS: 'https://a.example' });
-    try {
-      const preflight = (origin: string) => ({
-        headers: { origin, 'access-control-request-method': 'PUT' },
-      });
-      const allowed = await dev.send('OPTIONS', '/v1/a/objects/x', preflight('http://localhost:5173'));
-      expect(allowed.status).toBe(204);
-      expect(allowed.headers['access-control-allow-origin']).toBe('http://localhost:5173');
-      expect(allowed.headers['access-control-allow-methods']).toContain('PUT');
-      const origins = async (test: TestServer, origin: string) =>
-        (await test.send('GET', '/health', { headers: { origin } })).headers['access-control-allow-origin'];
-      expect(await origins(dev, 'http://localhost.evil.example')).toBeUndefined();
-      expect(await origins(closed, 'http://localhost:5173')).toBeUndefined();
-      expect(await origins(named, 'https://a.example')).toBe('https://a.example');
-      expect(await origins(named, 'https://b.example')).toBeUndefined();
-    } finally {
-      await Promise.all([dev, closed, named].map(({ server }) => server.stop()));
-    }
+    const preflight = (origin: string) => ({
+      headers: { origin, 'access-control-request-method': 'PUT' },
+    });
+    const allowed = await dev.send('OPTIONS', '/v1/a/objects/x', preflight('http://localhost:5173'));
+    expect(allowed.status).toBe(204);
+    expect(allowed.headers['access-control-allow-origin']).toBe('http://localhost:5173');
+    expect(allowed.headers['access-control-allow-methods']).toContain('PUT');
+    const origins = async (test: TestServer, origin: string) =>
+      (await test.send('GET', '/health', { headers: { origin } })).headers['access-control-allow-origin'];
+    expect(await origins(dev, 'http://localhost.evil.example')).toBeUndefined();
+    expect(await origins(closed, 'http://localhost:5173')).toBeUndefined();
+    expect(await origins(named, 'https://a.example')).toBe('https://a.example');
+    expect(await origins(named, 'https://b.example')).toBeUndefined();
   });
 });
 
 describe('the start', () => {
   it('names the variable to change if its port is in use', async () => {
     const first = await startTestServer();
-    try {
-      await expect(startTestServer({ HTTP_PORT: String(first.server.httpPort) })).rejects.toThrow(
-        /^cannot listen on 127\.0\.0\.1:\d+ \(EADDRINUSE\)\. Change HTTP_PORT/,
-      );
-    } finally {
-      await first.server.stop();
-    }
+    await expect(startTestServer({ HTTP_PORT: String(first.server.httpPort) })).rejects.toThrow(
+      /^cannot listen on 127\.0\.0\.1:\d+ \(EADDRINUSE\)\. Change HTTP_PORT/,
+    );
   });
 });

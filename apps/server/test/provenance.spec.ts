@@ -5,7 +5,7 @@ import { claims, KEY, mint, type SendOptions, startTestServer, type TestServer }
 
 /**
  * Goal: every version and deletion names its author and trace, and no client can forge an author. Method: real servers
- * with and without a key, and the real state machine.
+ * with and without a key.
  */
 const NS = '/v1/agent%3A%2F%2Fdemo';
 const trace = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
@@ -16,7 +16,6 @@ beforeAll(async () => {
   open = await startTestServer();
   secured = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
-afterAll(() => Promise.all([open.server.stop(), secured.server.stop()]));
 
 const put = (server: TestServer, options: SendOptions) =>
   server.send('PUT', `${NS}/objects/other`, { json: {}, ...options });
@@ -25,7 +24,7 @@ it('records every kind of write in the history and in the changes for watchers',
   const writes: readonly (readonly [by: string | undefined, method: string, path: string, json?: object])[] =
     [
       ['","commit_seq":1,"by":"x', 'PUT', 'objects/a', {}],
-      ['worker', 'POST', 'claim', { owner: 'w', ttl: 5 }],
+      ['worker', 'POST', 'claim', { owner: 'w', ttl: 600 }],
       [undefined, 'PATCH', 'objects/a', { body: { by: 'forged' } }],
       ['cleaner', 'DELETE', 'objects/a'],
       ['Zoë', 'POST', 'batch', { ops: [{ op: 'put', id: 'a' }] }],
@@ -40,7 +39,7 @@ it('records every kind of write in the history and in the changes for watchers',
   const expected = writes.map(([by]) => (by ? { by, trace } : {}));
   const history = (await open.send('GET', `${NS}/objects/a/history`)).json<Provenance[]>();
   expect(history.reverse().map(({ by, trace }) => ({ by, trace }))).toEqual(expected);
-  const { batches } = readChanges(open.engine.store, 'agent://demo', commitSeq(1), 1e6);
+  const { batches } = readChanges(open.state(), 'agent://demo', commitSeq(1), 1e6);
   const received = decodeChangeBatches(encodeChangeBatches(batches));
   expect(received.map(({ provenance = {} }) => provenance)).toEqual(expected);
 });

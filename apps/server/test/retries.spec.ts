@@ -1,4 +1,6 @@
-import { IMPORT_MEDIA_TYPE, memberId } from '#contracts';
+import { IMPORT_MEDIA_TYPE } from '#contracts';
+import { nextExpiryMs } from '#state-machine';
+import { until } from '../../../tools/launcher/until';
 import { CALLS_TYPE, framed } from './shared-requests';
 import { type SendOptions, startTestServer, type TestResponse, type TestServer } from './test-server';
 
@@ -7,6 +9,11 @@ import { type SendOptions, startTestServer, type TestResponse, type TestServer }
  * with another request gets 422. Method: one table of requests, which must cover the routes of the OpenAPI document.
  */
 type Request = readonly [method: string, path: string, options?: SendOptions];
+
+let test: TestServer;
+/** Each test has its own namespace. */
+let ns: string;
+let namespaces = 0;
 
 const TEXT = { 'content-type': 'text/plain' };
 const MERGE_PATCH = { 'content-type': 'application/merge-patch+json' };
@@ -63,25 +70,28 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
   'POST /calls': () => [calls('c'), calls('d')],
   'POST /import': () => [imported('c'), imported('d')],
   'POST /lease/acquire': () => [
-    post('/lease/acquire', { ...LEASE, ttl: 60 }),
-    post('/lease/acquire', { ...LEASE, ttl: 61 }),
+    post('/lease/acquire', { ...LEASE, ttl: 3_600 }),
+    post('/lease/acquire', { ...LEASE, ttl: 3_601 }),
   ],
   'POST /lease/renew': (token) => [
-    post('/lease/renew', { ...LEASE, token, ttl: 60 }),
-    post('/lease/renew', { ...LEASE, token, ttl: 61 }),
+    post('/lease/renew', { ...LEASE, token, ttl: 3_600 }),
+    post('/lease/renew', { ...LEASE, token, ttl: 3_601 }),
   ],
   'POST /lease/release': (token) => [
     post('/lease/release', { ...LEASE, token }),
     post('/lease/release', { ...LEASE, token: token + 1 }),
   ],
-  'POST /claim': () => [post('/claim', { owner: 'me', ttl: 60 }), post('/claim', { owner: 'you', ttl: 60 })],
+  'POST /claim': () => [
+    post('/claim', { owner: 'me', ttl: 3_600 }),
+    post('/claim', { owner: 'you', ttl: 3_600 }),
+  ],
   'POST /delete': () => [post('/delete', {}), ['DELETE', '']],
   'DELETE ': () => [['DELETE', ''], post('/delete', {})],
   'POST /erase': () => [post('/erase', { prefix: 'a' }), post('/erase', { prefix: 'b' })],
-  'POST /fork': () => [post('/fork', { to: 'one' }), post('/fork', { to: 'two' })],
+  'POST /fork': () => [post('/fork', { to: `${ns}-one` }), post('/fork', { to: `${ns}-two` })],
   'POST /merge': () => [
-    post('/merge', { from: 'draft' }),
-    post('/merge', { from: 'draft', on_conflict: 'ours' }),
+    post('/merge', { from: `${ns}-draft` }),
+    post('/merge', { from: `${ns}-draft`, on_conflict: 'ours' }),
   ],
   'PUT /streams/{id}': () => [text('PUT', 'new', 'x'), text('PUT', 'new', 'y')],
   'POST /streams/{id}': () => [text('POST', 's', 'x'), text('POST', 's', 'y')],
@@ -93,41 +103,41 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
 const READS = ['POST /get', 'POST /query', 'POST /search', 'POST /watch'];
 const HEADERS = ['etag', 'location', 'stream-next-offset', 'x-commit-seq'];
 
-let test: TestServer;
-beforeEach(async () => {
-  test = await startTestServer();
+beforeAll(async () => {
+  test = await startTestServer({ ERASURE_ROUNDS_PER_DAY: '1000' });
 });
-afterEach(() => test.server.stop());
+beforeEach(() => void (ns = `n${++namespaces}`));
+afterEach(() => jest.restoreAllMocks());
 
 function send([method, path, options]: Request, key?: string): Promise<TestResponse> {
   const headers = { ...options?.headers, ...(key && { 'idempotency-key': key }) };
-  return test.send(method, `/v1/n${path}`, { ...options, headers });
+  return test.send(method, `/v1/${ns}${path}`, { ...options, headers });
 }
 
 /** Writes something for every request to change. Returns the token of the lease. */
 async function fill(): Promise<number> {
   for (const id of ['a', 'b']) await send(['PUT', `/objects/${id}`, { json: { body: 0 } }]);
   for (const id of ['s', 't']) await send(text('PUT', id, 'old'));
-  return (await send(post('/lease/acquire', { ...LEASE, ttl: 600 }))).json<{ token: number }>().token;
+  return (await send(post('/lease/acquire', { ...LEASE, ttl: 7_200 }))).json<{ token: number }>().token;
 }
 
 async function prepare(): Promise<number> {
   const token = await fill();
-  await send(post('/fork', { to: 'draft' }));
-  await test.send('PUT', '/v1/draft/objects/merged', { json: {} });
+  await send(post('/fork', { to: `${ns}-draft` }));
+  await test.send('PUT', `/v1/${ns}-draft/objects/merged`, { json: {} });
   return token;
 }
 
-const rows = () => [...test.engine.store.scan({ gte: Uint8Array.of(0x10), lt: Uint8Array.of(0xfe) })];
+const rows = () => [...test.state().scan({ gte: Uint8Array.of(0x10), lt: Uint8Array.of(0xfe) })];
 const allText = () => Buffer.concat(rows().flat()).toString('latin1');
 
-/** Also completes the round, because an erasure in progress changes with every request for it. */
-async function erase(filter: object, key?: string): Promise<void> {
-  const { id } = (await send(post('/erase', filter), key)).json<{ id: string }>();
-  const nodes = [{ member: memberId(1), name: 'n', region: 'r', erasedMs: 1 }];
-  for (let step = 0; step < 2; step++) test.engine.run({ kind: 'erasureRound', round: 1, nodes, costMs: 1 });
-  expect((await send(['GET', `/erasures/${id}`])).json()).toMatchObject({ state: 'done' });
+/** Waits for the erasure that a response names, because it changes rows until it is done. */
+async function erased({ headers }: TestResponse): Promise<void> {
+  const state = async () => (await test.send('GET', headers.location ?? '')).json()['state'];
+  await until('the erasure', async () => (await state()) === 'done');
 }
+
+const supportLevel = (level: number) => jest.spyOn(test.engine, 'commandLevel', 'get').mockReturnValue(level);
 
 /** The response to an erasure shows its present progress. */
 function summary(route: string, { status, text, headers }: TestResponse): unknown {
@@ -153,10 +163,10 @@ it.each(Object.entries(WRITES))('%s happens once for a key', async (route, reque
   const first = await send(request, 'k');
   expect(first.status).toBeLessThan(300);
   expect(first.headers['idempotency-replayed']).toBeUndefined();
+  if (route === 'POST /erase') await erased(first);
   await fill();
-  // Removes the data of deleted streams now, and not during the retry.
-  test.engine.skippedMs += 1_000;
-  test.engine.run({ kind: 'expire', limit: 256 });
+  // The data of deleted streams expires at once, and that must not happen during the retry.
+  await until('the expiries', () => (nextExpiryMs(test.state()) ?? Infinity) > Date.now() + 600_000);
   const before = rows();
 
   const retry = await send(request, 'k');
@@ -173,16 +183,30 @@ it.each(Object.entries(WRITES))('%s refuses the key of a put', async (_, request
   expect((await send(request, 'k')).status).toBe(422);
 });
 
-it.each(Object.entries(WRITES))(
-  '%s loses its key in an erasure, and still happens once',
-  async (route, requests) => {
-    const [request] = requests(await prepare());
-    const first = await send(request, 'key-of-ada');
-    await erase({ prefix: 'unrelated' });
-    expect(allText()).not.toContain('key-of-ada');
-    expect(summary(route, await send(request, 'key-of-ada'))).toEqual(summary(route, first));
-  },
-);
+describe('after an erasure', () => {
+  const sent = new Map<string, { ns: string; request: Request; first: TestResponse }>();
+  const key = () => `key-of-ada-in-${ns}.`;
+
+  // The erasures of all routes share their rounds, each of which rewrites the files of the group.
+  beforeAll(async () => {
+    const erasures = [];
+    for (const [route, requests] of Object.entries(WRITES)) {
+      ns = `n${++namespaces}`;
+      const [request] = requests(await prepare());
+      sent.set(route, { ns, request, first: await send(request, key()) });
+    }
+    expect(allText()).toContain('key-of-ada');
+    for ({ ns } of sent.values()) erasures.push(await send(post('/erase', { prefix: 'unrelated' })));
+    for (const erasure of erasures) await erased(erasure);
+  });
+
+  it.each(Object.keys(WRITES))('%s has lost its key, and still happens once', async (route) => {
+    const { request, first, ns: own } = sent.get(route)!;
+    ns = own;
+    expect(allText()).not.toContain(key());
+    expect(summary(route, await send(request, key()))).toEqual(summary(route, first));
+  });
+});
 
 it('repeats the refusal of an append', async () => {
   expect((await send(text('POST', 's', 'x'), 'k')).status).toBe(404);
@@ -198,15 +222,15 @@ it('does not store erased data for the retry of a refused write', async () => {
     { json: { tags: { user: 'u' } }, headers: { 'if-none-match': '*' } },
   ];
   expect([(await send(create, '1')).status, (await send(create, '2')).status]).toEqual([200, 412]);
-  await erase({ tags: { user: 'u' } });
+  await erased(await send(post('/erase', { tags: { user: 'u' } })));
   for (const key of ['1', '2']) expect((await send(create, key)).json()).toMatchObject({ code: 'gone' });
   expect((await send(['GET', '/objects/ada'])).status).toBe(404);
 });
 
 it('finds an erasure that an older release has started', async () => {
-  test.engine.commandLevel = 5;
+  supportLevel(5);
   const first = await send(post('/erase', { prefix: 'a' }), 'k');
-  test.engine.commandLevel = 6;
+  supportLevel(6);
   expect((await send(post('/erase', { prefix: 'a' }), 'k')).headers.location).toBe(first.headers.location);
 });
 
@@ -222,7 +246,7 @@ describe('the deletion of a namespace', () => {
       data: new Uint8Array(),
     } as const;
     const operations = Array.from({ length: 1_030 }, (_, at) => ({ ...create, id: `${at}` }));
-    test.engine.run({ kind: 'streams', ns: 'n', operations });
+    await test.engine.write({ kind: 'streams', ns, operations }, { timeoutMs: 60_000 });
     const first = await remove('k');
     expect(first.json()).toMatchObject({ deleted: 1_030, more: false });
     await fill();
@@ -232,11 +256,14 @@ describe('the deletion of a namespace', () => {
   it('ends a retry where the time of the first request was over', async () => {
     await fill();
     const now = performance.now.bind(performance);
-    const { length } = test.engine.commands;
-    const clock = jest
-      .spyOn(performance, 'now')
-      .mockImplementation(() => now() + (test.engine.commands.length > length ? 60_000 : 0));
-    const first = await remove('k').finally(() => clock.mockRestore());
+    const write = test.engine.write.bind(test.engine);
+    // The clock stays ahead, because the engine needs it to be monotonic.
+    jest
+      .spyOn(test.engine, 'write')
+      .mockImplementationOnce((...request) =>
+        write(...request).finally(() => (performance.now = () => now() + 60_000)),
+      );
+    const first = await remove('k');
     expect(first.json()).toMatchObject({ deleted: 2, more: true });
     expect([(await remove('k')).text, await streams()]).toEqual([first.text, 2]);
   });
@@ -248,11 +275,12 @@ describe('the deletion of a namespace', () => {
   });
 
   it('sends only commands that older nodes support', async () => {
-    test.engine.commandLevel = 5;
+    supportLevel(5);
+    test.commands.length = 0;
     await fill();
     await send(text('POST', 's', 'x'), 'append');
     expect((await remove('k')).json()).toMatchObject({ deleted: 4, more: false });
-    expect(JSON.stringify(test.engine.commands)).not.toMatch(/"streams":|sourceEpoch|"key":"append"/);
+    expect(JSON.stringify(test.commands)).not.toMatch(/"streams":|sourceEpoch|"key":"append"/);
     await fill();
     await remove('k');
     expect(await streams()).toBe(2);

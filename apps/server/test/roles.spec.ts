@@ -7,7 +7,6 @@ let server: TestServer;
 beforeAll(async () => {
   server = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
-afterAll(() => server.server.stop());
 
 async function outcome(token: string, method: string, path: string, json?: object): Promise<unknown> {
   const response = await server.send(method, path, { token, json });

@@ -1,18 +1,19 @@
 import { StateError } from '#contracts';
 import { Search } from '#search';
 import { readOptions } from '../src/api/requests/parameters';
-import { MemoryEngine } from './memory-engine';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
-function store(engine: MemoryEngine, ns: string, id: string, body: unknown, tags = {}): void {
+let test: TestServer;
+
+/** Writes through the engine, which also accepts objects that exceed the limit of a request. */
+async function store(ns: string, id: string, body: unknown, tags = {}): Promise<void> {
   const put = { op: 'put', id, type: 'note', bodyJson: JSON.stringify(body), tags, parents: [] } as const;
-  engine.run({ kind: 'write', ns, operations: [put] });
+  await test.engine.write({ kind: 'write', ns, operations: [put] }, { timeoutMs: 60_000 });
 }
 
 /** Goal: the search request does what its fields say. Method: a real server and search thread over HTTP. */
 describe('a search', () => {
   const token = mint(claims({ ns: ['notes', 'plain', 'admin://global'], ops: ['GET', 'ADMIN'] }));
-  let test: TestServer;
   const search = (json: object, ns = 'notes', as = token) =>
     test.send('POST', `/v1/${ns}/search`, { json, token: as });
   const objects = async (json: object, ns?: string) =>
@@ -24,13 +25,7 @@ describe('a search', () => {
     test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
     await configure({ text: ['$.text'], vector: { path: '$.v', dimensions: 2 } });
     for (let n = 0; n < 300; n++)
-      store(
-        test.engine,
-        'notes',
-        `n-${n}`,
-        { text: 'peanut', v: [0.1, n], n, other: 'kiwi' },
-        { user: `u${n}` },
-      );
+      await store('notes', `n-${n}`, { text: 'peanut', v: [0.1, n], n, other: 'kiwi' }, { user: `u${n}` });
   });
   afterAll(() => test.server.stop());
 
@@ -51,7 +46,7 @@ describe('a search', () => {
 
   it('covers the configured paths, or all strings without settings', async () => {
     expect(await objects({ text: 'kiwi' }, 'plain')).toEqual([]);
-    store(test.engine, 'plain', 'a', { other: 'kiwi' });
+    await store('plain', 'a', { other: 'kiwi' });
     expect(await objects({ text: 'kiwi peanut' }, 'plain')).toMatchObject([{ id: 'a' }]);
     expect(await objects({ text: 'kiwi' })).toEqual([]);
     expect((await search({ vector: [1] }, 'plain')).text).toContain('PUT /admin/namespaces/{ns}/search');
@@ -59,9 +54,8 @@ describe('a search', () => {
 
   it('returns and compares numbers as they were written', async () => {
     const bodyJson = '{"text":"id","v":[1.0,1e-05],"id":1187340923451236419,"share":1.0}';
-    const put = { op: 'put', id: 'a', type: 'note', bodyJson, tags: {}, parents: [] } as const;
-    test.engine.run({ kind: 'write', ns: 'numbers', operations: [put] });
-    const reader = mint(claims({ ns: 'numbers', ops: ['GET'] }));
+    const reader = mint(claims({ ns: 'numbers', ops: ['PUT', 'GET'] }));
+    await test.send('PUT', '/v1/numbers/objects/a', { body: `{"body":${bodyJson}}`, token: reader });
     const found = async (json: object) => (await search(json, 'numbers', reader)).text;
     const byVector = { vector: [1, 0], vector_field: { path: '$.v' } };
     for (const query of [{ text: 'id' }, byVector, { fields: ['id', 'share'], ...byVector }])
@@ -75,8 +69,8 @@ describe('a search', () => {
       (await search(json, 'own', tenant))
         .json<{ object: { body: unknown } }[]>()
         .map(({ object }) => object.body);
-    store(test.engine, 'own', 'a', { text: 'fig', v: [1, 0], w: [0] });
-    store(test.engine, 'own', 'b', { text: 'date', v: [0, 1], w: [5] });
+    await store('own', 'a', { text: 'fig', v: [1, 0], w: [0] });
+    await store('own', 'b', { text: 'date', v: [0, 1], w: [5] });
     expect(await bodies({ vector: [0, 1], vector_field: { path: '$.v' }, limit: 1 })).toEqual([
       { text: 'date', w: [5] },
     ]);
@@ -111,7 +105,7 @@ describe('a search', () => {
   });
 
   it('limits the size of results, and the work of a filter', async () => {
-    for (let n = 0; n < 10; n++) store(test.engine, 'plain', `${n}`, { text: 'large'.padEnd(1_000_000) });
+    for (let n = 0; n < 10; n++) await store('plain', `${n}`, { text: 'large'.padEnd(1_000_000) });
     expect((await search({ text: 'large' }, 'plain')).status).toBe(413);
     expect(await objects({ text: 'large', fields: [] }, 'plain')).toHaveLength(10);
     const filter = { where: { '$.text': { ne: [], eq: [] } } };
@@ -145,20 +139,22 @@ describe('a search', () => {
 
 /** Goal: an index is complete or reports that it isn't. Method: without patience, each search applies one page. */
 describe('an index', () => {
-  let engine: MemoryEngine;
   let indexes: Search;
   let warnings: string[];
-  beforeEach(() => {
-    engine = new MemoryEngine();
+  beforeEach(async () => {
+    test = await startTestServer();
     warnings = [];
     indexes = new Search({
-      engine,
+      engine: test.engine,
       memoryBytes: 3_000_000,
       patienceMs: 0,
       onWarning: (what) => warnings.push(what),
     });
   });
-  afterEach(() => indexes.stop());
+  afterEach(async () => {
+    await indexes.stop();
+    await test.server.stop();
+  });
 
   const search = (ns: string, text: string) => indexes.search(ns, { text, limit: 100 }, readOptions({}));
   async function count(ns: string, text: string): Promise<number> {
@@ -169,59 +165,58 @@ describe('an index', () => {
       throw error;
     }
   }
-  function fill(ns: string, objects: number, text: string): void {
-    for (let n = 0; n < objects; n++) store(engine, ns, `${n}`, { text: text.padEnd(100_000) });
+  async function fill(ns: string, objects: number, text: string): Promise<void> {
+    for (let n = 0; n < objects; n++) await store(ns, `${n}`, { text: text.padEnd(100_000) });
   }
 
   it('reports its progress, and includes the changes during its build', async () => {
-    fill('a', 20, 'old');
+    await fill('a', 20, 'old');
     const extras = { state: 'building', indexed_objects: 3 };
     await expect(search('a', 'old')).rejects.toMatchObject({ code: 'not_ready', extras });
-    fill('a', 15, 'new');
+    await fill('a', 15, 'new');
     expect([await count('a', 'new'), await count('a', 'old')]).toEqual([15, 5]);
   });
 
   it('starts again if the history no longer has its next changes', async () => {
-    fill('a', 10, 'nut');
+    await fill('a', 10, 'nut');
     expect(await count('a', 'nut')).toBe(10);
-    engine.run({ kind: 'write', ns: 'a', operations: [{ op: 'delete', id: '0' }] });
-    fill('b', 1, 'other');
-    engine.run({ kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 1_000 });
+    await test.send('DELETE', '/v1/a/objects/0');
+    await test.forgetHistory();
     await expect(search('a', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
     expect(await count('a', 'nut')).toBe(9);
   });
 
   it('follows the settings without a search, and leaves a node outside the region pin', async () => {
-    fill('a', 5, 'nut');
-    await engine.namespaces.setSearch('a', { text: ['$.title'] });
+    await fill('a', 5, 'nut');
+    await test.engine.namespaces.setSearch('a', { text: ['$.title'] });
     await indexes.maintain();
     expect((await search('a', 'nut')).hits).toEqual([]);
-    await engine.namespaces.setSearch('a', { text: ['$.text'] });
+    await test.engine.namespaces.setSearch('a', { text: ['$.text'] });
     expect(await count('a', 'nut')).toBe(5);
-    engine.failure = new StateError('region_not_allowed', '');
+    jest.spyOn(test.engine, 'read').mockRejectedValue(new StateError('region_not_allowed', ''));
     await indexes.maintain();
     expect(indexes.stats()).toEqual({ ready: 0, building: 0, bytes: 0 });
   });
 
   it("that exceeds the memory doesn't displace a smaller one", async () => {
-    fill('small', 5, 'nut');
-    fill('large', 40, 'nut');
+    await fill('small', 5, 'nut');
+    await fill('large', 40, 'nut');
     await count('small', 'nut');
     await expect(count('large', 'nut')).rejects.toMatchObject({ code: 'storage_full' });
     expect((await search('small', 'nut')).hits).toHaveLength(5);
   });
 
   it('that exhausts the heap of the thread is refused, and the others are rebuilt', async () => {
-    fill('a', 5, 'nut');
+    await fill('a', 5, 'nut');
     await count('a', 'nut');
-    store(engine, 'hostile', 'words', Array.from({ length: 1_000_000 }, (_, n) => n.toString(36)).join(' '));
+    await store('hostile', 'words', Array.from({ length: 1_000_000 }, (_, n) => n.toString(36)).join(' '));
     await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
     await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'storage_full' });
     expect(await count('a', 'nut')).toBe(5);
   });
 
   it('is rebuilt after its thread has failed', async () => {
-    fill('a', 5, 'nut');
+    await fill('a', 5, 'nut');
     await count('a', 'nut');
     await expect(search('a', 7 as never)).rejects.toMatchObject({ code: 'not_ready' });
     expect(warnings).toEqual(['search thread failed; rebuilding its indexes']);

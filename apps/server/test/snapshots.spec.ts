@@ -1,40 +1,45 @@
 import { connect } from 'node:net';
-import { SEGMENT } from './memory-snapshots';
+import { until } from '../../../tools/launcher/until';
 import { type TestServer, KEY, claims, mint, startTestServer } from './test-server';
 
-/**
- * Goal: the snapshot requests return the documented responses. Method: a real server in front of a simulated engine.
- */
+/** Goal: the snapshot requests return the documented responses. Method: a real server with small log segments. */
+const SEGMENT_BYTES = 65_536;
+
 let test: TestServer;
 beforeAll(async () => {
-  test = await startTestServer();
+  test = await startTestServer({ WAL_SEGMENT_BYTES: `${SEGMENT_BYTES}` });
 });
-afterAll(() => test.server.stop());
 
 it('creates a snapshot, lists it, and trims the log to it', async () => {
+  for (let count = 0; count < 5; count++)
+    await test.send('PUT', '/v1/a/objects/x', { json: { body: 'x'.repeat(30_000) } });
   const taken = await test.send('POST', '/admin/snapshot');
   expect(taken.status).toBe(200);
-  const { snapshot_id: id } = taken.json<{ snapshot_id: string }>();
+  const { snapshot_id: id, groups } = taken.json<{ snapshot_id: string; groups: { bytes: number }[] }>();
+  const number = expect.any(Number) as number;
+  const part = { index: number, bytes: number, digest: expect.stringMatching(/^[\da-f]{64}$/) as string };
   expect(taken.json()).toEqual({
     snapshot_id: id,
-    commit_seq: 30,
-    created_at: '2023-11-14T22:13:20.000Z',
+    commit_seq: 5,
+    created_at: expect.stringMatching(/^\d{4}-.*\.\d{3}Z$/) as string,
     groups: [
-      { group_id: 0, index: 40, commit_seq: 50, bytes: 100, digest: 'd1'.repeat(32) },
-      { group_id: 1, index: 41, commit_seq: 30, bytes: 100, digest: 'd1'.repeat(32) },
+      { group_id: 0, commit_seq: number, ...part },
+      { group_id: 1, commit_seq: 5, ...part },
     ],
   });
   const listed = (await test.send('GET', '/admin/snapshots')).json<{ snapshots: object[] }>();
   expect(listed.snapshots.at(-1)).toEqual({
     ...taken.json(),
-    bytes: 200,
-    cluster_id: 'c0ffee',
+    bytes: groups.reduce((sum, { bytes }) => sum + bytes, 0),
+    cluster_id: (await test.send('GET', '/admin/cluster')).json()['cluster_id'],
     rolls_forward: true,
   });
   const trimmed = await test.send('POST', `/admin/trim-wal?snapshot_id=${id}`);
-  expect([trimmed.status, trimmed.json()]).toEqual([
+  const { trimmed_segments: segments, ...rest } = trimmed.json<{ trimmed_segments: string[] }>();
+  expect([trimmed.status, segments[0], rest]).toEqual([
     200,
-    { trimmed_segments: [SEGMENT.name], freed_bytes: SEGMENT.bytes },
+    '0000000000000001.wal',
+    { freed_bytes: segments.length * SEGMENT_BYTES },
   ]);
 });
 
@@ -53,59 +58,57 @@ it.each(['a b', 'admin://nodes', '%ff'])('rejects a dump of %j', async (ns) => {
   expect([response.status, response.json()['code']]).toEqual([400, 'invalid_request']);
 });
 
+/** Returns a function that counts the closed dumps. Each dump starts after `gate` has resolved. */
+function spyOnDumps({ engine: { snapshots } }: TestServer, gate = () => Promise.resolve()): () => number {
+  const open = snapshots.dump.bind(snapshots);
+  const closes: jest.SpyInstance[] = [];
+  jest.spyOn(snapshots, 'dump').mockImplementation(async (...request) => {
+    await gate();
+    const dump = await open(...request);
+    closes.push(jest.spyOn(dump!, 'close'));
+    return dump;
+  });
+  return () => closes.filter(({ mock }) => mock.calls.length > 0).length;
+}
+
 it('dumps one object per line and closes the dump', async () => {
-  const { snapshots } = test.engine;
-  snapshots.objects = Array.from({ length: 500 }, (_, at) => JSON.stringify({ id: `o${at}` }));
+  const ids = Array.from({ length: 500 }, (_, at) => `o${1_000 + at}`);
+  for (let from = 0; from < ids.length; from += 100) {
+    const ops = ids.slice(from, from + 100).map((id) => ({ op: 'put', id }));
+    await test.send('POST', '/v1/agent%3A%2F%2Fdemo/batch', { json: { ops } });
+  }
+  const closed = spyOnDumps(test);
   const response = await test.send('GET', '/admin/dump?ns=agent%3A%2F%2Fdemo');
   expect(response.headers['content-type']).toBe('application/x-ndjson; charset=utf-8');
-  expect(response.text.trimEnd().split('\n')).toEqual(snapshots.objects);
-  expect(snapshots.dumps.at(-1)).toEqual({ ns: 'agent://demo', closed: true });
+  const lines = response.text.trimEnd().split('\n');
+  expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject(ids.map((id) => ({ id })));
+  await until('the end of the dump', () => closed() === 1);
 });
 
 it('closes a dump whose client disconnects before it starts', async () => {
   const limited = await startTestServer({ MAX_CONNECTIONS_PER_ADDRESS: '1' });
-  try {
-    const { snapshots } = limited.engine;
-    const dump = snapshots.dump.bind(snapshots);
-    let start: () => void = () => undefined;
-    const requested = new Promise<void>((resolve) => {
-      snapshots.dump = async (ns) => {
-        resolve();
-        await new Promise<void>((started) => (start = started));
-        return dump(ns);
-      };
-    });
-    const socket = connect(limited.server.httpPort, '127.0.0.1');
-    socket.write('GET /admin/dump HTTP/1.1\r\nhost: localhost\r\n\r\n');
-    await requested;
+  const socket = connect(limited.server.httpPort, '127.0.0.1');
+  const closed = spyOnDumps(limited, async () => {
     socket.destroy();
     // With one connection per address, a request succeeds only after the server has noticed the disconnect.
-    while ((await limited.send('GET', '/health').catch(() => undefined)) === undefined);
-    start();
-    while (snapshots.dumps.length === 0) await new Promise((resolve) => setImmediate(resolve));
-    await new Promise((resolve) => setImmediate(resolve));
-    expect(snapshots.dumps).toEqual([{ ns: undefined, closed: true }]);
-  } finally {
-    await limited.server.stop();
-  }
+    await until('the disconnect', () => limited.send('GET', '/health').catch(() => undefined));
+  });
+  socket.write('GET /admin/dump HTTP/1.1\r\nhost: localhost\r\n\r\n');
+  await until('the end of the dump', () => closed() === 1);
 });
 
 it('requires ADMIN', async () => {
   const guarded = await startTestServer({ CAP_KEY_ACTIVE: KEY });
-  try {
-    for (const [method, path] of [
-      ['POST', '/admin/snapshot'],
-      ['GET', '/admin/snapshots'],
-      ['GET', '/admin/manifest'],
-      ['POST', '/admin/trim-wal?snapshot_id=x'],
-      ['GET', '/admin/dump'],
-    ] as const) {
-      expect((await guarded.send(method, path)).status).toBe(401);
-      expect((await guarded.send(method, path, { token: mint(claims()) })).status).toBe(403);
-    }
-    const token = mint(claims({ ns: 'admin://global', ops: ['ADMIN'] }));
-    expect((await guarded.send('POST', '/admin/snapshot', { token })).status).toBe(200);
-  } finally {
-    await guarded.server.stop();
+  for (const [method, path] of [
+    ['POST', '/admin/snapshot'],
+    ['GET', '/admin/snapshots'],
+    ['GET', '/admin/manifest'],
+    ['POST', '/admin/trim-wal?snapshot_id=x'],
+    ['GET', '/admin/dump'],
+  ] as const) {
+    expect((await guarded.send(method, path)).status).toBe(401);
+    expect((await guarded.send(method, path, { token: mint(claims()) })).status).toBe(403);
   }
+  const token = mint(claims({ ns: 'admin://global', ops: ['ADMIN'] }));
+  expect((await guarded.send('POST', '/admin/snapshot', { token })).status).toBe(200);
 });

@@ -1,12 +1,12 @@
 import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
 import { Agent, request, type IncomingHttpHeaders } from 'node:http';
 import { type RequestOptions, request as tlsRequest } from 'node:https';
 import { type AddressInfo, connect, createServer } from 'node:net';
+import { Node } from '#replication';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
 import { type RunningServer, serve } from '../src/bootstrap';
-import type { Lifecycle } from '../src/process/lifecycle';
-import { MemoryEngine } from './memory-engine';
-import { engineModule } from './test-server';
+import { testEnvironment } from './test-server';
 
 // Goal: a node whose engine starts slowly listens, reports its state to probes, and rejects all other requests. A
 // failed start releases everything.
@@ -22,7 +22,6 @@ interface Reply {
 class Start {
   readonly server: Promise<RunningServer>;
   readonly engineRequested: Promise<void>;
-  lifecycle: Lifecycle | undefined;
   startEngine: () => void = () => undefined;
   failEngine: (error: Error) => void = () => undefined;
 
@@ -34,17 +33,16 @@ class Start {
     this.engineRequested = new Promise((resolve) => {
       requested = resolve;
     });
-    const engine = engineModule((lifecycle) => {
-      this.lifecycle = lifecycle;
+    const open = Node.open.bind(Node);
+    const opening = jest.spyOn(Node, 'open').mockImplementation(async (options) => {
+      opening.mockRestore();
       requested();
-      return new Promise((resolve, reject) => {
-        this.startEngine = () => resolve(new MemoryEngine());
-        this.failEngine = reject;
-      });
+      await new Promise<void>((resolve, reject) => ([this.startEngine, this.failEngine] = [resolve, reject]));
+      return open(options);
     });
-    const HTTP_PORT = `${ports.http}`;
-    const settings = { DEV_MODE: 'true', HTTP_PORT, ADMIN_PORT: `${ports.admin}`, LOG_LEVEL: 'silent' };
-    this.server = serve({ ...settings, ...environment }, engine);
+    this.server = serve(
+      testEnvironment({ HTTP_PORT: `${ports.http}`, ADMIN_PORT: `${ports.admin}`, ...environment }),
+    );
     // Avoids an unhandled rejection; tests await `server` themselves.
     this.server.catch(() => undefined);
   }
@@ -105,11 +103,10 @@ describe('a starting node', () => {
         'x-agentstate-region': 'mars-1',
         'x-request-id': expect.any(String) as string,
       });
-      if (start.lifecycle) start.lifecycle.startingOn = 'waiting for initial members: n2';
       const ready = await send(port, '/ready');
       expect([ready.status, JSON.parse(ready.text)]).toEqual([
         503,
-        { status: 'not_ready', failed: ['starting'], starting: 'waiting for initial members: n2' },
+        { status: 'not_ready', failed: ['starting'], starting: 'loading the data' },
       ]);
       expect(await send(port, '/health', { method: 'HEAD' })).toMatchObject({ status: 200, text: '' });
     }
@@ -200,13 +197,12 @@ describe('a failed start', () => {
     const taken = createServer();
     await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve));
     const { port } = taken.address() as AddressInfo;
-    const createEngine = jest.fn(() => new MemoryEngine());
-    const settings = { DEV_MODE: 'true', HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent' };
+    const environment = testEnvironment({ [variable]: `${port}` });
     try {
-      await expect(serve({ ...settings, [variable]: `${port}` }, engineModule(createEngine))).rejects.toThrow(
+      await expect(serve(environment)).rejects.toThrow(
         `cannot listen on 127.0.0.1:${port} (EADDRINUSE). Change ${variable}`,
       );
-      expect(createEngine).not.toHaveBeenCalled();
+      expect(readdirSync(environment.DATA_DIR)).toEqual([]);
     } finally {
       await new Promise((resolve) => taken.close(resolve));
     }

@@ -37,7 +37,7 @@ it('serves every route of the namespace like that of another one', async () => {
   expect(routes.length).toBeGreaterThan(30);
   for (const [method, path] of routes)
     expect(await respond('stream', method, path)).toEqual(await respond('other', method, path));
-  expect(test.engine.commands.filter(({ ns }) => ns === 'streams')).toEqual([]);
+  expect(test.commands.filter(({ ns }) => ns === 'streams')).toEqual([]);
 }, 60_000);
 
 it.each([

@@ -16,7 +16,6 @@ let count = 0;
 beforeAll(async () => {
   test = await startTestServer();
 });
-afterAll(() => test.server.stop());
 
 const get = (path: string) => fetch(`http://127.0.0.1:${test.server.httpPort}${path}`);
 const append = (path: string, body: Buffer) => test.send('POST', path, { headers: TEXT, body });

@@ -1,21 +1,27 @@
+import { until } from '../../../tools/launcher/until';
 import { claims, KEY, mint, startTestServer, type SendOptions, type TestServer } from './test-server';
 
 /**
  * Goal: streams need the right permissions, reject bad input without an effect, and never send content that a browser
  * would run. Method: a real server over HTTP; the protocol's own tests cover the rest.
  */
-const NS = '/v1/agent%3A%2F%2Fdemo';
 const TEXT = { 'content-type': 'text/plain' };
 
 let test: TestServer;
-beforeEach(async () => {
+/** The path of a namespace. Each test has its own. */
+let base: string;
+let namespaces = 0;
+beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY, MAX_WATCHERS_PER_TOKEN: '1' });
 });
-afterEach(() => test.server.stop());
+beforeEach(() => {
+  base = `/v1/n${++namespaces}`;
+  test.commands.length = 0;
+});
 
-const token = (...ops: string[]): string => mint(claims({ ops, jti: ops.join() }));
+const token = (...ops: string[]): string => mint(claims({ ns: 'n*', ops, jti: ops.join() }));
 const send = (method: string, path: string, options: SendOptions = {}) =>
-  test.send(method, `${NS}/${path}`, { token: token('PUT', 'GET', 'WATCH', 'DELETE'), ...options });
+  test.send(method, `${base}/${path}`, { token: token('PUT', 'GET', 'WATCH', 'DELETE'), ...options });
 
 it('needs the permission of each operation, and WATCH for live reads', async () => {
   const status = async (method: string, path: string, ...ops: string[]): Promise<number> =>
@@ -52,7 +58,7 @@ it.each([
     400,
     expect.objectContaining({ errors: [expect.objectContaining({ field })] }),
   ]);
-  expect(test.engine.commands).toEqual([]);
+  expect(test.commands).toEqual([]);
 });
 
 it('accepts JSON as editors save it, and names the position of a syntax error', async () => {
@@ -67,7 +73,7 @@ it('accepts JSON as editors save it, and names the position of a syntax error', 
 
 it('limits the data of an append', async () => {
   await send('PUT', 'streams/s', { headers: TEXT });
-  const small = mint(claims({ ops: ['PUT'], max_bytes: 10 }));
+  const small = mint(claims({ ns: 'n*', ops: ['PUT'], max_bytes: 10 }));
   const response = await send('POST', 'streams/s', { token: small, headers: TEXT, body: 'x'.repeat(11) });
   expect(response.json()).toMatchObject({ status: 413, code: 'payload_too_large' });
   expect((await send('GET', 'streams/s')).text).toBe('');
@@ -99,11 +105,12 @@ it('keeps content from running in a browser, and from adding events', async () =
 it('wakes a long-poll, and counts it as a watch', async () => {
   await send('PUT', 'streams/s', { headers: TEXT });
   const polling = send('GET', 'streams/s?offset=now&live=long-poll');
-  while (test.engine.followers.size === 0) await new Promise((resolve) => setImmediate(resolve));
+  await until('the long-poll', () => test.watchers() === 1);
+  expect((await send('GET', 'watch')).json()).toMatchObject({ code: 'too_many_watchers' });
   await send('POST', 'streams/s', { headers: TEXT, body: 'new' });
   const polled = await polling;
   expect([polled.status, polled.text, polled.headers['stream-up-to-date']]).toEqual([200, 'new', 'true']);
-  expect(test.engine.followers.size).toBe(0);
+  expect(test.watchers()).toBe(0);
 });
 
 it('ends a live read when its token is no longer accepted', async () => {
@@ -112,7 +119,7 @@ it('ends a live read when its token is no longer accepted', async () => {
   const exp = Math.floor(Date.now() / 1_000) - 60;
   const clock = jest.spyOn(Date, 'now').mockReturnValue(exp * 1_000 + 59_990);
   try {
-    const expiring = mint(claims({ exp }));
+    const expiring = mint(claims({ ns: 'n*', exp }));
     expect((await send('GET', 'streams/s?offset=-1&live=sse', { token: expiring })).status).toBe(200);
   } finally {
     clock.mockRestore();
@@ -124,18 +131,14 @@ it('deletes the streams of a namespace with its objects', async () => {
   for (const id of ['a', 'b']) await send('PUT', `streams/${id}`, { headers: TEXT, body: 'x' });
   await send('PUT', 'objects/o', { json: {} });
   expect((await send('DELETE', '')).status).toBe(404);
-  const deleted = await test.send('DELETE', NS, { token: token('DELETE') });
+  const deleted = await test.send('DELETE', base, { token: token('DELETE') });
   expect(deleted.json()).toMatchObject({ deleted: 3, more: false });
   expect((await send('HEAD', 'streams/a')).status).toBe(404);
 });
 
 it('serves the conventional URLs from the configured namespace', async () => {
   const open = await startTestServer({ STREAMS_NAMESPACE: 'agent://files' });
-  try {
-    const created = await open.send('PUT', '/v1/stream/a/b%20c?x=1', { headers: TEXT, body: 'x' });
-    expect(created.headers.location).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/v1\/stream\/a\/b%20c/);
-    expect((await open.send('GET', '/v1/agent%3A%2F%2Ffiles/streams/a%2Fb%20c')).text).toBe('x');
-  } finally {
-    await open.server.stop();
-  }
+  const created = await open.send('PUT', '/v1/stream/a/b%20c?x=1', { headers: TEXT, body: 'x' });
+  expect(created.headers.location).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/v1\/stream\/a\/b%20c/);
+  expect((await open.send('GET', '/v1/agent%3A%2F%2Ffiles/streams/a%2Fb%20c')).text).toBe('x');
 });

@@ -1,14 +1,14 @@
+import { mkdtempSync, rmSync } from 'node:fs';
 import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { connect } from 'node:net';
-import { Global, Inject, Module, type OnModuleDestroy } from '@nestjs/common';
-import type { Engine } from '#replication';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { ClientCommand, Command } from '#contracts';
+import { DEFAULT_GROUP, type Engine, type NamespaceSettings, NO_SETTINGS, Node } from '#replication';
+import type { StateReader } from '#state-machine';
 import { createSigner } from 'fast-jwt';
-import type { EngineModule } from '../src/app.module';
+import { until } from '../../../tools/launcher/until';
 import { type RunningServer, serve } from '../src/bootstrap';
-import { readConfig } from '../src/config';
-import { Lifecycle } from '../src/process/lifecycle';
-import { ENGINE } from '../src/replication';
-import { MemoryEngine } from './memory-engine';
 
 export const KEY = Buffer.alloc(32, 7).toString('base64');
 export const NEXT_KEY = Buffer.alloc(32, 9).toString('base64');
@@ -22,7 +22,19 @@ export interface TestResponse {
 
 export interface TestServer {
   readonly server: RunningServer;
-  readonly engine: MemoryEngine;
+  readonly engine: Engine;
+  /** The commands that the server has passed to `engine.write`. */
+  readonly commands: ClientCommand[];
+  /** The number of open watches and live reads of streams. */
+  watchers(): number;
+  /** The rows of the group that serves namespaces without settings. */
+  state(): StateReader;
+  /** Delays that group's commands of one kind, such as the steps of an index build, until the result is called. */
+  holdCommands(kind: Command['kind']): () => void;
+  /** Moves the engine's clock ahead, and resolves once the log has reached that time. Needs dev mode. */
+  advanceClock(ms: number): Promise<void>;
+  /** Resolves once the history of all earlier commits has passed its retention and is removed. Needs dev mode. */
+  forgetHistory(): Promise<void>;
   send(method: string, path: string, options?: SendOptions): Promise<TestResponse>;
   /** Sends raw bytes, optionally half-closes the connection, and returns everything received. */
   sendRaw(text: string, options?: { readonly endAfter?: boolean; readonly port?: number }): Promise<string>;
@@ -38,43 +50,98 @@ export interface SendOptions {
   readonly chunked?: boolean;
 }
 
-/**
- * Starts a real server on free ports with a {@link MemoryEngine}; in dev mode unless `environment` contains a key.
- */
-export async function startTestServer(environment: NodeJS.ProcessEnv = {}): Promise<TestServer> {
+/** Expiries, erasures and index builds take one step in each tick, and tests wait for them. */
+const HOUSEKEEPING_MS = 25;
+const BEYOND_RETENTION_MS = 8 * 86_400_000;
+
+const servers: RunningServer[] = [];
+const folders: string[] = [];
+afterAll(async () => {
+  await Promise.all(servers.map((server) => server.stop()));
+  for (const folder of folders) rmSync(folder, { recursive: true });
+});
+
+/** The variables of a single node with free ports and a new data folder; in dev mode unless they contain a key. */
+export function testEnvironment(variables: NodeJS.ProcessEnv = {}): NodeJS.ProcessEnv & { DATA_DIR: string } {
+  const DATA_DIR = mkdtempSync(join(tmpdir(), 'agentstate-test-'));
+  folders.push(DATA_DIR);
   const mode =
-    environment.CAP_KEY_ACTIVE || environment.CAP_KEY_ACTIVE_FILE
+    variables.CAP_KEY_ACTIVE || variables.CAP_KEY_ACTIVE_FILE
       ? { HTTP_HOST: '127.0.0.1' }
       : { DEV_MODE: 'true' };
-  const variables = { HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent', ...mode, ...environment };
-  const engine = new MemoryEngine(readConfig(variables));
-  const server = await serve(
-    variables,
-    engineModule(() => engine),
-  );
+  // A start allocates a whole segment of the log.
+  const files = { DATA_DIR, WAL_SEGMENT_BYTES: '1MiB' };
+  return { HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent', ...files, ...mode, ...variables };
+}
+
+/** Starts a node in this process, one at a time. It stops at the end of the test file, unless a test stops it earlier. */
+export async function startTestServer(variables: NodeJS.ProcessEnv = {}): Promise<TestServer> {
+  let skippedMs = 0;
+  let node!: Node;
+  const open = Node.open.bind(Node);
+  const opening = jest.spyOn(Node, 'open').mockImplementation(async (options) => {
+    const clock = { ...options.clock, wallMs: () => Date.now() + skippedMs };
+    return (node = await open({ ...options, clock, tuning: { housekeepingMs: HOUSEKEEPING_MS } }));
+  });
+  const server = await serve(testEnvironment(variables)).finally(() => opening.mockRestore());
+  servers.push(server);
+  const { engine, directory } = node;
+  await until('the documents of the cluster', () => directory.groups.has(DEFAULT_GROUP));
+
+  const commands: ClientCommand[] = [];
+  const write = engine.write.bind(engine);
+  engine.write = (command, options) => {
+    commands.push(command);
+    return write(command, options);
+  };
+  const { httpPort } = server;
+  const replica = () => node['context'].driver.get(DEFAULT_GROUP)!;
+  const mark = async () =>
+    (await send(httpPort, 'PUT', '/v1/marks/objects/m', { json: {} })).json<{
+      ts: string;
+      commit_seq: number;
+    }>();
+  const advanceClock = async (ms: number): Promise<void> => {
+    const targetMs = Date.parse((await mark()).ts) + ms;
+    skippedMs += ms;
+    await until('the skipped time', async () => Date.parse((await mark()).ts) >= targetMs);
+  };
   return {
     server,
     engine,
-    send: (method, path, options) => send(server.httpPort, method, path, options),
-    sendRaw: (text, options) => sendRaw(options?.port ?? server.httpPort, text, options?.endAfter ?? false),
+    commands,
+    watchers: () => node.watchStats().clients,
+    state: () => replica().store,
+    holdCommands: (kind) => {
+      const { proposals } = replica();
+      const submit = proposals.submit.bind(proposals);
+      let resume!: () => void;
+      const resumed = new Promise<void>((resolve) => (resume = resolve));
+      proposals.submit = (one) => (one.command.kind === kind ? resumed.then(() => submit(one)) : submit(one));
+      return resume;
+    },
+    advanceClock,
+    forgetHistory: async () => {
+      const past = `/v1/marks/objects/m?at_seq=${(await mark()).commit_seq}`;
+      await advanceClock(BEYOND_RETENTION_MS);
+      await until('the compaction', async () => (await send(httpPort, 'GET', past)).status === 410);
+    },
+    send: (method, path, options) => send(httpPort, method, path, options),
+    sendRaw: (text, options) => sendRaw(options?.port ?? httpPort, text, options?.endAfter ?? false),
   };
 }
 
-/** A Nest module that provides the engine that `create` returns, instead of the `ReplicationModule`. */
-export function engineModule(create: (lifecycle: Lifecycle) => Engine | Promise<Engine>): EngineModule {
-  @Global()
-  @Module({
-    providers: [{ provide: ENGINE, inject: [Lifecycle], useFactory: create }],
-    exports: [ENGINE],
-  })
-  class TestEngineModule implements OnModuleDestroy {
-    constructor(@Inject(ENGINE) private readonly engine: Engine) {}
-
-    onModuleDestroy(): Promise<void> {
-      return this.engine.stop();
-    }
-  }
-  return TestEngineModule;
+/** Gives the server settings that a single node refuses, such as a pin to another region. Replaces an earlier call. */
+export function pretendSettings(
+  { engine }: TestServer,
+  ns: string,
+  settings: Partial<NamespaceSettings>,
+): void {
+  jest.spyOn(engine.namespaces, 'settings').mockRestore();
+  const real = engine.namespaces.settings.bind(engine.namespaces);
+  jest
+    .spyOn(engine.namespaces, 'settings')
+    .mockImplementation((name) => (name === ns ? { ...NO_SETTINGS, ...settings } : real(name)));
 }
 
 function send(port: number, method: string, path: string, options: SendOptions = {}): Promise<TestResponse> {

@@ -5,10 +5,9 @@ import { join } from 'node:path';
 import { connect } from 'node:net';
 import * as tls from 'node:tls';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
-import { serve, type RunningServer } from '../src/bootstrap';
+import type { RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
-import { MemoryEngine } from './memory-engine';
-import { engineModule } from './test-server';
+import { startTestServer } from './test-server';
 
 // Goal: HTTPS works with valid files, errors for invalid files are specific, client certificates are enforced, and
 // changed files are reloaded without closing connections.
@@ -55,14 +54,8 @@ describeTls('TLS for clients', () => {
   }
 
   async function start(environment: NodeJS.ProcessEnv = {}): Promise<RunningServer> {
-    const server = await serve(
-      {
-        ...{ DEV_MODE: 'true', HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent' },
-        ...{ TLS_CERT_PATH: file('cert.pem'), TLS_KEY_PATH: file('key.pem') },
-        ...environment,
-      },
-      engineModule(() => new MemoryEngine()),
-    );
+    const files = { TLS_CERT_PATH: file('cert.pem'), TLS_KEY_PATH: file('key.pem') };
+    const { server } = await startTestServer({ ...files, ...environment });
     servers.push(server);
     return server;
   }

@@ -28,7 +28,6 @@ const denied = [403, 'operation_denied'];
 beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
-afterAll(() => test.server.stop());
 beforeEach(async () => {
   const json = { body: { secret: SECRET, pin: 1234 }, tags: { of: SECRET } };
   await send(tokenFor('PUT'), 'PUT', OBJECT, { json });

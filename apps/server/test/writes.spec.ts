@@ -10,7 +10,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer({ MAX_BODY_BYTES: '65536' });
 });
-afterAll(() => test.server.stop());
 
 const put = (id: string, json: unknown) => test.send('PUT', `${OBJECTS}/${id}`, { json });
 const patch = (id: string, json: unknown, headers: Record<string, string> = MERGE) =>
@@ -245,13 +244,13 @@ describe('POST /batch', () => {
     [[{ op: 'put', id: 'x', if_match: 1, if_none_match: true }], 'ops[0].if_none_match'],
     [[{ op: 'put', id: 'x', tags: { a: 1 } }], 'ops[0].tags'],
   ])('names the invalid field in %j', async (ops, field) => {
-    const before = test.engine.commands.length;
+    const before = test.commands.length;
     const response = await batch(ops);
     expect([response.status, response.json<{ errors: { field: string }[] }>().errors[0]?.field]).toEqual([
       400,
       field,
     ]);
-    expect(test.engine.commands.length).toBe(before);
+    expect(test.commands.length).toBe(before);
   });
 
   it('accepts 128 operations', async () => {
@@ -261,21 +260,17 @@ describe('POST /batch', () => {
 
   it('requires PUT, plus DELETE for deletes and GET for checks', async () => {
     const keyed = await startTestServer({ CAP_KEY_ACTIVE_ID: 'active', CAP_KEY_ACTIVE: KEY });
-    try {
-      const send = (ops: string[], op: unknown) =>
-        keyed.send('POST', `${NS}/batch`, { json: { ops: [op] }, token: mint(claims({ ops })) });
-      expect((await send(['PUT'], { op: 'put', id: 'x' })).status).toBe(200);
-      for (const [granted, op, status] of [
-        [['GET', 'DELETE'], { op: 'put', id: 'x' }, 403],
-        [['PUT', 'GET'], { op: 'delete', id: 'x' }, 403],
-        [['PUT', 'DELETE'], { op: 'check', id: 'x' }, 403],
-        [['PUT', 'GET'], { op: 'check', id: 'x' }, 200],
-        [['PUT', 'DELETE'], { op: 'delete', id: 'x' }, 200],
-      ] as const) {
-        expect([granted, (await send([...granted], op)).status]).toEqual([granted, status]);
-      }
-    } finally {
-      await keyed.server.stop();
+    const send = (ops: string[], op: unknown) =>
+      keyed.send('POST', `${NS}/batch`, { json: { ops: [op] }, token: mint(claims({ ops })) });
+    expect((await send(['PUT'], { op: 'put', id: 'x' })).status).toBe(200);
+    for (const [granted, op, status] of [
+      [['GET', 'DELETE'], { op: 'put', id: 'x' }, 403],
+      [['PUT', 'GET'], { op: 'delete', id: 'x' }, 403],
+      [['PUT', 'DELETE'], { op: 'check', id: 'x' }, 403],
+      [['PUT', 'GET'], { op: 'check', id: 'x' }, 200],
+      [['PUT', 'DELETE'], { op: 'delete', id: 'x' }, 200],
+    ] as const) {
+      expect([granted, (await send([...granted], op)).status]).toEqual([granted, status]);
     }
   });
 });

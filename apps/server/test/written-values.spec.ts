@@ -1,4 +1,5 @@
-// Numbers, times and encodings as clients write them, through the HTTP API and the real state machine.
+// Numbers, times and encodings as clients write them, through the HTTP API.
+import { until } from '../../../tools/launcher/until';
 import { type TestServer, startTestServer } from './test-server';
 
 const BODY = '{"id":1187340923451236419,"ratio":1.0,"list":[-0,1e-05,0.10000000000000001,1E3]}';
@@ -9,7 +10,6 @@ let test: TestServer;
 beforeAll(async () => {
   test = await startTestServer();
 });
-afterAll(() => test.server.stop());
 
 const send = (method: string, path: string, body?: string | Buffer, headers?: Record<string, string>) =>
   test.send(method, `/v1/${path}`, { body, headers });
@@ -58,7 +58,11 @@ describe('the numbers of a body', () => {
 
 describe.each(['scanned', 'indexed'])('where in a namespace that is %s', (ns) => {
   beforeAll(async () => {
-    if (ns === 'indexed') test.engine.run({ kind: 'indexes', ns, paths: ['$.n'] });
+    const indexes = ns === 'indexed' ? ['$.n'] : [];
+    await test.send('PUT', `/admin/namespaces/${ns}`, { json: { indexes } });
+    await until('the index', async () =>
+      (await test.send('GET', `/admin/namespaces/${ns}`)).text.includes('"indexes_building":[]'),
+    );
     const numbers = [
       '1.0',
       '1187340923451236418',
