@@ -3,12 +3,17 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { createSigner } from 'fast-jwt';
+import { Client as Sdk } from '../../sdks/typescript/client/src';
 import { until } from '../../tools/launcher/until';
+import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { SteadyClients } from '../launcher/steady-clients';
+import { CountingWriters } from '../launcher/counting-writers';
+import { Pace } from '../launcher/pace';
 
 const NS = 'agent://rolling';
+const WRITERS = 8;
+const pace = new Pace();
 
 /** The command in the chart's `preStop` hook. It signals process 1 of the container and waits before the stop. */
 const PRE_STOP = /"-c", "(kill -\w+) 1 && sleep/.exec(
@@ -23,14 +28,14 @@ const PRE_STOP = /"-c", "(kill -\w+) 1 && sleep/.exec(
 describe('a rolling restart', () => {
   test('loses no acknowledged write and fails no request', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
-      const clients = new SteadyClients(cluster, { ns: NS });
-      await clients.furtherWrites(200);
+      const { writers, errors } = startWriters(cluster);
+      await writers.furtherWrites(200);
       for (const node of cluster.nodes) {
-        await restart(cluster, clients, node);
-        await clients.furtherWrites(200);
+        await restart(cluster, node);
+        await writers.furtherWrites(200);
       }
-      expect(await clients.check()).toEqual([]);
-      console.log(`rolling restart of three nodes: ${clients.summary}`);
+      await expectAllWrites(cluster, writers);
+      console.log(`rolling restart of three nodes: ${writers.acknowledged.length} writes; retried:`, errors);
     });
   });
 
@@ -41,17 +46,17 @@ describe('a rolling restart', () => {
     const after = { ...before, ...active(second), ...next(third) };
     await Cluster.with({ nodes: 3, environment: before }, async (cluster) => {
       let token = signed(first);
-      const clients = new SteadyClients(cluster, { ns: NS, token: () => token });
-      await clients.furtherWrites(100);
+      const { writers, errors } = startWriters(cluster, () => token);
+      await writers.furtherWrites(100);
       token = signed(second);
-      await clients.furtherWrites(100);
+      await writers.furtherWrites(100);
       for (const node of cluster.nodes) {
-        await restart(cluster, clients, node, after);
-        await clients.furtherWrites(100);
+        await restart(cluster, node, after);
+        await writers.furtherWrites(100);
       }
-      expect(await clients.check()).toEqual([]);
-      expect([...clients.errorsBeforeRetries.keys()].filter((error) => /^4/.test(error))).toEqual([]);
-      console.log(`rotation of the keys: ${clients.summary}`);
+      await expectAllWrites(cluster, writers, token);
+      expect([...errors.keys()].filter((error) => /^4/.test(error))).toEqual([]);
+      console.log(`rotation of the keys: ${writers.acknowledged.length} writes; retried:`, errors);
       for (const node of cluster.nodes) {
         const statusWith = (bearer: string): Promise<number> =>
           fetch(`${node.url}/v1/${encodeURIComponent(NS)}/objects`, {
@@ -67,14 +72,54 @@ describe('a rolling restart', () => {
   });
 });
 
+/**
+ * Starts writers that use the SDK with its default settings and read each write back. `errors` counts the errors that
+ * the SDK retries, such as `503 draining` or `ECONNREFUSED`.
+ */
+function startWriters(cluster: Cluster, token: (() => string) | null = null) {
+  const errors = new Map<string, number>();
+  const note = (error: string): void => void errors.set(error, (errors.get(error) ?? 0) + 1);
+  const noting: typeof fetch = async (input, init) => {
+    const response = await fetch(input, init).catch((error: Error) => {
+      note((error.cause as { code?: string } | undefined)?.code ?? String(error));
+      throw error;
+    });
+    if (!response.ok) note(`${response.status} ${response.headers.get('x-agentstate-error')}`);
+    return response;
+  };
+  const urls = cluster.nodes.map(({ url }) => url);
+  const clients = Array.from({ length: WRITERS }, (_, writer) => {
+    // Each node is the first choice of some client.
+    const first = writer % urls.length;
+    const endpoints = [...urls.slice(first), ...urls.slice(0, first)];
+    return new Sdk({ endpoints, token, fetch: noting }).namespace<number>(NS);
+  });
+  const put = async (id: string, count: number, writer: number): Promise<number> => {
+    const objects = clients[writer]!;
+    await objects.put({ id, body: count });
+    const found = await objects.get(id);
+    if (found.body !== count) throw new Error(`read ${found.body} back`);
+    return found.commit_seq;
+  };
+  const writers = new CountingWriters({ writers: WRITERS, put, pace }).start();
+  cluster.atEnd(() => void writers.stop());
+  return { writers, errors };
+}
+
+async function expectAllWrites(cluster: Cluster, writers: CountingWriters, token?: string): Promise<void> {
+  await writers.stop();
+  expect(writers.failures).toEqual([]);
+  for (const { name, url } of cluster.nodes)
+    expect([name, writers.wrongIn(await new Client(url, NS, token).bodies())]).toEqual([name, []]);
+}
+
 /** Restarts a node as Kubernetes does: preStop hook, not ready, stopped, started, ready. */
 async function restart(
   cluster: Cluster,
-  clients: SteadyClients,
   node: ClusterNode,
   environment: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  await clients.pace.atFullSpeed(() => drainAndStop(node));
+  await pace.atFullSpeed(() => drainAndStop(node));
   await node.start(environment);
   await cluster.ready();
 }

@@ -41,6 +41,12 @@ export class Client {
     return this.send('GET', `/objects${search}`);
   }
 
+  /** Returns the bodies of the first 1,000 objects, by id. */
+  async bodies(): Promise<Record<string, unknown>> {
+    const { body } = await this.list('?limit=1000');
+    return Object.fromEntries(body.map((object) => [object.id, object.body]));
+  }
+
   remove(id: string): Promise<ClientResponse<undefined>> {
     return this.send('DELETE', `/objects/${encodeURIComponent(id)}`);
   }

@@ -1,10 +1,11 @@
 import { seededRandom } from '#testkit';
 import { Scratch } from '../../tools/launcher/scratch';
 import type { ServerProcess } from '../../tools/launcher/server-process';
+import { until } from '../../tools/launcher/until';
 import { agentstate, dumped } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
 import { Connections } from '../launcher/connections';
-import { CrashWriters } from '../launcher/crash-writers';
+import { CountingWriters } from '../launcher/counting-writers';
 import { SMALL_SEGMENTS } from '../launcher/restorable-folder';
 import { admin, listSnapshots, takeSnapshot } from '../launcher/snapshots';
 import { Watcher } from '../launcher/watcher';
@@ -51,40 +52,45 @@ describe('SIGKILL under load, snapshots and trims', () => {
     `${ROUNDS} rounds lose no write, no change and no snapshot`,
     async () => {
       const random = seededRandom(SEED);
-      const writers = new CrashWriters(`/v1/${encodeURIComponent(NS)}/objects`, CONNECTIONS);
       const dataDir = await scratch.folder();
       const snapshots: string[] = [];
       let trimmed = 0;
+      let counts: Record<string, unknown> = {};
       let server = await scratch.start({ dataDir, environment: KEEP_ALL });
       // The port stays the same, so that the watcher can reconnect.
       const environment = { ...KEEP_ALL, HTTP_PORT: `${server.port}` };
       const client = new Client(server.url, NS);
       const watcher = scratch.keep(new Watcher(client, '?from_commit=1'));
+      const connections = new Connections(server.port, CONNECTIONS);
+      const put = async (id: string, count: number): Promise<number> => {
+        const path = `/v1/${encodeURIComponent(NS)}/objects/${id}`;
+        const { status, json } = await connections.send('PUT', path, { body: count });
+        if (status !== 200) throw new Error(`PUT returned ${status}`);
+        return (json as { commit_seq: number }).commit_seq;
+      };
+      const writers = scratch.keep(new CountingWriters({ writers: CONNECTIONS, put }));
       for (let round = 0; round < ROUNDS; round++) {
         const context = `CRASH_SEED=${SEED}, round ${round}`;
         await watcher.until(`connection ${round + 1}`, () => watcher.connections > round);
-        const connections = new Connections(server.port, CONNECTIONS);
-        const target = writers.acknowledged.length + 100 + random(900);
-        let killed: Promise<void> | undefined;
         const operated = operate(server, snapshots, (segments) => (trimmed += segments));
+        await writers.start().furtherWrites(100 + random(900));
         // However slow the machine is, the last kill comes after a trim that removed log.
-        const isLastRound = round === ROUNDS - 1;
-        await writers.write(connections, () => {
-          const isDue = writers.acknowledged.length >= target && (trimmed > 0 || !isLastRound);
-          if (isDue) killed ??= server.kill();
-        });
+        if (round === ROUNDS - 1) await until('a trim', () => trimmed > 0);
+        if (writers.failures.length > 0)
+          throw new Error(`${context}: ${writers.failures[0]}\n${server.output}`);
+        await Promise.all([server.kill(), writers.stop()]);
+        writers.failures.length = 0;
         connections.close();
-        if (killed === undefined)
-          throw new Error(`${context}: the server closed a connection:\n${server.output}`);
-        await killed;
         await operated;
 
         const before = await agentstate(['snapshot', 'verify', '--data-dir', dataDir]);
         expect({ context, code: before.code, out: before.out }).toMatchObject({ code: 0 });
         server = await scratch.start({ dataDir, environment });
-        const readers = new Connections(server.port, CONNECTIONS);
-        expect({ context, wrong: await writers.check(readers) }).toEqual({ context, wrong: [] });
-        readers.close();
+        const earlier = counts;
+        counts = await client.bodies();
+        // A write without a response must also last once it has been read.
+        const lost = Object.keys(earlier).filter((id) => !(Number(counts[id]) >= Number(earlier[id])));
+        expect({ context, wrong: [...writers.wrongIn(counts), ...lost] }).toEqual({ context, wrong: [] });
         const listed = (await listSnapshots(server.url)).map((snapshot) => snapshot.snapshot_id);
         expect({ context, listed }).toEqual({
           context,
@@ -97,7 +103,7 @@ describe('SIGKILL under load, snapshots and trims', () => {
       compare(watcher, writers);
 
       // Only the newest snapshot and the log after it remain.
-      const { body } = await client.list('?limit=1000');
+      const bodies = await client.bodies();
       await server.stop();
       const newest = (await agentstate(['snapshot', 'list', '--data-dir', dataDir])).out
         .trim()
@@ -108,25 +114,23 @@ describe('SIGKILL under load, snapshots and trims', () => {
         ...['restore', '--data-dir', dataDir, '--snapshot-id', newest, '--to', 'latest', '--yes'],
       ]);
       expect(restored).toMatchObject({ code: 0, err: '' });
-      expect(await dumped(dataDir)).toEqual(
-        Object.fromEntries(body.map((object) => [object.id, object.body])),
-      );
+      expect(await dumped(dataDir)).toEqual(bodies);
     },
     DEADLINE_MS,
   );
 });
 
-function compare(watcher: Watcher, writers: CrashWriters): void {
+function compare(watcher: Watcher, writers: CountingWriters): void {
   const seen = watcher.changes.slice(0, -1).map(({ id, commit_seq: commitSeq, object }) => ({
     id: id ?? '',
-    count: (object?.body as { count: number }).count,
+    count: object?.body as number,
     commitSeq: commitSeq ?? 0,
   }));
   const outOfOrder = seen.filter(({ commitSeq }, index) => commitSeq <= (seen[index - 1]?.commitSeq ?? 0));
   expect(outOfOrder).toEqual([]);
 
   const atPosition = new Map(seen.map((change) => [change.commitSeq, change]));
-  const missed = writers.acknowledged.filter(({ id, count, commitSeq }) => {
+  const missed = writers.acknowledged.filter(({ id, count, commitSeq = 0 }) => {
     const change = atPosition.get(commitSeq);
     return change?.id !== id || change.count !== count;
   });

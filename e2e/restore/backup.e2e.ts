@@ -8,7 +8,7 @@ import { agentstate, dumped } from '../launcher/agentstate';
 import { atMoment, backedUp, moment, restored, verifiedTimes } from '../launcher/backups';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
-import { Journals } from '../launcher/journals';
+import { CountingWriters } from '../launcher/counting-writers';
 import { place } from '../launcher/namespace-admin';
 import { INSTALL_TIMEOUT_MS, S3Server, s3Program } from '../launcher/s3-server';
 
@@ -36,19 +36,26 @@ describe('backups', () => {
     await Cluster.with({ nodes: 3, environment: settings }, async (cluster) => {
       await cluster.ready();
       const urls = cluster.nodes.map(({ url }) => url);
-      const journals = new Journals(cluster, NS, 6);
-      await journals.furtherWrites(50);
+      const put = async (id: string, count: number, writer: number): Promise<number> => {
+        const { status, body } = await new Client(urls[(writer + count) % urls.length]!, NS).put(id, {
+          body: count,
+        });
+        if (status !== 200) throw new Error(`PUT returned ${status}`);
+        return body.commit_seq;
+      };
+      const writers = scratch.keep(new CountingWriters({ writers: 6, put }).start());
+      await writers.furtherWrites(50);
       await backedUp(urls);
       const middleMs = Date.now();
-      await journals.furtherWrites(200);
+      await writers.furtherWrites(200);
       await backedUp(urls);
       // Another node continues the backup of one that is lost.
       await cluster.node('node-1').kill();
-      await journals.furtherWrites(50);
+      await writers.furtherWrites(50);
       await backedUp(urls.slice(1));
-      await journals.furtherWrites(50);
+      await writers.furtherWrites(50);
       for (const node of cluster.nodes) await node.kill();
-      await journals.stop();
+      await writers.stop();
       for (const node of cluster.nodes) await node.emptyDisk();
 
       const past = await scratch.folder();
@@ -57,7 +64,7 @@ describe('backups', () => {
         environment,
       });
       expect(earlier).toMatchObject({ code: 0, err: '' });
-      expect(journals.wrongAt(middleMs, middleMs, await dumped(past))).toEqual([]);
+      expect(writers.wrongIn(await dumped(past), middleMs)).toEqual([]);
 
       const { dataDir } = cluster.node('node-2');
       const newest = await agentstate(
@@ -69,11 +76,8 @@ describe('backups', () => {
       expect(newest).toMatchObject({ code: 0, err: '' });
       const endMs = Date.parse(/ as of (\S+)/.exec(newest.out)?.[1] ?? '');
       await Promise.all(cluster.nodes.map((node) => node.start()));
-      for (const node of cluster.nodes) {
-        const { body } = await new Client(node.url, NS).list();
-        const found = Object.fromEntries(body.map((object) => [object.id, object.body]));
-        expect(journals.wrongAt(endMs, Infinity, found)).toEqual([]);
-      }
+      for (const node of cluster.nodes)
+        expect(writers.wrongIn(await new Client(node.url, NS).bodies(), endMs, Infinity)).toEqual([]);
     });
   });
 
