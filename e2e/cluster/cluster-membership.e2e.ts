@@ -2,7 +2,7 @@ import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import { membership } from '../launcher/membership';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://membership';
 
@@ -14,7 +14,7 @@ describe('a cluster whose members change', () => {
   test('adds a fourth node, and a removed leader stops and logs the reason', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, nodes: () => cluster.up });
-      const watcher = new RecordedWatcher(cluster, NS, () => cluster.up);
+      const watcher = watchCluster(cluster, NS, () => cluster.up);
       await clients.writes(300);
       const joinedAtMs = performance.now();
       const fourth = await cluster.addJoiningNode('node-4');

@@ -1,7 +1,7 @@
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://partitions';
 
@@ -50,7 +50,7 @@ describe('a cluster whose links break', () => {
   test('keeps working with a majority and returns no wrong response', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, clients: 10, agents: 4, keys: 24 });
-      const watchers = [1, 2, 3].map(() => new RecordedWatcher(cluster, NS));
+      const watchers = [1, 2, 3].map(() => watchCluster(cluster, NS));
       await clients.writes(200);
       for (const { name, cut } of PARTITIONS) {
         const leader = await cluster.leader();
@@ -72,7 +72,9 @@ describe('a cluster whose links break', () => {
       cluster.heal();
       expect(await clients.check()).toEqual([]);
       expect(await checkWatchers(cluster, NS, watchers)).toEqual([]);
-      console.log(`${clients.summary}; ${watchers.map(({ resumes }) => resumes).join()} resumptions`);
+      console.log(
+        `${clients.summary}; ${watchers.map(({ connections }) => connections.length - 1).join()} resumptions`,
+      );
     });
   });
 });

@@ -1,30 +1,35 @@
 import type { ChangeBatch, ChangeEvent } from '#contracts';
-import type { SseEvent } from '#testkit';
+import { checkWatchStream } from '#testkit';
+import { until } from '../../tools/launcher/until';
+import { Client } from './client';
+import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
-import { eventsOf } from './event-stream';
+import { readWatch, type ReceivedEvent, Watcher, type WatchEvent } from './watcher';
 
 /** Object that marks the end of a history when it is read. It is written more than once. */
 const LAST_ID = 'last';
+const FROM_FIRST = '?from_commit=1';
 const encoder = new TextEncoder();
 
-interface WireChange {
-  readonly type: string;
-  readonly id: string;
-  readonly ts: string;
-  readonly reason?: 'delete' | 'expired';
-  readonly object?: { readonly type: string; readonly tags: Readonly<Record<string, string>> };
+/** Watches a namespace from its first change until the cluster ends. Each connection goes to a random one of `nodes`. */
+export function watchCluster(
+  cluster: Cluster,
+  ns: string,
+  nodes = (): readonly ClusterNode[] => cluster.nodes,
+): Watcher {
+  const watcher = new Watcher(() => {
+    const candidates = nodes();
+    return new Client(candidates[Math.floor(Math.random() * candidates.length)]!.url, ns);
+  }, FROM_FIRST);
+  cluster.atEnd(() => void watcher.stop());
+  return watcher;
 }
 
 /** Writes an object through any node that accepts it and returns its commit position. */
 export async function writeLast(nodes: readonly ClusterNode[], ns: string): Promise<number | undefined> {
   for (const node of nodes) {
-    const response = await fetch(`${node.url}/v1/${encodeURIComponent(ns)}/objects/${LAST_ID}`, {
-      method: 'PUT',
-      headers: { 'content-type': 'application/json' },
-      body: '{}',
-    });
-    const json = (await response.json()) as { readonly commit_seq?: number };
-    if (response.status === 200) return json.commit_seq;
+    const { status, body } = await new Client(node.url, ns).put(LAST_ID, {});
+    if (status === 200) return body.commit_seq;
   }
   return undefined;
 }
@@ -37,15 +42,14 @@ export async function readHistory(
 ): Promise<readonly ChangeBatch[]> {
   const batches: ChangeBatch[] = [];
   let events: ChangeEvent[] = [];
-  for (const { id, data } of await readEvents(node, ns, {}, upTo)) {
-    const wire = JSON.parse(data) as WireChange;
+  for (const { id, event: wire } of await readEvents(node, ns, upTo)) {
     if (wire.type === 'PUT' || wire.type === 'DELETE') events.push(changeOf(wire));
     if (id === undefined || events.length === 0) continue;
     batches.push({
       ns,
       commitSeq: Number(id) as ChangeBatch['commitSeq'],
       prevCommitSeq: (batches.at(-1)?.commitSeq ?? 0) as ChangeBatch['commitSeq'],
-      tsMs: Date.parse(wire.ts),
+      tsMs: Date.parse(wire.ts ?? ''),
       events,
     });
     events = [];
@@ -53,42 +57,109 @@ export async function readHistory(
   return batches;
 }
 
-/** Returns the events of a watch up to the position `upTo`. It starts at the first change, or as set in `headers`. */
-export async function readEvents(
+/** Returns the events of a watch up to the position `upTo`, from the first change or after a position. */
+function readEvents(
   node: ClusterNode,
   ns: string,
-  headers: Record<string, string>,
   upTo: number,
-): Promise<readonly SseEvent[]> {
-  const ending = new AbortController();
-  const timer = setTimeout(() => ending.abort(), 60_000);
-  const events: SseEvent[] = [];
-  try {
-    const response = await fetch(`${node.url}/v1/${encodeURIComponent(ns)}/watch?from_commit=1`, {
-      headers,
-      signal: ending.signal,
-    });
-    if (!response.ok) {
-      throw new Error(`a watch of ${ns} at ${node.name}: ${response.status} ${await response.text()}`);
-    }
-    for await (const event of eventsOf(response)) {
-      events.push(event);
-      if (Number(event.id) >= upTo) return events;
-    }
-    throw new Error(`a watch of ${ns} at ${node.name} ended before position ${upTo}`);
-  } finally {
-    clearTimeout(timer);
-    ending.abort();
-  }
+  after?: number,
+): Promise<readonly ReceivedEvent[]> {
+  return readWatch(new Client(node.url, ns), { search: FROM_FIRST, after }, ({ id }) => Number(id) >= upTo);
 }
 
-function changeOf({ type, id, reason, object }: WireChange): ChangeEvent {
+function changeOf({ type, id = '', reason, object }: WatchEvent): ChangeEvent {
   return {
     kind: type === 'PUT' ? 'put' : 'delete',
     id,
     type: object?.type ?? 'object',
     tags: object?.tags ?? {},
-    ...(reason !== undefined && { reason }),
+    ...(reason !== undefined && { reason: reason as 'delete' | 'expired' }),
     ...(object !== undefined && { object: encoder.encode(JSON.stringify(object)) }),
   };
+}
+
+/**
+ * Writes a last object and reads the whole history through every running node. Returns errors: all nodes must return
+ * the same history, and every watcher must have received exactly these changes.
+ */
+export async function checkWatchers(
+  cluster: Cluster,
+  ns: string,
+  watchers: readonly Watcher[],
+): Promise<readonly string[]> {
+  const last = await until('the last write', () => writeLast(cluster.up, ns));
+  const histories = await Promise.all(
+    cluster.up.map(async (node) => ({ node, history: await readHistory(node, ns, last) })),
+  );
+  const [first] = histories;
+  if (first === undefined) throw new Error('no node is running');
+  const differing = histories
+    .filter(({ history }) => asText(history) !== asText(first.history))
+    .map(({ node }) => `${node.name} returns a different history than ${first.node.name}`);
+  const faults = await Promise.all(watchers.map((watcher) => checkWatcher(watcher, ns, first.history)));
+  return [...differing, ...faults.flat()];
+}
+
+/** Stops a watcher once it has reached the end of `history`; returns all differences between them. */
+async function checkWatcher(
+  watcher: Watcher,
+  ns: string,
+  history: readonly ChangeBatch[],
+): Promise<readonly string[]> {
+  const reached = history.at(-1)?.commitSeq ?? 0;
+  await watcher.until(
+    `a watcher of ${ns} to reach position ${reached}`,
+    () => (watcher.lastEventId ?? 0) >= reached,
+  );
+  await watcher.stop();
+  return watcher.connections.flatMap(({ url, after = 0, events }, at, { length }) => {
+    const stream = {
+      ns,
+      filter: {},
+      from: after + 1,
+      initial: false,
+      events,
+      ...(at === length - 1 && { reached }),
+    };
+    return checkWatchStream(stream, history).map((fault) => `connection ${at} to ${url}: ${fault}`);
+  });
+}
+
+/** Number of concurrent streams in {@link checkResumes}, and of changes to read from each. */
+const RESUMES_AT_ONCE = 12;
+const RESUMED_CHANGES = 3;
+
+/**
+ * Resumes after every position of a namespace's history, alternating between the running nodes. Returns errors: each
+ * stream must start with exactly the next changes of the history.
+ */
+export async function checkResumes(cluster: Cluster, ns: string): Promise<readonly string[]> {
+  const nodes = cluster.up;
+  const last = await until('the last write', () => writeLast(nodes, ns));
+  const history = await readHistory(nodes[0]!, ns, last);
+  let next = 0;
+  const faults: string[] = [];
+  const worker = async (): Promise<void> => {
+    while (next + 1 < history.length) {
+      const at = next++;
+      const node = nodes[at % nodes.length]!;
+      const after = history[at]!.commitSeq;
+      const reached = history[Math.min(at + RESUMED_CHANGES, history.length - 1)]!.commitSeq;
+      const events = await readEvents(node, ns, reached, after);
+      const stream = { ns, filter: {}, from: after + 1, initial: false, events, reached };
+      for (const fault of checkWatchStream(stream, history))
+        faults.push(`resumed after ${after} at ${node.name}: ${fault}`);
+    }
+  };
+  await Promise.all(Array.from({ length: RESUMES_AT_ONCE }, worker));
+  return faults;
+}
+
+function asText(history: readonly ChangeBatch[]): string {
+  return JSON.stringify(
+    history.map(({ commitSeq, events }) => [
+      commitSeq,
+      events.map(({ kind, id, object }) => [kind, id, object && Buffer.from(object).toString()]),
+    ]),
+  );
 }

@@ -71,7 +71,7 @@ describe('SIGKILL under load, snapshots and trims', () => {
       const writers = scratch.keep(new CountingWriters({ writers: CONNECTIONS, put }));
       for (let round = 0; round < ROUNDS; round++) {
         const context = `CRASH_SEED=${SEED}, round ${round}`;
-        await watcher.until(`connection ${round + 1}`, () => watcher.connections > round);
+        await watcher.until(`connection ${round + 1}`, () => watcher.connections.length > round);
         const operated = operate(server, snapshots, (segments) => (trimmed += segments));
         await writers.start().furtherWrites(100 + random(900));
         // However slow the machine is, the last kill comes after a trim that removed log.

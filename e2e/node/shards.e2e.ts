@@ -11,7 +11,7 @@ import { agentstate, dumped } from '../launcher/agentstate';
 import { Cluster } from '../launcher/cluster';
 import { membership } from '../launcher/membership';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { RecordedWatcher, checkWatchers } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 import { readResponse } from '../launcher/response';
 import { admin, listSnapshots, takeSnapshot } from '../launcher/snapshots';
 
@@ -205,7 +205,7 @@ test('histories stay linearizable and watches complete while nodes with shards f
       .map((ns) => ({
         ns,
         clients: new RecordedClients(cluster, { ns, clients: 3, agents: 1, keys: 20 }),
-        watchers: [1, 2].map(() => new RecordedWatcher(cluster, ns)),
+        watchers: [1, 2].map(() => watchCluster(cluster, ns)),
       }));
     const progress = (): Promise<unknown> => Promise.all(loads.map(({ clients }) => clients.writes(40)));
     await progress();

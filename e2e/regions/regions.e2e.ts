@@ -237,7 +237,7 @@ describe('a namespace that is pinned to a region', () => {
           expect(positions.length).toBe(122);
           expect(positions).toEqual([...positions].sort((left, right) => left - right));
         }
-        expect(watcher.connections).toBeGreaterThan(1);
+        expect(watcher.connections.length).toBeGreaterThan(1);
 
         // Removes the region pin again.
         const path = `${inside.url}/admin/namespaces/${encodeURIComponent(NS)}`;

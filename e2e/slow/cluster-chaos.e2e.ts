@@ -4,7 +4,7 @@ import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { pick } from '../launcher/node-choice';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://chaos';
 const DURATION_MS = 60_000;
@@ -52,7 +52,7 @@ describe('a cluster with random faults', () => {
   test('loses no data and returns correct responses', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, clients: 10, agents: 4, keys: 40 });
-      const watchers = [1, 2, 3].map(() => new RecordedWatcher(cluster, NS));
+      const watchers = [1, 2, 3].map(() => watchCluster(cluster, NS));
       const done: string[] = [];
       const endMs = performance.now() + DURATION_MS;
       try {

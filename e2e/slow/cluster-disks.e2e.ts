@@ -7,7 +7,7 @@ import type { ClusterNode } from '../launcher/cluster-node';
 import { flipByteInLog, loseLogTail, tearLogTail } from '../launcher/disk-faults';
 import { memberOn, membership } from '../launcher/membership';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://disks';
 
@@ -19,7 +19,7 @@ describe('a node of a cluster', () => {
   test('cuts a torn tail, repairs a flipped bit, and rejoins as a new member with an empty disk', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, nodes: () => cluster.up });
-      const watcher = new RecordedWatcher(cluster, NS, () => cluster.up);
+      const watcher = watchCluster(cluster, NS, () => cluster.up);
       await clients.writes(300);
       const [torn, flipped] = await cluster.followers();
       if (torn === undefined || flipped === undefined) throw new Error('two followers expected');

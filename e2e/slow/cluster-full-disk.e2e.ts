@@ -6,7 +6,7 @@ import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import { SmallDisk } from '../launcher/disk-faults';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://full-disk';
 const SMALL = 'node-1';
@@ -48,7 +48,7 @@ describe('a cluster in which one disk is full', () => {
     };
     await Cluster.with(options, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS });
-      const watcher = new RecordedWatcher(cluster, NS);
+      const watcher = watchCluster(cluster, NS);
       await clients.writes(100);
       const node = cluster.node(SMALL);
       const transfer = await fetch(`${node.url}/admin/cluster/transfer-leader`, {

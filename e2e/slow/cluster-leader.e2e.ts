@@ -1,6 +1,6 @@
 import { Cluster } from '../launcher/cluster';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://leader';
 
@@ -12,7 +12,7 @@ describe('a cluster that loses its leader', () => {
   test('by SIGKILL, three times: no acknowledged write is lost, and no read is stale', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, agents: 2 });
-      const watchers = [1, 2, 3].map(() => new RecordedWatcher(cluster, NS));
+      const watchers = [1, 2, 3].map(() => watchCluster(cluster, NS));
       for (let round = 0; round < 3; round++) {
         await clients.writes(300);
         const leader = await cluster.leader();
@@ -29,7 +29,9 @@ describe('a cluster that loses its leader', () => {
       }
       expect(await clients.check()).toEqual([]);
       expect(await checkWatchers(cluster, NS, watchers)).toEqual([]);
-      console.log(`${clients.summary}; ${watchers.map(({ resumes }) => resumes).join()} resumptions`);
+      console.log(
+        `${clients.summary}; ${watchers.map(({ connections }) => connections.length - 1).join()} resumptions`,
+      );
     });
   });
 
@@ -55,7 +57,7 @@ describe('a cluster that loses its leader', () => {
   test('by SIGSTOP for 12 s: the leader steps down and serves no stale read after it resumes', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, agents: 2 });
-      const watcher = new RecordedWatcher(cluster, NS);
+      const watcher = watchCluster(cluster, NS);
       await clients.writes(300);
       const leader = await cluster.leader();
       const stoppedAtMs = performance.now();

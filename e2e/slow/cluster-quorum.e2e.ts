@@ -2,7 +2,7 @@ import { until } from '../../tools/launcher/until';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://quorum';
 
@@ -14,7 +14,7 @@ describe('a cluster', () => {
   test('of three keeps working without one node, and serves only stale reads without two', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS });
-      const watcher = new RecordedWatcher(cluster, NS);
+      const watcher = watchCluster(cluster, NS);
       await clients.writes(200);
       const [first, second] = await cluster.followers();
       if (first === undefined || second === undefined) throw new Error('two followers expected');
@@ -65,7 +65,7 @@ describe('a cluster', () => {
   test('of five keeps working without two nodes', async () => {
     await Cluster.with({ nodes: 5 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS });
-      const watcher = new RecordedWatcher(cluster, NS);
+      const watcher = watchCluster(cluster, NS);
       await clients.writes(200);
       const leader = await cluster.leader();
       const [follower] = cluster.others(leader);

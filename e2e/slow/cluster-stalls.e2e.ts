@@ -2,7 +2,7 @@ import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import { Connections } from '../launcher/connections';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://stalls';
 const STALL_MS = 30_000;
@@ -15,7 +15,7 @@ describe('a node after a long absence', () => {
   test('a leader frozen for 30 s steps down and serves no stale read', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, clients: 12 });
-      const watchers = [1, 2, 3].map(() => new RecordedWatcher(cluster, NS));
+      const watchers = [1, 2, 3].map(() => watchCluster(cluster, NS));
       await clients.writes(300);
       const leader = await cluster.leader();
       leader.pause();

@@ -9,11 +9,10 @@ import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { flipBit } from '../launcher/data-folder';
-import { eventsOf, type WatchEvent as SentEvent } from '../launcher/event-stream';
 import { membership } from '../launcher/membership';
 import { place } from '../launcher/namespace-admin';
 import { takeSnapshot } from '../launcher/snapshots';
-import { Watcher } from '../launcher/watcher';
+import { Watcher, type WatchEvent as SentEvent, watchEvents, WatchRefused } from '../launcher/watcher';
 
 const NS = 'agent://demo';
 
@@ -38,18 +37,13 @@ async function firstEventOf(
   client: Client,
   how: { readonly at: number } | { readonly after: number },
 ): Promise<Refusal | SentEvent | undefined> {
-  const ending = new AbortController();
+  const options = 'at' in how ? { search: `?from_commit=${how.at}` } : how;
   try {
-    const response = await fetch(client.watchUrl('at' in how ? `?from_commit=${how.at}` : ''), {
-      ...('after' in how && { headers: { 'last-event-id': `${how.after}` } }),
-      signal: ending.signal,
-    });
-    if (response.status === 410) return (await response.json()) as Refusal;
-    if (response.status !== 200) throw new Error(`a watch returned ${response.status}`);
-    for await (const { event } of eventsOf(response)) if (event.type !== 'BOOKMARK') return event;
+    for await (const { event } of watchEvents(client, options)) if (event.type !== 'BOOKMARK') return event;
     return undefined;
-  } finally {
-    ending.abort();
+  } catch (error) {
+    if (error instanceof WatchRefused && error.status === 410) return error.problem as Refusal;
+    throw error;
   }
 }
 

@@ -3,7 +3,7 @@ import { NatsServer } from '../../tools/launcher/nats-server';
 import { Cluster } from '../launcher/cluster';
 import { LinkRelay } from '../../tools/launcher/link-relay';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkResumes, checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkResumes, checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://faulty';
 /** Downtime of NATS under load. */
@@ -27,9 +27,9 @@ describe('watches under faults', () => {
         const nodes = () => cluster.nodes.slice(0, 3);
         const clients = new RecordedClients(cluster, { ns: NS, nodes, thinkMs: 60 });
         const watchers = [
-          new RecordedWatcher(cluster, NS, () => [far]),
-          new RecordedWatcher(cluster, NS, () => [cluster.node('node-1')]),
-          new RecordedWatcher(cluster, NS),
+          watchCluster(cluster, NS, () => [far]),
+          watchCluster(cluster, NS, () => [cluster.node('node-1')]),
+          watchCluster(cluster, NS),
         ];
         await clients.writes(50);
 
@@ -61,7 +61,9 @@ describe('watches under faults', () => {
 
         expect(await clients.check()).toEqual([]);
         expect(await checkWatchers(cluster, NS, watchers)).toEqual([]);
-        console.log(`${clients.summary}; ${watchers.map(({ resumes }) => resumes).join()} resumptions`);
+        console.log(
+          `${clients.summary}; ${watchers.map(({ connections }) => connections.length - 1).join()} resumptions`,
+        );
         expect(await checkResumes(cluster, NS)).toEqual([]);
       });
     } finally {

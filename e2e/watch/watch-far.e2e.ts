@@ -1,43 +1,16 @@
+import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { eventsOf, type WatchEvent } from '../launcher/event-stream';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
+import { readWatch, type WatchEvent, type WatchOptions } from '../launcher/watcher';
 
 const NS = 'agent://far';
-const PATH = `/v1/${encodeURIComponent(NS)}`;
-
-/** Returns the events of a stream up to the first one for which `isLast` is true. */
-async function read(
-  url: string,
-  isLast: (event: WatchEvent) => boolean,
-  headers: Record<string, string> = {},
-): Promise<{ readonly status: number; readonly events: readonly WatchEvent[] }> {
-  const ending = new AbortController();
-  const timer = setTimeout(() => ending.abort(), 30_000);
-  const events: WatchEvent[] = [];
-  try {
-    const response = await fetch(url, { headers, signal: ending.signal });
-    if (!response.ok) return { status: response.status, events: [(await response.json()) as never] };
-    for await (const { event } of eventsOf(response)) {
-      events.push(event);
-      if (isLast(event)) return { status: 200, events };
-    }
-    throw new Error(`the stream ended after ${events.length} events`);
-  } finally {
-    clearTimeout(timer);
-    ending.abort();
-  }
-}
 
 async function put(node: ClusterNode, id: string, body: unknown): Promise<number> {
-  const response = await fetch(`${node.url}${PATH}/objects/${id}`, {
-    method: 'PUT',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ body }),
-  });
-  if (response.status !== 200) throw new Error(`put: ${response.status} ${await response.text()}`);
-  return ((await response.json()) as { commit_seq: number }).commit_seq;
+  const stored = await new Client(node.url, NS).put(id, { body });
+  expect(stored.status).toBe(200);
+  return stored.body.commit_seq;
 }
 
 /**
@@ -52,27 +25,32 @@ describe('a node without a replica', () => {
       const [near] = cluster.nodes as [ClusterNode];
       for (let at = 0; at < 150; at++) await put(near, `o-${at % 100}`, 'x'.repeat(4_000));
       const last = await put(far, 'mark', 1);
-      const watch = `${far.url}${PATH}/watch`;
+      const read = async (options: WatchOptions, isLast: (event: WatchEvent) => boolean) =>
+        (await readWatch(new Client(far.url, NS), options, ({ event }) => isLast(event))).map(
+          ({ event }) => event,
+        );
 
-      const history = await read(`${watch}?from_commit=1`, ({ id }) => id === 'mark');
-      expect(history.events.filter(({ type }) => type === 'PUT')).toHaveLength(151);
+      const history = await read({ search: '?from_commit=1' }, ({ id }) => id === 'mark');
+      expect(history.filter(({ type }) => type === 'PUT')).toHaveLength(151);
 
-      const state = await read(`${watch}?initial=true`, ({ type }) => type === 'BOOKMARK');
-      expect(state.events).toHaveLength(102);
-      expect(state.events.at(-1)).toMatchObject({ type: 'BOOKMARK', commit_seq: last });
+      const state = await read({ search: '?initial=true' }, ({ type }) => type === 'BOOKMARK');
+      expect(state).toHaveLength(102);
+      expect(state.at(-1)).toMatchObject({ type: 'BOOKMARK', commit_seq: last });
 
-      const now = read(watch, ({ id }) => id === 'after');
-      const resumed = read(watch, ({ id }) => id === 'after', { 'last-event-id': `${last}` });
+      const now = read({}, ({ id }) => id === 'after');
+      const resumed = read({ after: last }, ({ id }) => id === 'after');
       const after = await put(near, 'after', 2);
       // The first stream may have started after this write; it then ends with the next one.
       await put(near, 'after', 3);
-      expect((await now).events[0]).toMatchObject({ type: 'BOOKMARK' });
-      const [bookmark, first] = (await resumed).events;
+      expect((await now)[0]).toMatchObject({ type: 'BOOKMARK' });
+      const [bookmark, first] = await resumed;
       expect(bookmark).toMatchObject({ type: 'BOOKMARK', commit_seq: last });
       expect(first).toMatchObject({ type: 'PUT', id: 'after', commit_seq: after });
 
-      const never = await read(watch, () => true, { 'last-event-id': '1000000' });
-      expect(never).toMatchObject({ status: 410, events: [{ code: 'compacted', first_available: 1 }] });
+      await expect(read({ after: 1_000_000 }, () => true)).rejects.toMatchObject({
+        status: 410,
+        problem: { code: 'compacted', first_available: 1 },
+      });
     });
   });
 
@@ -81,8 +59,8 @@ describe('a node without a replica', () => {
       const far = await cluster.addJoiningNode('node-4');
       await far.start();
       const clients = new RecordedClients(cluster, { ns: NS });
-      const watchers = [1, 2].map(() => new RecordedWatcher(cluster, NS, () => [far]));
-      watchers.push(new RecordedWatcher(cluster, NS));
+      const watchers = [1, 2].map(() => watchCluster(cluster, NS, () => [far]));
+      watchers.push(watchCluster(cluster, NS));
       await clients.writes(100);
       for (const node of [await cluster.leader(), cluster.node('node-1')]) {
         await node.kill();
@@ -93,7 +71,9 @@ describe('a node without a replica', () => {
       await clients.writes(100);
       expect(await clients.check()).toEqual([]);
       expect(await checkWatchers(cluster, NS, watchers)).toEqual([]);
-      console.log(`${clients.summary}; ${watchers.map(({ resumes }) => resumes).join()} resumptions`);
+      console.log(
+        `${clients.summary}; ${watchers.map(({ connections }) => connections.length - 1).join()} resumptions`,
+      );
     });
   });
 });

@@ -2,7 +2,8 @@ import net from 'node:net';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { residentMib } from '../../tools/launcher/usage';
-import { eventsOf } from '../launcher/event-stream';
+import { Client } from '../launcher/client';
+import { watchEvents } from '../launcher/watcher';
 
 const NS = 'agent://large';
 const PATH = `/v1/${encodeURIComponent(NS)}`;
@@ -25,11 +26,9 @@ function open(port: number): net.Socket {
 
 /** Returns the ids in the initial state of a stream. */
 async function readState(url: string): Promise<Set<string>> {
-  const response = await fetch(`${url}${PATH}/watch?initial=true`);
   const ids = new Set<string>();
-  for await (const {
-    event: { type, id = '' },
-  } of eventsOf(response)) {
+  for await (const { event } of watchEvents(new Client(url, NS), { search: '?initial=true' })) {
+    const { type, id = '' } = event;
     if (type === 'BOOKMARK') return ids;
     if (ids.has(id)) throw new Error(`${id} was sent twice`);
     ids.add(id);

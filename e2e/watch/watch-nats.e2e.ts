@@ -6,7 +6,7 @@ import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { RecordedClients } from '../launcher/recorded-clients';
-import { checkWatchers, RecordedWatcher } from '../launcher/recorded-watcher';
+import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://carried';
 
@@ -43,7 +43,7 @@ describe('watches with NATS', () => {
         return states.every(([status, state]) => status === 200 && state === 'connected');
       });
       const clients = new RecordedClients(cluster, { ns: NS });
-      const watchers = [new RecordedWatcher(cluster, NS, () => [far]), new RecordedWatcher(cluster, NS)];
+      const watchers = [watchCluster(cluster, NS, () => [far]), watchCluster(cluster, NS)];
       await clients.writes(100);
       await until('events over NATS at the node without a replica', async () => {
         return (await metric(far, 'watch_source_events_total{source="nats"}')) > 50;
@@ -63,7 +63,9 @@ describe('watches with NATS', () => {
       await clients.writes(100);
       expect(await clients.check()).toEqual([]);
       expect(await checkWatchers(cluster, NS, watchers)).toEqual([]);
-      console.log(`${clients.summary}; ${watchers.map(({ resumes }) => resumes).join()} resumptions`);
+      console.log(
+        `${clients.summary}; ${watchers.map(({ connections }) => connections.length - 1).join()} resumptions`,
+      );
     });
   });
 
@@ -92,7 +94,7 @@ describe('watches with NATS', () => {
         },
       });
       const clients = new RecordedClients(cluster, { ns: NS });
-      const watchers = [new RecordedWatcher(cluster, NS, () => [far])];
+      const watchers = [watchCluster(cluster, NS, () => [far])];
       await clients.writes(100);
       await until(
         'forged events to be dropped',
