@@ -16,13 +16,11 @@ export interface RunOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** A module to load before the program. */
   readonly before?: string;
-  /** Kills the process with SIGKILL after this many milliseconds. */
-  readonly killAfterMs?: number;
 }
 
 /** Runs a command of `bin/agentstate` until it ends. */
 export function agentstate(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
-  const { environment, before, killAfterMs } = options;
+  const { environment, before } = options;
   const env = {
     ...process.env,
     // Loading the machine's certificates takes a fifth of a short command's time.
@@ -32,14 +30,11 @@ export function agentstate(args: readonly string[], options: RunOptions = {}): P
     ...environment,
   };
   return new Promise((resolve) => {
-    const child = execFile(PROGRAM, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
-      clearTimeout(timer);
+    execFile(PROGRAM, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
       const signal = error?.signal ?? undefined;
       const code = error === null ? 0 : signal === undefined ? Number(error.code) : -1;
       resolve({ code, signal, out, err });
     });
-    const kill = (): void => void child.kill('SIGKILL');
-    const timer = killAfterMs === undefined ? undefined : setTimeout(kill, killAfterMs);
   });
 }
 

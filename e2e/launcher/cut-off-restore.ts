@@ -1,7 +1,7 @@
 import { readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { Scratch } from '../../tools/launcher/scratch';
-import { agentstate, type RunOptions } from './agentstate';
+import { agentstate, type CommandResult } from './agentstate';
 import { Client } from './client';
 import { NS, RestorableFolder, SMALL_SEGMENTS } from './restorable-folder';
 import { listSnapshots } from './snapshots';
@@ -13,43 +13,43 @@ export class CutOffRestores {
   private constructor(
     private readonly scratch: Scratch,
     private readonly folder: RestorableFolder,
-    /** Number of disk operations of a complete restore, and its duration on this machine. */
+    /** Number of disk operations of a complete restore. */
     readonly operations: number,
-    readonly wholeMs: number,
   ) {}
 
   static async prepare(scratch: Scratch): Promise<CutOffRestores> {
     const folder = await RestorableFolder.make(scratch);
     const count = path.join(await scratch.folder(), 'count');
     const dataDir = await folder.copy();
-    const startMs = performance.now();
-    const { code, err } = await restore(folder, dataDir, { before: DYING, environment: { COUNT_TO: count } });
+    const { code, err } = await restore(folder, dataDir, { COUNT_TO: count });
     if (code !== 0) throw new Error(`the restore failed: ${err}`);
-    const wholeMs = performance.now() - startMs;
-    return new CutOffRestores(scratch, folder, Number(await readFile(count, 'utf8')), wholeMs);
+    return new CutOffRestores(scratch, folder, Number(await readFile(count, 'utf8')));
   }
 
   /**
    * Kills a restore right before this operation. Returns which state the node then has; rejects if anything is wrong.
    */
   async atOperation(operation: number): Promise<'before' | 'after'> {
-    return this.cutOff({ before: DYING, environment: { DIE_AT: String(operation) } }, true);
+    return this.cutOff({ DIE_AT: `${operation}` });
   }
 
-  /** Kills a restore after this time, unless it is already done. */
-  async afterMs(killAfterMs: number): Promise<'before' | 'after'> {
-    return this.cutOff({ killAfterMs }, false);
+  /** Kills a restore some time after an operation, but before its last one at the latest. */
+  async afterOperation(operation: number, delayMs: number): Promise<'before' | 'after'> {
+    return this.cutOff({
+      TIMER_AT: `${operation}`,
+      TIMER_MS: `${delayMs}`,
+      DIE_AT: `${this.operations - 1}`,
+    });
   }
 
-  private async cutOff(how: RunOptions, mustDie: boolean): Promise<'before' | 'after'> {
+  private async cutOff(how: Record<string, string>): Promise<'before' | 'after'> {
     const dataDir = await this.folder.copy();
     const { code, signal, err } = await restore(this.folder, dataDir, how);
-    if (signal !== 'SIGKILL' && (mustDie || code !== 0))
-      throw new Error(`the restore exited with code ${code}: ${err}`);
+    if (signal !== 'SIGKILL')
+      throw new Error(`the restore was not killed, and exited with code ${code}: ${err}`);
     const server = await this.scratch.start({ dataDir, environment: SMALL_SEGMENTS });
     const { snapshotId, positions } = this.folder;
-    const { body: objects } = await new Client(server.url, NS).list();
-    const found = JSON.stringify(Object.fromEntries(objects.map(({ id, body }) => [id, body])));
+    const found = JSON.stringify(await new Client(server.url, NS).bodies());
     const isAfter = found === JSON.stringify(RestorableFolder.IN_SNAPSHOT);
     if (!isAfter && found !== JSON.stringify(RestorableFolder.AT_LAST)) throw new Error(`found ${found}`);
     const listed = (await listSnapshots(server.url)).map((snapshot) => snapshot.snapshot_id);
@@ -66,6 +66,11 @@ export class CutOffRestores {
   }
 }
 
-function restore(folder: RestorableFolder, dataDir: string, how: RunOptions): ReturnType<typeof agentstate> {
-  return agentstate(['restore', '--data-dir', dataDir, '--snapshot-id', folder.snapshotId, '--yes'], how);
+function restore(
+  folder: RestorableFolder,
+  dataDir: string,
+  environment: Record<string, string>,
+): Promise<CommandResult> {
+  const args = ['restore', '--data-dir', dataDir, '--snapshot-id', folder.snapshotId, '--yes'];
+  return agentstate(args, { before: DYING, environment });
 }

@@ -4,10 +4,12 @@ import { CutOffRestores } from '../launcher/cut-off-restore';
 
 const SEED = Number(process.env['RESTORE_CRASH_SEED'] ?? 20261127);
 const MOMENTS = 8;
+const MAX_DELAY_MS = 20;
 
 /**
  * Goal: a killed restore leaves either the old node or the restored one. That node starts with all acknowledged data.
- * Method: the real program, killed at random times. e2e/slow kills it before every disk operation.
+ * Method: the real program, killed at random times between its first and its last disk operation. A restore that ends
+ * without the kill fails the test. e2e/slow kills it before every disk operation.
  */
 describe('a restore that is killed', () => {
   const scratch = new Scratch();
@@ -18,19 +20,18 @@ describe('a restore that is killed', () => {
   });
   afterAll(() => scratch.clear());
 
-  const withSeed = async (
-    when: string,
-    outcome: Promise<'before' | 'after'>,
-  ): Promise<'before' | 'after'> => {
-    return outcome.catch((cause: unknown) => {
-      throw new Error(`RESTORE_CRASH_SEED=${SEED}: killed ${when}: ${String(cause)}`, { cause });
-    });
-  };
-
   test(`at ${MOMENTS} random times`, async () => {
     for (let round = 0; round < MOMENTS; round++) {
-      const ms = random(Math.ceil(restores.wholeMs));
-      await withSeed(`after ${ms} ms`, restores.afterMs(ms));
+      const [operation, ms] = [random(restores.operations), random(MAX_DELAY_MS)];
+      await restores.afterOperation(operation, ms).catch((cause: unknown) => {
+        const when = `${ms} ms after operation ${operation}`;
+        throw new Error(`RESTORE_CRASH_SEED=${SEED}: killed ${when}: ${String(cause)}`, { cause });
+      });
     }
+  });
+
+  test('leaves the old node at its first operation, and the restored one at its last', async () => {
+    expect(await restores.atOperation(0)).toBe('before');
+    expect(await restores.atOperation(restores.operations - 1)).toBe('after');
   });
 });
