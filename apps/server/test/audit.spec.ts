@@ -16,10 +16,7 @@ beforeEach(async () => {
   const audit = { AUDIT_DATA_ACCESS: 'writes', AUDIT_LINES_PER_SECOND: '10' };
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY, LOG_LEVEL: 'error', ...audit });
 });
-afterEach(async () => {
-  await test.server.stop();
-  jest.restoreAllMocks();
-});
+afterEach(() => jest.restoreAllMocks());
 
 const lines = (kind: string): Record<string, unknown>[] =>
   output

@@ -17,13 +17,9 @@ const ALICE = { ...bearer(), ...JSON_TYPE };
 const GET = frameOf(['GET', '/v1/demo/objects/a', ALICE]);
 const PUT = frameOf(['PUT', '/v1/demo/objects/a', ALICE], '{"body":1}');
 
-const servers: TestServer[] = [];
 let output: string;
 
-async function start(environment: NodeJS.ProcessEnv = {}): Promise<TestServer> {
-  servers.push(await startTestServer({ CAP_KEY_ACTIVE: KEY, ...environment }));
-  return servers.at(-1) as TestServer;
-}
+const start = (environment = {}) => startTestServer({ CAP_KEY_ACTIVE: KEY, ...environment });
 
 async function open(): Promise<{ test: TestServer; channel: TestChannel }> {
   const test = await start();
@@ -34,11 +30,7 @@ beforeEach(() => {
   output = '';
   jest.spyOn(process.stdout, 'write').mockImplementation((text) => Boolean((output += String(text))));
 });
-afterEach(async () => {
-  jest.useRealTimers();
-  await Promise.all(servers.splice(0).map(({ server }) => server.stop()));
-  jest.restoreAllMocks();
-});
+afterEach(() => jest.restoreAllMocks());
 
 type Request = readonly [method: string, path: string, headers: Record<string, string>, body?: string];
 
@@ -219,6 +211,7 @@ it('closes a channel whose frame stays incomplete', async () => {
     expect((await busy.send(GET)).status).toBe(404);
     jest.advanceTimersByTime(SERVER_LIMITS.keepAliveTimeoutMs / 2);
   }
+  jest.useRealTimers();
   await slow.closed;
   expect((await busy.send(GET)).status).toBe(404);
 });

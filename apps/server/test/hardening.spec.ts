@@ -13,21 +13,11 @@ import { KEY, NEXT_KEY, type TestServer, claims, mint, startTestServer } from '.
 const PATH = '/v1/agent%3A%2F%2Fdemo/objects/x';
 const KEYS = { CAP_KEY_ACTIVE: KEY };
 
-let started: TestServer | undefined;
-afterEach(async () => {
-  await started?.server.stop();
-  started = undefined;
-  jest.restoreAllMocks();
-});
-
-async function start(environment: NodeJS.ProcessEnv): Promise<TestServer> {
-  started = await startTestServer(environment);
-  return started;
-}
+afterEach(() => jest.restoreAllMocks());
 
 describe('rejected tokens', () => {
   it('are counted by address and no longer verified past the limit; known tokens still work', async () => {
-    const test = await start({ ...KEYS, AUTH_FAILURE_LIMIT_QPS: '5' });
+    const test = await startTestServer({ ...KEYS, AUTH_FAILURE_LIMIT_QPS: '5' });
     const send = test.send.bind(test);
     jest.spyOn(Date, 'now').mockReturnValue(Date.now());
     const known = mint(claims());
@@ -51,7 +41,7 @@ describe('rejected tokens', () => {
 
 describe('request bodies', () => {
   it('of one token leave memory for others', async () => {
-    const test = await start({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}`, CAP_KEY_ACTIVE: KEY });
+    const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}`, CAP_KEY_ACTIVE: KEY });
     const [hostile, other] = ['hostile', 'other'].map((jti) =>
       mint(claims({ jti, ns: 'a', ops: ['PUT', 'WATCH'] })),
     );
@@ -67,7 +57,7 @@ describe('request bodies', () => {
 
   it('in progress may only take a share of the memory', async () => {
     // 1/32 of this limit is 4 MiB.
-    const test = await start({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
+    const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
     const { server, engine } = test;
     const send = test.send.bind(test);
     const write = engine.write.bind(engine);
@@ -100,7 +90,7 @@ describe('request bodies', () => {
 
 describe('connections', () => {
   it('free the memory of their pipelined requests when they end', async () => {
-    const test = await start({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
+    const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
     const json = { body: 'x'.repeat(1_000_000) };
     const socket = await connected(test.server.httpPort);
     // The responses to the puts wait behind that of the watch.
@@ -115,7 +105,7 @@ describe('connections', () => {
   });
 
   it('over the limit of an address are closed before a byte is read', async () => {
-    const test = await start({ MAX_CONNECTIONS_PER_ADDRESS: '3' });
+    const test = await startTestServer({ MAX_CONNECTIONS_PER_ADDRESS: '3' });
     const { server } = test;
     const send = test.send.bind(test);
     const open = await Promise.all([1, 2, 3].map(() => connected(server.httpPort)));
@@ -139,7 +129,7 @@ describe('connections', () => {
   it('with slow headers are closed; a silent watch is not', async () => {
     jest.replaceProperty(SERVER_LIMITS, 'headersTimeoutMs', 300 as never);
     jest.replaceProperty(SERVER_LIMITS, 'requestTimeoutMs', 600 as never);
-    const { server } = await start({});
+    const { server } = await startTestServer();
     const watch = await connected(server.httpPort);
     watch.write('GET /v1/a/watch HTTP/1.1\r\nhost: localhost\r\n\r\n');
     let seen = '';
@@ -178,14 +168,14 @@ describe('idle connections', () => {
   });
 
   it('that never send anything are closed', async () => {
-    const test = await start(ONE);
+    const test = await startTestServer(ONE);
     const silent = await connected(test.server.httpPort);
     await closed(silent);
     await ended(test);
   }, 30_000);
 
   it('are closed between requests', async () => {
-    const test = await start(ONE);
+    const test = await startTestServer(ONE);
     const kept = await connected(test.server.httpPort);
     let seen = '';
     kept.on('data', (chunk: Buffer) => (seen += chunk.toString()));
@@ -199,7 +189,7 @@ describe('idle connections', () => {
     // Rules out the timeouts for a late request.
     jest.replaceProperty(SERVER_LIMITS, 'headersTimeoutMs', 600_000 as never);
     jest.replaceProperty(SERVER_LIMITS, 'requestTimeoutMs', 600_000 as never);
-    const test = await start(ONE);
+    const test = await startTestServer(ONE);
     const stalled = await connected(test.server.httpPort);
     stalled.pause();
     // Exceeds the buffers of both sockets, so that the server has to wait.
@@ -212,7 +202,7 @@ describe('idle connections', () => {
 describe('all connections', () => {
   it('share a limit: silent ones are closed for a health check, and counted', async () => {
     jest.replaceProperty(SERVER_LIMITS, 'requestConnections', 2 as never);
-    const test = await start({ MAX_WATCHERS: '1', MAX_CONNECTIONS_PER_ADDRESS: '0' });
+    const test = await startTestServer({ MAX_WATCHERS: '1', MAX_CONNECTIONS_PER_ADDRESS: '0' });
     const silent = await Promise.all([1, 2, 3].map(() => connected(test.server.httpPort)));
     expect((await test.send('GET', '/health')).text).toBe('ok');
     await Promise.race(silent.map(closed));
@@ -233,7 +223,7 @@ describe('key files', () => {
     const file = join(folder, 'active');
     try {
       writeFileSync(file, KEY);
-      const test = await start({ CAP_KEY_ACTIVE_FILE: file, HTTP_HOST: '127.0.0.1' });
+      const test = await startTestServer({ CAP_KEY_ACTIVE_FILE: file, HTTP_HOST: '127.0.0.1' });
       const send = test.send.bind(test);
       const old = mint(claims());
       const fresh = mint(claims(), { key: NEXT_KEY });

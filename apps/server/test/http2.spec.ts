@@ -61,9 +61,8 @@ describeTls('HTTP/2', () => {
   });
   afterAll(() => authority.remove());
   beforeEach(() => start());
-  afterEach(async () => {
+  afterEach(() => {
     for (const session of sessions.splice(0)) session.destroy();
-    await server.stop();
   });
 
   async function start(environment: NodeJS.ProcessEnv = {}): Promise<void> {
@@ -131,7 +130,6 @@ describeTls('HTTP/2', () => {
   });
 
   it('serves MCP to a client with a certificate', async () => {
-    await server.stop();
     await start({ TLS_CLIENT_CA_PATH: certificate.caPath });
     const { cert, key } = authority.issue('DNS:client');
     const session = open(server.httpPort, { cert, key });
@@ -204,7 +202,6 @@ describeTls('HTTP/2', () => {
   });
 
   it('requires client certificates', async () => {
-    await server.stop();
     await start({ TLS_CLIENT_CA_PATH: certificate.caPath });
     const { cert, key } = authority.issue('DNS:client');
     expect((await send(open(server.httpPort, { cert, key }), 'GET', '/health')).status).toBe(200);

@@ -108,12 +108,3 @@ describe('CORS', () => {
     expect(await origins(named, 'https://b.example')).toBeUndefined();
   });
 });
-
-describe('the start', () => {
-  it('names the variable to change if its port is in use', async () => {
-    const first = await startTestServer();
-    await expect(startTestServer({ HTTP_PORT: String(first.server.httpPort) })).rejects.toThrow(
-      /^cannot listen on 127\.0\.0\.1:\d+ \(EADDRINUSE\)\. Change HTTP_PORT/,
-    );
-  });
-});

@@ -27,7 +27,6 @@ describe('a search', () => {
     for (let n = 0; n < 300; n++)
       await store('notes', `n-${n}`, { text: 'peanut', v: [0.1, n], n, other: 'kiwi' }, { user: `u${n}` });
   });
-  afterAll(() => test.server.stop());
 
   it('returns the vector only if fields names it, and then unchanged', async () => {
     const bodyOf = async (fields?: string[]) => (await objects({ vector: [1, 0], fields }))[0]?.body;
@@ -151,10 +150,7 @@ describe('an index', () => {
       onWarning: (what) => warnings.push(what),
     });
   });
-  afterEach(async () => {
-    await indexes.stop();
-    await test.server.stop();
-  });
+  afterEach(() => indexes.stop());
 
   const search = (ns: string, text: string) => indexes.search(ns, { text, limit: 100 }, readOptions({}));
   async function count(ns: string, text: string): Promise<number> {

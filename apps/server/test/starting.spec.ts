@@ -1,22 +1,16 @@
-import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
-import { Agent, request, type IncomingHttpHeaders } from 'node:http';
-import { type RequestOptions, request as tlsRequest } from 'node:https';
+import { Agent } from 'node:http';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { Node } from '#replication';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
+import { freePorts } from '../../../tools/launcher/free-ports';
+import { until } from '../../../tools/launcher/until';
 import { type RunningServer, serve } from '../src/bootstrap';
-import { testEnvironment } from './test-server';
+import { send, testEnvironment } from './test-server';
 
 // Goal: a node whose engine starts slowly listens, reports its state to probes, and rejects all other requests. A
 // failed start releases everything.
 // Method: a real server on known ports, with an engine that starts when the test decides.
-
-interface Reply {
-  readonly status: number;
-  readonly headers: IncomingHttpHeaders;
-  readonly text: string;
-}
 
 /** A server whose engine has not started yet. */
 class Start {
@@ -49,7 +43,7 @@ class Start {
 
   /** Resolves when the server has requested its engine; it listens by then. */
   static async begin(environment: NodeJS.ProcessEnv = {}): Promise<Start> {
-    const [http = 0, admin = 0] = await twoFreePorts();
+    const [http = 0, admin = 0] = await freePorts(2);
     const start = new Start({ http, admin }, environment);
     await Promise.race([start.engineRequested, start.server]);
     return start;
@@ -61,32 +55,6 @@ class Start {
   }
 }
 
-/** Holds both ports at once; otherwise the system could choose the same one twice. */
-async function twoFreePorts(): Promise<number[]> {
-  const servers = [createServer(), createServer()];
-  await Promise.all(servers.map((server) => once(server.listen(0, '127.0.0.1'), 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
-}
-
-function send(
-  port: number,
-  path: string,
-  { body, tls, ...options }: RequestOptions & { body?: Buffer; tls?: RequestOptions } = {},
-): Promise<Reply> {
-  const target = { host: '127.0.0.1', port, path, agent: false, ...options, ...tls };
-  return new Promise((resolve, reject) => {
-    const sent = (tls ? tlsRequest : request)(target, (reply) => {
-      let text = '';
-      reply.on('data', (chunk: Buffer) => (text += chunk.toString()));
-      reply.on('end', () => resolve({ status: reply.statusCode ?? 0, headers: reply.headers, text }));
-    });
-    sent.on('error', reject);
-    sent.end(body);
-  });
-}
-
 describe('a starting node', () => {
   let start: Start;
   beforeEach(async () => {
@@ -96,19 +64,19 @@ describe('a starting node', () => {
 
   it('reports alive, not ready and the pending step on both ports', async () => {
     for (const port of [start.ports.http, start.ports.admin]) {
-      const health = await send(port, '/health?x');
+      const health = await send(port, 'GET', '/health?x');
       expect([health.status, health.text]).toEqual([200, 'ok']);
       expect(health.headers).toMatchObject({
         'content-type': 'text/plain; charset=utf-8',
         'x-agentstate-region': 'mars-1',
         'x-request-id': expect.any(String) as string,
       });
-      const ready = await send(port, '/ready');
+      const ready = await send(port, 'GET', '/ready');
       expect([ready.status, JSON.parse(ready.text)]).toEqual([
         503,
         { status: 'not_ready', failed: ['starting'], starting: 'loading the data' },
       ]);
-      expect(await send(port, '/health', { method: 'HEAD' })).toMatchObject({ status: 200, text: '' });
+      expect(await send(port, 'HEAD', '/health')).toMatchObject({ status: 200, text: '' });
     }
   });
 
@@ -123,7 +91,7 @@ describe('a starting node', () => {
     const responses = [start.ports.http, start.ports.admin].flatMap((port) =>
       requests.map(([method, path]) => {
         const body = method === 'GET' ? undefined : Buffer.alloc(3_000_000, ' ');
-        return send(port, path, { method, headers, body });
+        return send(port, method, path, { headers, body });
       }),
     );
     for (const refused of await Promise.all(responses)) {
@@ -136,14 +104,9 @@ describe('a starting node', () => {
   });
 
   it('serves requests that arrive shortly before the engine starts', async () => {
-    const put = {
-      method: 'PUT',
-      headers: { 'content-type': 'application/json' },
-      body: Buffer.from('{"body":1}'),
-    };
     const [written, ready] = [
-      send(start.ports.http, '/v1/a/objects/x', put),
-      send(start.ports.http, '/ready'),
+      send(start.ports.http, 'PUT', '/v1/a/objects/x', { json: { body: 1 } }),
+      send(start.ports.http, 'GET', '/ready'),
     ];
     expect((await ready).status).toBe(503);
     start.startEngine();
@@ -153,12 +116,12 @@ describe('a starting node', () => {
   it('serves on the same connections once its engine runs', async () => {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 });
     try {
-      expect((await send(start.ports.http, '/v1/a/objects', { agent })).status).toBe(503);
+      expect((await send(start.ports.http, 'GET', '/v1/a/objects', { agent })).status).toBe(503);
       start.startEngine();
       await start.server;
-      expect((await send(start.ports.http, '/v1/a/objects', { agent })).status).toBe(200);
-      expect((await send(start.ports.http, '/ready', { agent })).status).toBe(200);
-      expect((await send(start.ports.admin, '/metrics')).status).toBe(200);
+      expect((await send(start.ports.http, 'GET', '/v1/a/objects', { agent })).status).toBe(200);
+      expect((await send(start.ports.http, 'GET', '/ready', { agent })).status).toBe(200);
+      expect((await send(start.ports.admin, 'GET', '/metrics')).status).toBe(200);
     } finally {
       agent.destroy();
     }
@@ -170,13 +133,14 @@ test('a starting node enforces the connection limit and counts rejected connecti
   try {
     const first = connect(start.ports.admin, '127.0.0.1');
     await new Promise((resolve, reject) => first.once('connect', resolve).once('error', reject));
-    await expect(send(start.ports.admin, '/health')).rejects.toThrow(/hang up|ECONNRESET/);
+    await expect(send(start.ports.admin, 'GET', '/health')).rejects.toThrow(/hang up|ECONNRESET/);
     first.destroy();
     start.startEngine();
     await start.server;
-    let metrics: Reply | undefined;
     // The server notices a closed connection slightly later than its client.
-    while (metrics === undefined) metrics = await send(start.ports.admin, '/metrics').catch(() => undefined);
+    const metrics = await until('a free connection', () =>
+      send(start.ports.admin, 'GET', '/metrics').catch(() => undefined),
+    );
     expect(metrics.text).toMatch(/^http_connections_refused_total\{reason="address"\} [1-9]/m);
   } finally {
     await start.end();
@@ -189,7 +153,7 @@ describe('a failed start', () => {
     start.failEngine(new Error('corrupt'));
     await expect(start.server).rejects.toThrow('corrupt');
     for (const port of [start.ports.http, start.ports.admin]) {
-      await expect(send(port, '/health')).rejects.toThrow('ECONNREFUSED');
+      await expect(send(port, 'GET', '/health')).rejects.toThrow('ECONNREFUSED');
     }
   });
 
@@ -225,13 +189,13 @@ describe('a failed start', () => {
     });
     try {
       const { http, admin } = start.ports;
-      expect(await send(admin, '/health', { tls: { ca } })).toMatchObject({ status: 200, text: 'ok' });
-      expect((await send(admin, '/ready', { tls: { ca } })).status).toBe(503);
-      expect((await send(http, '/v1/a/objects', { tls: { ca, cert, key } })).status).toBe(503);
-      await expect(send(http, '/health', { tls: { ca } })).rejects.toThrow(
+      expect(await send(admin, 'GET', '/health', { tls: { ca } })).toMatchObject({ status: 200, text: 'ok' });
+      expect((await send(admin, 'GET', '/ready', { tls: { ca } })).status).toBe(503);
+      expect((await send(http, 'GET', '/v1/a/objects', { tls: { ca, cert, key } })).status).toBe(503);
+      await expect(send(http, 'GET', '/health', { tls: { ca } })).rejects.toThrow(
         /certificate required|hang up|ECONNRESET/,
       );
-      await expect(send(http, '/health')).rejects.toThrow(/hang up|ECONNRESET/);
+      await expect(send(http, 'GET', '/health')).rejects.toThrow(/hang up|ECONNRESET/);
     } finally {
       await start.end();
     }

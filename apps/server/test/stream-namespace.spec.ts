@@ -19,7 +19,6 @@ beforeEach(async () => {
       ),
     );
 });
-afterEach(() => test.server.stop());
 
 it('serves every route of the namespace like that of another one', async () => {
   const respond = async (ns: string, method: string, path: string) => {

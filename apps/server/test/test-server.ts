@@ -1,5 +1,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
+import { type Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
+import { type RequestOptions, request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -48,6 +49,10 @@ export interface SendOptions {
   readonly port?: number;
   /** Omits `Content-Length`. */
   readonly chunked?: boolean;
+  /** Without it, the request has its own connection. */
+  readonly agent?: Agent;
+  /** Uses HTTPS, with these options. */
+  readonly tls?: RequestOptions;
 }
 
 /** Expiries, erasures and index builds take one step in each tick, and tests wait for them. */
@@ -56,8 +61,12 @@ const BEYOND_RETENTION_MS = 8 * 86_400_000;
 
 const servers: RunningServer[] = [];
 const folders: string[] = [];
+const stopFrom = (first: number) => Promise.all(servers.splice(first).map((server) => server.stop()));
+let shared = 0;
+beforeEach(() => void (shared = servers.length));
+afterEach(() => stopFrom(shared));
 afterAll(async () => {
-  await Promise.all(servers.map((server) => server.stop()));
+  await stopFrom(0);
   for (const folder of folders) rmSync(folder, { recursive: true });
 });
 
@@ -74,7 +83,7 @@ export function testEnvironment(variables: NodeJS.ProcessEnv = {}): NodeJS.Proce
   return { HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent', ...files, ...mode, ...variables };
 }
 
-/** Starts a node in this process, one at a time. It stops at the end of the test file, unless a test stops it earlier. */
+/** Starts a node in this process, one at a time. It stops after its test; if `beforeAll` starts it, after the file. */
 export async function startTestServer(variables: NodeJS.ProcessEnv = {}): Promise<TestServer> {
   let skippedMs = 0;
   let node!: Node;
@@ -144,15 +153,21 @@ export function pretendSettings(
     .mockImplementation((name) => (name === ns ? { ...NO_SETTINGS, ...settings } : real(name)));
 }
 
-function send(port: number, method: string, path: string, options: SendOptions = {}): Promise<TestResponse> {
+export function send(
+  port: number,
+  method: string,
+  path: string,
+  options: SendOptions = {},
+): Promise<TestResponse> {
   const body = options.json === undefined ? options.body : JSON.stringify(options.json);
   const headers: Record<string, string> = { ...options.headers };
   if (body !== undefined && !headers['content-type']) headers['content-type'] = 'application/json';
   if (body !== undefined && !options.chunked) headers['content-length'] = String(Buffer.byteLength(body));
   if (options.token) headers.authorization = `Bearer ${options.token}`;
   return new Promise((resolve, reject) => {
-    const outgoing = httpRequest(
-      { host: '127.0.0.1', port: options.port ?? port, method, path, headers, agent: false },
+    const { agent = false, tls } = options;
+    const outgoing = (tls ? httpsRequest : httpRequest)(
+      { host: '127.0.0.1', port: options.port ?? port, method, path, headers, agent, ...tls },
       (incoming) => {
         const chunks: Buffer[] = [];
         incoming.on('data', (chunk: Buffer) => chunks.push(chunk));

@@ -1,5 +1,4 @@
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:net';
@@ -7,7 +6,7 @@ import * as tls from 'node:tls';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
 import type { RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
-import { startTestServer } from './test-server';
+import { send, startTestServer } from './test-server';
 
 // Goal: HTTPS works with valid files, errors for invalid files are specific, client certificates are enforced, and
 // changed files are reloaded without closing connections.
@@ -15,17 +14,11 @@ import { startTestServer } from './test-server';
 
 const describeTls = hasOpenssl() ? describe : describe.skip;
 
-interface Reply {
-  readonly status: number;
-  readonly text: string;
-}
-
 describeTls('TLS for clients', () => {
   let ours: TestAuthority;
   let theirs: TestAuthority;
   let good: IssuedCertificate;
   let folder: string;
-  let servers: RunningServer[] = [];
 
   beforeAll(() => {
     ours = new TestAuthority('ours');
@@ -39,11 +32,7 @@ describeTls('TLS for clients', () => {
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'agentstate-tls-'));
   });
-  afterEach(async () => {
-    await Promise.all(servers.map((server) => server.stop()));
-    servers = [];
-    rmSync(folder, { recursive: true });
-  });
+  afterEach(() => rmSync(folder, { recursive: true }));
 
   const file = (name: string): string => join(folder, name);
 
@@ -55,25 +44,11 @@ describeTls('TLS for clients', () => {
 
   async function start(environment: NodeJS.ProcessEnv = {}): Promise<RunningServer> {
     const files = { TLS_CERT_PATH: file('cert.pem'), TLS_KEY_PATH: file('key.pem') };
-    const { server } = await startTestServer({ ...files, ...environment });
-    servers.push(server);
-    return server;
+    return (await startTestServer({ ...files, ...environment })).server;
   }
 
-  function get(port: number, path: string, options: tls.ConnectionOptions = {}): Promise<Reply> {
-    return new Promise((resolve, reject) => {
-      const sent = request(
-        { host: '127.0.0.1', port, path, ca: good.ca, agent: false, ...options },
-        (reply) => {
-          let text = '';
-          reply.on('data', (chunk: Buffer) => (text += chunk.toString()));
-          reply.on('end', () => resolve({ status: reply.statusCode ?? 0, text }));
-        },
-      );
-      sent.on('error', reject);
-      sent.end();
-    });
-  }
+  const get = (port: number, path: string, options: tls.ConnectionOptions = {}) =>
+    send(port, 'GET', path, { tls: { ca: good.ca, ...options } });
 
   const asClient = ({ cert, key }: IssuedCertificate): tls.ConnectionOptions => ({ cert, key });
 
@@ -81,7 +56,7 @@ describeTls('TLS for clients', () => {
     place(good);
     const server = await start();
     for (const port of [server.httpPort, server.adminPort]) {
-      expect(await get(port, '/health')).toEqual({ status: 200, text: 'ok' });
+      expect(await get(port, '/health')).toMatchObject({ status: 200, text: 'ok' });
       await expect(get(port, '/health', { ca: theirs.issue('IP:127.0.0.1').ca })).rejects.toThrow(
         /signature|unable to/,
       );
@@ -93,7 +68,7 @@ describeTls('TLS for clients', () => {
   it('supports only TLS 1.2 and newer', async () => {
     place(good);
     const { httpPort } = await start();
-    const requestWith = (version: tls.SecureVersion): Promise<Reply> =>
+    const requestWith = (version: tls.SecureVersion) =>
       get(httpPort, '/health', { minVersion: version, maxVersion: version, ciphers: 'DEFAULT@SECLEVEL=0' });
     expect((await requestWith('TLSv1.2')).status).toBe(200);
     expect((await requestWith('TLSv1.3')).status).toBe(200);

@@ -10,7 +10,7 @@ import {
 
 /**
  * Goal: a token with `PUT` but not `GET` reveals only the version of an object, and without `DELETE` it deletes
- * nothing. Method: a real server with the real state machine; every kind of write to an object with a secret.
+ * nothing. Method: a real server; every kind of write to an object with a secret.
  */
 const NS = '/v1/agent%3A%2F%2Fdemo';
 const OBJECT = `${NS}/objects/secret`;

@@ -1,6 +1,6 @@
 import { type SendOptions, type TestServer, claims, KEY, mint, startTestServer } from './test-server';
 
-/** Goal: patches and batches work as documented. Method: a real server with the real state machine. */
+/** Goal: patches and batches work as documented. Method: a real server. */
 const NS = '/v1/agent%3A%2F%2Fdemo';
 const OBJECTS = `${NS}/objects`;
 const MERGE = { 'content-type': 'application/merge-patch+json' };
