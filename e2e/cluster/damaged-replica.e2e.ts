@@ -5,7 +5,7 @@ import type { GroupId } from '#contracts';
 import { RocksStateStores } from '#storage';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
-import { request } from '../launcher/backups';
+import { request } from '../launcher/repeated-request';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';

@@ -1,5 +1,6 @@
 import { until } from '../../tools/launcher/until';
 import { agentstate, type RunOptions } from './agentstate';
+import { request } from './repeated-request';
 
 /** An object as `admin dump` prints it. */
 export interface DumpedObject {
@@ -74,20 +75,6 @@ export const atMoment = (from: string, timeMs: number): readonly string[] => [
   ...['--from', from],
   ...['--at', new Date(timeMs).toISOString()],
 ];
-
-/** Sends JSON, repeats the request while the node returns 503, and throws unless it succeeds. */
-export function request<Result>(url: string, method: string, path: string, body?: object): Promise<Result> {
-  return until(`${method} ${path}`, async () => {
-    const response = await fetch(`${url}/${path}`, {
-      method,
-      ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
-    });
-    const text = await response.text();
-    if (response.status === 503) return undefined;
-    if (!response.ok) throw new Error(`${method} /${path} returned ${response.status}: ${text}`);
-    return (text === '' ? {} : JSON.parse(text)) as Result;
-  });
-}
 
 /** Erases the objects whose ids have a prefix, and resolves with the receipt. */
 export async function erase(url: string, ns: string, prefix: string): Promise<object> {

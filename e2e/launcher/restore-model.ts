@@ -8,11 +8,11 @@ import {
   moment,
   outputOf,
   parseDump,
-  request,
   restorableRanges,
   restored,
   type DumpedObject,
 } from './backups';
+import { request } from './repeated-request';
 import { Client } from './client';
 import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';

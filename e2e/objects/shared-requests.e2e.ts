@@ -1,7 +1,8 @@
 import { cp } from 'node:fs/promises';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
-import { request, restored } from '../launcher/backups';
+import { restored } from '../launcher/backups';
+import { request } from '../launcher/repeated-request';
 import { filesWith, newCanary } from '../../tools/launcher/folder-search';
 import { place } from '../launcher/namespace-admin';
 import { takeSnapshot } from '../launcher/snapshots';

@@ -1,7 +1,8 @@
 import { cp } from 'node:fs/promises';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
-import { request, restored, type DumpedObject } from '../launcher/backups';
+import { restored, type DumpedObject } from '../launcher/backups';
+import { request } from '../launcher/repeated-request';
 import { Client } from '../launcher/client';
 import { place, type NamespaceResponse } from '../launcher/namespace-admin';
 import { takeSnapshot } from '../launcher/snapshots';
