@@ -8,7 +8,7 @@ import { Scratch } from '../../tools/launcher/scratch';
 import type { ServerProcess } from '../../tools/launcher/server-process';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
-import { AUDIENCE, IdentityProvider, providerKey } from '../launcher/identity-provider';
+import { AUDIENCE, IdentityProvider, providerKey } from '../launcher/services/identity-provider';
 import { outcomeOf, REVOKED_EVENT, sendAs } from '../launcher/token-requests';
 
 // Goal: a node without a signing key accepts exactly the valid tokens of its provider. Method: a real provider that

@@ -1,7 +1,7 @@
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import { membership } from '../launcher/membership';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://membership';

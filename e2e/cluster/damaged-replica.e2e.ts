@@ -9,7 +9,7 @@ import { request } from '../launcher/repeated-request';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://demo';
 const GROUP = 1 as GroupId;

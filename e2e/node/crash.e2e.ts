@@ -6,8 +6,8 @@ import { agentstate, dumped } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
 import { Connections } from '../launcher/connections';
 import { CountingWriters } from '../launcher/counting-writers';
-import { SMALL_SEGMENTS } from '../launcher/restorable-folder';
-import { admin, listSnapshots, takeSnapshot } from '../launcher/snapshots';
+import { SMALL_SEGMENTS } from '../launcher/restores/restorable-folder';
+import { admin, listSnapshots, takeSnapshot } from '../launcher/restores/snapshots';
 import { Watcher } from '../launcher/watcher';
 
 const SEED = Number(process.env['CRASH_SEED'] ?? 20261127);

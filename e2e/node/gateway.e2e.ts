@@ -7,7 +7,7 @@ import type { ServerOptions, ServerProcess } from '../../tools/launcher/server-p
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
 import { McpClient } from '../launcher/mcp-clients';
-import { NGINX, Nginx } from '../launcher/nginx';
+import { NGINX, Nginx } from '../launcher/services/nginx';
 
 // Goal: all clients work without configuration through a gateway that changes paths, compresses, and returns 502.
 // Method: real nginx in front of a real node.

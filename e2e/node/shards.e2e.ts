@@ -10,10 +10,10 @@ import { until } from '../../tools/launcher/until';
 import { agentstate, dumped } from '../launcher/agentstate';
 import { Cluster } from '../launcher/cluster';
 import { membership } from '../launcher/membership';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 import { readResponse } from '../launcher/response';
-import { admin, listSnapshots, takeSnapshot } from '../launcher/snapshots';
+import { admin, listSnapshots, takeSnapshot } from '../launcher/restores/snapshots';
 
 // Goal: a node with several shards behaves as one node, for clients and for operators.
 

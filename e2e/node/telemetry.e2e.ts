@@ -3,7 +3,7 @@ import { until } from '../../tools/launcher/until';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { OtlpReceiver } from '../launcher/otlp-receiver';
+import { OtlpReceiver } from '../launcher/services/otlp-receiver';
 
 const NS = 'agent://demo';
 const PUT = 'PUT /v1/:ns/objects/:id';

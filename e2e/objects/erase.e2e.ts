@@ -7,7 +7,7 @@ import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { filesWith } from '../../tools/launcher/folder-search';
 import { type NamespaceResponse, place } from '../launcher/namespace-admin';
-import { admin, listSnapshots, takeSnapshot } from '../launcher/snapshots';
+import { admin, listSnapshots, takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://people';
 const TEST_TIMEOUT_MS = 300_000;

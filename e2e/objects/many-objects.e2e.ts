@@ -6,7 +6,7 @@ import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { membersOf, place } from '../launcher/namespace-admin';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 import { Watcher } from '../launcher/watcher';
 
 const NS = 'agent://many';

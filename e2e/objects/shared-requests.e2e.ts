@@ -1,11 +1,11 @@
 import { cp } from 'node:fs/promises';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
-import { restored } from '../launcher/backups';
+import { restored } from '../launcher/restores/backups';
 import { request } from '../launcher/repeated-request';
 import { filesWith, newCanary } from '../../tools/launcher/folder-search';
 import { place } from '../launcher/namespace-admin';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 /** Goal: quotas, restores and erasures treat each call of a shared request like a request of its own. */
 const scratch = new Scratch();

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { NatsBus } from '#nats';
 import { NatsServer } from '../../tools/launcher/nats-server';
 import { until } from '../../tools/launcher/until';
-import { NATS_SECRETS, startNatsRegions } from '../launcher/nats-regions';
+import { NATS_SECRETS, startNatsRegions } from '../launcher/services/nats-regions';
 
 const SILENT = { info: () => undefined, warn: () => undefined };
 const CLUSTER = { clusterId: 'c', secret: 'of the nodes', onForged: () => undefined };

@@ -9,8 +9,8 @@ import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { filesWith, newCanary } from '../../tools/launcher/folder-search';
 import { place, type NamespaceResponse } from '../launcher/namespace-admin';
-import { NATS_SECRETS, natsEnvironment, startNatsRegions } from '../launcher/nats-regions';
-import { admin, listSnapshots } from '../launcher/snapshots';
+import { NATS_SECRETS, natsEnvironment, startNatsRegions } from '../launcher/services/nats-regions';
+import { admin, listSnapshots } from '../launcher/restores/snapshots';
 import { Watcher } from '../launcher/watcher';
 
 const EU = 'eu-west-1';

@@ -1,7 +1,7 @@
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import { place } from '../launcher/namespace-admin';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 
 const NS = 'agent://home';
 const ONE_WAY_MS = 40;

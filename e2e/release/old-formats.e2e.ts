@@ -4,7 +4,7 @@ import { COMMAND_LEVEL } from '#replication';
 import { Scratch } from '../../tools/launcher/scratch';
 import { agentstate, dumped } from '../launcher/agentstate';
 import { Client, type StoredObject } from '../launcher/client';
-import { listSnapshots } from '../launcher/snapshots';
+import { listSnapshots } from '../launcher/restores/snapshots';
 
 const FIXTURES = path.join(__dirname, '../fixtures/data-formats');
 const VERSIONS = readdirSync(FIXTURES).sort((a, b) => Number(a) - Number(b));

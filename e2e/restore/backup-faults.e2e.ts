@@ -9,10 +9,10 @@ import { Scratch } from '../../tools/launcher/scratch';
 import { ServerProcess } from '../../tools/launcher/server-process';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
-import { atMoment, backedUp, erase, moment, restorableRanges, restored } from '../launcher/backups';
+import { atMoment, backedUp, erase, moment, restorableRanges, restored } from '../launcher/restores/backups';
 import { Client } from '../launcher/client';
 import { filesWith, newCanary } from '../../tools/launcher/folder-search';
-import { admin, takeSnapshot } from '../launcher/snapshots';
+import { admin, takeSnapshot } from '../launcher/restores/snapshots';
 
 const FIXTURE = path.join(__dirname, '../fixtures/backup-v1');
 

@@ -5,12 +5,12 @@ import { gunzipSync } from 'node:zlib';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { agentstate, dumped } from '../launcher/agentstate';
-import { atMoment, backedUp, moment, restored, verifiedTimes } from '../launcher/backups';
+import { atMoment, backedUp, moment, restored, verifiedTimes } from '../launcher/restores/backups';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import { CountingWriters } from '../launcher/counting-writers';
 import { place } from '../launcher/namespace-admin';
-import { INSTALL_TIMEOUT_MS, S3Server, s3Program } from '../launcher/s3-server';
+import { INSTALL_TIMEOUT_MS, S3Server, s3Program } from '../launcher/services/s3-server';
 
 const NS = 'agent://demo';
 const BUCKET = 'agentstate-backups';

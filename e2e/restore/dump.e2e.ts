@@ -4,8 +4,8 @@ import { FolderInUse, lockUntouched } from '#storage';
 import { Scratch } from '../../tools/launcher/scratch';
 import { agentstate } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
-import { SMALL_SEGMENTS } from '../launcher/restorable-folder';
-import { takeSnapshot } from '../launcher/snapshots';
+import { SMALL_SEGMENTS } from '../launcher/restores/restorable-folder';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://demo';
 const OBJECTS = 200;

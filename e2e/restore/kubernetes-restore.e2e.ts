@@ -6,7 +6,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const ROOT = path.join(__dirname, '../..');
 const NS = 'agent://demo';

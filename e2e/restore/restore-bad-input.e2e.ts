@@ -14,7 +14,7 @@ import { Scratch } from '../../tools/launcher/scratch';
 import { agentstate, dumped, type CommandResult } from '../launcher/agentstate';
 import { contents, files, flipBit } from '../launcher/data-folder';
 import { SmallDisk } from '../launcher/disk-faults';
-import { RestorableFolder, SMALL_SEGMENTS } from '../launcher/restorable-folder';
+import { RestorableFolder, SMALL_SEGMENTS } from '../launcher/restores/restorable-folder';
 
 const SEED = Number(process.env['BAD_INPUT_SEED'] ?? 20261127);
 const FLIPS = 3;

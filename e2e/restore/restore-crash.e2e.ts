@@ -1,6 +1,6 @@
 import { seededRandom } from '#testkit';
 import { Scratch } from '../../tools/launcher/scratch';
-import { CutOffRestores } from '../launcher/cut-off-restore';
+import { CutOffRestores } from '../launcher/restores/cut-off-restore';
 
 const SEED = Number(process.env['RESTORE_CRASH_SEED'] ?? 20261127);
 const MOMENTS = 8;

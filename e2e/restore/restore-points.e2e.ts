@@ -1,7 +1,7 @@
 import { seededRandom, type SimRandom } from '#testkit';
 import { Scratch } from '../../tools/launcher/scratch';
 import { Cluster } from '../launcher/cluster';
-import { RestoreModel, type Action } from '../launcher/restore-model';
+import { RestoreModel, type Action } from '../launcher/restores/restore-model';
 
 /** For example RESTORE_SEEDS=3,4,5. An odd seed runs a single node, an even one two regions. */
 const SEEDS = (process.env['RESTORE_SEEDS'] ?? '1,2').split(',').map(Number);

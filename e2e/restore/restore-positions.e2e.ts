@@ -1,11 +1,11 @@
 import { cp } from 'node:fs/promises';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
-import { restored, type DumpedObject } from '../launcher/backups';
+import { restored, type DumpedObject } from '../launcher/restores/backups';
 import { request } from '../launcher/repeated-request';
 import { Client } from '../launcher/client';
 import { place, type NamespaceResponse } from '../launcher/namespace-admin';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const scratch = new Scratch();
 afterEach(() => scratch.clear());

@@ -1,6 +1,6 @@
 import { Scratch } from '../../tools/launcher/scratch';
 import { agentstate } from '../launcher/agentstate';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 /** Goal: every kind of resumed read notices a restore. Method: the real program, with new writes after the restore. */
 const scratch = new Scratch();

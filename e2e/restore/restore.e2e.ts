@@ -5,7 +5,7 @@ import { agentstate, dumped, type CommandResult } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { admin, listSnapshots, takeSnapshot, type TakenSnapshot } from '../launcher/snapshots';
+import { admin, listSnapshots, takeSnapshot, type TakenSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://demo';
 

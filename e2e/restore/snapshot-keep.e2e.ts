@@ -4,8 +4,8 @@ import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { agentstate, dumped } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
-import { SMALL_SEGMENTS } from '../launcher/restorable-folder';
-import { listSnapshots, takeSnapshot } from '../launcher/snapshots';
+import { SMALL_SEGMENTS } from '../launcher/restores/restorable-folder';
+import { listSnapshots, takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://demo';
 const KEEP = 2;

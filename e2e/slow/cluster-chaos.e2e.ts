@@ -2,8 +2,8 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { pick } from '../launcher/node-choice';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { pick } from '../launcher/recording/node-choice';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://chaos';

@@ -6,7 +6,7 @@ import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { flipByteInLog, loseLogTail, tearLogTail } from '../launcher/disk-faults';
 import { memberOn, membership } from '../launcher/membership';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://disks';

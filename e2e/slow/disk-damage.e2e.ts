@@ -11,7 +11,7 @@ import { damageFile, DAMAGES, endRecorded, filesIn } from '../launcher/disk-faul
 import { KnownObjects } from '../launcher/known-objects';
 import { membership } from '../launcher/membership';
 import { place } from '../launcher/namespace-admin';
-import { admin, takeSnapshot } from '../launcher/snapshots';
+import { admin, takeSnapshot } from '../launcher/restores/snapshots';
 
 const SEEDS = (process.env['DAMAGE_SEEDS'] ?? '1-7').split(',').flatMap((range) => {
   const [first = 1, last = first] = range.split('-').map(Number);

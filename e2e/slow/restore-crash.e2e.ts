@@ -1,5 +1,5 @@
 import { Scratch } from '../../tools/launcher/scratch';
-import { CutOffRestores } from '../launcher/cut-off-restore';
+import { CutOffRestores } from '../launcher/restores/cut-off-restore';
 
 const AT_A_TIME = 2;
 const DEADLINE_MS = 1_200_000;

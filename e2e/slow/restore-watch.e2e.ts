@@ -11,7 +11,7 @@ import type { ClusterNode } from '../launcher/cluster-node';
 import { flipBit } from '../launcher/data-folder';
 import { membership } from '../launcher/membership';
 import { place } from '../launcher/namespace-admin';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 import { Watcher, type WatchEvent as SentEvent, watchEvents, WatchRefused } from '../launcher/watcher';
 
 const NS = 'agent://demo';

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { NatsServer } from '../../tools/launcher/nats-server';
 import { Cluster } from '../launcher/cluster';
 import { LinkRelay } from '../../tools/launcher/link-relay';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkResumes, checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://faulty';

@@ -1,7 +1,7 @@
 import { Client, type Mirror, type MirrorOptions, type Namespace } from '../../sdks/typescript/client/src';
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
-import { pick } from '../launcher/node-choice';
+import { pick } from '../launcher/recording/node-choice';
 
 const NS = 'agent://live';
 const IDS = Array.from({ length: 40 }, (_, at) => `${at % 2 === 0 ? 'a' : 'b'}-${at}`);

@@ -1,7 +1,7 @@
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 import { readWatch, type WatchEvent, type WatchOptions } from '../launcher/watcher';
 

@@ -5,7 +5,7 @@ import { NatsServer } from '../../tools/launcher/nats-server';
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { RecordedClients } from '../launcher/recorded-clients';
+import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://carried';

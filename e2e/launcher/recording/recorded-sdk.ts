@@ -5,7 +5,7 @@ import {
   NotFoundError,
   PreconditionFailedError,
   StorageFullError,
-} from '../../sdks/typescript/client/src';
+} from '../../../sdks/typescript/client/src';
 import type { NodeChoice } from './node-choice';
 import type { RecordedHistory } from './recorded-history';
 

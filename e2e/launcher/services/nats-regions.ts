@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { freePorts } from '../../tools/launcher/free-ports';
-import { NatsServer } from '../../tools/launcher/nats-server';
+import { freePorts } from '../../../tools/launcher/free-ports';
+import { NatsServer } from '../../../tools/launcher/nats-server';
 
 export const NATS_SECRETS = { NATS_PASSWORD: 'of-the-nodes', NATS_GATEWAY_PASSWORD: 'of-the-servers' };
 
@@ -11,7 +11,7 @@ export const NATS_REGIONS = ['us-west-2', 'eu-west-1', 'ap-southeast-1'] as cons
 
 /** Starts one region's server with its shipped configuration; only hosts and ports are changed. */
 async function startRegion(folder: string, region: string, ports: ReadonlyMap<string, number>) {
-  const source = path.join(__dirname, '../../deploy/nats/three-regions', `${region}.conf`);
+  const source = path.join(__dirname, '../../../deploy/nats/three-regions', `${region}.conf`);
   const config = readFileSync(source, 'utf8')
     .replace(/^listen:.*$/m, '')
     .replace(/^http:.*$/m, '')

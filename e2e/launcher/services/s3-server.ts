@@ -2,8 +2,8 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import path from 'node:path';
-import { freePorts } from '../../tools/launcher/free-ports';
-import { until } from '../../tools/launcher/until';
+import { freePorts } from '../../../tools/launcher/free-ports';
+import { until } from '../../../tools/launcher/until';
 
 const PROGRAMS = path.join(homedir(), 'go/bin');
 const PACKAGE = 'github.com/versity/versitygw/cmd/versitygw@v1.8.0';

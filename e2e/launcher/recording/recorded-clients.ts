@@ -1,15 +1,15 @@
 import type { ChangeBatch } from '#contracts';
 import { DecidedHistory, type ObjectInput } from '#testkit';
-import { until } from '../../tools/launcher/until';
-import type { Cluster } from './cluster';
-import type { ClusterNode } from './cluster-node';
+import { until } from '../../../tools/launcher/until';
+import type { Cluster } from '../cluster';
+import type { ClusterNode } from '../cluster-node';
 import { NodeChoice, pick } from './node-choice';
 import { NodeRequests, type NodeRequest, type Reply } from './node-requests';
-import { Pace } from './pace';
+import { Pace } from '../pace';
 import { RecordedAgent } from './recorded-agent';
 import { RecordedHistory } from './recorded-history';
 import { type Outcome, RecordedSdk } from './recorded-sdk';
-import { readHistory, writeLast } from './watch-history';
+import { readHistory, writeLast } from '../watch-history';
 
 export interface RecordedClientsOptions {
   readonly ns: string;

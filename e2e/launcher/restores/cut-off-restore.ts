@@ -1,8 +1,8 @@
 import { readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
-import type { Scratch } from '../../tools/launcher/scratch';
-import { agentstate, type CommandResult } from './agentstate';
-import { Client } from './client';
+import type { Scratch } from '../../../tools/launcher/scratch';
+import { agentstate, type CommandResult } from '../agentstate';
+import { Client } from '../client';
 import { NS, RestorableFolder, SMALL_SEGMENTS } from './restorable-folder';
 import { listSnapshots } from './snapshots';
 

@@ -1,6 +1,6 @@
 import type { SimRandom } from '#testkit';
-import type { Scratch } from '../../tools/launcher/scratch';
-import { until } from '../../tools/launcher/until';
+import type { Scratch } from '../../../tools/launcher/scratch';
+import { until } from '../../../tools/launcher/until';
 import {
   atMoment,
   backedUp,
@@ -12,11 +12,11 @@ import {
   restored,
   type DumpedObject,
 } from './backups';
-import { request } from './repeated-request';
-import { Client } from './client';
-import type { Cluster } from './cluster';
-import type { ClusterNode } from './cluster-node';
-import { place, type NamespaceResponse } from './namespace-admin';
+import { request } from '../repeated-request';
+import { Client } from '../client';
+import type { Cluster } from '../cluster';
+import type { ClusterNode } from '../cluster-node';
+import { place, type NamespaceResponse } from '../namespace-admin';
 import { RestoreOracle, type Recorded } from './restore-oracle';
 import { listSnapshots } from './snapshots';
 

@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { freePorts } from '../../tools/launcher/free-ports';
-import { until } from '../../tools/launcher/until';
+import { freePorts } from '../../../tools/launcher/free-ports';
+import { until } from '../../../tools/launcher/until';
 
 type Attributes = readonly { readonly key: string; readonly value: Readonly<Record<string, unknown>> }[];
 
@@ -73,7 +73,7 @@ export class OtlpReceiver {
   async startCollector(): Promise<void> {
     const cwd = await mkdtemp(path.join(os.tmpdir(), 'agentstate-collector-'));
     this.cleanups.push(() => rm(cwd, { recursive: true }));
-    await cp(path.join(__dirname, '../fixtures/collector'), cwd, { recursive: true });
+    await cp(path.join(__dirname, '../../fixtures/collector'), cwd, { recursive: true });
     await promisify(execFile)('go', ['build', '-mod=mod', '-gcflags=all=-N -l', '-ldflags=-s -w'], { cwd });
     const [http = '', grpc = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const pipeline = { receivers: ['otlp'], exporters: ['otlp_http'] };

@@ -1,7 +1,7 @@
 import { cp, mkdtemp } from 'node:fs/promises';
 import path from 'node:path';
-import type { Scratch } from '../../tools/launcher/scratch';
-import { Client } from './client';
+import type { Scratch } from '../../../tools/launcher/scratch';
+import { Client } from '../client';
 import { takeSnapshot } from './snapshots';
 
 export const NS = 'agent://demo';

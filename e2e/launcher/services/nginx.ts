@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { freePorts } from '../../tools/launcher/free-ports';
-import { until } from '../../tools/launcher/until';
+import { freePorts } from '../../../tools/launcher/free-ports';
+import { until } from '../../../tools/launcher/until';
 
-const TEMPLATE = path.join(__dirname, '../../sdks/conformance/nginx.conf');
+const TEMPLATE = path.join(__dirname, '../../../sdks/conformance/nginx.conf');
 
 /** The path of nginx, or `undefined` if it is not installed. Debian's folder is only in the `PATH` of root. */
 export const NGINX: string | undefined = [...(process.env['PATH'] ?? '').split(path.delimiter), '/usr/sbin']

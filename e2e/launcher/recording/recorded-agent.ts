@@ -10,10 +10,10 @@ import {
   passedOutput,
 } from '#testkit';
 import { commandOutcome, leaseOf } from './command-outcome';
-import type { ClusterNode } from './cluster-node';
+import type { ClusterNode } from '../cluster-node';
 import { type NodeChoice, pick } from './node-choice';
 import type { NodeRequest, NodeRequests, Reply } from './node-requests';
-import type { Pace } from './pace';
+import type { Pace } from '../pace';
 import type { RecordedHistory } from './recorded-history';
 
 export interface RecordedAgentOptions {

@@ -1,6 +1,6 @@
-import { until } from '../../tools/launcher/until';
-import { agentstate, type RunOptions } from './agentstate';
-import { request } from './repeated-request';
+import { until } from '../../../tools/launcher/until';
+import { agentstate, type RunOptions } from '../agentstate';
+import { request } from '../repeated-request';
 
 /** An object as `admin dump` prints it. */
 export interface DumpedObject {

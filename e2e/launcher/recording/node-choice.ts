@@ -1,4 +1,4 @@
-import type { ClusterNode } from './cluster-node';
+import type { ClusterNode } from '../cluster-node';
 
 /** A client avoids a node after a response that took longer than this. */
 const SLOW_MS = 1_000;

@@ -1,6 +1,6 @@
 import http from 'node:http';
-import type { ClusterNode } from './cluster-node';
-import { readResponse } from './response';
+import type { ClusterNode } from '../cluster-node';
+import { readResponse } from '../response';
 
 export interface NodeRequest {
   readonly method: string;
