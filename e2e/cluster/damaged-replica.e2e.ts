@@ -5,11 +5,11 @@ import type { GroupId } from '#contracts';
 import { RocksStateStores } from '#storage';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
-import { request } from '../launcher/backups';
+import { request } from '../launcher/repeated-request';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { takeSnapshot } from '../launcher/snapshots';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://demo';
 const GROUP = 1 as GroupId;

@@ -17,13 +17,9 @@ const ALICE = { ...bearer(), ...JSON_TYPE };
 const GET = frameOf(['GET', '/v1/demo/objects/a', ALICE]);
 const PUT = frameOf(['PUT', '/v1/demo/objects/a', ALICE], '{"body":1}');
 
-const servers: TestServer[] = [];
 let output: string;
 
-async function start(environment: NodeJS.ProcessEnv = {}): Promise<TestServer> {
-  servers.push(await startTestServer({ CAP_KEY_ACTIVE: KEY, ...environment }));
-  return servers.at(-1) as TestServer;
-}
+const start = (environment = {}) => startTestServer({ CAP_KEY_ACTIVE: KEY, ...environment });
 
 async function open(): Promise<{ test: TestServer; channel: TestChannel }> {
   const test = await start();
@@ -34,11 +30,7 @@ beforeEach(() => {
   output = '';
   jest.spyOn(process.stdout, 'write').mockImplementation((text) => Boolean((output += String(text))));
 });
-afterEach(async () => {
-  jest.useRealTimers();
-  await Promise.all(servers.splice(0).map(({ server }) => server.stop()));
-  jest.restoreAllMocks();
-});
+afterEach(() => jest.restoreAllMocks());
 
 type Request = readonly [method: string, path: string, headers: Record<string, string>, body?: string];
 
@@ -91,7 +83,9 @@ const REQUESTS: readonly Request[] = [
 const ONLY_HTTP = /^(?:connection|content-length|date|keep-alive|vary)$/;
 
 it('gives each request the response, audit line and metrics of HTTP', async () => {
+  // The engine derives its time from both clocks.
   jest.spyOn(Date, 'now').mockReturnValue(Date.now());
+  jest.spyOn(performance, 'now').mockReturnValue(performance.now());
   const run = async (isOnChannel: boolean): Promise<Record<string, readonly unknown[]>> => {
     const test = await start({ LOG_LEVEL: 'error', AUDIT_DATA_ACCESS: 'all' });
     const channel = await TestChannel.open(test.server.httpPort);
@@ -170,7 +164,7 @@ it('responds to malformed heads and other routes with an error, and stays open',
     ['GET', '/metrics'],
   ])
     expect([path, await codeOf([method, path, ALICE])]).toEqual([path, 'unknown_route']);
-  expect(test.engine.commands).toEqual([]);
+  expect(test.commands).toEqual([]);
   expect((await channel.send(PUT)).status).toBe(200);
 });
 
@@ -187,7 +181,7 @@ it('runs only the first of two requests that are sent at once, and then closes',
   const { test, channel } = await open();
   expect((await channel.send(Buffer.concat([PUT, PUT]))).status).toBe(200);
   await channel.closed;
-  expect(test.engine.commands).toHaveLength(1);
+  expect(test.commands).toHaveLength(1);
 });
 
 it('refuses gateways, other targets and the admin port', async () => {
@@ -217,6 +211,7 @@ it('closes a channel whose frame stays incomplete', async () => {
     expect((await busy.send(GET)).status).toBe(404);
     jest.advanceTimersByTime(SERVER_LIMITS.keepAliveTimeoutMs / 2);
   }
+  jest.useRealTimers();
   await slow.closed;
   expect((await busy.send(GET)).status).toBe(404);
 });
@@ -225,10 +220,11 @@ it('closes idle channels at a stop, and the others after their responses', async
   const { test, channel } = await open();
   const idle = await TestChannel.open(test.server.httpPort);
   const write = test.engine.write.bind(test.engine);
-  jest.spyOn(test.engine, 'write').mockImplementation(async (command) => {
+  jest.spyOn(test.engine, 'write').mockImplementation(async (...request) => {
+    const outcome = await write(...request);
     void test.server.stop();
     await idle.closed;
-    return write(command);
+    return outcome;
   });
   expect((await channel.send(PUT)).status).toBe(200);
   await channel.closed;

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readConfig } from '../src/config';
 import { SERVER_LIMITS } from '../src/config/server-limits';
+import { until } from '../../../tools/launcher/until';
 import { KEY, NEXT_KEY, type TestServer, claims, mint, startTestServer } from './test-server';
 
 // Goal: untrusted clients cost little and cannot affect others, and admin requests are logged.
@@ -12,21 +13,11 @@ import { KEY, NEXT_KEY, type TestServer, claims, mint, startTestServer } from '.
 const PATH = '/v1/agent%3A%2F%2Fdemo/objects/x';
 const KEYS = { CAP_KEY_ACTIVE: KEY };
 
-let started: TestServer | undefined;
-afterEach(async () => {
-  await started?.server.stop();
-  started = undefined;
-  jest.restoreAllMocks();
-});
-
-async function start(environment: NodeJS.ProcessEnv): Promise<TestServer> {
-  started = await startTestServer(environment);
-  return started;
-}
+afterEach(() => jest.restoreAllMocks());
 
 describe('rejected tokens', () => {
   it('are counted by address and no longer verified past the limit; known tokens still work', async () => {
-    const test = await start({ ...KEYS, AUTH_FAILURE_LIMIT_QPS: '5' });
+    const test = await startTestServer({ ...KEYS, AUTH_FAILURE_LIMIT_QPS: '5' });
     const send = test.send.bind(test);
     jest.spyOn(Date, 'now').mockReturnValue(Date.now());
     const known = mint(claims());
@@ -50,7 +41,7 @@ describe('rejected tokens', () => {
 
 describe('request bodies', () => {
   it('of one token leave memory for others', async () => {
-    const test = await start({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}`, CAP_KEY_ACTIVE: KEY });
+    const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}`, CAP_KEY_ACTIVE: KEY });
     const [hostile, other] = ['hostile', 'other'].map((jti) =>
       mint(claims({ jti, ns: 'a', ops: ['PUT', 'WATCH'] })),
     );
@@ -61,29 +52,29 @@ describe('request bodies', () => {
     const watches = await Promise.all([1, 2].map(() => fetch(url, { method: 'POST', headers, body })));
     expect([await put(hostile), await put(other)]).toEqual([503, 200]);
     for (const watch of watches) await watch.body?.cancel();
-    await until(async () => (await put(hostile)) === 200);
+    await until('free memory', async () => (await put(hostile)) === 200);
   });
 
   it('in progress may only take a share of the memory', async () => {
     // 1/32 of this limit is 4 MiB.
-    const test = await start({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
+    const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
     const { server, engine } = test;
     const send = test.send.bind(test);
     const write = engine.write.bind(engine);
     let waiting = 0;
     let release = (): void => undefined;
     const released = new Promise<void>((resolve) => (release = resolve));
-    engine.write = async (command) => {
+    engine.write = async (...request) => {
       waiting += 1;
       await released;
-      return write(command);
+      return write(...request);
     };
     const large = { json: { body: 'x'.repeat(1_000_000) } };
     const json = JSON.stringify(large.json);
     const head = `PUT ${PATH} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`;
     const open = await Promise.all([1, 2, 3, 4].map(() => connected(server.httpPort)));
     for (const socket of open) socket.write(`${head}content-length: ${json.length}\r\n\r\n${json}`);
-    await until(() => Promise.resolve(waiting === open.length));
+    await until('the writes', () => waiting === open.length);
     const refused = await send('PUT', PATH, large);
     expect([refused.status, refused.headers['retry-after'], refused.json()]).toEqual([
       503,
@@ -93,13 +84,13 @@ describe('request bodies', () => {
     // The memory is free again after the clients have disconnected.
     for (const socket of open) socket.destroy();
     release();
-    await until(async () => (await send('PUT', PATH, large)).status === 200);
+    await until('free memory', async () => (await send('PUT', PATH, large)).status === 200);
   });
 });
 
 describe('connections', () => {
   it('free the memory of their pipelined requests when they end', async () => {
-    const test = await start({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
+    const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
     const json = { body: 'x'.repeat(1_000_000) };
     const socket = await connected(test.server.httpPort);
     // The responses to the puts wait behind that of the watch.
@@ -107,14 +98,14 @@ describe('connections', () => {
     const put = `PUT ${PATH} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`;
     const padded = '{}'.padEnd(1_000_000);
     socket.write(`${put}content-length: ${padded.length}\r\n\r\n${padded}`.repeat(4));
-    await until(async () => (await test.send('GET', PATH)).headers['etag'] === '"4"');
+    await until('the puts', async () => (await test.send('GET', PATH)).headers['etag'] === '"4"');
     expect((await test.send('PUT', PATH, { json })).status).toBe(503);
     socket.destroy();
-    await until(async () => (await test.send('PUT', PATH, { json })).status === 200);
+    await until('free memory', async () => (await test.send('PUT', PATH, { json })).status === 200);
   });
 
   it('over the limit of an address are closed before a byte is read', async () => {
-    const test = await start({ MAX_CONNECTIONS_PER_ADDRESS: '3' });
+    const test = await startTestServer({ MAX_CONNECTIONS_PER_ADDRESS: '3' });
     const { server } = test;
     const send = test.send.bind(test);
     const open = await Promise.all([1, 2, 3].map(() => connected(server.httpPort)));
@@ -123,9 +114,12 @@ describe('connections', () => {
     const metrics = await send('GET', '/metrics', { port: server.adminPort }).catch(() => undefined);
     expect(metrics).toBeUndefined();
     open[0]?.destroy();
-    await until(async () => (await send('GET', '/health').catch(() => undefined))?.status === 200);
+    await until(
+      'a free connection',
+      async () => (await send('GET', '/health').catch(() => undefined))?.status === 200,
+    );
     for (const socket of open) socket.destroy();
-    await until(async () =>
+    await until('the metric', async () =>
       (await send('GET', '/metrics').catch(() => undefined))?.text.includes(
         'http_connections_refused_total{reason="address"}',
       ),
@@ -135,14 +129,14 @@ describe('connections', () => {
   it('with slow headers are closed; a silent watch is not', async () => {
     jest.replaceProperty(SERVER_LIMITS, 'headersTimeoutMs', 300 as never);
     jest.replaceProperty(SERVER_LIMITS, 'requestTimeoutMs', 600 as never);
-    const { server } = await start({});
+    const { server } = await startTestServer();
     const watch = await connected(server.httpPort);
     watch.write('GET /v1/a/watch HTTP/1.1\r\nhost: localhost\r\n\r\n');
     let seen = '';
     watch.on('data', (chunk: Buffer) => (seen += chunk.toString()));
     let watchEnded = false;
     watch.once('close', () => (watchEnded = true));
-    await until(() => Promise.resolve(seen.includes('BOOKMARK')));
+    await until('the watch', () => seen.includes('BOOKMARK'));
     const slow = await connected(server.httpPort);
     const text = 'GET /health HTTP/1.1\r\nhost: localhost\r\nx-slow: ';
     let sent = 0;
@@ -162,8 +156,11 @@ describe('idle connections', () => {
   const short = { headersTimeoutMs: 300, keepAliveTimeoutMs: 300, inactivityTimeoutMs: 500 };
   /** With one connection per address, the next request succeeds only after the server has closed this one. */
   const ONE = { MAX_CONNECTIONS_PER_ADDRESS: '1' };
-  const ended = (test: TestServer): Promise<void> =>
-    until(async () => (await test.send('GET', '/health').catch(() => undefined))?.status === 200);
+  const ended = (test: TestServer): Promise<boolean> =>
+    until(
+      'a free connection',
+      async () => (await test.send('GET', '/health').catch(() => undefined))?.status === 200,
+    );
 
   beforeEach(() => {
     for (const [name, value] of Object.entries(short))
@@ -171,14 +168,14 @@ describe('idle connections', () => {
   });
 
   it('that never send anything are closed', async () => {
-    const test = await start(ONE);
+    const test = await startTestServer(ONE);
     const silent = await connected(test.server.httpPort);
     await closed(silent);
     await ended(test);
   }, 30_000);
 
   it('are closed between requests', async () => {
-    const test = await start(ONE);
+    const test = await startTestServer(ONE);
     const kept = await connected(test.server.httpPort);
     let seen = '';
     kept.on('data', (chunk: Buffer) => (seen += chunk.toString()));
@@ -192,7 +189,7 @@ describe('idle connections', () => {
     // Rules out the timeouts for a late request.
     jest.replaceProperty(SERVER_LIMITS, 'headersTimeoutMs', 600_000 as never);
     jest.replaceProperty(SERVER_LIMITS, 'requestTimeoutMs', 600_000 as never);
-    const test = await start(ONE);
+    const test = await startTestServer(ONE);
     const stalled = await connected(test.server.httpPort);
     stalled.pause();
     // Exceeds the buffers of both sockets, so that the server has to wait.
@@ -205,7 +202,7 @@ describe('idle connections', () => {
 describe('all connections', () => {
   it('share a limit: silent ones are closed for a health check, and counted', async () => {
     jest.replaceProperty(SERVER_LIMITS, 'requestConnections', 2 as never);
-    const test = await start({ MAX_WATCHERS: '1', MAX_CONNECTIONS_PER_ADDRESS: '0' });
+    const test = await startTestServer({ MAX_WATCHERS: '1', MAX_CONNECTIONS_PER_ADDRESS: '0' });
     const silent = await Promise.all([1, 2, 3].map(() => connected(test.server.httpPort)));
     expect((await test.send('GET', '/health')).text).toBe('ok');
     await Promise.race(silent.map(closed));
@@ -226,7 +223,7 @@ describe('key files', () => {
     const file = join(folder, 'active');
     try {
       writeFileSync(file, KEY);
-      const test = await start({ CAP_KEY_ACTIVE_FILE: file, HTTP_HOST: '127.0.0.1' });
+      const test = await startTestServer({ CAP_KEY_ACTIVE_FILE: file, HTTP_HOST: '127.0.0.1' });
       const send = test.send.bind(test);
       const old = mint(claims());
       const fresh = mint(claims(), { key: NEXT_KEY });
@@ -234,7 +231,7 @@ describe('key files', () => {
         (await send('PUT', PATH, { token, json: {} })).status;
       expect([await status(old), await status(fresh)]).toEqual([200, 401]);
       writeFileSync(file, NEXT_KEY);
-      await until(async () => (await status(fresh)) === 200);
+      await until('the new key', async () => (await status(fresh)) === 200);
       expect(await status(old)).toBe(401);
     } finally {
       rmSync(folder, { recursive: true });
@@ -253,13 +250,4 @@ function connected(port: number): Promise<Socket> {
 function closed(socket: Socket): Promise<void> {
   socket.resume();
   return new Promise((resolve) => (socket.closed ? resolve() : void socket.once('close', () => resolve())));
-}
-
-/** The deadline only prevents a failed test from hanging. */
-async function until(condition: () => Promise<boolean | undefined>): Promise<void> {
-  const deadlineMs = performance.now() + 25_000;
-  while (!(await condition())) {
-    if (performance.now() > deadlineMs) throw new Error('the condition was not met within 25 s');
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
 }

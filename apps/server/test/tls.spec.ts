@@ -1,14 +1,12 @@
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:net';
 import * as tls from 'node:tls';
 import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
-import { serve, type RunningServer } from '../src/bootstrap';
+import type { RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
-import { MemoryEngine } from './memory-engine';
-import { engineModule } from './test-server';
+import { send, startTestServer } from './test-server';
 
 // Goal: HTTPS works with valid files, errors for invalid files are specific, client certificates are enforced, and
 // changed files are reloaded without closing connections.
@@ -16,17 +14,11 @@ import { engineModule } from './test-server';
 
 const describeTls = hasOpenssl() ? describe : describe.skip;
 
-interface Reply {
-  readonly status: number;
-  readonly text: string;
-}
-
 describeTls('TLS for clients', () => {
   let ours: TestAuthority;
   let theirs: TestAuthority;
   let good: IssuedCertificate;
   let folder: string;
-  let servers: RunningServer[] = [];
 
   beforeAll(() => {
     ours = new TestAuthority('ours');
@@ -40,11 +32,7 @@ describeTls('TLS for clients', () => {
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'agentstate-tls-'));
   });
-  afterEach(async () => {
-    await Promise.all(servers.map((server) => server.stop()));
-    servers = [];
-    rmSync(folder, { recursive: true });
-  });
+  afterEach(() => rmSync(folder, { recursive: true }));
 
   const file = (name: string): string => join(folder, name);
 
@@ -55,32 +43,12 @@ describeTls('TLS for clients', () => {
   }
 
   async function start(environment: NodeJS.ProcessEnv = {}): Promise<RunningServer> {
-    const server = await serve(
-      {
-        ...{ DEV_MODE: 'true', HTTP_PORT: '0', ADMIN_PORT: '0', LOG_LEVEL: 'silent' },
-        ...{ TLS_CERT_PATH: file('cert.pem'), TLS_KEY_PATH: file('key.pem') },
-        ...environment,
-      },
-      engineModule(() => new MemoryEngine()),
-    );
-    servers.push(server);
-    return server;
+    const files = { TLS_CERT_PATH: file('cert.pem'), TLS_KEY_PATH: file('key.pem') };
+    return (await startTestServer({ ...files, ...environment })).server;
   }
 
-  function get(port: number, path: string, options: tls.ConnectionOptions = {}): Promise<Reply> {
-    return new Promise((resolve, reject) => {
-      const sent = request(
-        { host: '127.0.0.1', port, path, ca: good.ca, agent: false, ...options },
-        (reply) => {
-          let text = '';
-          reply.on('data', (chunk: Buffer) => (text += chunk.toString()));
-          reply.on('end', () => resolve({ status: reply.statusCode ?? 0, text }));
-        },
-      );
-      sent.on('error', reject);
-      sent.end();
-    });
-  }
+  const get = (port: number, path: string, options: tls.ConnectionOptions = {}) =>
+    send(port, 'GET', path, { tls: { ca: good.ca, ...options } });
 
   const asClient = ({ cert, key }: IssuedCertificate): tls.ConnectionOptions => ({ cert, key });
 
@@ -88,7 +56,7 @@ describeTls('TLS for clients', () => {
     place(good);
     const server = await start();
     for (const port of [server.httpPort, server.adminPort]) {
-      expect(await get(port, '/health')).toEqual({ status: 200, text: 'ok' });
+      expect(await get(port, '/health')).toMatchObject({ status: 200, text: 'ok' });
       await expect(get(port, '/health', { ca: theirs.issue('IP:127.0.0.1').ca })).rejects.toThrow(
         /signature|unable to/,
       );
@@ -100,7 +68,7 @@ describeTls('TLS for clients', () => {
   it('supports only TLS 1.2 and newer', async () => {
     place(good);
     const { httpPort } = await start();
-    const requestWith = (version: tls.SecureVersion): Promise<Reply> =>
+    const requestWith = (version: tls.SecureVersion) =>
       get(httpPort, '/health', { minVersion: version, maxVersion: version, ciphers: 'DEFAULT@SECLEVEL=0' });
     expect((await requestWith('TLSv1.2')).status).toBe(200);
     expect((await requestWith('TLSv1.3')).status).toBe(200);
