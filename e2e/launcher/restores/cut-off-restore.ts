@@ -6,7 +6,7 @@ import { Client } from '../client';
 import { NS, RestorableFolder, SMALL_SEGMENTS } from './restorable-folder';
 import { listSnapshots } from './snapshots';
 
-const DYING = path.join(__dirname, 'die-at-operation.mjs');
+const DYING = path.join(__dirname, '../die-at-operation.mjs');
 
 /** Kills restores at different points and checks the folder afterwards. */
 export class CutOffRestores {

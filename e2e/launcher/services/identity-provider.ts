@@ -39,7 +39,7 @@ export class IdentityProvider {
       ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', PACKAGE],
       { cwd: folder },
     );
-    await copyFile(path.join(__dirname, PROGRAM), path.join(folder, PROGRAM));
+    await copyFile(path.join(__dirname, '..', PROGRAM), path.join(folder, PROGRAM));
     const child = fork(path.join(folder, PROGRAM), {
       execArgv: [],
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
