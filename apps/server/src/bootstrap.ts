@@ -2,14 +2,14 @@ import { NestFactory } from '@nestjs/core';
 import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Engine } from '#replication';
 import { registerOpenApi } from './api/openapi';
-import { AppModule, type EngineModule } from './app.module';
+import { AppModule } from './app.module';
 import { type ServerConfig, configWarnings, readConfig } from './config';
 import { consoleFiles, consoleUrl } from './edge/console-files';
 import { Edge } from './edge/edge';
 import { serveResourceMetadata } from './edge/resource-metadata';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { Pipeline } from './pipeline';
-import { ENGINE, ReplicationModule } from './replication';
+import { ENGINE } from './replication';
 import { configOfShard, shardStartIn } from './shards/shard-settings';
 import { Shards } from './shards/shards';
 import { startErrorOf } from './storage';
@@ -33,10 +33,7 @@ export interface RunningServer {
  * Starts a node from environment variables and resolves once it serves requests. If the node cannot start, rejects
  * with a `StartError` whose message is one line for the operator.
  */
-export async function serve(
-  environment: NodeJS.ProcessEnv,
-  engineModule: EngineModule = ReplicationModule,
-): Promise<RunningServer> {
+export async function serve(environment: NodeJS.ProcessEnv): Promise<RunningServer> {
   const node = readConfig(environment);
   const logger = createLogger(node.logLevel, shardStartIn(environment)?.shard, environment);
   const shards = new Shards(node, environment, logger);
@@ -54,7 +51,7 @@ export async function serve(
     const listening = { api: `${host}:${httpPort}`, admin: `${host}:${adminPort}` };
     startLog?.info(listening, 'agentstate is starting; only health probes are served');
     await edge.exportTelemetry();
-    const nest = await createApplication(edge, environment, engineModule);
+    const nest = await createApplication(edge, environment);
     edge.lifecycle.started();
     startLog?.info(
       {
@@ -90,11 +87,10 @@ export async function serve(
 async function createApplication(
   edge: Edge,
   environment: NodeJS.ProcessEnv,
-  engineModule: EngineModule,
 ): Promise<NestFastifyApplication> {
   const { servers, logger } = edge;
   const nest = await NestFactory.create<NestFastifyApplication>(
-    AppModule.register(edge, environment, engineModule),
+    AppModule.register(edge, environment),
     servers.adapter,
     { logger: new NestLogger(logger), bodyParser: false, abortOnError: false },
   );

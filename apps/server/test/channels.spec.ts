@@ -159,6 +159,7 @@ it('responds to malformed heads and other routes with an error, and stays open',
   for (const [method, path] of [
     ['POST', '/v1/demo/objects/a'],
     ['GET', '/v1/demo/objects/a/history'],
+    ['HEAD', '/v1/demo/objects/a'],
     ['GET', '/v1/demo/watch'],
     ['GET', '/admin/cluster'],
     ['GET', '/metrics'],
