@@ -2,7 +2,6 @@ import type { Disk, DiskAccess, DiskDone, DiskFile } from '#wal';
 
 /** The unit in which the disk persists data. A crash may tear a sector nevertheless. */
 const SECTOR_BYTES = 512;
-const ZERO_BLOCK = new Uint8Array(4_096);
 
 export type SimOperationKind =
   'createFolder' | 'create' | 'write' | 'sync' | 'rename' | 'remove' | 'syncFolder' | 'freeBytes';
@@ -291,14 +290,6 @@ export class SimDisk implements Disk {
         return bytes.byteLength;
       },
       write,
-      append: (parts, position, done) => {
-        // The real disk fills the last block with zeros.
-        const end = parts.reduce((sum, part) => sum + part.byteLength, position);
-        const behind = inode.cached.subarray(end, end + ZERO_BLOCK.length);
-        if (Buffer.compare(behind, ZERO_BLOCK.subarray(0, behind.length)) !== 0)
-          throw new Error(`an append to ${inode.path} at ${position} would overwrite data behind it`);
-        write(parts, position, done);
-      },
       sync: (done) => {
         assertUsable();
         sync(done);

@@ -1,6 +1,5 @@
 import { dirname } from 'node:path';
 import * as fs from 'node:fs';
-import { DirectWriter } from './direct-writer';
 
 /** Called once, on the event loop, never inside the call that started the operation. */
 export type DiskDone = (error: Error | null) => void;
@@ -20,11 +19,6 @@ export interface DiskFile {
    * otherwise only after {@link sync}.
    */
   write(parts: readonly Uint8Array[], position: number, done: DiskDone): void;
-  /**
-   * A faster {@link write}. The file must have only zeros from `position` on, no other write may be in progress, and only
-   * this handle may change the file.
-   */
-  append(parts: readonly Uint8Array[], position: number, done: DiskDone): void;
   /**
    * Makes every write that completed before the call durable, including the file's length. After an error, the state
    * of those writes is undefined, and a second call may wrongly succeed.
@@ -107,11 +101,9 @@ function syncFolder(path: string, done: DiskDone): void {
 
 class NodeFile implements DiskFile {
   private readonly descriptor: number;
-  private readonly direct: DirectWriter | undefined;
 
   constructor(path: string, access: DiskAccess, creationFlags: number) {
     this.descriptor = fs.openSync(path, flags(access) | creationFlags, MODE);
-    this.direct = access === 'synced' ? DirectWriter.open(path, this) : undefined;
   }
 
   sizeBytes(): number {
@@ -129,7 +121,6 @@ class NodeFile implements DiskFile {
   }
 
   write(parts: readonly Uint8Array[], position: number, done: DiskDone): void {
-    this.direct?.forgetLastBlock();
     let bytes = 0;
     for (const part of parts) bytes += part.byteLength;
     const only = parts[0];
@@ -147,17 +138,11 @@ class NodeFile implements DiskFile {
     }
   }
 
-  append(parts: readonly Uint8Array[], position: number, done: DiskDone): void {
-    if (this.direct === undefined) this.write(parts, position, done);
-    else this.direct.append(parts, position, done);
-  }
-
   sync(done: DiskDone): void {
     fs.fdatasync(this.descriptor, (error) => done(error));
   }
 
   close(): void {
-    this.direct?.close();
     fs.closeSync(this.descriptor);
   }
 }

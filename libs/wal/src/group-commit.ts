@@ -72,7 +72,7 @@ export class GroupCommit {
     if (file === undefined) throw new Error('cannot write a batch: its segment has no file');
     this.options.activity.begin();
     const startMs = this.options.monotonicMs();
-    file.append(batch.parts(), batch.offset, (error) => {
+    file.write(batch.parts(), batch.offset, (error) => {
       if (this.stopped) return;
       if (error !== null) return this.options.onFatal(error);
       this.options.observer?.synced((this.options.monotonicMs() - startMs) / 1000, batch.bytes);

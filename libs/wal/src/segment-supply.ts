@@ -89,7 +89,7 @@ export class SegmentSupply {
 
   private fill(file: DiskFile, position: number, end: number, done: (error: Error | null) => void): void {
     const zeros = ZEROS.subarray(0, end - position);
-    file.append([zeros], position, (writeError) => {
+    file.write([zeros], position, (writeError) => {
       if (writeError !== null) return done(writeError);
       const next = position + zeros.byteLength;
       if (next === end) this.options.disk.syncFolder(this.options.folder, done);
