@@ -1,4 +1,3 @@
-import { executionAsyncResource } from 'node:async_hooks';
 import { channel } from 'node:diagnostics_channel';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -22,7 +21,6 @@ export async function run(
   environment: NodeJS.ProcessEnv,
   reword: (line: string) => string = (line) => line,
 ): Promise<RunningServer | undefined> {
-  keepNextTickFast();
   // A node that is still waiting for its peers has acknowledged nothing, so it may exit at once.
   let stop: (signal: NodeJS.Signals) => void = () => process.exit(0);
   // Sent before the stop, for example by a container's preStop hook.
@@ -50,7 +48,6 @@ export async function run(
     const server = await serve({ ...environment, SHARDS: shards });
     // bin/load-program.cjs stores the code that the start has compiled.
     channel('agentstate:serving').publish({});
-    optimizeSooner();
     setTimeout(dropStartGarbage, START_GARBAGE_DELAY_MS).unref();
     leave = () => {
       server.logger.info('received SIGUSR2; transferring leadership and reporting not ready');
@@ -95,36 +92,4 @@ function dropStartGarbage(): void {
   const collect = runInNewContext('gc') as () => void;
   setFlagsFromString('--no-expose-gc');
   collect();
-}
-
-/**
- * Makes V8 optimize a function after a thirtieth of the usual work. Most functions run once per request, so the default
- * leaves them unoptimized for many thousand requests, and each of those takes a fifth longer.
- *
- * A function that runs for the first time also gets inline caches and machine code at once, instead of after about ten
- * calls. That shortens the first hundreds of batches and queries by a tenth.
- *
- * The first request of another kind, such as a batch after many puts, discards much of the optimized code. V8 looks at
- * such a function again only after `--invocation-count-for-osr` calls, 500 by default. With 30, the first hundreds of
- * LangGraph steps take a twentieth less time.
- *
- * The flags are set after the start, whose stored code is valid only for the usual ones. V8 doesn't promise that a flag
- * can change at that time, so only the version of Node that was measured gets them.
- */
-function optimizeSooner(): void {
-  if (!process.versions.node.startsWith('20.')) return;
-  setFlagsFromString('--interrupt-budget=2000');
-  setFlagsFromString('--no-lazy-feedback-allocation');
-  setFlagsFromString('--always-sparkplug');
-  setFlagsFromString('--invocation-count-for-osr=30');
-}
-
-const keptTicks: object[] = [];
-
-/**
- * Keeps one entry of the queue of `process.nextTick` alive. Without any, a full garbage collection drops their hidden
- * class, and V8 creates all later entries on a path that takes five times as long. Each request needs several.
- */
-function keepNextTickFast(): void {
-  process.nextTick(() => keptTicks.push(executionAsyncResource()));
 }
