@@ -1,23 +1,12 @@
 // The program of the threads that write-thread.ts and large-write-thread.ts start. All threads that open a folder share its database.
 import { parentPort } from 'node:worker_threads';
-import { type Key, RocksDatabase, Store, type StoreContext } from '@harperfast/rocksdb-js';
+import { RocksDatabase } from '@harperfast/rocksdb-js';
 import { ByteReader } from '#codec';
 import { labelRows } from '#state-machine';
 import { NO_SNAPSHOT, openOptions } from './rocks-options';
 import { type Job, JobStatus, type LargeJob, type LargeResult } from './write-thread';
 
 RocksDatabase.config({ shutdownOnExit: false });
-
-/** The keys and values of a batch are already bytes outside of V8's heap. Not encoding them saves a tenth of a write. */
-class BytesStore extends Store {
-  override putSync(context: StoreContext, key: Key, value: Uint8Array): void {
-    context.putSync(key as ReturnType<Store['encodeKey']> & Uint8Array, value);
-  }
-}
-
-/** The binding searches each array for `start` and `end`. Without inherited properties, that saves a tenth of a write. */
-class BareBytes extends Uint8Array {}
-Object.setPrototypeOf(BareBytes.prototype, null);
 
 const databases = new Map<string, RocksDatabase>();
 
@@ -27,7 +16,7 @@ function run({ folder, memory, rows }: Job): void {
     databases.delete(folder);
     return database?.close();
   }
-  database ??= RocksDatabase.open(new BytesStore(folder, openOptions(memory)));
+  database ??= RocksDatabase.open(folder, openOptions(memory));
   databases.set(folder, database);
   write(database, rows);
 }
@@ -46,16 +35,9 @@ function runLarge({ folder, memory, rows, labels }: LargeJob): LargeResult {
 }
 
 function write(database: RocksDatabase, rows: Uint8Array, labels?: Uint8Array): void {
-  const Bytes = database.store instanceof BytesStore ? BareBytes : Uint8Array;
-  const { byteOffset } = rows;
-  const buffer = rows.buffer as ArrayBuffer;
   database.transactionSync((batch) => {
     const reader = new ByteReader(rows);
-    const next = (): Uint8Array => {
-      const length = reader.varint();
-      return new Bytes(buffer, byteOffset + reader.advance(length), length);
-    };
-    for (let puts = reader.varint(); puts > 0; puts--) batch.putSync(next(), next());
+    for (let puts = reader.varint(); puts > 0; puts--) batch.putSync(reader.sized(), reader.sized());
     while (reader.remaining > 0) batch.removeSync(reader.sized());
     for (const [key, value] of labels ? labelRows(labels) : []) {
       if (value) batch.putSync(key, value);
