@@ -11,7 +11,6 @@ import { drainingError, isMoved, overloaded, upgradePending } from '../errors';
 import { fitCommand } from '../group/command-rules';
 import type { Driver } from '../group/driver';
 import { isLeaderless } from '../group/leader-patience';
-import type { Preview } from '../group/pending-requests';
 import { readFrom } from '../group/replica-reads';
 import { isUnreadable, Unreadable } from '../group/state-corruption';
 import type { Forwarding } from '../peers/forwarding';
@@ -76,10 +75,7 @@ export class Router {
   }
 
   /** See `Engine.write`. */
-  async write(
-    command: ClientCommand,
-    { timeoutMs, preview }: { timeoutMs: number; preview?: Preview | undefined },
-  ): Promise<CommandOutcome> {
+  async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
     this.refuseWhenDraining();
     const { routing, driver, clock, forwarding } = this.options;
     routing.refuseOutside(command.ns);
@@ -91,7 +87,6 @@ export class Router {
         return await replica.proposals.submit({
           command: fitCommand(command, this.commandLevel),
           deadlineMs,
-          preview,
         });
       } catch (error) {
         if (!isLeaderless(error) && !isMoved(error)) throw error;

@@ -18,33 +18,9 @@ describe('pending proposals', () => {
     proposals.add(at(index), {
       term: term(of),
       deadlineMs,
-      preview: () => {
-        events.push(`${name} preview`);
-        return () => events.push(`${name} confirmed`);
-      },
       resolve: () => events.push(`${name} done`),
       reject: (error) => events.push(`${name} ${error.code}`),
     });
-
-  test.each([
-    ['is confirmed by its own entry', 2, done, ['5/2 confirmed', '5/2 done']],
-    ['is not confirmed by an outcome that was computed again', 2, { ...done }, ['5/2 done']],
-    ['is not confirmed by the entry of another leader', 3, done, ['5/2 no_leader']],
-  ])('a preview %s', (_, appliedTerm, outcome, expected) => {
-    add(5, 2);
-    proposals.preview(at(5), term(1), done);
-    proposals.preview(at(5), term(2), done);
-    proposals.settle(at(5), term(appliedTerm), outcome);
-    expect(events).toEqual(['5/2 preview', ...expected]);
-  });
-
-  test('a preview is not confirmed after its timeout', () => {
-    add(5, 2);
-    proposals.preview(at(5), term(2), done);
-    proposals.expire(100);
-    proposals.settle(at(5), term(2), done);
-    expect(events).toEqual(['5/2 preview', '5/2 timeout']);
-  });
 
   test('complete when their own entry is applied, and only once', () => {
     add(5, 2);

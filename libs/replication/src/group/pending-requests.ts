@@ -1,16 +1,9 @@
 import { type CommandOutcome, type CommitSeq, type LogIndex, StateError, type Term } from '#contracts';
 import { noLeader } from '../errors';
 
-/**
- * Receives the outcome that a write will have if it is committed, while the log still syncs it. The returned function is
- * called once the write is committed and applied with exactly that outcome. Neither may throw or use the engine.
- */
-export type Preview = (outcome: CommandOutcome) => (() => void) | undefined;
-
 interface WaitingProposal {
   readonly term: Term;
   readonly deadlineMs: number;
-  readonly preview: Preview | undefined;
   readonly resolve: (outcome: CommandOutcome) => void;
   readonly reject: (error: StateError) => void;
 }
@@ -22,7 +15,6 @@ interface WaitingProposal {
  */
 export class PendingProposals {
   private readonly byIndex = new Map<LogIndex, WaitingProposal>();
-  private previewed: { readonly outcome: CommandOutcome; readonly confirm: () => void } | undefined;
 
   /** `onFailed` is called for every proposal that is not known to be committed, before its client is notified. */
   constructor(private readonly onFailed: (error: StateError) => void) {}
@@ -39,22 +31,12 @@ export class PendingProposals {
     this.byIndex.set(index, proposal);
   }
 
-  /** The entry at `index` will have this outcome if it is committed. */
-  preview(index: LogIndex, term: Term, outcome: CommandOutcome): void {
-    const waiting = this.byIndex.get(index);
-    const confirm = waiting?.term === term ? waiting.preview?.(outcome) : undefined;
-    this.previewed = confirm && { outcome, confirm };
-  }
-
   /** The entry at `index` was applied with this outcome. */
   settle(index: LogIndex, term: Term, outcome: CommandOutcome | undefined): void {
     const waiting = this.byIndex.get(index);
-    const { previewed } = this;
-    this.previewed = undefined;
     if (waiting === undefined) return;
     this.byIndex.delete(index);
     if (waiting.term !== term || outcome === undefined) return this.fail(waiting, overwritten());
-    if (previewed?.outcome === outcome) previewed.confirm();
     waiting.resolve(outcome);
   }
 

@@ -24,7 +24,6 @@ const FREEZE: Command = { kind: 'ownership', ns, generation: 1, state: 'frozen',
 
 interface Entry {
   readonly bytes: Uint8Array;
-  readonly preview: Proposal['preview'];
   readonly resolve: (outcome: CommandOutcome) => void;
   readonly reject: (error: Error) => void;
 }
@@ -37,8 +36,7 @@ function newLeader({ stages = [] as Stage[], group = DEFAULT_GROUP } = {}) {
   const proposals = new Proposals({
     replica,
     stages,
-    append: (bytes, _, preview) =>
-      new Promise((resolve, reject) => entries.push({ bytes, preview, resolve, reject })),
+    append: (bytes) => new Promise((resolve, reject) => entries.push({ bytes, resolve, reject })),
     commandLevel: () => node.level,
     log: { space: () => node.space },
     clock: { wallMs: () => NOW_MS },
@@ -64,16 +62,6 @@ test.each<Command>([
   void submit(FREEZE);
   await expect(submit(command)).rejects.toMatchObject(MOVED);
   expect(logged()).toEqual([FREEZE]);
-});
-
-test('only a write that no stage admits gets a preview', () => {
-  const stage: Stage = {
-    admit: (proposal, next) => (proposal.command === CLAIM ? next(proposal) : undefined),
-  };
-  const { submit, entries } = newLeader({ stages: [stage] });
-  const preview = (): undefined => undefined;
-  for (const command of [PUT, CLAIM]) void submit(command, { preview });
-  expect(entries.map((entry) => entry.preview)).toEqual([preview, undefined]);
 });
 
 test('a write that a stage has delayed does not follow a freeze', async () => {

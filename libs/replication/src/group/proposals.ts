@@ -14,7 +14,6 @@ import { moved } from '../errors';
 import type { Clock, LogStore } from '../ports';
 import { encodeWithinLimit, growsData, refuseUnsupported, ruleOf } from './command-rules';
 import type { NamespaceOwnership } from './namespace-ownership';
-import type { Preview } from './pending-requests';
 import { Unreadable } from './state-corruption';
 import type { WriteTracer } from './write-tracer';
 
@@ -27,8 +26,6 @@ export interface Proposal<Kind extends Command = Command> {
   readonly bytes?: Uint8Array | undefined;
   /** The command carries at least this time, even if the leader's clock is behind. */
   readonly minTimeMs?: number | undefined;
-  /** Not called if a stage admits the proposal, because the stage may return another outcome. */
-  readonly preview?: Preview | undefined;
 }
 
 /** Passes a proposal to the following stages and then into the log. Never throws; rejects like `submit`. */
@@ -50,7 +47,7 @@ export interface ProposalsOptions {
     readonly store: StateReader;
   };
   /** Appends an entry to the replica's log. The replica gives this function to no other object. */
-  readonly append: (bytes: Uint8Array, deadlineMs: number, preview?: Preview) => Promise<CommandOutcome>;
+  readonly append: (bytes: Uint8Array, deadlineMs: number) => Promise<CommandOutcome>;
   /** In the order in which proposals pass them. */
   readonly stages: readonly Stage[];
   /** Returns the highest level that every node supports. */
@@ -74,10 +71,7 @@ export class Proposals {
 
   constructor(private readonly options: ProposalsOptions) {
     this.firstStage = options.stages.reduceRight(
-      (next: NextStage, stage) => {
-        const afterStage: NextStage = (proposal) => next({ ...proposal, preview: undefined });
-        return rejecting((proposal) => stage.admit(proposal, afterStage) ?? next(proposal));
-      },
+      (next: NextStage, stage) => rejecting((proposal) => stage.admit(proposal, next) ?? next(proposal)),
       rejecting((proposal) => this.append(proposal)),
     );
   }
@@ -136,13 +130,13 @@ export class Proposals {
   }
 
   private append(proposal: Proposal): Promise<CommandOutcome> {
-    const { command, deadlineMs, preview } = proposal;
+    const { command, deadlineMs } = proposal;
     const refusal = this.refusalByOwnership(command);
     if (refusal !== undefined) throw refusal;
     const bytes = this.encode(proposal);
     return command.kind === 'ownership'
       ? this.appendOwnership(command, bytes, deadlineMs)
-      : this.options.append(bytes, deadlineMs, preview);
+      : this.options.append(bytes, deadlineMs);
   }
 
   /** A command carries the time of the leader that proposes it. */

@@ -33,13 +33,7 @@ import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log'
 import { LeaderLease, type LeaseOptions } from './leader-lease';
 import { isBehind, type LostEntriesGuard } from './lost-entries';
 import { NamespaceOwnership } from './namespace-ownership';
-import {
-  outcomeUnknown,
-  PendingPositions,
-  PendingProposals,
-  PendingReads,
-  type Preview,
-} from './pending-requests';
+import { outcomeUnknown, PendingPositions, PendingProposals, PendingReads } from './pending-requests';
 import { Proposals, type Stage } from './proposals';
 import { EntryFailure, untouchedAfter, withdrawEntry } from './stall';
 import { StateCorruption, Unreadable } from './state-corruption';
@@ -209,7 +203,7 @@ export class Replica {
       ...options,
       replica: this,
       stages: options.stagesOf(this),
-      append: (command, deadlineMs, preview) => this.append(command, deadlineMs, preview),
+      append: (command, deadlineMs) => this.append(command, deadlineMs),
     });
   }
 
@@ -313,7 +307,7 @@ export class Replica {
   }
 
   /** Appends a command to the log; resolves once it is committed and applied here. Leader only. */
-  private append(command: Uint8Array, deadlineMs: number, preview?: Preview): Promise<CommandOutcome> {
+  private append(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
     return new Promise((resolve, reject) => {
       if (this.isDiskFull) {
         reject(this.refused(diskFull()));
@@ -332,7 +326,7 @@ export class Replica {
         reject(this.refused(dropped(outcome.reason)));
         return;
       }
-      this.pending.add(outcome.index, { term: outcome.term, deadlineMs, preview, resolve, reject });
+      this.pending.add(outcome.index, { term: outcome.term, deadlineMs, resolve, reject });
       this.options.onProposal(this);
     });
   }
@@ -450,14 +444,10 @@ export class Replica {
     this.options.onWork(this);
   }
 
-  /**
-   * Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. A preview costs CPU time,
-   * so only an entry that is alone in the log's queue gets one.
-   */
+  /** Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. */
   prepare(entry: LogEntry, isAlone: boolean): void {
     if (!this.isLeader || this.applying !== undefined) return;
-    const outcome = this.state.prepare(entry, isAlone);
-    if (isAlone && outcome !== undefined) this.pending.preview(entry.index, entry.term, outcome);
+    this.state.prepare(entry, isAlone);
   }
 
   /**

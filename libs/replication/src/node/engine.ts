@@ -14,7 +14,6 @@ import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
-import type { Preview } from '../group/pending-requests';
 import type { Consistency, ReadResponse } from '../protocol/reads';
 
 /** Selects namespaces that match any of the patterns, behind the name `after`. */
@@ -45,12 +44,9 @@ export interface Engine {
   /**
    * Resolves after the command is committed by a quorum, synced to its disks and applied here. Rejects with a
    * `StateError`: `no_leader`, `overloaded`, `storage_full` or `draining` if nothing was written, `timeout` if the
-   * outcome is unknown. Only a leader without other writes calls `preview`.
+   * outcome is unknown.
    */
-  write(
-    command: ClientCommand,
-    options: { readonly timeoutMs: number; readonly preview?: Preview | undefined },
-  ): Promise<CommandOutcome>;
+  write(command: ClientCommand, options: { readonly timeoutMs: number }): Promise<CommandOutcome>;
   /**
    * Leases the first free objects that match the claim's filter; waits for one if there is none. The results contain
    * each object, followed by its lease, and are empty if the wait has ended. `signal` ends it early. Rejects like

@@ -1,4 +1,4 @@
-import type { CommandOutcome, CommitSeq, Operation, WriteCommand } from '#contracts';
+import type { CommandOutcome, CommitSeq, Operation } from '#contracts';
 import { type ReadResponse } from '#replication';
 import type { HistoryRecorder } from '../linearizability/history';
 import type { ObjectInput, ObjectOutput } from '../linearizability/models/object-model';
@@ -109,7 +109,7 @@ export class Client {
     tally.writes++;
     const command = { kind: 'write' as const, ns: OBJECTS, operations: [operation] };
     const what = `${input.op} ${input.id}${input.op === 'put' ? ` ${input.value}` : ''}`;
-    this.ask(host, what, (timeoutMs) => this.writeWithPreview(host, command, timeoutMs), {
+    this.ask(host, what, (timeoutMs) => host.node!.engine.write(command, { timeoutMs }), {
       onResponse: (outcome) => {
         const output = writeOutput(outcome, input);
         recorder.complete(handle, output);
@@ -124,22 +124,6 @@ export class Client {
       },
       onRejected: () => tally.withoutEffect.add(handle),
     });
-  }
-
-  /** A confirmed preview is the client's response, so the write must end with that same outcome. */
-  private writeWithPreview(host: SimHost, command: WriteCommand, timeoutMs: number): Promise<CommandOutcome> {
-    const { world, name } = this.options;
-    let confirmed: CommandOutcome | undefined;
-    const written = host.node!.engine.write(command, {
-      timeoutMs,
-      preview: (expected) => () => (confirmed = expected),
-    });
-    const check = (result: unknown): void => {
-      if (confirmed !== undefined && result !== confirmed)
-        world.broken(new SimulationFailure(`the write of ${name} differs from its confirmed preview`));
-    };
-    written.then(check, check);
-    return written;
   }
 
   private get(host: SimHost): void {
@@ -205,7 +189,7 @@ export class Client {
     // Each group counts its own positions.
     const sharesPositions = world.homeOf(BATCHES) === world.homeOf(OBJECTS);
     const request = { ns: BATCHES, operations, knownBefore: sharesPositions ? tally.highestSeen : 0 };
-    this.ask(host, 'batch', (timeoutMs) => this.writeWithPreview(host, command, timeoutMs), {
+    this.ask(host, 'batch', (timeoutMs) => host.node!.engine.write(command, { timeoutMs }), {
       onResponse: (outcome) => {
         if (outcome.kind !== 'done') throw new SimulationFailure(`a batch was rejected with ${outcome.code}`);
         if (sharesPositions) tally.observe(outcome.commitSeq);

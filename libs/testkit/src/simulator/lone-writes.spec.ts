@@ -9,17 +9,10 @@ async function startNode() {
   const host = new LoneNode(1, 1_048_576);
   let { node } = (await host.drive(host.boot())) as NodeRun;
   const ns = 'agent://lone';
-  const previews: string[] = [];
   const put = (id: string): Promise<CommandOutcome> =>
     node.engine.write(
       { kind: 'write', ns, operations: [{ op: 'put', id, type: 't', bodyJson: '1', tags: {}, parents: [] }] },
-      {
-        timeoutMs: 5_000,
-        preview: () => {
-          previews.push(id);
-          return () => previews.push(`${id} confirmed`);
-        },
-      },
+      { timeoutMs: 5_000 },
     );
   const settle = async (work: Promise<unknown>): Promise<void> => {
     await host.drive(work);
@@ -40,28 +33,19 @@ async function startNode() {
     return (await host.drive(node.engine.read({ kind: 'get', ns, id }, options)))?.outcome.kind === 'object';
   };
   for (const id of 'xy') await settle(put(id));
-  previews.length = 0;
-  return { host, previews, put, settle, operationsFor, restart, has };
+  return { host, put, settle, operationsFor, restart, has };
 }
 
 test('a lone write starts at once, and is acknowledged only after its sync', async () => {
-  const { host, previews, put, settle, restart, has } = await startNode();
+  const { host, put, settle, restart, has } = await startNode();
   let isAcknowledged = false;
   const written = put('a').then(() => (isAcknowledged = true));
   expect(host.disk.pendingOperations).toBe(1);
   for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
-  expect([isAcknowledged, previews]).toEqual([false, ['a']]);
+  expect(isAcknowledged).toBe(false);
   await settle(written);
-  expect(previews).toEqual(['a', 'a confirmed']);
   await restart();
   expect(await has('a')).toBe(true);
-});
-
-test('writes that share a sync get no preview', async () => {
-  const { previews, operationsFor } = await startNode();
-  await operationsFor('abc');
-  await operationsFor('def');
-  expect(previews).toEqual(['a', 'a confirmed']);
 });
 
 test('only the first burst after a lone write takes a second sync', async () => {
