@@ -77,8 +77,6 @@ export interface ReplicaOptions {
   readonly onChanges: (group: GroupId, changes: readonly ChangeBatch[]) => void;
   /** The replica has work for the next turn. */
   readonly onWork: (replica: Replica) => void;
-  /** The same, if that work is a client's proposal. */
-  readonly onProposal: (replica: Replica) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   /** Namespaces have moved to or from the group, or are about to. */
   readonly onOwnership: (replica: Replica) => void;
@@ -327,7 +325,7 @@ export class Replica {
         return;
       }
       this.pending.add(outcome.index, { term: outcome.term, deadlineMs, resolve, reject });
-      this.options.onProposal(this);
+      this.options.onWork(this);
     });
   }
 
