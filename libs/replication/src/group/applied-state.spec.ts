@@ -19,6 +19,8 @@ import { entryName } from './entry-name';
 
 const GROUP = groupId(1);
 
+afterEach(() => jest.restoreAllMocks());
+
 function stateWith(skipped: readonly string[] = [], store = new MemoryStateStore()): AppliedState {
   return new AppliedState(store, {
     group: GROUP,
@@ -122,7 +124,6 @@ describe('a large entry', () => {
       ...new Array<Uint8Array>(before),
       ...commands.map((command) => encodeCommand(command, 9_000)),
     ]).slice(before);
-  afterEach(() => jest.restoreAllMocks());
 
   it.each<[string, Command[], Command]>([
     ['many objects', [], puts(4_000)],
@@ -180,33 +181,26 @@ describe('an entry that is prepared before its commit', () => {
   const first = log[0] as LogEntry;
   const read = ({ reader }: AppliedState) => evaluateRead(reader, { kind: 'get', ns: 'a', id: 'a' });
 
-  it.each([false, true])('is invisible, and is not computed again (alone: %s)', (isAlone) => {
+  it('is invisible, and is not computed again', () => {
     const [state, usual] = [stateWith(), stateWith()];
-    state.prepare(first, isAlone);
-    expect([state.index, read(state)]).toEqual([0, { kind: 'absent' }]);
-    const expected = apply(usual, log);
+    const expected = apply(usual, [first]);
     const steps = jest.spyOn(ApplyBatch.prototype, 'applyInSteps');
-    expect(apply(state, log)).toEqual(expected);
-    expect(steps.mock.calls.map(([index]) => index)).toEqual([2]);
-    steps.mockRestore();
-    expect(read(state)).toEqual(read(usual));
-  });
-
-  it('has the announced outcome and the usual rows if it stays alone', () => {
-    const [state, usual] = [stateWith(), stateWith()];
-    const outcome = state.prepare(first, true);
-    expect(apply(state, [first]).outcomes[0]).toBe(outcome);
-    apply(usual, [first]);
+    state.prepare(first);
+    expect([state.index, read(state)]).toEqual([0, { kind: 'absent' }]);
+    expect(steps).toHaveBeenCalledTimes(1);
+    expect(apply(state, [first])).toEqual(expected);
+    expect(steps).toHaveBeenCalledTimes(1);
     expect(rowsOf(state.store as MemoryStateStore)).toEqual(rowsOf(usual.store as MemoryStateStore));
   });
 
   it.each([
-    ['another leader has replaced it', { ...first, term: 2 as Term, data: put('a', '9') }],
-    ['it cannot be applied', { ...first, term: 2 as Term, data: Uint8Array.of(0xff) }],
-    ['an earlier entry is missing', log[1] as LogEntry],
-  ])('has no effect if %s', (_, entry) => {
+    ['another leader has replaced it', { ...first, term: 2 as Term, data: put('a', '9') }, [first]],
+    ['it cannot be applied', { ...first, term: 2 as Term, data: Uint8Array.of(0xff) }, [first]],
+    ['an earlier entry is missing', log[1] as LogEntry, [first]],
+    ['a later entry is committed with it', first, log],
+  ])('has no effect if %s', (_, entry, committed) => {
     const state = stateWith();
     state.prepare(entry);
-    expect(apply(state, log)).toEqual(apply(stateWith(), log));
+    expect(apply(state, committed)).toEqual(apply(stateWith(), committed));
   });
 });

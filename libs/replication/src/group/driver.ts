@@ -1,4 +1,4 @@
-import type { GroupId, HardState } from '#contracts';
+import type { GroupId, HardState, LogEntry } from '#contracts';
 import type { Message } from '#raft';
 import { PageTurns } from './page-turns';
 import type { Clock, LogStore, LogWrite } from '../ports';
@@ -144,7 +144,7 @@ export class Driver {
     // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
     this.options.log.append(writes, () => this.durable(handedOut));
     for (const { group, entries } of writes)
-      if (entries[0]) this.replicas.get(group)?.prepare(entries[0], entries.length === 1);
+      if (entries.length === 1) this.replicas.get(group)?.prepare(entries[0] as LogEntry);
   }
 
   private durable(handedOut: readonly HandedOut[]): void {

@@ -443,9 +443,9 @@ export class Replica {
   }
 
   /** Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. */
-  prepare(entry: LogEntry, isAlone: boolean): void {
+  prepare(entry: LogEntry): void {
     if (!this.isLeader || this.applying !== undefined) return;
-    this.state.prepare(entry, isAlone);
+    this.state.prepare(entry);
   }
 
   /**
