@@ -31,6 +31,8 @@ export interface ClusterAdminOptions {
   readonly writer: MetaWriter;
   /** Returns the fields that the parts of the node add to its status. */
   readonly reports: (request: Uint8Array) => Partial<NodeStatus>;
+  /** The same for the status of a replica. */
+  readonly replicaReports: (replica: Replica) => Partial<ReplicaStatus>;
 }
 
 const STATUS_FIELDS = { member: 'number', replicas: 'object', space: 'string' } as const;
@@ -70,8 +72,10 @@ export class ClusterAdmin implements ClusterOperations {
   }
 
   replicas(): ReplicaStatus[] {
-    const { driver, log } = this.options;
-    return [...driver.all()].map((replica) => statusOf(replica, log.state(replica.group)?.floorIndex));
+    const { driver, log, replicaReports } = this.options;
+    return [...driver.all()].map((replica) =>
+      statusOf(replica, log.state(replica.group)?.floorIndex, replicaReports(replica)),
+    );
   }
 
   async view(): Promise<ClusterView> {
@@ -270,7 +274,11 @@ export class ClusterAdmin implements ClusterOperations {
   }
 }
 
-function statusOf(replica: Replica, floor: LogIndex | undefined): ReplicaStatus {
+function statusOf(
+  replica: Replica,
+  floor: LogIndex | undefined,
+  reports: Partial<ReplicaStatus>,
+): ReplicaStatus {
   const { role, leader, term, commit, applied, progress } = replica.status();
   return {
     group: replica.group,
@@ -285,9 +293,8 @@ function statusOf(replica: Replica, floor: LogIndex | undefined): ReplicaStatus 
     configuration: replica.configuration,
     timeMs: readApplied(replica.reader).lastTsMs,
     configurationKept: replica.configured.isKept,
-    scrubbedTo: replica.scrubbedTo,
-    clearedTo: replica.clearedTo,
-    erasedTo: replica.erasedTo,
+    scrubbedTo: 0 as LogIndex,
+    ...reports,
     matches: progress.map(({ member, match }) => ({ member, match })),
   };
 }

@@ -1,7 +1,7 @@
 import type { ChangeBatch, GroupId, MemberId, SnapshotCommand } from '#contracts';
 import type { Stage } from '../group/proposals';
 import type { Replica } from '../group/replica';
-import type { NodeStatus } from '../protocol/node-status';
+import type { NodeStatus, ReplicaStatus } from '../protocol/node-status';
 import type { PeerKind } from '../protocol/peer-kinds';
 
 export interface ReadinessCheck {
@@ -61,5 +61,7 @@ export interface NodePart {
 
   /** Returns fields of the node's status. `request` is the body of a peer's request for it. */
   status?(request: Uint8Array): Partial<NodeStatus>;
+  /** Returns fields of a replica's status. */
+  replicaStatus?(replica: Replica): Partial<ReplicaStatus>;
   readiness?(): readonly ReadinessCheck[];
 }

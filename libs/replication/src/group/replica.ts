@@ -118,12 +118,6 @@ export class Replica {
   readonly lease: LeaderLease;
   /** Set until the replica has caught up, if its log was corrupt. */
   guard: LostEntriesGuard | undefined;
-  /** No file of this node contains anything that the group had removed by this entry. */
-  scrubbedTo = 0 as LogIndex;
-  /** The same, except that backups may still contain it. */
-  clearedTo = 0 as LogIndex;
-  /** The entry that opened the last round of erasures that this node has completed. */
-  erasedTo = 0 as LogIndex;
   private readonly raft: RawNode;
   private readonly state: AppliedState;
   private readonly pending: PendingProposals;

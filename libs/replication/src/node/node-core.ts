@@ -33,7 +33,7 @@ import { ReplicaHost } from '../group/replica-host';
 import { PeerService } from '../peers/peer-service';
 import { Outbox } from '../peers/raft-frame';
 import { encodeBody } from '../protocol/json-bodies';
-import type { NodeStatus } from '../protocol/node-status';
+import type { NodeStatus, ReplicaStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import { electionTimeoutMs, leaderPatienceMs, type NodeOptions, type NodeTuning } from './node-options';
 
@@ -164,6 +164,11 @@ export class NodeCore implements NodePart {
       writer,
       reports: (request) =>
         parts.reduce<Partial<NodeStatus>>((all, part) => ({ ...all, ...part.status?.(request) }), {}),
+      replicaReports: (replica) =>
+        parts.reduce<Partial<ReplicaStatus>>(
+          (all, part) => ({ ...all, ...part.replicaStatus?.(replica) }),
+          {},
+        ),
     });
     const isLost = (group: GroupId): boolean =>
       (damaged.has(group) || driver.get(group)?.lacksEntries === true) &&

@@ -11,7 +11,7 @@ import type { NodeSnapshots } from '../snapshots/node-snapshots';
 import type { Removal } from '../snapshots/snapshot-rewriter';
 import type { Directory } from '../../cluster/directory';
 import type { Scrubbing } from '../../cluster/documents';
-import type { NodeStatus, RoundLoss } from '../../protocol/node-status';
+import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
 import type { LogStore } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { isScrubbedIn, scrubbingKey } from '../../cluster/earlier-groups';
@@ -40,6 +40,11 @@ interface Progress {
   readonly givenUp: GivenUp[];
 }
 
+/** How far the data of a replica is erased, as its status reports it. */
+type Erased = Required<Pick<ReplicaStatus, 'scrubbedTo' | 'clearedTo' | 'erasedTo'>>;
+
+const NOT_ERASED = { scrubbedTo: 0, clearedTo: 0, erasedTo: 0 } as Erased;
+
 /** Number of rounds whose lost restore points a node reports. The leader reads them right after a round. */
 const REPORTED_ROUNDS = 16;
 
@@ -59,6 +64,7 @@ export class DataEraser {
   private readonly states: StateRewriter;
   private readonly scrubbings = new Map<string, Progress>();
   private readonly rounds = new WeakMap<Replica, Progress & { readonly index: LogIndex }>();
+  private readonly erased = new WeakMap<Replica, Erased>();
   private losses: readonly RoundLoss[] = [];
   private readonly awaiting = new Set<GroupId>();
   private run: Promise<void> | undefined;
@@ -83,6 +89,11 @@ export class DataEraser {
       scrubbed: Object.fromEntries(done.map(([key, { givenUp }]) => [key, givenUp])),
       rounds: this.losses,
     };
+  }
+
+  /** Returns the completed work for one replica. A replica that is opened again starts from nothing. */
+  erasedOf(replica: Replica): Erased {
+    return this.erased.get(replica) ?? NOT_ERASED;
   }
 
   /** Resolves once no work is under way. */
@@ -123,9 +134,11 @@ export class DataEraser {
       const replica = driver.get(group);
       const ofGroup = all.filter((one) => one.group === group);
       const open = ofGroup.filter(({ key, isOwn }) => isOwn && this.scrubbings.get(key)?.step !== 'done');
-      // Leaders of older releases only read these two numbers.
-      if (open.length === 0 && replica !== undefined)
-        replica.scrubbedTo = replica.clearedTo = lastIndexOf(ofGroup);
+      if (open.length === 0 && replica !== undefined) {
+        // Leaders of older releases only read these two numbers.
+        const to = lastIndexOf(ofGroup);
+        this.erased.set(replica, { ...this.erasedOf(replica), scrubbedTo: to, clearedTo: to });
+      }
       const due = open.filter(({ index }) => index <= (replica?.releasable ?? index));
       // Those that have begun share their progress, and complete first.
       const begun = due.filter(({ key }) => this.scrubbings.has(key));
@@ -136,7 +149,8 @@ export class DataEraser {
   private *dueRounds(): Generator<() => Promise<void>> {
     for (const replica of this.options.driver.all()) {
       const round = readErasureRound(replica.store);
-      if (isRoundOpen(round) && replica.erasedTo < round.index && replica.releasable >= round.index)
+      const { erasedTo } = this.erasedOf(replica);
+      if (isRoundOpen(round) && erasedTo < round.index && replica.releasable >= round.index)
         yield () => this.erase(replica, round);
     }
   }
@@ -195,7 +209,7 @@ export class DataEraser {
       ? this.states.rewriteThrough(replica, index)
       : this.replaceFiles(replica, index, progress);
     if (!(await isDone)) return;
-    replica.erasedTo = index;
+    this.erased.set(replica, { ...this.erasedOf(replica), erasedTo: index });
     const { givenUp } = progress;
     if (givenUp.length > 0)
       this.losses = [...this.losses, { group, round: number, givenUp }].slice(-REPORTED_ROUNDS);

@@ -69,5 +69,6 @@ export function erasurePart(
         awaitsSnapshot: eraser.awaitsSnapshot && !stored.isWriting,
       };
     },
+    replicaStatus: (replica) => eraser.erasedOf(replica),
   };
 }
