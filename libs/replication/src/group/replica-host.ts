@@ -17,6 +17,7 @@ import type { LostEntriesGuard } from './lost-entries';
 import type { LogStore, NextGeneration, StateStore, StateStores } from '../ports';
 import { Replica, type ReplicaOptions } from './replica';
 import { INSTALLED_KEY, OUTVOTED_KEY, encodeInstalled, readInstalled } from './replica-rows';
+import type { ReplicaSettings } from './replica-settings';
 import { EMPTY_HARD_STATE, refuseUnusableState } from './group-log';
 import { StateCorruption, Unreadable } from './state-corruption';
 
@@ -28,7 +29,7 @@ export interface ReplicaHostOptions {
   readonly damaged: DamagedGroups;
   /** The groups that have not caught up since the log was corrupt. */
   readonly guards: ReadonlyMap<GroupId, LostEntriesGuard>;
-  readonly replica: Omit<ReplicaOptions, 'group' | 'member' | 'log' | 'store' | 'guard' | `on${string}`>;
+  readonly replica: ReplicaSettings & Pick<ReplicaOptions, 'stagesOf'>;
   readonly onChanges: (replica: Replica, changes: readonly ChangeBatch[]) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   readonly onOwnership: (replica: Replica) => void;

@@ -18,61 +18,36 @@ import {
   type ConfState,
   type Message,
   type ProposeOutcome,
-  type RaftConfig,
   RawNode,
   type Ready,
   type SnapshotMetadata,
   type Status,
 } from '#raft';
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
-import { diskFull, dropped, noLeader, overloaded, tooLarge } from '../errors';
-import type { Clock, LogStore, Random, StateStore } from '../ports';
+import { diskFull, dropped, overloaded, tooLarge } from '../errors';
+import type { LogStore, StateStore } from '../ports';
 import type { EntryId } from '../protocol/node-status';
-import { type AppliedRun, AppliedState, type Pause, type StateFollower } from './applied-state';
+import { type AppliedRun, AppliedState, type StateFollower } from './applied-state';
+import { Applier } from './applier';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
-import { LeaderLease, type LeaseOptions } from './leader-lease';
+import { LeaderLease } from './leader-lease';
 import { isBehind, type LostEntriesGuard } from './lost-entries';
 import { NamespaceOwnership } from './namespace-ownership';
-import { outcomeUnknown, PendingPositions, PendingProposals, PendingReads } from './pending-requests';
+import { outcomeUnknown, PendingProposals } from './pending-requests';
 import { Proposals, type Stage } from './proposals';
-import { EntryFailure, untouchedAfter, withdrawEntry } from './stall';
-import { StateCorruption, Unreadable } from './state-corruption';
-import type { WriteTracer } from './write-tracer';
+import type { ReplicaSettings } from './replica-settings';
+import { untouchedAfter } from './stall';
+import { Unreadable } from './state-corruption';
+import { WaitingReads } from './waiting-reads';
 
-/** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
-export interface ReplicaLimits {
-  readonly maxPendingProposals: number;
-  readonly maxPendingReads: number;
-  /** Rows kept in memory for point reads, in bytes. */
-  readonly rowCacheBytes: number;
-  /** Work between two pauses of applying. The simulator lowers it, so that its small entries pause too. */
-  readonly stepBytes?: number | undefined;
-}
-
-export interface ReplicaOptions {
+export interface ReplicaOptions extends ReplicaSettings {
   readonly group: GroupId;
   readonly member: MemberId;
-  readonly homeGroups: number;
   readonly log: LogStore;
   readonly store: StateStore;
-  readonly random: Random;
-  readonly raft: Omit<RaftConfig, 'id' | 'random' | 'mayLead'>;
-  /** Whether a member's clock is close enough to those of the voters for it to lead them. */
-  readonly mayLead: (member: MemberId, voters: readonly MemberId[]) => boolean;
-  readonly limits: ReplicaLimits;
-  readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
-  readonly lease: LeaseOptions;
   readonly guard?: LostEntriesGuard | undefined;
-  /** Whether the settings of a namespace allow reads under the leader's lease. */
-  readonly acceptsLease: (ns: string) => boolean;
-  /** Returns the highest level of commands that every node supports. */
-  readonly commandLevel: () => number;
   /** Creates the stages that the replica's proposals pass, in order. */
   readonly stagesOf: (replica: Replica) => readonly Stage[];
-  readonly tracer?: WriteTracer | undefined;
-  readonly digest: (bytes: Uint8Array) => string;
-  /** Whether the operator has configured this entry to be skipped; if so, this also reports it. */
-  readonly isSkipped: (group: GroupId, entry: LogEntry) => boolean;
   /** Called in order, once the changes can be read from the state. */
   readonly onChanges: (group: GroupId, changes: readonly ChangeBatch[]) => void;
   /** The replica has work for the next turn. */
@@ -97,12 +72,9 @@ const LEADERLESS_ELECTIONS = 10;
  */
 const MOST_ENTRY_BYTES = 13_631_488;
 
-/** Separates the contexts of the two kinds of reads, and keeps them safe integers. */
-const LEASE_CONTEXTS = 2 ** 51;
-
 /**
- * One member of one group on this node: the Raft core, its part of the log, its state, and the clients waiting for it.
- * It is passive: the driver gives it turns.
+ * One member of one group on this node. It connects the Raft core to its part of the log, to the {@link Applier} of its
+ * state, and to the waiting proposals and {@link WaitingReads}. It is passive: the driver gives it turns.
  *
  * Invariant: the state is never ahead of the durable log, because the core only hands out entries that are committed
  * and synced here.
@@ -116,32 +88,20 @@ export class Replica {
   /** Whether the current configuration survives a crash. */
   readonly configured: ConfigurationMark;
   readonly lease: LeaderLease;
+  readonly applier: Applier;
   /** Set until the replica has caught up, if its log was corrupt. */
   guard: LostEntriesGuard | undefined;
   private readonly raft: RawNode;
   private readonly state: AppliedState;
   private readonly pending: PendingProposals;
-  private readonly reads: PendingReads;
-  /** Reads that accept the leader's lease have rounds of their own, so that they never wait for a quorum with others. */
-  private readonly leaseReads: PendingReads;
-  private readonly allReads: readonly PendingReads[];
-  private readonly positions = new PendingPositions();
-  private readonly queue: LogEntry[] = [];
-  /** A run of entries that has paused. */
-  private applying: Generator<Pause, AppliedRun, void> | undefined;
-  private isDiskFull = false;
+  private readonly reads: WaitingReads;
   /** Set once the replica has stalled. Returns whether it still has the current state of a namespace. */
   private stall: ((ns: string) => boolean) | undefined;
-  private isWithdrawing = false;
 
   /** Two past values of the log's last index; the older one is at least an election timeout old. */
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
   private leaderNow: MemberId;
   private leaderlessTicks = 0;
-  private isHeld = false;
-  private caughtUp = false;
-  /** Whether a linearizable read has arrived since the last turn. */
-  private hasReadInTurn = false;
 
   constructor(private readonly options: ReplicaOptions) {
     this.group = options.group;
@@ -167,10 +127,24 @@ export class Replica {
     });
     const { hardState } = options.log.state(options.group) ?? {};
     this.configured = new ConfigurationMark(this.state.index, hardState?.commit ?? (0 as LogIndex));
-    const contextBase = options.random.below(0x10_0000) * 0x1_0000_0000;
-    this.reads = new PendingReads(contextBase);
-    this.leaseReads = new PendingReads(contextBase + LEASE_CONTEXTS);
-    this.allReads = [this.reads, this.leaseReads];
+    this.applier = new Applier({
+      group: options.group,
+      log: options.log,
+      state: this.state,
+      tracer: options.tracer,
+      mayWithdraw: (entry) => this.mayWithdraw(entry),
+      onApplied: (entries, run) => this.noteApplied(entries, run),
+      onWithdrawn: ({ index }) => this.pending.reject(index, new Unreadable()),
+      onFailed: (error) => this.stallAt(error),
+      onWork: () => options.onWork(this),
+    });
+    this.reads = new WaitingReads({
+      replica: this,
+      random: options.random,
+      maxPendingReads: options.limits.maxPendingReads,
+      readIndex: (context, acceptsLease) => this.raft.readIndex(context, acceptsLease),
+      onWork: () => options.onWork(this),
+    });
     this.lease = new LeaderLease(options.clock, this, options.lease);
     this.raft = new RawNode(
       {
@@ -268,7 +242,7 @@ export class Replica {
 
   /** Whether, at some time since it was opened, this replica had applied everything that its leader had committed. */
   get hasCaughtUp(): boolean {
-    return this.caughtUp;
+    return this.reads.hasServed;
   }
 
   get configuration(): ConfState {
@@ -281,7 +255,7 @@ export class Replica {
   }
 
   get waitingClients(): number {
-    return this.pending.size + this.reads.size + this.leaseReads.size + this.positions.size;
+    return this.pending.size + this.reads.size;
   }
 
   status(): Status {
@@ -298,26 +272,23 @@ export class Replica {
     return this.isLeader && this.state.term === this.raft.term;
   }
 
+  /**
+   * Whether this replica has applied every acknowledged write: it is the only voter, and a ready leader. Then a read
+   * needs no ReadIndex round.
+   */
+  get decidesAlone(): boolean {
+    const { voters, votersOutgoing } = this.state.configuration;
+    return this.isReadyLeader && voters.length === 1 && votersOutgoing.length === 0;
+  }
+
   /** Appends a command to the log; resolves once it is committed and applied here. Leader only. */
   private append(command: Uint8Array, deadlineMs: number): Promise<CommandOutcome> {
+    if (this.applier.isDiskFull) return this.refuse(diskFull());
+    if (this.pending.size >= this.options.limits.maxPendingProposals) return this.refuse(overloaded());
+    if (command.length > MOST_ENTRY_BYTES) return this.refuse(tooLarge(command.length, MOST_ENTRY_BYTES));
+    const outcome = this.raft.propose(command);
+    if (outcome.kind === 'dropped') return this.refuse(dropped(outcome.reason));
     return new Promise((resolve, reject) => {
-      if (this.isDiskFull) {
-        reject(this.refused(diskFull()));
-        return;
-      }
-      if (this.pending.size >= this.options.limits.maxPendingProposals) {
-        reject(this.refused(overloaded()));
-        return;
-      }
-      if (command.length > MOST_ENTRY_BYTES) {
-        reject(this.refused(tooLarge(command.length, MOST_ENTRY_BYTES)));
-        return;
-      }
-      const outcome = this.raft.propose(command);
-      if (outcome.kind === 'dropped') {
-        reject(this.refused(dropped(outcome.reason)));
-        return;
-      }
       this.pending.add(outcome.index, { term: outcome.term, deadlineMs, resolve, reject });
       this.options.onWork(this);
     });
@@ -328,32 +299,15 @@ export class Replica {
    * namespace `ns` uses the leader's lease if the namespace's settings allow it.
    */
   readLinearizable<T>(evaluate: () => T, deadlineMs: number, ns?: string): Promise<T> {
-    const reads = ns !== undefined && this.options.acceptsLease(ns) ? this.leaseReads : this.reads;
-    if (this.stall !== undefined) {
-      const isCurrent = ns !== undefined && this.stall(ns);
-      return isCurrent ? Promise.resolve().then(evaluate) : Promise.reject(new Unreadable());
-    }
-    if (this.leaderNow === NO_MEMBER) return Promise.reject(noLeader());
-    if (reads.size >= this.options.limits.maxPendingReads) return Promise.reject(overloaded());
-    return new Promise((resolve, reject) => {
-      const run = (): void => {
-        this.caughtUp = true;
-        try {
-          resolve(evaluate());
-        } catch (error) {
-          reject(error instanceof Error ? error : new Error(String(error)));
-        }
-      };
-      if (this.hasReadInTurn || !this.decidesAlone()) reads.add(deadlineMs, run, reject);
-      else run();
-      this.hasReadInTurn = true;
-      this.options.onWork(this);
-    });
+    if (this.stall === undefined)
+      return this.reads.linearizable(evaluate, deadlineMs, ns !== undefined && this.options.acceptsLease(ns));
+    const isCurrent = ns !== undefined && this.stall(ns);
+    return isCurrent ? Promise.resolve().then(evaluate) : Promise.reject(new Unreadable());
   }
 
   /** Resolves once this replica has applied the change at `seq`. */
   whenReached(seq: CommitSeq, deadlineMs: number): Promise<void> {
-    return this.positions.wait(seq, this.state.commitSeq, deadlineMs);
+    return this.reads.whenReached(seq, deadlineMs);
   }
 
   /** Whether this member leads other voters: when it stops, they have no leader until they elect one. */
@@ -402,30 +356,20 @@ export class Replica {
     // A former leader that is cut off can't learn the outcome of its proposals. Their clients can retry at another node.
     if (this.leaderlessTicks === this.options.raft.electionTimeoutTicks)
       this.pending.rejectAll(outcomeUnknown);
-    for (const reads of this.allReads) {
-      reads.expire(nowMs);
-      reads.retry(nowMs, readRetryMs);
-    }
+    this.reads.tick(nowMs, readRetryMs);
     const renewed = this.isReadyLeader ? this.lease.beginRenewal() : undefined;
-    if (renewed !== undefined) this.reads.add(nowMs + this.lease.durationMs, renewed, () => undefined);
-    this.positions.expire(nowMs, this.state.commitSeq);
-    if (this.raft.hasReady() || this.reads.waiting || this.leaseReads.waiting || this.applying !== undefined)
-      this.options.onWork(this);
+    if (renewed !== undefined) this.reads.addRenewal(nowMs + this.lease.durationMs, renewed);
+    if (this.raft.hasReady() || this.reads.needRound || this.applier.isPaused) this.options.onWork(this);
   }
 
   /** Returns the core's next work for the driver; queues the entries to apply and completes reads itself. */
   takeReady(nowMs: number): Ready | undefined {
-    this.hasReadInTurn = false;
-    for (const reads of this.allReads) if (reads.waiting) this.confirmReads(reads, reads.beginRound(nowMs));
+    this.reads.beginRounds(nowMs);
     if (!this.raft.hasReady()) return undefined;
     const ready = this.raft.ready();
     if (ready.softState !== undefined) this.noteLeader(ready.softState.leader);
-    for (const entry of ready.committedEntries) this.queue.push(entry);
-    for (const read of ready.readStates) {
-      const reads = this.leaseReads.has(read.context) ? this.leaseReads : this.reads;
-      if (read.failed) reads.failed(read.context);
-      else reads.confirmed(read.context, read.index, this.state.index);
-    }
+    this.applier.add(ready.committedEntries);
+    this.reads.endRounds(ready.readStates);
     return ready;
   }
 
@@ -438,25 +382,12 @@ export class Replica {
 
   /** Uses the time until a leader's new entry is committed; see {@link AppliedState.prepare}. */
   prepare(entry: LogEntry): void {
-    if (!this.isLeader || this.applying !== undefined) return;
-    this.state.prepare(entry);
+    if (this.isLeader && !this.applier.isPaused) this.state.prepare(entry);
   }
 
-  /**
-   * Applies committed entries in one write to the state. Expensive commands take several turns: the result says whether
-   * this one was used up. If the disk is full, the next tick tries again.
-   */
+  /** Returns whether the turn was used up; see {@link Applier.step}. */
   applyQueued(): boolean {
-    if (this.isHeld || this.isWithdrawing || this.stall !== undefined) return false;
-    try {
-      return (this.applying !== undefined || this.queue.length > 0) && this.applyStep();
-    } catch (error) {
-      if (!(error instanceof EntryFailure || error instanceof StateCorruption)) throw error;
-      this.applying = undefined;
-      if (error instanceof EntryFailure && this.mayWithdraw(error.entry)) this.withdraw(error.entry);
-      else this.stallAt(error);
-      return false;
-    }
+    return !this.isStalled && this.applier.step();
   }
 
   /** Applies no further entries, and refuses the requests that would need them. */
@@ -473,35 +404,13 @@ export class Replica {
     return this.isLeader && term === this.raft.term && this.raft.status().progress.length === 1;
   }
 
-  private withdraw(entry: LogEntry): void {
-    this.isWithdrawing = true;
-    withdrawEntry(this.options.log, this.group, entry, (empty) => {
-      this.queue[this.queue.indexOf(entry)] = empty;
-      this.pending.reject(entry.index, new Unreadable());
-      this.isWithdrawing = false;
-      this.options.onWork(this);
-    });
-  }
-
-  private applyStep(): boolean {
-    this.applying ??= this.state.apply([...this.queue]);
-    const traceApplied = this.options.tracer?.applying(this.group);
-    const step = this.applying.next();
-    // A large write that is tried again takes several steps, and the disk counts as full until it succeeds.
-    this.isDiskFull = step.done !== true && (this.isDiskFull || step.value === 'diskFull');
-    if (step.done !== true) return step.value === 'working';
-    this.applying = undefined;
-    const { outcomes, changes, isFull } = step.value;
-    traceApplied?.(changes);
-    const entries = this.queue.splice(0, outcomes.length);
+  private noteApplied(entries: readonly LogEntry[], { outcomes, changes }: AppliedRun): void {
     entries.forEach(({ index, term }, at) => this.pending.settle(index, term, outcomes[at]));
     // Not the state's index: it is ahead if a snapshot that the core ignored has replaced the state.
     this.raft.applied((entries[entries.length - 1] as LogEntry).index);
     this.options.onWork(this);
     if (changes.length > 0) this.options.onChanges(this.group, changes);
-    for (const reads of this.allReads) reads.appliedTo(this.state.index);
-    this.positions.reached(this.state.commitSeq);
-    return isFull;
+    this.reads.stateAdvanced();
   }
 
   /** Resolves once everything applied by now survives a crash. */
@@ -516,16 +425,6 @@ export class Replica {
     return this.state.follow(follower);
   }
 
-  /** Applies nothing until {@link resumeApplying}: the state must not overtake a snapshot that is being installed. */
-  holdApplying(): void {
-    this.isHeld = true;
-  }
-
-  resumeApplying(): void {
-    this.isHeld = false;
-    this.options.onWork(this);
-  }
-
   /**
    * Replaces the state by a newer, installed snapshot. Returns the previous store for the caller to close. Right after
    * this, the caller steps the message that offered the snapshot, with {@link snapshotOfState}.
@@ -536,8 +435,7 @@ export class Replica {
     this.configured.changedBy(this.state.index);
     this.configured.keptTo(this.state.index);
     this.pending.abandonThrough(this.state.index);
-    for (const reads of this.allReads) reads.appliedTo(this.state.index);
-    this.positions.reached(this.state.commitSeq);
+    this.reads.stateAdvanced();
     return before;
   }
 
@@ -559,41 +457,17 @@ export class Replica {
   /** Rejects all waiting clients because the replica is being removed. Other members may still commit its proposals. */
   rejectWaiting(error: () => StateError): void {
     this.pending.rejectAll(outcomeUnknown);
-    for (const reads of this.allReads) reads.rejectAll(error);
-    this.positions.rejectAll(error);
+    this.reads.rejectAll(error);
   }
 
-  /**
-   * An only voter serves the first read since its last turn at once. Further reads wait for this call, because responses
-   * take far less CPU time when they are sent together.
-   */
-  private confirmReads(reads: PendingReads, round: number): void {
-    if (this.decidesAlone()) reads.confirmed(round, this.state.index, this.state.index);
-    else this.raft.readIndex(round, reads === this.leaseReads);
-  }
-
-  /**
-   * Whether this replica has applied every acknowledged write: it is the only voter, leads, and has applied an entry of
-   * its term. Then a read needs no ReadIndex round.
-   */
-  private decidesAlone(): boolean {
-    return (
-      this.leaderNow === this.options.member &&
-      this.state.configuration.voters.length === 1 &&
-      this.state.configuration.votersOutgoing.length === 0 &&
-      this.state.term === this.raft.term
-    );
-  }
-
-  private refused(error: StateError): StateError {
+  private refuse(error: StateError): Promise<never> {
     this.options.onProposalFailed(this.group, error.code);
-    return error;
+    return Promise.reject(error);
   }
 
   private noteLeader(leader: MemberId): void {
     if (leader === this.leaderNow) return;
     this.leaderNow = leader;
-
     this.options.onLeader(this.group, leader, this.raft.status().term);
   }
 }

@@ -18,7 +18,7 @@ import type { SnapshotPolicy } from '../features/snapshots/node-snapshots';
 import type { SnapshotPrefix } from '../features/snapshots/snapshot-operations';
 import type { SnapshotEvents } from '../features/snapshots/snapshots-part';
 import type { EntryName } from '../group/entry-name';
-import type { ReplicaLimits } from '../group/replica';
+import type { ReplicaLimits } from '../group/replica-settings';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { BalancerMode } from '../protocol/balance-reports';

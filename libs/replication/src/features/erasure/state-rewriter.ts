@@ -81,7 +81,7 @@ export class StateRewriter {
         await new Promise<void>((resolve) => this.options.clock.soon(resolve));
         if (!this.isHeld(replica)) throw new Error('the replica is being removed');
       }
-      replica.holdApplying();
+      replica.applier.hold();
       await next.install();
     } catch (error) {
       if (error instanceof UncertainInstall) {
@@ -90,12 +90,12 @@ export class StateRewriter {
       }
       rows.return?.();
       replica.exchangeState(before);
-      replica.resumeApplying();
+      replica.applier.resume();
       await next.abandon();
       throw error;
     }
     replica.exchangeState(next.store);
-    replica.resumeApplying();
+    replica.applier.resume();
     return before;
   }
 

@@ -80,20 +80,20 @@ export class SnapshotReceiver {
         await next.abandon();
         return;
       }
-      replica.holdApplying();
+      replica.applier.hold();
       await next.install();
     } catch (error) {
       if (error instanceof UncertainInstall) {
         this.options.onFatal(error);
         throw error;
       }
-      replica.resumeApplying();
+      replica.applier.resume();
       await next.abandon();
       throw error;
     }
     const before = replica.replaceState(next.store);
     this.options.step(replica, { ...message, snapshot: replica.snapshotOfState() });
-    replica.resumeApplying();
+    replica.applier.resume();
     this.options.onInstalled(replica);
     await before.close();
     await next.cleanUp();
