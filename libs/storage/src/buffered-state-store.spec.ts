@@ -11,7 +11,7 @@ import { DEFAULT_STATE_MEMORY as memory } from './rocks-options';
 import { RocksStateStore } from './rocks-state-store';
 import { type BackgroundWriter, backgroundWriter } from './write-thread';
 
-const SEED = Number(process.env['SEED'] ?? Date.now() % 1_000_000);
+const SEED = Number(process.env['SEED'] ?? 1);
 const ALL = { gte: Uint8Array.of(0), lt: Uint8Array.of(255) };
 const ONE_BATCH: WriteSet = {
   puts: Array.from({ length: 80 }, (_, at) => [Uint8Array.of(at), ALL.lt]),

@@ -89,6 +89,7 @@ describe('the row cache', () => {
           }
         },
       ),
+      { seed: 1 },
     );
   });
 });

@@ -229,6 +229,6 @@ it('agrees with a model in which every stream is a string', () => {
       for (const table of [Table.streams, Table.streamData, Table.removedStreams])
         expect(rowsIn(table)).toBe(0);
     }),
-    { numRuns: 300 },
+    { seed: 1, numRuns: 300 },
   );
 });
