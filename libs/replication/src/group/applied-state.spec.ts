@@ -145,9 +145,10 @@ describe('a large entry', () => {
     const state = stateWith([], store);
     const unchanged = count(state);
     const spies = (['put', 'delete', 'get'] as const).map((name) => jest.spyOn(Overlay.prototype, name));
+    const rowsOfTurns: number[] = [];
     const endTurn = (): void => {
       const results = spies.flatMap(({ mock }) => mock.results as { value?: Uint8Array }[]);
-      expect(results.length).toBeLessThan(4_500);
+      rowsOfTurns.push(results.length);
       expect(results.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)).toBeLessThan(1_000_000);
       for (const spy of spies) spy.mockClear();
     };
@@ -156,6 +157,8 @@ describe('a large entry', () => {
       expect([state.index, count(state), store.openReads]).toEqual([before.length, unchanged, 0]);
     });
     endTurn();
+    expect(rowsOfTurns.filter((rows) => rows > 0).length).toBeGreaterThan(1);
+    expect(Math.max(...rowsOfTurns)).toBeLessThan(4_500);
     expect(state.index).toBe(before.length + 1);
   });
 
