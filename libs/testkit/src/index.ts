@@ -4,6 +4,7 @@ export { SseParser, type SseEvent } from './sse';
 export { checkWatchStream, stateAt, type WatchStream } from './watch-rules';
 export { MemoryChangeSource } from './memory-change-source';
 export { RecordingSink } from './recording-sink';
+export { SILENT_WATCH_OBSERVER } from './silent-observer';
 export { MemoryStateStore, MemoryStateStores } from './memory-state-store';
 export {
   diskError,

@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { StateError, commitSeq, type ChangeBatch, type ChangeEvent } from '#contracts';
 import { parseWhere } from '#state-machine';
-import { MemoryChangeSource, RecordingSink, SimClock, checkWatchStream } from '#testkit';
+import {
+  MemoryChangeSource,
+  RecordingSink,
+  SimClock,
+  checkWatchStream,
+  SILENT_WATCH_OBSERVER,
+} from '#testkit';
 import { WatchHub } from './hub';
 import type { WatchFilter, WatchHandle, WatchRequest } from './types';
 
@@ -86,15 +92,7 @@ class World {
     clock: this.clock,
     defer: (task) => void this.deferred.push(task),
     limits: LIMITS,
-    observer: {
-      clients: () => undefined,
-      events: () => undefined,
-      dropped: () => undefined,
-      backlog: () => undefined,
-      emitLag: () => undefined,
-      received: () => undefined,
-      resumed: () => undefined,
-    },
+    observer: SILENT_WATCH_OBSERVER,
   });
   readonly clients: Client[] = [];
   readonly problems: string[] = [];

@@ -13,6 +13,7 @@ import {
 import { type Archive, DEFLATE_OPTIONS, openArchive } from '#snapshots';
 import { type Log, openLog } from '#wal';
 import { MemoryStateStores } from '../memory-state-store';
+import { SILENT_WATCH_OBSERVER } from '../silent-observer';
 import { SimClock } from '../sim-clock';
 import { SimDisk } from '../sim-disk';
 import { sha256 } from '../state-replay';
@@ -156,7 +157,7 @@ export class LoneNode {
       random: this.random.fork(`life ${this.lives}`),
       digest: sha256,
       raft: raftSettings(this.random),
-      watchObserver: SILENT,
+      watchObserver: SILENT_WATCH_OBSERVER,
       observer: {
         leaderChanged: () => undefined,
         logHeld: (isHeld) => life.alive && this.heldLog.push(isHeld),
@@ -192,13 +193,3 @@ function clockOf(clock: SimClock, life: Life): Clock {
     soon: (task) => void setImmediate(() => life.alive && task()),
   };
 }
-
-const SILENT = {
-  clients: () => undefined,
-  events: () => undefined,
-  dropped: () => undefined,
-  backlog: () => undefined,
-  emitLag: () => undefined,
-  received: () => undefined,
-  resumed: () => undefined,
-};

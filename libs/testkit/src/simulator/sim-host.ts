@@ -18,6 +18,7 @@ import {
 import { DEFLATE_OPTIONS, openArchive } from '#snapshots';
 import { LogCorruption, openLog } from '#wal';
 import { MemoryStateStores } from '../memory-state-store';
+import { SILENT_WATCH_OBSERVER } from '../silent-observer';
 import { SimDisk } from '../sim-disk';
 import { sha256 } from '../state-replay';
 import { SimulationFailure } from './failure';
@@ -331,7 +332,7 @@ export class SimHost {
       random: random.fork(`life ${this.lives}`),
       digest: this.options.bug === 'divergentState' && member === 2 ? otherDigest : sha256,
       raft: raftSettings(random),
-      watchObserver: SILENT,
+      watchObserver: SILENT_WATCH_OBSERVER,
       observer: {
         leaderChanged: (group, leader, term) => {
           if (leader !== 0) rules.onLeader(group, term, leader);
@@ -466,13 +467,3 @@ const otherDigest = (bytes: Uint8Array): string => [...sha256(bytes)].reverse().
 export class ProcessKilled extends Error {}
 
 export const FAST_SYNC_MS = 2;
-
-const SILENT = {
-  clients: () => undefined,
-  events: () => undefined,
-  dropped: () => undefined,
-  backlog: () => undefined,
-  emitLag: () => undefined,
-  received: () => undefined,
-  resumed: () => undefined,
-};

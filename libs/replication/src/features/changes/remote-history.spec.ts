@@ -14,8 +14,8 @@ import {
   ReplacedDetail,
 } from '#contracts';
 import { readApplied, readChanges } from '#state-machine';
-import { applyNext, MemoryStateStore, RecordingSink, SimClock } from '#testkit';
-import { WatchHub, type WatchLimits, type WatchObserver } from '#watch';
+import { applyNext, MemoryStateStore, RecordingSink, SimClock, SILENT_WATCH_OBSERVER } from '#testkit';
+import { WatchHub, type WatchLimits } from '#watch';
 import type { Network } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { ChangesService } from './changes-service';
@@ -41,7 +41,6 @@ const WATCH_LIMITS: WatchLimits = {
   keepAliveMs: 15_000,
   stallMs: 60_000,
 };
-const SILENT = new Proxy({}, { get: () => () => undefined }) as WatchObserver;
 
 let store: MemoryStateStore;
 const write = (operations: readonly Operation[]) => applyNext(store, { kind: 'write', ns, operations }, 1);
@@ -131,7 +130,7 @@ it.each([
     source,
     clock,
     limits: WATCH_LIMITS,
-    observer: SILENT,
+    observer: SILENT_WATCH_OBSERVER,
     onWatched: (name, isWatched) => tailer.set(name, isWatched),
   });
   tailer.feed(hub);
