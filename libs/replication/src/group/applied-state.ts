@@ -199,7 +199,7 @@ export class AppliedState {
   }
 
   /** Replaces the store by another one that holds the same state. */
-  exchange(equal: StateStore): void {
+  swapStore(equal: StateStore): void {
     const { appliedIndex } = readApplied(equal);
     if (appliedIndex !== this.index)
       throw new Error(`a store at index ${appliedIndex} cannot replace the same state at ${this.index}`);

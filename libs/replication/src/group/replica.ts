@@ -440,8 +440,8 @@ export class Replica {
   }
 
   /** Replaces the store by another one that holds the same state. The caller closes the previous one. */
-  exchangeState(equal: StateStore): void {
-    this.state.exchange(equal);
+  swapStore(equal: StateStore): void {
+    this.state.swapStore(equal);
   }
 
   /** Describes a snapshot of the current state. Its rows are read later, from a scan opened when it is sent. */

@@ -61,7 +61,7 @@ export class StateRewriter {
         await next.abandon();
         return false;
       }
-      const before = await this.exchange(replica, next);
+      const before = await this.copyAndInstall(replica, next);
       await this.waitForReaders(before);
       await before.close();
       await next.cleanUp();
@@ -71,11 +71,11 @@ export class StateRewriter {
     }
   }
 
-  private async exchange(replica: Replica, next: NextGeneration): Promise<StateStore> {
+  private async copyAndInstall(replica: Replica, next: NextGeneration): Promise<StateStore> {
     const before = replica.store;
     const doubled = new DoubledStore(before, next.store);
     const rows = before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY })[Symbol.iterator]();
-    replica.exchangeState(doubled);
+    replica.swapStore(doubled);
     try {
       while (this.copyPiece(rows, doubled)) {
         await new Promise<void>((resolve) => this.options.clock.soon(resolve));
@@ -89,12 +89,12 @@ export class StateRewriter {
         throw error;
       }
       rows.return?.();
-      replica.exchangeState(before);
+      replica.swapStore(before);
       replica.applier.resume();
       await next.abandon();
       throw error;
     }
-    replica.exchangeState(next.store);
+    replica.swapStore(next.store);
     replica.applier.resume();
     return before;
   }

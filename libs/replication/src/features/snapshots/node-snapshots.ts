@@ -10,7 +10,7 @@ import type { Routing } from '../../cluster/routing';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import { LogHold } from './log-hold';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
-import { PartExchange } from './part-exchange';
+import { PeerParts } from './peer-parts';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
 import { expiredSnapshots, kindOf, type SnapshotRetention } from './snapshot-retention';
 import { type Removal, SnapshotRewriter } from './snapshot-rewriter';
@@ -55,7 +55,7 @@ export interface NodeSnapshotsOptions {
 export class NodeSnapshots {
   readonly operations: SnapshotOperations;
   private readonly named: NamedSnapshots;
-  private readonly exchange: PartExchange;
+  private readonly peerParts: PeerParts;
   private readonly hold: LogHold;
   private readonly schedule: SnapshotSchedule;
   private readonly rewriter: SnapshotRewriter;
@@ -63,7 +63,7 @@ export class NodeSnapshots {
 
   constructor(private readonly options: NodeSnapshotsOptions) {
     const { identity, driver, log, policy, observer } = options;
-    this.exchange = new PartExchange({
+    this.peerParts = new PeerParts({
       ...options,
       member: identity.member,
       snapshots: () => this.named,
@@ -97,7 +97,7 @@ export class NodeSnapshots {
       ...options,
       clusterId: identity.clusterId,
       snapshots: this.named,
-      exchange: this.exchange,
+      peerParts: this.peerParts,
     });
     this.rewriter = new SnapshotRewriter({
       ...options,
@@ -118,7 +118,7 @@ export class NodeSnapshots {
   }
 
   get mismatches(): readonly string[] {
-    return this.exchange.mismatches;
+    return this.peerParts.mismatches;
   }
 
   get isWriting(): boolean {
@@ -139,7 +139,7 @@ export class NodeSnapshots {
     await this.removeOld();
     // The last process may have ended before its comparisons.
     const newest = archive.records().at(-1);
-    if (newest?.clusterId === clusterId) this.exchange.compare(newest);
+    if (newest?.clusterId === clusterId) this.peerParts.compare(newest);
   }
 
   take(replica: Replica, command: SnapshotCommand): void {
@@ -151,7 +151,7 @@ export class NodeSnapshots {
   }
 
   answerPart(body: Uint8Array): Uint8Array {
-    return this.exchange.answer(body);
+    return this.peerParts.answer(body);
   }
 
   /** The group leaves this node: deletes its parts from all snapshots, unless it will return. */
@@ -175,7 +175,7 @@ export class NodeSnapshots {
     const { isOverdue } = this.hold;
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
-    void this.exchange.tick();
+    void this.peerParts.tick();
     if (this.options.log.space() === 'low') void this.removeOld();
   }
 
@@ -200,7 +200,7 @@ export class NodeSnapshots {
   }
 
   private published(record: SnapshotRecord): void {
-    this.exchange.compare(record);
+    this.peerParts.compare(record);
     void this.removeOld();
   }
 

@@ -16,7 +16,7 @@ import type { Forwarding } from '../../peers/forwarding';
 import type { Clock, LogSegment, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots } from './named-snapshots';
-import type { PartExchange } from './part-exchange';
+import type { PeerParts } from './peer-parts';
 import type {
   DumpStream,
   HeldGroup,
@@ -37,7 +37,7 @@ export interface SnapshotServiceOptions {
   readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly archive: SnapshotArchive;
   readonly snapshots: NamedSnapshots;
-  readonly exchange: PartExchange;
+  readonly peerParts: PeerParts;
   /** Returns the groups of the cluster, as far as this node knows. */
   readonly groups: () => Iterable<GroupId>;
   /** Returns a unique snapshot id; ids sort by time. */
@@ -55,7 +55,7 @@ export class SnapshotService implements SnapshotOperations {
   constructor(private readonly options: SnapshotServiceOptions) {}
 
   async take(kind: SnapshotKind = 'snap'): Promise<SnapshotRecord> {
-    const { log, clock, driver, snapshots, exchange, newSnapshotId } = this.options;
+    const { log, clock, driver, snapshots, peerParts, newSnapshotId } = this.options;
     if (log.space() === 'low') {
       throw new StateError('storage_full', 'The disk is nearly full: there is no room for a snapshot.');
     }
@@ -70,7 +70,7 @@ export class SnapshotService implements SnapshotOperations {
     );
     const away = groups.filter((group) => driver.get(group) === undefined);
     const others = await Promise.all(
-      away.map((group) => exchange.fetch(snapshotId, group, TAKING_TIMEOUT_MS)),
+      away.map((group) => peerParts.fetch(snapshotId, group, TAKING_TIMEOUT_MS)),
     );
     if (away.length === groups.length) throw new StateError('not_ready', 'This node holds no group yet.');
     const own = await published;
@@ -111,9 +111,9 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   async isIntact(snapshotId: string, part: SnapshotPart): Promise<boolean> {
-    const { exchange, archive, digest, clock } = this.options;
+    const { peerParts, archive, digest, clock } = this.options;
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
-    return (await exchange.isConfirmed(snapshotId, part)) && archive.read(snapshotId, part, digest, pause);
+    return (await peerParts.isConfirmed(snapshotId, part)) && archive.read(snapshotId, part, digest, pause);
   }
 
   async dump(ns?: string): Promise<DumpStream | undefined> {

@@ -7,7 +7,7 @@ import type { SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots, SnapshotObserver } from './named-snapshots';
 import type { PartRequest, PartResponse } from './part-messages';
 
-export interface PartExchangeOptions {
+export interface PeerPartsOptions {
   readonly member: MemberId;
   readonly network: Network;
   readonly clock: Clock;
@@ -46,13 +46,13 @@ const COMPARE_FOR_MS = 900_000;
  * Compares the parts of a snapshot between nodes. All replicas take a snapshot at the same log entry, so their digests
  * are equal, or one of the states is wrong. Every node compares its own parts with those of all other members.
  */
-export class PartExchange {
+export class PeerParts {
   private comparisons: Comparison[] = [];
   /** Replicas that differed in their last comparison. Those that were repaired or removed are dropped. */
   private found: Difference[] = [];
   private busy = false;
 
-  constructor(private readonly options: PartExchangeOptions) {}
+  constructor(private readonly options: PeerPartsOptions) {}
 
   /** Describes the replicas that differed in their last comparison, for this node's readiness report. */
   get mismatches(): readonly string[] {
