@@ -190,26 +190,26 @@ export interface PeerAddress {
 }
 
 /** `messages` carries Raft messages and small requests; `bulk` is a separate connection that never delays them. */
-export type Channel = 'messages' | 'bulk';
+export type Lane = 'messages' | 'bulk';
 
 /**
  * The links between the nodes of one cluster.
  *
- * Messages: in order for each peer and channel while a connection lasts. They may be lost (a full queue, a broken
+ * Messages: in order for each peer and lane while a connection lasts. They may be lost (a full queue, a broken
  * link), but are never altered, and only come from the proven peer. Requests: get one response, or are rejected with a
  * `StateError` (`timeout`: the outcome is unknown; `no_leader`: the request was never sent). Ownership: the caller must
  * not modify bytes that it has passed in; the receiver owns the bytes that it gets.
  */
 export interface Network {
   /** Queues one frame made of `parts`; returns `false` if it was dropped at once. Never blocks or throws. */
-  send(to: MemberId, kind: number, parts: readonly Uint8Array[], channel?: Channel): boolean;
+  send(to: MemberId, kind: number, parts: readonly Uint8Array[], lane?: Lane): boolean;
   /** Sends the queued frames now. Otherwise they may wait until the caller's task ends. */
   flush?(): void;
   request(
     to: MemberId,
     kind: number,
     body: Uint8Array,
-    options: { readonly timeoutMs: number; readonly channel?: Channel },
+    options: { readonly timeoutMs: number; readonly lane?: Lane },
   ): Promise<Uint8Array>;
   /** Replaces the set of peers: disconnects missing ones and connects to new ones, with jittered retries. */
   setPeers(peers: readonly PeerAddress[]): void;

@@ -128,7 +128,7 @@ export class Connection implements FrameSocketOwner {
     const tooLarge = bodyBytes > limits.frameBytes;
     const ordinal = tooLarge ? 0 : this.frames.queue.push({ type, kind, correlation }, parts, bodyBytes);
     if (ordinal === 0) {
-      observer.onDropped?.(this.peer.memberId, this.peer.channel, tooLarge ? 'too_large' : 'full');
+      observer.onDropped?.(this.peer.memberId, this.peer.lane, tooLarge ? 'too_large' : 'full');
     }
     return ordinal;
   }
@@ -205,7 +205,7 @@ export class Connection implements FrameSocketOwner {
     const written = queue.writtenBytes - this.writtenBytes >= WRITTEN_PROGRESS_BYTES;
     this.receivedBytes = receivedBytes;
     this.writtenBytes = queue.writtenBytes;
-    return received || (written && this.peer.channel !== 'messages');
+    return received || (written && this.peer.lane !== 'messages');
   }
 
   /** Only the dialer sends pings; their arrival shows the acceptor that the dialer is alive. */
@@ -217,7 +217,7 @@ export class Connection implements FrameSocketOwner {
   }
 
   private onPong(correlation: number): void {
-    if (correlation !== this.pingId || this.peer.channel !== 'messages') return;
+    if (correlation !== this.pingId || this.peer.lane !== 'messages') return;
     const seconds = Math.max(0, this.context.clock.monotonicMs() - this.pingSentMs) / 1_000;
     this.context.observer.onRoundTrip?.(this.peer.memberId, seconds);
   }

@@ -5,7 +5,7 @@ import type { MemberId } from '#contracts';
 import type { TransportContext } from './context';
 import { FrameSocket } from './frame-socket';
 import { Handshake, type HandshakeOutcome } from './handshake';
-import type { LinkChannel, PeerHello, RefusalReason } from './options';
+import type { LinkLane, PeerHello, RefusalReason } from './options';
 import { markedShard, shardMark } from './shard-mark';
 
 export interface DialTarget {
@@ -13,7 +13,7 @@ export interface DialTarget {
   readonly port: number;
   /** The shard of the node at that address; the first one if absent. */
   readonly shard?: number;
-  readonly channel: LinkChannel;
+  readonly lane: LinkLane;
   /** The member id that the peer must have; `undefined` accepts any peer that the host admits. */
   readonly expected: MemberId | undefined;
 }
@@ -83,7 +83,7 @@ function authenticate(
   };
   const handshake = new Handshake(
     context,
-    { kind: 'dialer', channel: target.channel, expected: target.expected },
+    { kind: 'dialer', lane: target.lane, expected: target.expected },
     finish,
   );
   const socket = tls?.connect(target.host, target.port, open) ?? open ?? connect(target.port, target.host);

@@ -24,7 +24,7 @@ const nonce = (first: number): Uint8Array => Uint8Array.from({ length: 32 }, (_,
 const versions = { min: 1, max: 1 };
 const dialer = encodeHello(
   {
-    channel: 'messages',
+    lane: 'messages',
     clusterId: 'golden-cluster',
     memberId: memberId(0x1_0000_0002),
     incarnation: '000102030405060708090a0b0c0d0e0f',
@@ -36,7 +36,7 @@ const dialer = encodeHello(
 );
 const joiner = encodeHello(
   {
-    channel: 'single',
+    lane: 'single',
     clusterId: undefined,
     memberId: memberId(0),
     incarnation: 'ff'.repeat(16),

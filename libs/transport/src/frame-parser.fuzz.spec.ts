@@ -126,7 +126,7 @@ describe('fuzz', () => {
       const isText = Buffer.from(body.toString('utf8', 62), 'utf8').equals(body.subarray(62));
       if (!isText) return 'hello with invalid UTF-8';
       expect(encodeHello(hello, versions ?? { min: 0, max: 0 }, body.subarray(30, 62))).toEqual(body);
-      return `hello ${hello.channel} ${hello.clusterId === undefined ? 'joins' : 'is a member'}`;
+      return `hello ${hello.lane} ${hello.clusterId === undefined ? 'joins' : 'is a member'}`;
     };
     const seeds = GOLDEN.map((frame) => frame.slice(FRAME_HEADER_BYTES));
     const { outcomes } = await fuzz({ name: 'hello', corpus: CORPUS, seeds, judge: classify });

@@ -181,7 +181,7 @@ describe('strangers', () => {
   test('garbage, oversized frames, wrong checksums and frames out of order are refused', async () => {
     const hello = encodeFrame(
       { type: FrameType.hello, kind: 0, correlation: 0 },
-      encodeHello({ ...identity({}), channel: 'messages' }, { min: 1, max: 1 }, new Uint8Array(32)),
+      encodeHello({ ...identity({}), lane: 'messages' }, { min: 1, max: 1 }, new Uint8Array(32)),
     );
     const corrupt = Buffer.from(hello);
     corrupt[30] = (corrupt[30] as number) ^ 0x10;
@@ -219,11 +219,7 @@ describe('strangers', () => {
     const one = await start(1);
     const { socket, received } = await dialRaw(one);
     socket.write(PREAMBLE);
-    const hello = encodeHello(
-      { ...identity({}), channel: 'messages' },
-      { min: 1, max: 1 },
-      new Uint8Array(32),
-    );
+    const hello = encodeHello({ ...identity({}), lane: 'messages' }, { min: 1, max: 1 }, new Uint8Array(32));
     await new Promise((resolve) => setImmediate(resolve));
     expect(received()).toHaveLength(0);
     socket.write(encodeFrame({ type: FrameType.hello, kind: 0, correlation: 0 }, hello));

@@ -17,7 +17,7 @@ import {
   proofMatches,
   proofOf,
 } from './hello';
-import type { LinkChannel, PeerHello, RefusalReason } from './options';
+import type { LinkLane, PeerHello, RefusalReason } from './options';
 
 export type HandshakeOutcome =
   /** `member` is true if both sides are members of the same cluster. Otherwise one of them is still joining. */
@@ -30,9 +30,9 @@ export type HandshakeOutcome =
     }
   | { readonly kind: 'closed'; readonly cause: string };
 
-/** The dialer chooses the channel; the acceptor reads it from the dialer's HELLO. */
+/** The dialer chooses the lane; the acceptor reads it from the dialer's HELLO. */
 export type HandshakeRole =
-  | { readonly kind: 'dialer'; readonly channel: LinkChannel; readonly expected: MemberId | undefined }
+  | { readonly kind: 'dialer'; readonly lane: LinkLane; readonly expected: MemberId | undefined }
   | { readonly kind: 'acceptor' };
 
 const CHANNEL_BINDING_LABEL = 'EXPORTER-agentstate-peer';
@@ -61,7 +61,7 @@ export class Handshake implements FrameSocketOwner {
   /** Call once the socket is connected. */
   start(frames: FrameSocket): void {
     this.frames = frames;
-    if (this.role.kind === 'dialer') this.sendHello(this.role.channel);
+    if (this.role.kind === 'dialer') this.sendHello(this.role.lane);
   }
 
   /** Refuses the peer and closes the connection; also called from outside, for example by a timer. */
@@ -106,11 +106,11 @@ export class Handshake implements FrameSocketOwner {
     }
     this.hello = decodeHello(body);
     if (this.hello === undefined) return this.refuse('malformed', 'invalid HELLO');
-    if (this.role.kind === 'dialer' && this.hello.channel !== this.role.channel) {
-      return this.refuse('malformed', 'the peer responded for another channel');
+    if (this.role.kind === 'dialer' && this.hello.lane !== this.role.lane) {
+      return this.refuse('malformed', 'the peer responded for another lane');
     }
     this.theirHello = body;
-    if (this.role.kind === 'acceptor') this.sendHello(this.hello.channel);
+    if (this.role.kind === 'acceptor') this.sendHello(this.hello.lane);
     else this.sendProof();
   }
 
@@ -160,17 +160,17 @@ export class Handshake implements FrameSocketOwner {
     if (!admission.ok) return refused(admission.reason, `${named} is not admitted`);
     const bothNumbered = hello.memberId !== NO_MEMBER && identity.memberId !== NO_MEMBER;
     const member = bothInClusters && bothNumbered && admission.former !== true;
-    if (!member && hello.channel !== 'single') {
+    if (!member && hello.lane !== 'single') {
       return refused('unknown_member', `${named} is not a member of the same cluster`);
     }
-    if (member && !ready && hello.channel !== 'single')
+    if (member && !ready && hello.lane !== 'single')
       return refused('not_ready', 'this node is still starting');
     return { ok: true, member };
   }
 
-  private sendHello(channel: LinkChannel): void {
+  private sendHello(lane: LinkLane): void {
     const { identity, versions } = this.context;
-    this.ourHello = encodeHello({ ...identity, channel }, versions, randomBytes(NONCE_BYTES));
+    this.ourHello = encodeHello({ ...identity, lane }, versions, randomBytes(NONCE_BYTES));
     this.frames?.sendPreamble();
     this.send(FrameType.hello, this.ourHello);
   }

@@ -19,7 +19,7 @@ const NONCE = new Uint8Array(32).fill(7);
 
 const text = fc.string({ unit: 'binary', maxLength: 60 });
 const hello: fc.Arbitrary<PeerHello> = fc.record({
-  channel: fc.constantFrom('messages' as const, 'bulk' as const, 'single' as const),
+  lane: fc.constantFrom('messages' as const, 'bulk' as const, 'single' as const),
   clusterId: fc.option(fc.string({ minLength: 1, maxLength: 60 }), { nil: undefined }),
   memberId: fc.maxSafeNat().map(memberId),
   incarnation: fc
@@ -55,7 +55,7 @@ describe('hello', () => {
 
   test('encoding throws for a text that is too long and for an invalid incarnation', () => {
     const one: PeerHello = {
-      channel: 'bulk',
+      lane: 'bulk',
       clusterId: 'c',
       memberId: memberId(1),
       incarnation: '0'.repeat(32),

@@ -2,14 +2,14 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 
 import { memberId, type NodeName } from '#contracts';
 
-import { REFUSAL_REASONS, type LinkChannel, type PeerHello, type RefusalReason } from './options';
+import { REFUSAL_REASONS, type LinkLane, type PeerHello, type RefusalReason } from './options';
 
 export const NONCE_BYTES = 32;
 export const PROOF_BYTES = 32;
 const INCARNATION_BYTES = 16;
 const FIXED_BYTES = 2 + 2 + 1 + 1 + 8 + INCARNATION_BYTES + NONCE_BYTES;
-const CHANNEL_CODES: Readonly<Record<LinkChannel, number>> = { messages: 1, bulk: 2, single: 3 };
-const CHANNELS: readonly (LinkChannel | undefined)[] = [undefined, 'messages', 'bulk', 'single'];
+const LANE_CODES: Readonly<Record<LinkLane, number>> = { messages: 1, bulk: 2, single: 3 };
+const LANES: readonly (LinkLane | undefined)[] = [undefined, 'messages', 'bulk', 'single'];
 
 export interface VersionRange {
   readonly min: number;
@@ -25,7 +25,7 @@ export function encodeHello(hello: PeerHello, versions: VersionRange, nonce: Uin
   const body = Buffer.alloc(FIXED_BYTES + texts.reduce((sum, text) => sum + 1 + text.length, 0));
   body.writeUInt16BE(versions.min, 0);
   body.writeUInt16BE(versions.max, 2);
-  body[4] = CHANNEL_CODES[hello.channel];
+  body[4] = LANE_CODES[hello.lane];
   body[5] = hello.clusterId === undefined ? 0 : 1;
   body.writeBigUInt64BE(BigInt(hello.memberId), 6);
   body.set(incarnation, 14);
@@ -56,10 +56,10 @@ export function chooseVersion(ours: VersionRange, theirs: VersionRange): number 
 /** Returns `undefined` if the bytes are not a HELLO of a version that this node supports. */
 export function decodeHello(body: Buffer): PeerHello | undefined {
   if (body.length < FIXED_BYTES) return undefined;
-  const channel = CHANNELS[body[4] as number];
+  const lane = LANES[body[4] as number];
   const hasCluster = body[5] as number;
   const member = body.readBigUInt64BE(6);
-  if (channel === undefined || hasCluster > 1 || member > BigInt(Number.MAX_SAFE_INTEGER)) return undefined;
+  if (lane === undefined || hasCluster > 1 || member > BigInt(Number.MAX_SAFE_INTEGER)) return undefined;
   const texts: string[] = [];
   let offset = FIXED_BYTES;
   while (texts.length < 3) {
@@ -71,7 +71,7 @@ export function decodeHello(body: Buffer): PeerHello | undefined {
   const [clusterId, name, region] = texts as [string, string, string];
   if (offset !== body.length || (hasCluster === 0) !== (clusterId === '')) return undefined;
   return {
-    channel,
+    lane,
     clusterId: hasCluster === 1 ? clusterId : undefined,
     memberId: memberId(Number(member)),
     incarnation: body.toString('hex', 14, 14 + INCARNATION_BYTES),

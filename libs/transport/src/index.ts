@@ -6,7 +6,7 @@ export {
   type Admission,
   type DropReason,
   type FaultReason,
-  type LinkChannel,
+  type LinkLane,
   type LogFields,
   type PeerHello,
   type RefusalReason,

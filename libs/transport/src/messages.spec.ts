@@ -81,15 +81,15 @@ describe('messages', () => {
     });
   });
 
-  test('both channels deliver the largest frame and drop a larger one without closing the link', async () => {
+  test('both lanes deliver the largest frame and drop a larger one without closing the link', async () => {
     const frameBytes = 3_000_000;
     nodes = await startCluster(2, { limits: { frameBytes, queueBytes: 2 * frameBytes } });
     const [one, two] = nodes as [TestNode, TestNode];
     await until('bulk is up', () => one.transport.send(memberId(2), 1, [], 'bulk'));
     const body = Buffer.alloc(frameBytes, 'agentstate');
-    for (const channel of ['messages', 'bulk'] as const) {
-      expect(one.transport.send(memberId(2), 2, [body.subarray(0, 7), body.subarray(7)], channel)).toBe(true);
-      expect(one.transport.send(memberId(2), 2, [body, Buffer.alloc(1)], channel)).toBe(false);
+    for (const lane of ['messages', 'bulk'] as const) {
+      expect(one.transport.send(memberId(2), 2, [body.subarray(0, 7), body.subarray(7)], lane)).toBe(true);
+      expect(one.transport.send(memberId(2), 2, [body, Buffer.alloc(1)], lane)).toBe(false);
     }
     expect(
       await codeOf(
@@ -101,7 +101,7 @@ describe('messages', () => {
       if (kind === 2) expect(received.equals(body)).toBe(true);
     const response = await one.transport.request(memberId(2), 3, body, {
       timeoutMs: 60_000,
-      channel: 'bulk',
+      lane: 'bulk',
     });
     expect(body.equals(response)).toBe(true);
   });

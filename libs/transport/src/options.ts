@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 
 import type { MemberId, NodeName } from '#contracts';
-import type { Channel, Clock, Random } from '#replication';
+import type { Lane, Clock, Random } from '#replication';
 
 /** The identity of a node. The handshake authenticates it with the secret, the certificate or both. */
 export interface TransportIdentity {
@@ -18,11 +18,11 @@ export interface TransportIdentity {
 }
 
 /** `single` is a connection for one request to an address, in addition to a peer's two links. */
-export type LinkChannel = Channel | 'single';
+export type LinkLane = Lane | 'single';
 
 /** The identity that a peer claims. It is as trustworthy as the holders of the secret or of a certificate. */
 export interface PeerHello extends TransportIdentity {
-  readonly channel: LinkChannel;
+  readonly lane: LinkLane;
 }
 
 /** Certificates and key in PEM format. The authority `ca` must sign only the nodes of this cluster. */
@@ -70,7 +70,7 @@ export type Admission =
 export interface TransportLimits {
   /** Largest body of a frame. */
   readonly frameBytes: number;
-  /** Bytes queued and not yet accepted by the kernel, per peer and channel; at least `frameBytes` plus 1 KiB. */
+  /** Bytes queued and not yet accepted by the kernel, per peer and lane; at least `frameBytes` plus 1 KiB. */
   readonly queueBytes: number;
   readonly queueFrames: number;
   /** Concurrent requests of one connection; requests above the limit fail with `overloaded`. */
@@ -78,7 +78,7 @@ export interface TransportLimits {
   readonly inboundRequestBytes: number;
   /** Accepted connections whose peer is not authenticated yet; above the limit an old one is closed. */
   readonly unauthenticatedConnections: number;
-  /** Accepted connections of channel `single`, which every client with the secret may open. */
+  /** Accepted connections of lane `single`, which every client with the secret may open. */
   readonly singleConnections: number;
   readonly connectTimeoutMs: number;
   /** Time from a connected socket to an authenticated peer, including TLS. */
@@ -122,13 +122,13 @@ export interface TransportObserver {
   onRoundTrip?(member: MemberId, seconds: number): void;
   /** Reports a failed handshake. `by` is the side that refused it. */
   onRefused?(reason: RefusalReason, by: 'us' | 'peer'): void;
-  onDropped?(member: MemberId, channel: LinkChannel, reason: DropReason): void;
+  onDropped?(member: MemberId, lane: LinkLane, reason: DropReason): void;
   onFault?(reason: FaultReason): void;
   /** Reports a response that arrived after its request had ended. */
   onLateResponse?(member: MemberId): void;
   onBytes?(direction: 'in' | 'out', bytes: number): void;
   /** Reports that an outgoing link was connected or lost. */
-  onConnected?(member: MemberId, channel: Channel, connected: boolean): void;
+  onConnected?(member: MemberId, lane: Lane, connected: boolean): void;
 }
 
 export type LogFields = Readonly<Record<string, string | number | undefined>>;

@@ -1,4 +1,4 @@
-import { shardOf, type Channel, type PeerAddress } from '#replication';
+import { shardOf, type Lane, type PeerAddress } from '#replication';
 
 import { Connection } from './connection';
 import type { TransportContext } from './context';
@@ -15,7 +15,7 @@ export class PeerLink {
   constructor(
     private readonly context: TransportContext,
     readonly address: PeerAddress,
-    private readonly channel: Channel,
+    private readonly lane: Lane,
     private readonly onChange: (connected: boolean) => void,
   ) {}
 
@@ -28,7 +28,7 @@ export class PeerLink {
     const { host, port, member, name } = this.address;
     this.cancelPending = dial(
       this.context,
-      { host, port, shard: shardOf(name), channel: this.channel, expected: member },
+      { host, port, shard: shardOf(name), lane: this.lane, expected: member },
       (outcome) => this.onDialed(outcome),
     );
   }
@@ -79,7 +79,7 @@ export class PeerLink {
     if (reason === this.loggedReason) return;
     this.loggedReason = reason;
     const { name, host, port } = this.address;
-    const fields = { peer: name, host, port, channel: this.channel, reason, detail };
+    const fields = { peer: name, host, port, channel: this.lane, reason, detail };
     this.context.logger.warn('no connection to a peer', fields);
   }
 }

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { type MemberId, StateError } from '#contracts';
 import {
   shardOf,
-  type Channel,
+  type Lane,
   type Clock,
   type Network,
   type NetworkHandlers,
@@ -47,7 +47,7 @@ export interface Transport extends Network {
   readonly address: { readonly host: string; readonly port: number };
   /**
    * Changes the identity after the node has formed, joined or left a cluster. Closes all links and redials them with
-   * the new identity. Connections of channel `single` continue.
+   * the new identity. Connections of lane `single` continue.
    */
   setIdentity(identity: TransportIdentity): void;
   /**
@@ -109,13 +109,13 @@ function checkOptions({ credentials, identity }: TransportOptions, limits: Trans
   }
   if (limits.frameBytes > 0x7fff_ffff) throw new Error('frameBytes must be below 2^31');
   // Encoding validates the identity now, so that an invalid one prevents the start instead of failing every handshake.
-  encodeHello({ ...identity, channel: 'single' }, { min: 1, max: 1 }, new Uint8Array(NONCE_BYTES));
+  encodeHello({ ...identity, lane: 'single' }, { min: 1, max: 1 }, new Uint8Array(NONCE_BYTES));
 }
 
-const CHANNELS: readonly Channel[] = ['messages', 'bulk'];
+const LANES: readonly Lane[] = ['messages', 'bulk'];
 
 class SocketTransport implements Transport {
-  private readonly links: Record<Channel, Map<MemberId, PeerLink>> = { messages: new Map(), bulk: new Map() };
+  private readonly links: Record<Lane, Map<MemberId, PeerLink>> = { messages: new Map(), bulk: new Map() };
   private peers: readonly PeerAddress[] = [];
   private handlers: NetworkHandlers | undefined;
   private closing: Promise<void> | undefined;
@@ -140,11 +140,11 @@ class SocketTransport implements Transport {
     this.context.ready = true;
   }
 
-  send(to: MemberId, kind: number, parts: readonly Uint8Array[], channel: Channel = 'messages'): boolean {
+  send(to: MemberId, kind: number, parts: readonly Uint8Array[], lane: Lane = 'messages'): boolean {
     checkKind(kind);
-    const connection = this.links[channel].get(to)?.connection;
+    const connection = this.links[lane].get(to)?.connection;
     if (connection !== undefined) return connection.send(kind, parts);
-    this.context.observer.onDropped?.(to, channel, 'not_connected');
+    this.context.observer.onDropped?.(to, lane, 'not_connected');
     return false;
   }
 
@@ -156,13 +156,13 @@ class SocketTransport implements Transport {
     to: MemberId,
     kind: number,
     body: Uint8Array,
-    options: { readonly timeoutMs: number; readonly channel?: Channel },
+    options: { readonly timeoutMs: number; readonly lane?: Lane },
   ): Promise<Uint8Array> {
     checkKind(kind);
-    const channel = options.channel ?? 'messages';
-    const connection = this.links[channel].get(to)?.connection;
+    const lane = options.lane ?? 'messages';
+    const connection = this.links[lane].get(to)?.connection;
     if (connection !== undefined) return connection.request(kind, body, options.timeoutMs);
-    this.context.observer.onDropped?.(to, channel, 'not_connected');
+    this.context.observer.onDropped?.(to, lane, 'not_connected');
     return Promise.reject(new StateError('no_leader', `member ${to} is not connected`));
   }
 
@@ -187,7 +187,7 @@ class SocketTransport implements Transport {
       };
       const cancelTimer = context.clock.after(timeoutMs, () => cancel('connecting timed out'));
       this.openDials.add(cancel);
-      const cancelDial = dial(context, { ...address, channel: 'single', expected: undefined }, (outcome) => {
+      const cancelDial = dial(context, { ...address, lane: 'single', expected: undefined }, (outcome) => {
         cancelTimer();
         this.openDials.delete(cancel);
         if (!outcome.ok) return rejectUnsent(`${outcome.reason}: ${outcome.detail}`);
@@ -213,7 +213,7 @@ class SocketTransport implements Transport {
     const removed = new Set(this.peers.map((peer) => peer.member));
     for (const peer of peers) removed.delete(peer.member);
     this.peers = peers;
-    for (const channel of CHANNELS) this.updateLinks(channel);
+    for (const lane of LANES) this.updateLinks(lane);
     this.inbound.retain((hello) => {
       const admission = this.context.admit(hello);
       return !removed.has(hello.memberId) && admission.ok && admission.former !== true;
@@ -221,11 +221,11 @@ class SocketTransport implements Transport {
   }
 
   setIdentity(identity: TransportIdentity): void {
-    encodeHello({ ...identity, channel: 'single' }, { min: 1, max: 1 }, new Uint8Array(NONCE_BYTES));
+    encodeHello({ ...identity, lane: 'single' }, { min: 1, max: 1 }, new Uint8Array(NONCE_BYTES));
     this.context.identity = identity;
-    for (const channel of CHANNELS) this.stopLinks(channel, 'the identity changed');
+    for (const lane of LANES) this.stopLinks(lane, 'the identity changed');
     this.inbound.retain(() => false, 'the identity changed');
-    for (const channel of CHANNELS) this.updateLinks(channel);
+    for (const lane of LANES) this.updateLinks(lane);
   }
 
   connected(to: MemberId): boolean {
@@ -250,7 +250,7 @@ class SocketTransport implements Transport {
   private async closeAll(): Promise<void> {
     const cause = 'this node is shutting down';
     const closed = this.listener.close();
-    for (const channel of CHANNELS) this.stopLinks(channel, cause);
+    for (const lane of LANES) this.stopLinks(lane, cause);
     for (const cancel of [...this.openDials]) cancel(cause);
     for (const connection of [...this.openSingles]) connection.finish(cause);
     this.inbound.finishAll(cause);
@@ -263,8 +263,8 @@ class SocketTransport implements Transport {
     await closed;
   }
 
-  private updateLinks(channel: Channel): void {
-    const links = this.links[channel];
+  private updateLinks(lane: Lane): void {
+    const links = this.links[lane];
     const wanted = new Map(this.peers.map((peer) => [peer.member, peer]));
     wanted.delete(this.context.identity.memberId);
     for (const [member, link] of [...links]) {
@@ -276,18 +276,18 @@ class SocketTransport implements Transport {
       }
     }
     for (const peer of wanted.values()) {
-      const link = new PeerLink(this.context, peer, channel, (connected) => {
-        this.context.observer.onConnected?.(peer.member, channel, connected);
-        if (channel === 'messages') this.handlers?.onPeer(peer.member, connected);
+      const link = new PeerLink(this.context, peer, lane, (connected) => {
+        this.context.observer.onConnected?.(peer.member, lane, connected);
+        if (lane === 'messages') this.handlers?.onPeer(peer.member, connected);
       });
       links.set(peer.member, link);
       link.start();
     }
   }
 
-  private stopLinks(channel: Channel, cause: string): void {
-    for (const link of this.links[channel].values()) link.stop(cause);
-    this.links[channel].clear();
+  private stopLinks(lane: Lane, cause: string): void {
+    for (const link of this.links[lane].values()) link.stop(cause);
+    this.links[lane].clear();
   }
 }
 
@@ -297,7 +297,7 @@ function checkKind(kind: number): void {
     throw new RangeError(`kind out of range: ${kind}`);
 }
 
-/** The accepted connections: the newest one per member and channel, and a bounded number of `single` ones. */
+/** The accepted connections: the newest one per member and lane, and a bounded number of `single` ones. */
 export class InboundConnections {
   private readonly links = new Map<string, Connection>();
   private readonly singles = new Set<Connection>();
@@ -310,14 +310,14 @@ export class InboundConnections {
 
   /** Takes over the socket of an authenticated peer. */
   add(frames: FrameSocket, hello: PeerHello, member: boolean): void {
-    if (hello.channel === 'single' && this.singles.size >= this.context.limits.singleConnections) {
+    if (hello.lane === 'single' && this.singles.size >= this.context.limits.singleConnections) {
       this.context.observer.onRefused?.('too_many', 'us');
       const body = encodeRefusal('too_many', 'too many open join requests');
       frames.queue.push({ type: FrameType.refusal, kind: 0, correlation: 0 }, [body], body.length);
       frames.finish('refused: too_many');
       return;
     }
-    const key = `${hello.memberId} ${hello.channel}`;
+    const key = `${hello.memberId} ${hello.lane}`;
     const connection: Connection = new Connection(this.context, frames, 'acceptor', hello, {
       ...(member ? this.memberEvents(hello.memberId) : this.joiningEvents(hello, () => connection)),
       onClosed: () => {
@@ -325,7 +325,7 @@ export class InboundConnections {
         if (this.links.get(key) === connection) this.links.delete(key);
       },
     });
-    if (hello.channel === 'single') this.singles.add(connection);
+    if (hello.lane === 'single') this.singles.add(connection);
     else {
       // A dialer uses one connection at a time, so a second one means that it has abandoned the first.
       this.links.get(key)?.destroy('replaced by a newer connection');

@@ -46,7 +46,7 @@ export class TestNode {
       observer: {
         onRefused: (reason, by) => node.refused.push({ reason, by }),
         onFault: (reason) => node.faults.push(reason),
-        onDropped: (_member, _channel, reason) => node.drops.push(reason),
+        onDropped: (_member, _lane, reason) => node.drops.push(reason),
         onLateResponse: () => node.lateResponses++,
         onRoundTrip: (_member, seconds) => node.roundTripsSeconds.push(seconds),
       },

@@ -38,7 +38,7 @@ export class ReplicaClient {
   }
 
   askOne(member: MemberId, kind: number, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    return this.options.network.request(member, kind, body, { timeoutMs, channel: 'bulk' });
+    return this.options.network.request(member, kind, body, { timeoutMs, lane: 'bulk' });
   }
 
   private inOrder(group: GroupId): readonly MemberId[] {

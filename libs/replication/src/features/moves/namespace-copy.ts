@@ -204,7 +204,7 @@ export class NamespaceCopy {
     const { network, digest } = this.options;
     const answer = await network.request(holder, PeerKind.namespaceRows, encodeRowRequest(request), {
       timeoutMs: STEP_TIMEOUT_MS,
-      channel: 'bulk',
+      lane: 'bulk',
     });
     return decodeRowResponse(unseal(answer, digest));
   }

@@ -122,7 +122,7 @@ export class SnapshotReceiver {
       try {
         const body = await network.request(from, PeerKind.snapshotChunk, request, {
           timeoutMs: chunkTimeoutMs,
-          channel: 'bulk',
+          lane: 'bulk',
         });
         const chunk = decodeChunk(unseal(body, digest));
         if ((transfer !== 0 && chunk.transfer !== transfer) || chunk.sequence !== sequence) {
