@@ -7,8 +7,8 @@ const path = require('node:path');
 const { setFlagsFromString } = require('node:v8');
 const vm = require('node:vm');
 
-// With V8's defaults (460 and 920), compiling a node's first 25,000 puts takes as much CPU time as running them. These
-// limits for inlining almost halve that, and the code is as fast.
+// With V8's defaults (460 and 920), compiling competes with a node's first requests for CPU time. With these limits for
+// inlining, a new cluster on two cores completes about 45% more puts in its first six seconds, and as many later (Node 22).
 setFlagsFromString('--max-inlined-bytecode-size=120');
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
 

@@ -6,7 +6,6 @@ import { createRequire } from 'node:module';
 import path from 'node:path';
 import { build } from 'esbuild';
 import ts from 'typescript';
-import { flatCore } from './flat-core.mjs';
 import { bundledPackages, licensesOf } from './licenses.mjs';
 import { inRoot, ROOT } from './root.mjs';
 import { storeCompiledCode } from './store-code.mjs';
@@ -70,8 +69,7 @@ const builds = await Promise.all([
   build({
     ...OPTIONS,
     entryPoints: [{ out: 'agentstate', in: inRoot('dist/apps/cli/src/main.js') }],
-    plugins: [smallProgram, await flatCore()],
-    legalComments: 'inline',
+    plugins: [smallProgram],
   }),
   build({
     ...OPTIONS,
