@@ -196,7 +196,7 @@ function urls(
 }
 
 /** The settings of namespaces without their own. */
-export function defaultSettings(config: ServerConfig): DefaultSettings {
+function defaultSettings(config: ServerConfig): DefaultSettings {
   return {
     defaultReplicas: config.defaultReplicas,
     defaultQuota: config.defaultQuota,
