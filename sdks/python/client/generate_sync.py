@@ -47,16 +47,16 @@ CLIENT: Rules = [
     ),
     (r"event loop at a time; for more,", "process; for forked processes,"),
     # A blocking call ends before the next call of its thread, so writes need no turns.
-    (r"from \._write_order .*\n|, turn\b", ""),
+    (r"from \._concurrency\.write_order .*\n|, turn\b", ""),
     (r"( +)with turn_of.*\n((?:\1 .*\n)+)", lambda block: re.sub(r"(?m)^    ", "", block[2])),
 ]
 TRANSPORT: Rules = [
     (r", for asyncio\.", "."),
     (r", in any event loop\.", ". Threads and forked processes can share it."),
     (r"import asyncio\n", ""),
-    (r"from \._per_loop import PerLoop, within", "from ._per_process import PerProcess"),
+    (r"from \._concurrency\.per_loop import PerLoop, within", "from ._concurrency.per_process import PerProcess"),
     (r"PerLoop", "PerProcess"),
-    (r"from \._write_order .*\n|, turn: Turn \| None = None| +if turn is not None:\n.*\n", ""),
+    (r"from \._concurrency\.write_order .*\n|, turn: Turn \| None = None| +if turn is not None:\n.*\n", ""),
     # A thread can't be cancelled, so it relies on the timeouts of its sockets.
     (r"within\(timeout, (.+)\)\n", r"\1\n"),
 ]

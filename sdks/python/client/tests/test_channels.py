@@ -22,8 +22,8 @@ from blocking import blocking
 from nodes import Node, cluster_of, until
 
 import agentstate
-from agentstate._frames import FrameReader
-from agentstate._wire import InvalidResponse
+from agentstate._carriers.frames import FrameReader
+from agentstate._carriers.messages import InvalidResponse
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 

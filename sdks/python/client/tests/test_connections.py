@@ -26,8 +26,8 @@ import pytest
 from blocking import blocking
 
 import agentstate
-from agentstate._proxies import Proxies
-from agentstate._wire import has_plain_headers
+from agentstate._carriers.proxies import Proxies
+from agentstate._carriers.messages import has_plain_headers
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 NO_RETRY = agentstate.Retry(max_retries=0)

@@ -11,7 +11,8 @@ import agentstate
 
 
 def test_every_export_has_a_doc_comment() -> None:
-    modules = [ast.parse(file.read_text("utf-8")) for file in Path(agentstate.__file__).parent.glob("*.py")]
+    files = [file for file in Path(agentstate.__file__).parent.rglob("*.py") if file.parent.name != "session_log"]
+    modules = [ast.parse(file.read_text("utf-8")) for file in files]
     documented = {name: text for module in modules for name, text in doc_comments(module.body)}
     exported = {name: text for name, text in documented.items() if name.split(".")[0] in agentstate.__all__}
     assert {name.split(".")[0] for name in exported} == set(agentstate.__all__)

@@ -13,7 +13,7 @@ import pytest
 from nodes import cluster_of, until
 
 import agentstate
-from agentstate._per_loop import within
+from agentstate._concurrency.per_loop import within
 
 
 @pytest.fixture(scope="module")

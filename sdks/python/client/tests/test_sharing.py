@@ -24,7 +24,7 @@ from nodes import Node, cluster_of, until
 from together import busy, gathered_tasks, together
 
 import agentstate
-from agentstate._gathering import _REQUESTS_BEFORE_GATHERING
+from agentstate._sharing.gathering import _REQUESTS_BEFORE_GATHERING
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 PATIENT = agentstate.Retry(max_retries=600, base_delay=0.01, max_delay=0.2)
@@ -289,7 +289,7 @@ def test_calls_share_a_request_while_others_are_under_way(
 ) -> None:
     # A group is then sent when it has two calls, and no earlier.
     for name, value in {"_MAX_CALLS": 2, "_WAIT_PER_REQUEST": 600, "_MAX_WAIT": 600}.items():
-        monkeypatch.setattr(f"agentstate._gathering.{name}", value)
+        monkeypatch.setattr(f"agentstate._sharing.gathering.{name}", value)
     proceed, slow = threading.Event(), _REQUESTS_BEFORE_GATHERING + 1
     client = getattr(agentstate, kind)(gateway.url, timeout=2 * DEADLINE_SECONDS)
 

@@ -14,7 +14,7 @@ import pytest
 from blocking import unwrapped
 
 import agentstate
-from agentstate import _gathering
+from agentstate._sharing import gathering as _gathering
 from agentstate._answers import Request
 
 Start = Callable[[Any], Any]

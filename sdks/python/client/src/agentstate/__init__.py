@@ -9,7 +9,7 @@ client.put("agent://demo", {"id": "task-1", "body": {"status": "running"}})
 
 from ._answers import Answer
 from ._calls import Page
-from ._files import FileSource
+from .streams._files import FileSource
 from .async_client import AsyncClient, AsyncNamespace
 from .checkpoint import Checkpoint, FileCheckpoint
 from .client import Client, Namespace

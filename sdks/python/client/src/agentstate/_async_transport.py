@@ -18,22 +18,22 @@ from ._answers import (
     size_error,
     timeout_error,
 )
-from ._attempts import Attempts
+from ._retries.attempts import Attempts
 from ._calls import Call, Positions
-from ._concurrency import AsyncProbes, AsyncWaiter
-from ._endpoint_pool import EndpointPool, PooledEndpoint
-from ._frames import frame_of
-from ._gathering import Gathering, Group, Member, Support
-from ._http import AsyncConnections, AsyncHttpOption
-from ._leaders import LEADER_TIMEOUT, Leader, Leaders
-from ._open_streams import AsyncOpenStream
-from ._outage import Outage
-from ._per_loop import PerLoop, within
-from ._shared_request import Outcome, failures, outcomes_of, part_of
-from ._signals import raise_if_from_signal
-from ._tilde_paths import first_path, next_path
-from ._wire import ResponseReader
-from ._write_order import Turn
+from ._concurrency.waiters import AsyncProbes, AsyncWaiter
+from ._retries.endpoint_pool import EndpointPool, PooledEndpoint
+from ._carriers.frames import frame_of
+from ._sharing.gathering import Gathering, Group, Member, Support
+from ._carriers.chains import AsyncConnections, AsyncHttpOption
+from ._retries.leaders import LEADER_TIMEOUT, Leader, Leaders
+from ._carriers.open_streams import AsyncOpenStream
+from ._retries.outage import Outage
+from ._concurrency.per_loop import PerLoop, within
+from ._sharing.format import Outcome, failures, outcomes_of, part_of
+from ._concurrency.signals import raise_if_from_signal
+from ._retries.tilde_paths import first_path, next_path
+from ._carriers.messages import ResponseReader
+from ._concurrency.write_order import Turn
 from .errors import AgentStateError, ApiError, ProtocolError, ServerError
 from .options import Retry, Settings
 

@@ -15,9 +15,9 @@ from urllib.parse import quote, urlencode
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from ._answers import Answer, Request
-from ._conditions import check_filter, check_read_filter, check_version, missing
-from ._numbers import finite_json
-from ._unicode import check_characters, well_formed_json
+from ._input.conditions import check_filter, check_read_filter, check_version, missing
+from ._input.numbers import finite_json
+from ._input.unicode import check_characters, well_formed_json
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Timeline

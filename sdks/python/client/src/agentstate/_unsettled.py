@@ -9,7 +9,7 @@ from weakref import WeakKeyDictionary
 
 from . import _calls
 from ._answers import Request
-from ._attempts import is_transient
+from ._retries.attempts import is_transient
 from .errors import ApiError, StorageFullError
 
 # No network or gateway holds a request for this long.

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 from typing import Protocol
 
-from ._per_process import current_process
+from ._concurrency.per_process import current_process
 
 
 class Checkpoint(Protocol):

@@ -18,7 +18,7 @@ from . import _calls
 from ._answers import Answer, Request
 from ._transport import Transport
 from ._calls import Page, Positions
-from ._task_version import single, write
+from ._tasks.version import single, write
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline

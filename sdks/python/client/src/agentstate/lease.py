@@ -12,8 +12,8 @@ from types import TracebackType
 
 from . import _calls
 from ._async_transport import AsyncTransport
-from ._per_loop import Background, Signal, has_running_loop
-from ._per_process import current_process
+from ._concurrency.per_loop import Background, Signal, has_running_loop
+from ._concurrency.per_process import current_process
 from ._transport import Transport
 from .errors import AgentStateError, ApiError, ConfigurationError, ConflictError, LeaseHeldError, LeaseLostError
 from .models import ClaimRecord, LeaseRecord, StoredObject

@@ -9,8 +9,8 @@ from functools import partial
 from types import TracebackType
 
 from ._async_transport import AsyncTransport
-from ._per_loop import Background, Signal, has_running_loop
-from ._per_process import PerProcess, current_process
+from ._concurrency.per_loop import Background, Signal, has_running_loop
+from ._concurrency.per_process import PerProcess, current_process
 from ._transport import Transport
 from .errors import AgentStateError
 from .models import BookmarkEvent, ChangeEvent, PutEvent, ResyncEvent, StoredObject, WatchEvent, removal_of

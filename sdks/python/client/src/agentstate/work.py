@@ -10,9 +10,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar, Union
 
-from ._attempts import backoff, is_transient
-from ._conditions import check_filter
-from ._task_run import TaskRun
+from ._retries.attempts import backoff, is_transient
+from ._input.conditions import check_filter
+from ._tasks.run import TaskRun
 from .errors import ConfigurationError
 from .lease import AsyncClaimed, AsyncLease, Claimed, Lease
 from .models import StoredObject

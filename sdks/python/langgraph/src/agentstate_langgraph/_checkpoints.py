@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from typing import Any, NamedTuple
 
 from agentstate import IntegrityError, NotFoundError, StoredObject
-from agentstate._per_process import PerProcess
+from agentstate._concurrency.per_process import PerProcess
 from pydantic_core import to_json
 
 from ._bundles import BUNDLE, NO_BUNDLES, Bundles, bundle_ids, fit_into_bundles, rebundled

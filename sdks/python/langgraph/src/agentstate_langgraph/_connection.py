@@ -14,10 +14,10 @@ from typing import Any, TypeVar, cast
 from agentstate import AsyncClient, Client, Query, StoredObject
 from agentstate._answers import Answer, Request
 from agentstate._calls import Page, query_page
-from agentstate._per_process import PerProcess
-from agentstate._threads import THREADS
+from agentstate._concurrency.per_process import PerProcess
+from agentstate._concurrency.threads import THREADS
 from agentstate._unsettled import UnsettledWrites
-from agentstate._write_order import LOOP_ORDER, Turn, WriteOrder
+from agentstate._concurrency.write_order import LOOP_ORDER, Turn, WriteOrder
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, T]]

@@ -4,7 +4,7 @@ import warnings
 from collections.abc import Callable
 from typing import NamedTuple
 
-from agentstate._threads import THREADS
+from agentstate._concurrency.threads import THREADS
 from langgraph.store.base import BaseStore, Item
 
 from ._copy_report import CopyError, reporter, same

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from agentstate import ApiError
-from agentstate._concurrency import AsyncWaiter, Waiter
-from agentstate._per_process import PerProcess
-from agentstate._signals import raise_if_from_signal
+from agentstate._concurrency.waiters import AsyncWaiter, Waiter
+from agentstate._concurrency.per_process import PerProcess
+from agentstate._concurrency.signals import raise_if_from_signal
 
 from ._connection import result
 from ._heads import Heads

@@ -9,7 +9,7 @@ from typing import Any, Literal
 from urllib.parse import unquote
 
 from agentstate import AsyncClient, Client, StoredObject
-from agentstate._write_order import LOOP_ORDER
+from agentstate._concurrency.write_order import LOOP_ORDER
 from langgraph.store.base import (
     BaseStore,
     GetOp,

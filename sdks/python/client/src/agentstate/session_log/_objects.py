@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, TypeVar, cast
 
 from .. import _calls
-from .._threads import THREADS
+from .._concurrency.threads import THREADS
 from .._unsettled import UnsettledWrites
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace

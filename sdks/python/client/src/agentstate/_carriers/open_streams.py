@@ -1,0 +1,91 @@
+"""The open response of a watch."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import AsyncIterator, Iterator
+
+import httpx2
+
+from .._retries.endpoint_pool import EndpointPool, PooledEndpoint
+from .._concurrency.per_process import current_process, keep_in_children
+from .._concurrency.signals import raise_if_from_signal
+from ..errors import ConnectionError
+
+
+class OpenStream:
+    """An open stream. A forked child shares its socket, and therefore neither interrupts nor closes it."""
+
+    def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
+        self._response = response
+        self._endpoint = endpoint
+        self._pool = pool
+        self.content_type: str = response.headers.get("content-type", "")
+        self._chunks = response.iter_bytes()
+        self._process = current_process()
+        keep_in_children(self)
+
+    def chunks(self) -> Iterator[bytes]:
+        """Yields the received bytes. Raises ``ConnectionError`` when the stream ends, even without an error."""
+        try:
+            # `yield from` would close the connection together with this generator, in any process.
+            while (chunk := next(self._chunks, None)) is not None:
+                yield chunk
+        except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
+            raise _failure(error) from error
+        raise ConnectionError("the node closed the watch connection")
+
+    def interrupt(self) -> None:
+        """Wakes a thread that reads the stream."""
+        if self._process != current_process():
+            return
+        network = self._response.extensions.get("network_stream")
+        raw = network.get_extra_info("socket") if network is not None else None
+        if raw is not None:
+            try:
+                raw.shutdown(socket.SHUT_RDWR)
+            except OSError:
+                pass  # The socket is already closed.
+
+    def avoid_node(self) -> None:
+        """Makes the next connection try other nodes first."""
+        self._pool.failed(self._endpoint)
+
+    def close(self) -> None:
+        """Closes the stream and frees its connection."""
+        if self._process == current_process():
+            self._response.close()
+
+
+class AsyncOpenStream:
+    """An open stream."""
+
+    def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
+        self._response = response
+        self._endpoint = endpoint
+        self._pool = pool
+        self.content_type: str = response.headers.get("content-type", "")
+
+    async def chunks(self) -> AsyncIterator[bytes]:
+        """Yields the received bytes. Raises ``ConnectionError`` when the stream ends, even without an error."""
+        try:
+            async for chunk in self._response.aiter_bytes():
+                yield chunk
+        except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
+            raise _failure(error) from error
+        raise ConnectionError("the node closed the watch connection")
+
+    def avoid_node(self) -> None:
+        """Makes the next connection try other nodes first."""
+        self._pool.failed(self._endpoint)
+
+    async def close(self) -> None:
+        """Closes the stream and frees its connection."""
+        await self._response.aclose()
+
+
+def _failure(error: Exception) -> ConnectionError:
+    raise_if_from_signal(error)
+    if isinstance(error, httpx2.TimeoutException):
+        return ConnectionError("no data on the watch connection for too long")
+    return ConnectionError("the watch connection failed")

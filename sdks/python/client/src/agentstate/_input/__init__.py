@@ -1,0 +1,1 @@
+"""Checks and encodes the values that a program passes."""

@@ -1,0 +1,1 @@
+"""Selects the node for each attempt, and retries where that is safe."""

@@ -1,0 +1,86 @@
+"""Decides after each failed attempt whether and when to retry. Both clients share it."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Collection, Iterator
+
+from .endpoint_pool import EndpointPool, PooledEndpoint
+from .outage import Outage
+from ..errors import ApiError, CertificateError, ConnectionError, RegionNotAllowedError, UnavailableError
+from ..options import Retry
+
+# After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect.
+_RETRIED = frozenset({408, 429, 502, 503, 504})
+
+
+def backoff(retry: int, options: Retry) -> float:
+    """Seconds before retry number ``retry``, from 1. The delay doubles with each retry, and half of it is random."""
+    full = min(options.base_delay * 2.0 ** min(retry - 1, 30), options.max_delay)
+    return full / 2 + random.random() * full / 2
+
+
+def is_transient(error: Exception) -> bool:
+    """Whether a later attempt may succeed although all retries have failed.
+
+    Watches, workers and live reads then continue.
+    """
+    return (isinstance(error, ConnectionError) and not isinstance(error, CertificateError)) or (
+        isinstance(error, ApiError) and (error.status in (408, 429) or error.status >= 500)
+    )
+
+
+class Attempts:
+    """The attempts of one request."""
+
+    def __init__(self, pool: EndpointPool, retry: Retry, started: float | None = None) -> None:
+        self._pool = pool
+        self._retry = retry
+        self._retries = 0
+        self._started = time.monotonic() if started is None else started
+        self._rejected_by: set[PooledEndpoint] = set()
+        self._allowed_regions: Collection[str] | None = None
+
+    def endpoint(self) -> PooledEndpoint:
+        """Returns the endpoint for the next attempt."""
+        # If no endpoint qualifies, the best of all is used.
+        return self._pool.pick(self._rejected_by, self._allowed_regions) or self._pool.best()
+
+    def pauses(self, endpoint: PooledEndpoint, error: Exception, outage: Outage) -> Iterator[float]:
+        """Like ``failed``, but returns the delay in parts, so that a warning can appear between them."""
+        return outage.pauses(self.failed(endpoint, error), error, endpoint.url, self._started)
+
+    def failed(self, endpoint: PooledEndpoint, error: Exception) -> float:
+        """Returns the seconds until the next attempt, or raises the error if it is final."""
+        if isinstance(error, (ConnectionError, UnavailableError)) or (
+            isinstance(error, ApiError) and error.status in (502, 504)
+        ):
+            self._pool.failed(endpoint)
+        if isinstance(error, (RegionNotAllowedError, CertificateError)):
+            # This node fails again, but another one may serve the request: retry there without a delay.
+            self._rejected_by.add(endpoint)
+            if isinstance(error, RegionNotAllowedError):
+                self._allowed_regions = error.problem.get("allowed_regions")
+            if self._pool.pick(self._rejected_by, self._allowed_regions) is None:
+                raise error
+            return 0.0
+        is_retried = isinstance(error, ConnectionError) or (isinstance(error, ApiError) and error.status in _RETRIED)
+        if not is_retried or self._retries >= self._retry.max_retries:
+            raise error
+        delay = self._delay(error)
+        self._retries += 1
+        return delay
+
+    def _delay(self, error: Exception) -> float:
+        wait = backoff(self._retries + 1, self._retry)
+        retry_after: float | None = error.problem.get("retry_after") if isinstance(error, ApiError) else None
+        # ``Retry-After`` applies to this node only: another one can be tried almost at once.
+        is_rate_limited = isinstance(error, ApiError) and error.status == 429
+        if not is_rate_limited and self._retries < len(self._pool) - 1:
+            return wait / 10
+        if retry_after is None:
+            return wait
+        if retry_after > self._retry.max_retry_after:
+            raise error
+        return max(retry_after, wait) + random.random() * 0.05

@@ -1,0 +1,1 @@
+"""Lets concurrent calls share a request; see ADR 0175."""

@@ -1,0 +1,1 @@
+"""Workers, which claim tasks and run a handler for each."""

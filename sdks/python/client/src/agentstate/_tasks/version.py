@@ -1,0 +1,129 @@
+"""Protects the newer versions of a task from the writes of the worker that processes an older one."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from typing import Any, TypeVar, cast
+from weakref import WeakKeyDictionary
+
+from .. import _calls
+from .._async_transport import AsyncTransport
+from .._calls import Call
+from .._transport import Transport
+from .._concurrency.write_order import Turn
+from ..lease import AsyncLease, Lease
+from ..models import BatchResult, Deleted, StoredObject
+from ..options import WriteOptions
+
+Result = TypeVar("Result", StoredObject, Deleted, BatchResult)
+Operations = Sequence[Mapping[str, Any]]
+
+
+class TaskVersion:
+    """The version of a task that its worker has claimed or written.
+
+    A lease doesn't stop producers, so every write of the worker to its task requires this version. Otherwise it could
+    delete or finish a version that no handler has seen.
+    """
+
+    def __init__(self, task: StoredObject, lease: Lease | AsyncLease) -> None:
+        self.id = task.id
+        self.seq = task.commit_seq
+        """The commit position of the version; 0 after the worker has deleted the task."""
+        self.lock: AbstractContextManager[Any] = threading.Lock()
+        self.async_lock: AbstractAsyncContextManager[Any] = asyncio.Lock()
+        _VERSIONS[lease] = self
+
+
+_VERSIONS: WeakKeyDictionary[Lease | AsyncLease, TaskVersion] = WeakKeyDictionary()
+
+
+class _TaskWrite:
+    """A write of a worker with one operation on its task."""
+
+    def __init__(self, version: TaskVersion, operations: Operations, target: Mapping[str, Any]) -> None:
+        self.version = version
+        self._operations = operations
+        self._target = target
+        self._own_seq: int | None = 0 if target.get("if_none_match") else target.get("if_match")
+
+    def plan(self, ns: str, options: Mapping[str, Any]) -> tuple[Call[BatchResult] | None, Operations]:
+        """Returns a check to send first, if any, and the operations with the condition."""
+        if self._own_seq is not None:
+            return None, self._operations
+        seq = self.version.seq
+        condition: dict[str, Any] = {"if_match": seq} if seq else {"if_none_match": "*"}
+        if options.get("idempotency_key"):
+            # A later run repeats the write with the same key, so the condition must not be part of it.
+            return _calls.batch(ns, [{"op": "check", "id": self.version.id, **condition}], {}), self._operations
+        return None, [{**one, **condition} if one is self._target else one for one in self._operations]
+
+    def written(self, seq: int) -> None:
+        """Records the new version."""
+        version, op = self.version, self._target.get("op")
+        # With a condition of its own, the handler may have changed the version of a producer, which still needs a run.
+        is_own_version = self._own_seq in (None, version.seq)
+        # The repeated response for an idempotency key has an earlier position.
+        if is_own_version and op != "check" and seq > version.seq:
+            version.seq = 0 if op == "delete" else seq
+
+
+def _task_write(operations: Operations, options: Mapping[str, Any]) -> _TaskWrite | None:
+    lease = options.get("lease")
+    version = _VERSIONS.get(lease) if isinstance(lease, (Lease, AsyncLease)) else None
+    if version is None:
+        return None
+    target = next((one for one in operations if isinstance(one, Mapping) and one.get("id") == version.id), None)
+    return None if target is None else _TaskWrite(version, operations, target)
+
+
+def single(
+    op: str, id: object, options: WriteOptions, call: Callable[[WriteOptions], Call[Result]]
+) -> tuple[Operations, WriteOptions, Callable[[Operations], Call[Result]]]:
+    """Describes a write of one object as a batch: the last arguments of ``write`` and ``write_async``."""
+    return [{**options, "op": op, "id": id}], options, lambda operations: call(cast(WriteOptions, operations[0]))
+
+
+def write(
+    transport: Transport,
+    ns: str,
+    operations: Operations,
+    options: Mapping[str, Any],
+    call: Callable[[Operations], Call[Result]],
+) -> Result:
+    """Sends a write. Those of a worker to its task are sent one at a time, and require its version."""
+    task = _task_write(operations, options)
+    if task is None:
+        return transport.run(call(operations))
+    with task.version.lock:
+        check, operations = task.plan(ns, options)
+        if check is not None:
+            transport.run(check)
+        result = transport.run(call(operations))
+        task.written(result.commit_seq)
+        return result
+
+
+async def write_async(
+    transport: AsyncTransport,
+    ns: str,
+    operations: Operations,
+    options: Mapping[str, Any],
+    call: Callable[[Operations], Call[Result]],
+    turn: Turn,
+) -> Result:
+    """Sends a write in its turn. Those of a worker to its task are sent one at a time, and require its version."""
+    task = _task_write(operations, options)
+    if task is None:
+        return await transport.run(call(operations), turn)
+    await turn.wait()
+    async with task.version.async_lock:
+        check, operations = task.plan(ns, options)
+        if check is not None:
+            await transport.run(check)
+        result = await transport.run(call(operations))
+        task.written(result.commit_seq)
+        return result
