@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Checks the Python SDK in a virtual environment, which is created if needed. Commands:
 #   install     only create the environment
-#   generate    write the synchronous modules from the asynchronous ones
-#   types       check that they are current, and check the types, also those of the server's package
+#   generate    write the synchronous client from the asynchronous one
+#   types       check that it is current, and check the types, also those of the server's package
 #   reference   write the reference into dist/reference/python
 #   test        run the tests; further arguments go to pytest
 #   package     build the wheel and test it in a new environment

@@ -1,6 +1,6 @@
-"""Writes the synchronous modules from the asynchronous ones. With ``--check``, it fails if one is out of date.
+"""Writes the synchronous client from the asynchronous one. With ``--check``, it fails if it is out of date.
 
-The results are committed, so that editors, type checkers and tracebacks see ordinary source files.
+The result is committed, so that editors, type checkers and tracebacks see an ordinary source file.
 """
 
 from __future__ import annotations
@@ -11,20 +11,20 @@ from collections.abc import Callable
 from pathlib import Path
 
 PACKAGE = Path(__file__).parent / "src/agentstate"
+SOURCE, TARGET = "async_client.py", "client.py"
 Rules = list[tuple[str, str | Callable[[re.Match[str]], str]]]
 
-# Patterns and their replacements, for every module.
+# Patterns and their replacements.
 SYNTAX: Rules = [
     (r"\b(?:async|await) ", ""),
     (r"\bAsync(?=[A-Z])|(?<=\w)_async\b", ""),
-    (r"\b_async_transport\b", "_transport"),
-    (r"\ba(close|iter_bytes)\b", r"\1"),
+    (r"\baclose\b", "close"),
     (r"__a(enter|exit)__", r"__\1__"),
     (r"\basyncio\.sleep\b", "time.sleep"),
 ]
 
 # The differences beyond syntax. They apply first, and each must match.
-CLIENT: Rules = [
+DIFFERENCES: Rules = [
     ("The asynchronous client", "The synchronous client"),
     (r"import asyncio\nimport builtins\n", "import builtins\nimport threading\nimport time\n"),
     (r"Awaitable, ", ""),
@@ -50,39 +50,22 @@ CLIENT: Rules = [
     (r"from \._concurrency\.write_order .*\n|, turn\b", ""),
     (r"( +)with turn_of.*\n((?:\1 .*\n)+)", lambda block: re.sub(r"(?m)^    ", "", block[2])),
 ]
-TRANSPORT: Rules = [
-    (r", for asyncio\.", "."),
-    (r", in any event loop\.", ". Threads and forked processes can share it."),
-    (r"import asyncio\n", ""),
-    (r"from \._concurrency\.per_loop import PerLoop, within", "from ._concurrency.per_process import PerProcess"),
-    (r"PerLoop", "PerProcess"),
-    (r"from \._concurrency\.write_order .*\n|, turn: Turn \| None = None| +if turn is not None:\n.*\n", ""),
-    # A thread can't be cancelled, so it relies on the timeouts of its sockets.
-    (r"within\(timeout, (.+)\)\n", r"\1\n"),
-]
-MODULES = [("async_client.py", "client.py", CLIENT), ("_async_transport.py", "_transport.py", TRANSPORT)]
-
-
-def synchronous(source: str, differences: Rules) -> str:
-    """Returns the synchronous form of a module."""
-    text = (PACKAGE / source).read_text("utf-8")
-    for pattern, replacement in differences:
-        text, count = re.subn(pattern, replacement, text)
-        if count == 0:
-            sys.exit(f"{source} does not contain {pattern!r}; update the rule in generate_sync.py")
-    for pattern, replacement in SYNTAX:
-        text = re.sub(pattern, replacement, text)
-    return f"# Generated from {source}. Edit that file, then run `./check.sh generate`.\n{text}"
 
 
 def main() -> None:
-    """Writes or checks all modules."""
-    for source, target, differences in MODULES:
-        text, file = synchronous(source, differences), PACKAGE / target
-        if sys.argv[1:] != ["--check"]:
-            file.write_text(text, "utf-8")
-        elif file.read_text("utf-8") != text:
-            sys.exit(f"{target} differs from {source}; edit only {source}, then run `./check.sh generate`")
+    """Writes or checks the synchronous client."""
+    text = (PACKAGE / SOURCE).read_text("utf-8")
+    for pattern, replacement in DIFFERENCES:
+        text, count = re.subn(pattern, replacement, text)
+        if count == 0:
+            sys.exit(f"{SOURCE} does not contain {pattern!r}; update the rule in generate_sync.py")
+    for pattern, replacement in SYNTAX:
+        text = re.sub(pattern, replacement, text)
+    text = f"# Generated from {SOURCE}. Edit that file, then run `./check.sh generate`.\n{text}"
+    if sys.argv[1:] != ["--check"]:
+        (PACKAGE / TARGET).write_text(text, "utf-8")
+    elif (PACKAGE / TARGET).read_text("utf-8") != text:
+        sys.exit(f"{TARGET} differs from {SOURCE}; edit only {SOURCE}, then run `./check.sh generate`")
 
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ from blocking import blocking
 from nodes import Node, cluster_of, until
 
 import agentstate
-from agentstate._carriers.frames import FrameReader
+from agentstate._carriers.channels import FrameReader
 from agentstate._carriers.messages import InvalidResponse
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
@@ -187,19 +187,6 @@ def frame_of(head: bytes, body: bytes = b"") -> bytes:
 
 
 RESPONSE = frame_of(b'[200,{"etag":"1"}]', b"{}")
-PREVIEW = frame_of(b'["preview",200,{"etag":"2"}]', b"[]")
-CONFIRMATION = frame_of(b"")
-
-
-def test_only_a_blocking_client_gets_previews(relay: Relay, connect: Connect, request: pytest.FixtureRequest) -> None:
-    received: list[bytes] = []
-    with connect() as client:
-        become_busy(client, relay)
-        relay.change = lambda response, _: received.append(response) or response
-        # A write that meets one of the node's own has no preview.
-        stored = [client.put("busy", {"id": "a", "body": number}) for number in range(20)]
-        assert client.get("busy", "a") == stored[-1]
-    assert (b'["preview",200,' in b"".join(received)) == (request.node.callspec.params["connect"] == "Client")
 
 
 def test_a_write_without_a_quorum_is_not_confirmed() -> None:
@@ -220,25 +207,14 @@ def test_a_write_without_a_quorum_is_not_confirmed() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 7, 1000])
-@pytest.mark.parametrize(
-    ("frames", "expected"),
-    [
-        (RESPONSE, (200, {"etag": "1"}, b"{}")),
-        (PREVIEW + CONFIRMATION, (200, {"etag": "2"}, b"[]")),
-        (PREVIEW + frame_of(b"[503,{}]"), (503, {}, b"")),
-    ],
-    ids=["response", "confirmed", "replaced"],
-)
-def test_a_response_is_complete_with_its_last_byte(frames: bytes, expected: object, size: int) -> None:
+def test_a_response_is_complete_with_its_last_byte(size: int) -> None:
     reader = FrameReader(100)
-    *early, last = (reader.feed(frames[at : at + size]) for at in range(0, len(frames), size))
-    assert (any(early), last, reader.is_reusable) == (False, expected, True)
+    *early, last = (reader.feed(RESPONSE[at : at + size]) for at in range(0, len(RESPONSE), size))
+    assert (any(early), last, reader.is_reusable) == (False, (200, {"etag": "1"}, b"{}"), True)
 
 
 @pytest.mark.parametrize(
-    "chunks",
-    [[PREVIEW, b""], [CONFIRMATION], [PREVIEW, PREVIEW], [frame_of(b'["other",200,{}]')]],
-    ids=["unconfirmed", "no preview", "two previews", "unknown kind"],
+    "chunks", [[RESPONSE[:-1], b""], [frame_of(b"")], [frame_of(b'["other",200,{}]')]], ids=["cut", "empty", "unknown"]
 )
 def test_frames_without_a_response_are_an_error(chunks: list[bytes]) -> None:
     reader = FrameReader(100)
@@ -246,10 +222,3 @@ def test_frames_without_a_response_are_an_error(chunks: list[bytes]) -> None:
     with pytest.raises(InvalidResponse):
         reader.feed(chunks[-1])
     assert not reader.is_reusable
-
-
-def test_a_large_preview_is_an_error_only_once_it_is_confirmed() -> None:
-    reader = FrameReader(1)
-    assert reader.feed(PREVIEW) is None
-    with pytest.raises(agentstate.ProtocolError, match="max_response_bytes"):
-        reader.feed(CONFIRMATION)

@@ -21,6 +21,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 
+import httpcore2
 import httpx2
 import pytest
 from blocking import blocking
@@ -327,22 +328,38 @@ def test_the_cookie_of_a_gateway_is_returned(node: Server, connect: Connect) -> 
     assert b"node=1" in node.requests[-1]
 
 
+@pytest.mark.parametrize("copies_attributes", [False, True])
+@pytest.mark.parametrize("is_before_client", [False, True])
+@pytest.mark.parametrize("layer", ["Client", "HTTPTransport", "ConnectionPool"])
 def test_an_instrumentation_of_httpx2_sees_the_calls(
-    node: Server, connect: Connect, monkeypatch: pytest.MonkeyPatch
+    node: Server, connect: Connect, monkeypatch: pytest.MonkeyPatch, layer, is_before_client, copies_attributes
 ) -> None:
-    def instrument(transport: type, name: str) -> None:
-        original = getattr(transport, name)
+    """Sentry and ddtrace wrap the client; OpenTelemetry, pytest-httpx and vcrpy the transport; respx the pool."""
+    seen = []
 
-        @functools.wraps(original)
-        def traced(self, request: httpx2.Request):
-            request.headers["traceparent"] = "traced"
-            return original(self, request)
+    def instrument(owner: type, name: str) -> None:
+        original = getattr(owner, name)
 
-        monkeypatch.setattr(transport, name, traced)
+        def traced(self, request, **options):
+            seen.append(request)
+            return original(self, request, **options)
 
-    node.responses = [ok()]
+        monkeypatch.setattr(owner, name, functools.wraps(original)(traced) if copies_attributes else traced)
+
+    def instrument_both() -> None:
+        module = httpcore2 if layer == "ConnectionPool" else httpx2
+        instrument(getattr(module, layer), "send" if layer == "Client" else "handle_request")
+        instrument(getattr(module, f"Async{layer}"), "send" if layer == "Client" else "handle_async_request")
+
+    node.responses = [ok()] * 3
+    if is_before_client:
+        instrument_both()
     with connect() as client:
-        instrument(httpx2.HTTPTransport, "handle_request")
-        instrument(httpx2.AsyncHTTPTransport, "handle_async_request")
         text(client)
-    assert b"traceparent: traced" in node.requests[0]
+        if not is_before_client:
+            instrument_both()
+        text(client)
+        monkeypatch.undo()
+        text(client)
+    assert len(seen) == 1 + is_before_client
+    assert b"user-agent: agentstate-python" in node.requests[-1]

@@ -14,7 +14,7 @@ import pytest
 from blocking import unwrapped
 
 import agentstate
-from agentstate._sharing import gathering as _gathering
+from agentstate._sharing import gathering as rules
 from agentstate._answers import Request
 
 Start = Callable[[Any], Any]
@@ -25,10 +25,10 @@ POLL_SECONDS = 0.001
 @contextmanager
 def busy(client: Any, ns: str) -> Iterator[Callable[[], int]]:
     """Makes calls gather as if requests were under way. Yields a function that counts the calls that have joined."""
-    gathering = client._transport._gatherings.get()
+    gathering = client._transport._sharing._gatherings.get()
     path = f"/v1/{quote(ns, safe='')}/objects/a"
-    ops = ["get", "put"] * _gathering._REQUESTS_BEFORE_GATHERING
-    senders = [_gathering.Member(Request("", path, {}, op=op)) for op in ops]
+    ops = ["get", "put"] * rules._REQUESTS_BEFORE_GATHERING
+    senders = [rules.Member(Request("", path, {}, op=op)) for op in ops]
     joined: list[object] = []
     join = gathering.join
 
@@ -37,15 +37,15 @@ def busy(client: Any, ns: str) -> Iterator[Callable[[], int]]:
         return group
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(_gathering, "_WAIT_PER_REQUEST", 600)
-        patch.setattr(_gathering, "_MAX_WAIT", 600)
+        patch.setattr(rules, "_WAIT_PER_REQUEST", 600)
+        patch.setattr(rules, "_MAX_WAIT", 600)
         patch.setattr(gathering, "join", counting)
-        client._transport._under_way.append(None)
+        client._transport._sharing._under_way.append(None)
         assert all(gathering.start_alone(one) for one in senders)
         try:
             yield joined.__len__
         finally:
-            client._transport._under_way.pop()
+            client._transport._sharing._under_way.pop()
             for one in senders:
                 gathering.leave(one)
 

@@ -14,10 +14,10 @@ from typing_extensions import Self, Unpack
 
 from . import _calls
 from ._answers import Answer, Request
-from ._async_transport import AsyncTransport
 from ._calls import Page, Positions
-from ._tasks.version import single, write_async
 from ._concurrency.write_order import turn_of
+from ._tasks.version import single, write_async
+from ._transport import AsyncTransport
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline

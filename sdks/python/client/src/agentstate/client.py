@@ -16,9 +16,9 @@ from typing_extensions import Self, Unpack
 
 from . import _calls
 from ._answers import Answer, Request
-from ._transport import Transport
 from ._calls import Page, Positions
 from ._tasks.version import single, write
+from ._transport import Transport
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline

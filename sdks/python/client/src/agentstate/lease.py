@@ -6,15 +6,14 @@ import asyncio
 import random
 import threading
 import time
-from datetime import datetime, timezone
 from dataclasses import dataclass
+from datetime import datetime, timezone
 from types import TracebackType
 
 from . import _calls
-from ._async_transport import AsyncTransport
 from ._concurrency.per_loop import Background, Signal, has_running_loop
 from ._concurrency.per_process import current_process
-from ._transport import Transport
+from ._transport import AsyncTransport, Transport
 from .errors import AgentStateError, ApiError, ConfigurationError, ConflictError, LeaseHeldError, LeaseLostError
 from .models import ClaimRecord, LeaseRecord, StoredObject
 from .options import ClaimOptions, LeaseOptions

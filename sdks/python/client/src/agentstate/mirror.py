@@ -8,10 +8,9 @@ from collections.abc import Callable, ItemsView
 from functools import partial
 from types import TracebackType
 
-from ._async_transport import AsyncTransport
 from ._concurrency.per_loop import Background, Signal, has_running_loop
 from ._concurrency.per_process import PerProcess, current_process
-from ._transport import Transport
+from ._transport import AsyncTransport, Transport
 from .errors import AgentStateError
 from .models import BookmarkEvent, ChangeEvent, PutEvent, ResyncEvent, StoredObject, WatchEvent, removal_of
 from .options import FilterOptions, WatchOptions, compares_objects

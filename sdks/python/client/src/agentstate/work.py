@@ -10,8 +10,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar, Union
 
-from ._retries.attempts import backoff, is_transient
 from ._input.conditions import check_filter
+from ._retries.attempts import backoff, is_transient
 from ._tasks.run import TaskRun
 from .errors import ConfigurationError
 from .lease import AsyncClaimed, AsyncLease, Claimed, Lease

@@ -37,9 +37,9 @@ class Origin:
         self.is_secure = parts.scheme == "https"
         self.host = parts.hostname or ""
         self.port = parts.port or (443 if self.is_secure else 80)
-        self.has_channels = False
-        """Whether the endpoint is busy, and no attempt to open a channel has failed recently."""
-        self.refused_until = float("inf") if parts.path else 0.0
+        self.is_busy_node = False
+        """Whether a connection has carried many requests, and the responses come from a node."""
+        self.no_channels_until = float("inf") if parts.path else 0.0
         self._prefix = parts.path
         host = parts.netloc.lower().removesuffix(":443" if self.is_secure else ":80")
         self._headers = f"host: {host}\r\nuser-agent: agentstate-python\r\naccept-encoding: gzip\r\n"

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 
 import httpx2
 
-from .._retries.endpoint_pool import EndpointPool, PooledEndpoint
 from .._concurrency.per_process import current_process, keep_in_children
 from .._concurrency.signals import raise_if_from_signal
 from ..errors import ConnectionError
@@ -16,10 +15,10 @@ from ..errors import ConnectionError
 class OpenStream:
     """An open stream. A forked child shares its socket, and therefore neither interrupts nor closes it."""
 
-    def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
+    def __init__(self, response: httpx2.Response, avoid_node: Callable[[], None]) -> None:
         self._response = response
-        self._endpoint = endpoint
-        self._pool = pool
+        self.avoid_node = avoid_node
+        """Makes the next connection try other nodes first."""
         self.content_type: str = response.headers.get("content-type", "")
         self._chunks = response.iter_bytes()
         self._process = current_process()
@@ -47,10 +46,6 @@ class OpenStream:
             except OSError:
                 pass  # The socket is already closed.
 
-    def avoid_node(self) -> None:
-        """Makes the next connection try other nodes first."""
-        self._pool.failed(self._endpoint)
-
     def close(self) -> None:
         """Closes the stream and frees its connection."""
         if self._process == current_process():
@@ -60,10 +55,10 @@ class OpenStream:
 class AsyncOpenStream:
     """An open stream."""
 
-    def __init__(self, response: httpx2.Response, endpoint: PooledEndpoint, pool: EndpointPool) -> None:
+    def __init__(self, response: httpx2.Response, avoid_node: Callable[[], None]) -> None:
         self._response = response
-        self._endpoint = endpoint
-        self._pool = pool
+        self.avoid_node = avoid_node
+        """Makes the next connection try other nodes first."""
         self.content_type: str = response.headers.get("content-type", "")
 
     async def chunks(self) -> AsyncIterator[bytes]:
@@ -74,10 +69,6 @@ class AsyncOpenStream:
         except (httpx2.HTTPError, httpx2.StreamError, OSError) as error:
             raise _failure(error) from error
         raise ConnectionError("the node closed the watch connection")
-
-    def avoid_node(self) -> None:
-        """Makes the next connection try other nodes first."""
-        self._pool.failed(self._endpoint)
 
     async def close(self) -> None:
         """Closes the stream and frees its connection."""

@@ -1,4 +1,4 @@
-"""Decides after each failed attempt whether and when to retry. Both clients share it."""
+"""Decides after each failed attempt whether and when to retry."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ import random
 import time
 from collections.abc import Collection, Iterator
 
-from .endpoint_pool import EndpointPool, PooledEndpoint
-from .outage import Outage
 from ..errors import ApiError, CertificateError, ConnectionError, RegionNotAllowedError, UnavailableError
 from ..options import Retry
+from .endpoint_pool import EndpointPool, PooledEndpoint
+from .outage import Outage
 
 # After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect.
 _RETRIED = frozenset({408, 429, 502, 503, 504})
@@ -34,18 +34,19 @@ def is_transient(error: Exception) -> bool:
 class Attempts:
     """The attempts of one request."""
 
-    def __init__(self, pool: EndpointPool, retry: Retry, started: float | None = None) -> None:
+    def __init__(self, pool: EndpointPool, retry: Retry) -> None:
         self._pool = pool
         self._retry = retry
         self._retries = 0
-        self._started = time.monotonic() if started is None else started
+        self._started = time.monotonic()
         self._rejected_by: set[PooledEndpoint] = set()
         self._allowed_regions: Collection[str] | None = None
 
     def endpoint(self) -> PooledEndpoint:
         """Returns the endpoint for the next attempt."""
         # If no endpoint qualifies, the best of all is used.
-        return self._pool.pick(self._rejected_by, self._allowed_regions) or self._pool.best()
+        qualified = self._pool.pick(self._rejected_by, self._allowed_regions) if self._rejected_by else None
+        return qualified or self._pool.best()
 
     def pauses(self, endpoint: PooledEndpoint, error: Exception, outage: Outage) -> Iterator[float]:
         """Like ``failed``, but returns the delay in parts, so that a warning can appear between them."""

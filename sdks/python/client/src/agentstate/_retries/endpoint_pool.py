@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 
-from .working_routes import WorkingRoutes
 from ..options import Endpoint
+from .working_routes import WorkingRoutes
 
 # After a failure, an endpoint is used last during a cooldown, which doubles with each consecutive failure. In seconds.
 _FIRST_COOLDOWN = 0.5

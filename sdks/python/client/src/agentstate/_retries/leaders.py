@@ -1,4 +1,4 @@
-"""The leaders of the namespaces that a client writes to. Both clients share it."""
+"""The leaders of the namespaces that a client writes to."""
 
 from __future__ import annotations
 
@@ -7,12 +7,10 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-import httpx2
-
 from .._answers import Request
-from .endpoint_pool import PooledEndpoint
 from ..errors import ApiError, UnknownRouteError
 from ..options import Settings
+from .endpoint_pool import PooledEndpoint
 
 # Seconds that a leader's address gets to respond, before the client uses its endpoints again.
 LEADER_TIMEOUT = 2.0
@@ -36,13 +34,8 @@ class Leader(PooledEndpoint):
     verify_at: float = 0.0
     verified_until: float = 0.0
 
-    def probe(self) -> httpx2.Request:
-        """Returns the request that verifies the address. It has neither a token nor the HTTP client's headers."""
-        timeout = httpx2.Timeout(LEADER_TIMEOUT).as_dict()
-        return httpx2.Request("GET", f"{self.url}/health", extensions={"timeout": timeout})
-
     def probed(self, headers: Mapping[str, str]) -> None:
-        """Records the response to ``probe``; the headers are empty if there was none."""
+        """Records the response to a request for its ``/health``; the headers are empty if there was none."""
         is_in_region = self.is_any_region or headers.get("x-agentstate-region") == self.region
         is_reached = is_in_region and headers.get("x-agentstate-instance") == self.instance
         self.verified_until = time.monotonic() + 2 * _VERIFY_EVERY if is_reached else 0.0
@@ -64,15 +57,17 @@ class Leaders:
     after a request without a token has reached the named node.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, verify: Callable[[Leader], None]) -> None:
+        """``verify`` probes an address in the background."""
+        self._verify = verify
         self._is_enabled = settings.follow_leader
         # The user has allowed the client to send any request to these addresses.
         self._listed = {endpoint.url for endpoint in settings.endpoints} if settings.region is None else set()
         self._by_namespace: dict[str, Leader] = {}
         self._by_hint: dict[tuple[str, str, str | None], Leader] = {}
 
-    def pick(self, request: Request, start_probe: Callable[[Leader], None]) -> Leader | None:
-        """Returns the verified leader for a write. ``start_probe`` verifies an address in the background."""
+    def pick(self, request: Request) -> Leader | None:
+        """Returns the verified leader for a write."""
         leader = self._by_namespace.get(_namespace(request)) if self._by_namespace and _is_write(request) else None
         if leader is None:
             return None
@@ -81,13 +76,13 @@ class Leaders:
         if leader.writes >= _WRITES_PER_VERIFICATION and now >= leader.verify_at:
             leader.writes = 0
             leader.verify_at = now + _VERIFY_EVERY
-            start_probe(leader)
+            self._verify(leader)
         return leader if now < leader.verified_until else None
 
     def learn(self, request: Request, source: PooledEndpoint, headers: Mapping[str, str]) -> None:
         """Records the leader that a successful response names."""
-        has_news = self._by_namespace or "x-agentstate-leader" in headers
-        if not has_news or not self._is_enabled or not _is_write(request):
+        may_change = self._by_namespace or "x-agentstate-leader" in headers
+        if not may_change or not self._is_enabled or not _is_write(request):
             return
         ns = _namespace(request)
         url = headers.get("x-agentstate-leader", "")

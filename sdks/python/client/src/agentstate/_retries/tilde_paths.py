@@ -6,8 +6,8 @@ import re
 import time
 
 from .._answers import Request, is_older_nodes_unknown_route
-from .endpoint_pool import PooledEndpoint
 from ..errors import AgentStateError, ConfigurationError, ProtocolError, UnknownRouteError
+from .endpoint_pool import PooledEndpoint
 
 _DOT_SEGMENT = re.compile(r"[^?]*/(?:\.|%2e){1,2}(?:[/?]|$)", re.IGNORECASE)
 _DOTS = re.compile(r"/\.\.?(?=/|$)")

@@ -15,14 +15,14 @@ from datetime import datetime, timedelta
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from .._retries.attempts import backoff
 from .._concurrency.signals import raise_if_from_signal
-from .version import TaskVersion
 from .._input.unicode import beginning_of
+from .._retries.attempts import backoff
 from ..errors import AgentStateError, ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError
 from ..lease import AsyncClaimed, Claimed
 from ..models import LeaseRecord, StoredObject, Version
 from ..options import Retry, WorkOptions
+from .version import TaskVersion
 
 if TYPE_CHECKING:
     from ..async_client import AsyncNamespace

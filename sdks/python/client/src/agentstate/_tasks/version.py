@@ -10,10 +10,9 @@ from typing import Any, TypeVar, cast
 from weakref import WeakKeyDictionary
 
 from .. import _calls
-from .._async_transport import AsyncTransport
 from .._calls import Call
-from .._transport import Transport
 from .._concurrency.write_order import Turn
+from .._transport import AsyncTransport, Transport
 from ..lease import AsyncLease, Lease
 from ..models import BatchResult, Deleted, StoredObject
 from ..options import WriteOptions

@@ -11,21 +11,20 @@ from typing import Any
 
 from typing_extensions import Self, Unpack
 
-from . import _core
 from .._answers import Answer, Request
-from ._appends import Appends
-from .._async_transport import AsyncTransport
-from .._retries.attempts import is_transient
-from ._files import Download, FileChecks, FileSource, check_end, chunks_of, opened, upload_start
 from .._concurrency.per_loop import PerLoop
 from .._concurrency.per_process import PerProcess
-from ._content import Kind
-from ._core import Reading, info_of, stream_path
-from .._transport import Transport
 from .._concurrency.threads import THREADS
+from .._retries.attempts import is_transient
+from .._transport import AsyncTransport, Transport
 from ..errors import AgentStateError, ApiError, CompactedError, ConflictError, ConnectionError, NotFoundError
 from ..models import StreamInfo
 from ..options import CreateStreamOptions, ForkStreamOptions, StreamReadOptions
+from . import _core
+from ._appends import Appends
+from ._content import Kind
+from ._core import Reading, info_of, stream_path
+from ._files import Download, FileChecks, FileSource, check_end, chunks_of, opened, upload_start
 
 
 class _Producer:

@@ -8,9 +8,9 @@ from typing import Any, NamedTuple
 
 from .._answers import Request
 from .._calls import random_name
-from ._content import content_kind, encoded
 from .._input.unicode import ends_inside_character, well_formed
 from ..errors import PayloadTooLargeError
+from ._content import content_kind, encoded
 
 # The size of a request, within the default limit of the server.
 _MAX_REQUEST_BYTES = 1024 * 1024

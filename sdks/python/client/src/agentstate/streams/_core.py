@@ -7,12 +7,12 @@ from typing import Any, cast
 from urllib.parse import quote, urlencode
 
 from .._answers import Answer, Request
-from .._retries.attempts import backoff, is_transient
 from .._calls import encoded_id, moment_text, ns_path, random_name
-from ._content import Kind, complete_length, content_kind, json_bytes, values_of
+from .._retries.attempts import backoff, is_transient
 from ..errors import ConfigurationError, ProtocolError
 from ..models import StreamInfo
 from ..options import CreateStreamOptions, ForkStreamOptions, Retry, StreamExpiry, StreamReadOptions
+from ._content import Kind, complete_length, content_kind, json_bytes, values_of
 
 # Seconds that a node may wait for new data before it responds. The reader then sends another request.
 _POLL = 20.0

@@ -10,9 +10,9 @@ from contextlib import contextmanager
 from types import TracebackType
 from typing import BinaryIO, NamedTuple, Union
 
-from ._content import content_kind
 from ..errors import ConfigurationError, ConflictError, IntegrityError
 from ..models import StreamInfo
+from ._content import content_kind
 
 FileSource = Union[str, "os.PathLike[str]", BinaryIO]
 """A path, or a file that was opened in binary mode."""

@@ -7,16 +7,15 @@ import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Generator, Iterator
 from types import TracebackType
 
-from .._async_transport import AsyncTransport
-from ._event_stream import EventStreamParser
 from .._carriers.open_streams import OpenStream
 from .._concurrency.per_loop import PerLoop
 from .._concurrency.per_process import PerProcess
-from .._transport import Transport
-from ._core import Copy, WatchCore, with_version
+from .._transport import AsyncTransport, Transport
 from ..errors import AgentStateError, ConnectionError
 from ..models import LeaveEvent, WatchEvent
 from ..options import WatchOptions
+from ._core import Copy, WatchCore, with_version
+from ._event_stream import EventStreamParser
 
 
 class Watch:

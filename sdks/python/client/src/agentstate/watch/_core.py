@@ -4,20 +4,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from typing import Annotated, Any, Literal, NamedTuple, Union, cast
+from typing import Annotated, Any, Literal, NamedTuple, cast
 from urllib.parse import quote, urlencode
 
 from pydantic import Field, TypeAdapter, ValidationError
 
 from .. import _calls
 from .._answers import Request
-from .._retries.attempts import backoff, is_transient
 from .._calls import Call
 from .._input.conditions import check_read_filter
-from ._event_stream import StreamEvent
-from ._last_versions import LastVersions
-from ._progress import Progress
 from .._input.unicode import well_formed
+from .._retries.attempts import backoff, is_transient
 from ..checkpoint import CheckpointWriter
 from ..errors import (
     AgentStateError,
@@ -40,6 +37,9 @@ from ..models import (
     WireModel,
 )
 from ..options import Retry, WatchOptions, compares_objects
+from ._event_stream import StreamEvent
+from ._last_versions import LastVersions
+from ._progress import Progress
 
 Copy = Callable[[str], StoredObject | None]
 """Returns an object of a mirror."""
@@ -56,7 +56,7 @@ class _EndEvent(WireModel):
     reason: str = "unknown"
 
 
-_Wire = Union[PutEvent, LeaveEvent, DeleteEvent, BookmarkEvent, _OverflowEvent, _EndEvent]
+_Wire = PutEvent | LeaveEvent | DeleteEvent | BookmarkEvent | _OverflowEvent | _EndEvent
 _WIRE: TypeAdapter[_Wire] = TypeAdapter(Annotated[_Wire, Field(discriminator="type")])
 _KNOWN = frozenset({"PUT", "LEAVE", "DELETE", "BOOKMARK", "OVERFLOW", "END"})
 # Longest delay before a reconnect, in seconds.
