@@ -28,9 +28,13 @@ DIFFERENCES: Rules = [
     ("The asynchronous client", "The synchronous client"),
     (r"import asyncio\nimport builtins\n", "import builtins\nimport threading\nimport time\n"),
     (r"Awaitable, ", ""),
-    (r"Awaitable\[(.+)\]:", r"\1:"),
+    (r"Awaitable\[(.+)\](:|\]\n)", r"\1\2"),
     (r"concurrency: int = 1", "stop: threading.Event | None = None"),
-    (r"handler, concurrency, ", "handler, stop, "),
+    (r", concurrency, ", ", stop, "),
+    (
+        r"If it is lost, the handler is cancelled\.",
+        "Call ``lease.raise_if_lost()`` before each step that must not run twice.",
+    ),
     (r"Processes tasks until it is cancelled", "Processes tasks, one at a time, until ``stop`` is set"),
     (
         r"If the lease is lost or the worker is cancelled, .*\n.*at the same time\.",

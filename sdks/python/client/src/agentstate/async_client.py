@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import builtins
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from types import TracebackType
 from typing import Any
@@ -17,6 +18,7 @@ from ._answers import Answer, Request
 from ._calls import Page, Positions
 from ._concurrency.write_order import turn_of
 from ._tasks.version import single, write_async
+from ._tasks.worker import WorkResult, work_async
 from ._transport import AsyncTransport
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
@@ -64,7 +66,6 @@ from .search import AsyncEmbed, Embedder, SearchHit, SearchOptions, VectorSettin
 from .streams import AsyncStream
 from .tokens import ParentToken, TokenLimits, derive_token
 from .watch import AsyncWatch
-from .work import AsyncWorkHandler, work_async
 
 
 class AsyncNamespace:
@@ -83,10 +84,7 @@ class AsyncNamespace:
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
         with turn_of((self._transport, self.name), [object]) as turn:
-            if self._embedder.embed is not None:
-                [object] = await self._embedder.complete_async([object])
-            if self._fence is None and "lease" not in options:
-                return await self._transport.run(_calls.put(self.name, object, options), turn)
+            [object] = await self._embedder.complete_async([object])
             described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
             return await write_async(self._transport, self.name, *described, turn)
 
@@ -279,7 +277,11 @@ class AsyncNamespace:
         If the lease is lost or the worker is cancelled, the handler is cancelled, and again every 2 seconds until it
         ends. ``concurrency`` tasks are processed at the same time.
         """
-        await work_async(self, handler, concurrency, options)
+
+        def run(task: StoredObject, lease: AsyncLease) -> Awaitable[WorkResult]:
+            return handler(task, AsyncWork(lease, self.fenced_by(lease)))
+
+        await work_async(self, run, concurrency, options)
 
     def fenced_by(self, lease: Fence) -> AsyncNamespace:
         """Returns a view of this namespace whose writes succeed only while the lease is held."""
@@ -287,6 +289,20 @@ class AsyncNamespace:
 
     def _fenced(self, options: AnyWriteOptions) -> AnyWriteOptions:
         return options if self._fence is None else {**options, "lease": options.get("lease") or self._fence}
+
+
+@dataclass(frozen=True)
+class AsyncWork:
+    """The context of a task that a handler processes."""
+
+    lease: AsyncLease
+    """The lease on the task. If it is lost, the handler is cancelled."""
+    view: AsyncNamespace
+    """The namespace. Writes through it succeed only while the lease is held. Use it for every write to the task."""
+
+
+AsyncWorkHandler = Callable[[StoredObject, AsyncWork], Awaitable[WorkResult]]
+"""Processes one task. If it raises an error, the task is retried later."""
 
 
 class AsyncClient:
@@ -391,9 +407,6 @@ class AsyncClient:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        if "lease" not in options:
-            with turn_of((self._transport, ns), [object]) as turn:
-                return await self._transport.run(_calls.put(ns, object, options), turn)
         return await self.namespace(ns).put(object, **options)
 
     async def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:

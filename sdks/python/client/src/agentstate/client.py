@@ -7,6 +7,7 @@ import builtins
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from types import TracebackType
 from typing import Any
@@ -18,6 +19,7 @@ from . import _calls
 from ._answers import Answer, Request
 from ._calls import Page, Positions
 from ._tasks.version import single, write
+from ._tasks.worker import WorkResult, work
 from ._transport import Transport
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError
@@ -65,7 +67,6 @@ from .search import Embed, Embedder, SearchHit, SearchOptions, VectorSettings
 from .streams import Stream
 from .tokens import ParentToken, TokenLimits, derive_token
 from .watch import Watch
-from .work import WorkHandler, work
 
 
 class Namespace:
@@ -83,10 +84,7 @@ class Namespace:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        if self._embedder.embed is not None:
-            [object] = self._embedder.complete([object])
-        if self._fence is None and "lease" not in options:
-            return self._transport.run(_calls.put(self.name, object, options))
+        [object] = self._embedder.complete([object])
         described = single("put", object.get("id"), self._fenced(options), lambda all: _calls.put(self.name, object, all))
         return write(self._transport, self.name, *described)
 
@@ -272,7 +270,11 @@ class Namespace:
         failures, it gets the tags ``work: failed`` and ``error``, and waits until it is restarted.
         ``stop`` takes effect after the current task or, without one, within 2 seconds.
         """
-        work(self, handler, stop, options)
+
+        def run(task: StoredObject, lease: Lease) -> WorkResult:
+            return handler(task, Work(lease, self.fenced_by(lease)))
+
+        work(self, run, stop, options)
 
     def fenced_by(self, lease: Fence) -> Namespace:
         """Returns a view of this namespace whose writes succeed only while the lease is held."""
@@ -280,6 +282,20 @@ class Namespace:
 
     def _fenced(self, options: AnyWriteOptions) -> AnyWriteOptions:
         return options if self._fence is None else {**options, "lease": options.get("lease") or self._fence}
+
+
+@dataclass(frozen=True)
+class Work:
+    """The context of a task that a handler processes."""
+
+    lease: Lease
+    """The lease on the task. Call ``lease.raise_if_lost()`` before each step that must not run twice."""
+    view: Namespace
+    """The namespace. Writes through it succeed only while the lease is held. Use it for every write to the task."""
+
+
+WorkHandler = Callable[[StoredObject, Work], WorkResult]
+"""Processes one task. If it raises an error, the task is retried later."""
 
 
 class Client:
@@ -379,8 +395,6 @@ class Client:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        if "lease" not in options:
-            return self._transport.run(_calls.put(ns, object, options))
         return self.namespace(ns).put(object, **options)
 
     def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:

@@ -14,7 +14,7 @@ import httpx2
 
 from .._answers import MAX_PROBLEM_BYTES, Answer, connection_error, size_error, timeout_error
 from .._concurrency.per_process import current_process
-from .._concurrency.runtimes import Runtime, result
+from .._concurrency.runtimes import Runtime, result_of
 from ..errors import ConfigurationError, ConnectionError
 from .carrier import Attempt
 
@@ -92,7 +92,7 @@ class HttpxCarrier:
             else partial(next, response.iter_bytes(), None)
         )
         try:
-            while (chunk := await result(next_chunk())) is not None:
+            while (chunk := await result_of(next_chunk())) is not None:
                 content += chunk
                 if response.is_success and len(content) > attempt.max_bytes:
                     raise size_error(attempt.max_bytes)
@@ -117,10 +117,10 @@ class HttpxCarrier:
         await self._close(self.http)
 
     async def _send(self, request: httpx2.Request) -> httpx2.Response:
-        return await result(self.http.send(request, stream=True, follow_redirects=False, auth=None))
+        return await result_of(self.http.send(request, stream=True, follow_redirects=False, auth=None))
 
     async def _close(self, closable: Any) -> None:
-        await result(closable.aclose() if isinstance(self.http, httpx2.AsyncClient) else closable.close())
+        await result_of(closable.aclose() if isinstance(self.http, httpx2.AsyncClient) else closable.close())
 
 
 def _failure(attempt: Attempt, error: Exception) -> ConnectionError:

@@ -28,7 +28,7 @@ def complete(work: Coroutine[Any, Any, Value]) -> Value:
     raise AssertionError("a call of the blocking client was suspended")
 
 
-async def result(value: Awaitable[Value] | Value) -> Value:
+async def result_of(value: Awaitable[Value] | Value) -> Value:
     """Returns the result of a call that is either blocking or asynchronous."""
     return cast(Value, await value if hasattr(value, "__await__") else value)
 

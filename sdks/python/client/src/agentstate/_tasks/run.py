@@ -6,29 +6,23 @@ consecutive failures of one version, so a worker starts the count again after a 
 
 from __future__ import annotations
 
-import inspect
 import logging
 import time
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Any, Protocol, cast
 
+from .._concurrency.runtimes import result_of
 from .._concurrency.signals import raise_if_from_signal
 from .._input.unicode import beginning_of
 from .._retries.attempts import backoff
 from ..errors import AgentStateError, ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError
 from ..lease import AsyncClaimed, Claimed
 from ..models import LeaseRecord, StoredObject, Version
-from ..options import Retry, WorkOptions
+from ..options import Fence, Retry, WorkOptions
 from .version import TaskVersion
-
-if TYPE_CHECKING:
-    from ..async_client import AsyncNamespace
-    from ..client import Namespace
-
-Value = TypeVar("Value")
 
 _MAX_RETRY_DELAY = 300.0
 # No worker claims an abandoned task until this time is removed.
@@ -39,13 +33,24 @@ _HISTORY_VERSIONS = 32
 _LOG = logging.getLogger("agentstate")
 
 
+class TaskNamespace(Protocol):
+    """The calls that a worker makes, of ``Namespace`` or ``AsyncNamespace``."""
+
+    def claim(self, *args: Any, **options: Any) -> Any: ...
+    def history(self, *args: Any, **options: Any) -> Any: ...
+    def patch(self, *args: Any, **options: Any) -> Any: ...
+    def delete(self, id: str) -> Any: ...
+    def batch(self, operations: Any) -> Any: ...
+    def fenced_by(self, lease: Fence) -> TaskNamespace: ...
+
+
 class TaskRun:
     """The requests of a run. With the blocking client, its coroutines complete without an event loop.
 
     ``succeed``, ``fail`` and ``give_back`` each end the run and release the lease.
     """
 
-    def __init__(self, ns: Namespace | AsyncNamespace, claimed: Claimed | AsyncClaimed, options: WorkOptions) -> None:
+    def __init__(self, ns: TaskNamespace, claimed: Claimed | AsyncClaimed, options: WorkOptions) -> None:
         self.task = claimed.object
         self.is_replaced = False
         """Whether a producer has written the task during the run."""
@@ -75,7 +80,7 @@ class TaskRun:
         history: list[Version] = []
         with suppress(AgentStateError):
             pages = self._ns.history(self.task.id, limit=_HISTORY_VERSIONS, consistency="linearizable")
-            history = cast("list[Version]", await _value(pages.all()))
+            history = cast("list[Version]", await result_of(pages.all()))
         attempts, may_be_new = _runs_of(self.task, history)
         if attempts < self._attempts:
             self.task = await self._patch({"attempts": attempts})
@@ -115,11 +120,11 @@ class TaskRun:
         id_ = self.task.id
         if result is None:
             if self._version.seq:
-                await _value(self._view.delete(id_))
+                await result_of(self._view.delete(id_))
         elif isinstance(result, Mapping):
             await self._patch(_resetting(result))
         elif isinstance(result, Sequence) and all(isinstance(one, Mapping) for one in result):
-            await _value(self._view.batch([_resetting_op(one) if one.get("id") == id_ else one for one in result]))
+            await result_of(self._view.batch([_resetting_op(one) if one.get("id") == id_ else one for one in result]))
             if self._version.seq and not any(one.get("id") == id_ and one.get("op") != "check" for one in result):
                 await self._reset_attempts()
         else:
@@ -165,20 +170,20 @@ class TaskRun:
             await self._patch({"not_before": _NEVER})
 
     async def _patch(self, patch: Mapping[str, Any]) -> StoredObject:
-        return cast(StoredObject, await _value(self._view.patch(self.task.id, patch)))
+        return cast(StoredObject, await result_of(self._view.patch(self.task.id, patch)))
 
     async def _reset_attempts(self) -> None:
         """Applies to any version, because it changes nothing else."""
         lease = self._lease
         fence = LeaseRecord(key=lease.key, owner=lease.owner, token=lease.token, expires_at=lease.expires_at)
         try:
-            await _value(self._ns.patch(self.task.id, {"attempts": 0}, lease=fence))
+            await result_of(self._ns.patch(self.task.id, {"attempts": 0}, lease=fence))
         except NotFoundError:
             pass  # The task was deleted.
 
     async def _release(self) -> None:
         try:
-            await _value(self._lease.release())
+            await result_of(self._lease.release())
         except AgentStateError as error:
             # The lease expires on its own.
             self._report(None, error)
@@ -192,10 +197,6 @@ class TaskRun:
             is_outdated = self.is_replaced and isinstance(error, PreconditionFailedError)
             reason = "a newer version of the task runs next" if is_outdated else _text(error)
             _LOG.warning("task %r: %s: %s", self.task.id, problem, reason, exc_info=None if is_outdated else error)
-
-
-async def _value(result: Value | Awaitable[Value]) -> Value:
-    return cast(Value, await result if inspect.isawaitable(result) else result)
 
 
 def _runs_of(task: StoredObject, history: Sequence[Version]) -> tuple[int, bool]:
