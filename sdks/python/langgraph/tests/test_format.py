@@ -68,7 +68,7 @@ def test_a_later_format_is_refused(saver: AgentStateSaver, client: Client, ns: s
 
 
 async def test_a_step_and_a_load_take_one_request(ns: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_group_commit, "_WAIT_SECONDS", 60)
+    monkeypatch.setattr(_group_commit, "_DELAY_SECONDS", 60)
     routes: list[str] = []
 
     async def note(request: httpx2.Request) -> None:
@@ -124,7 +124,7 @@ async def test_a_cancelled_writer_does_not_stop_the_others(saver: AgentStateSave
 def test_a_rejected_put_does_not_fail_the_writes_in_its_commit(
     saver: AgentStateSaver, client: Client, ns: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_group_commit, "_WAIT_SECONDS", 0.5)
+    monkeypatch.setattr(_group_commit, "_DELAY_SECONDS", 0.5)
     first = put(saver, thread())
     second = put(saver, first)
     client.delete(ns, f"thread/t/c//{second['configurable']['checkpoint_id']}!")

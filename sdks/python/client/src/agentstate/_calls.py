@@ -34,6 +34,7 @@ from .models import (
     Query,
     StoredObject,
     Version,
+    WireModel,
 )
 from .options import BatchOptions, CallOptions, ClaimOptions, GetOptions, LeaseOptions, ReadOptions, WriteOptions
 from .search import SearchHit, SearchOptions, VectorSettings
@@ -185,6 +186,19 @@ def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOption
             check_characters(operation.get("id"))
     content = {"ops": operations}
     return _write(ns, "POST", "/batch", content, cast(WriteOptions, options), _model(BatchResult), op="batch")
+
+
+class Committed(WireModel):
+    """The response to a write with ``Prefer: return=minimal``."""
+
+    commit_seq: int
+
+
+def minimal_batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[Committed]:
+    """Like ``batch``, but the response doesn't repeat the stored objects."""
+    request = batch(ns, operations, options).request
+    request.headers["prefer"] = "return=minimal"
+    return Call(ns, request, _model(Committed))
 
 
 def list_page(

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any
 
 from agentstate import AsyncClient, Client, NotFoundError, PreconditionFailedError, SearchHit
-from agentstate._concurrency.threads import Threads
+from agentstate.adapters import Threads
 from agentstate.search import AsyncEmbed, Embedder, SearchOptions
 from agentstate.session_log import Objects, json_text, segment
 from google.adk.events import Event, get_active_events

@@ -1,8 +1,11 @@
-"""Copies the parts of a thread's newest checkpoint next to its head, so that one query loads the thread."""
+"""Bundles are objects with copies of the parts of a thread's newest checkpoint.
+
+Their ids follow that of the summary, so one query loads the thread.
+"""
 
 from collections.abc import Mapping, Sequence
 
-from ._ids import head_id
+from ._ids import summary_id
 from ._thread_objects import Operation
 
 BUNDLE = "langgraph.bundle"
@@ -16,7 +19,7 @@ NO_BUNDLES: Bundles = (frozenset(), frozenset())
 
 
 def bundle_ids(thread_id: str) -> list[str]:
-    return [f"{head_id(thread_id)}{number}" for number in "01"]
+    return [f"{summary_id(thread_id)}{number}" for number in "01"]
 
 
 def fit_into_bundles(parts: Mapping[str, str]) -> bool:

@@ -1,74 +1,75 @@
 """Stores a change of a thread: in one commit if it fits, and otherwise as an upload that its last commit completes."""
 
-from collections.abc import Mapping, Sequence
-from types import MappingProxyType
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 from uuid import uuid4
 
 from pydantic_core import to_json
 
 from ._expiry import UPLOAD
-from ._group_commit import BATCH_BYTES, Entry, GroupCommit
-from ._heads import Heads
-from ._ids import Scope
+from ._group_commit import BATCH_BYTES, Entry, GroupCommit, Task
+from ._ids import Scope, stream_prefix
+from ._summaries import Summaries
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, Operation, Streams, stream_markers
+
+# A change fails if another client deletes, prunes or renews the thread at the same time.
+_MAX_REBUILDS = 7
 
 
 class Change(NamedTuple):
     scope: Scope
-    last: Sequence[Operation]
-    """Applied atomically, with or after all of ``first`` and ``streams``."""
-    first: Sequence[Operation]
+    operations: Sequence[Operation]
+    """Applied atomically, with or after all of ``prerequisites`` and ``streams``."""
+    prerequisites: Sequence[Operation]
     streams: Streams
-    news: Mapping[str, Any] = MappingProxyType({})
-    """Fields for the thread's summary."""
+    summary_fields: Mapping[str, Any]
+    task: Task | None = None
 
 
-class Changes:
-    def __init__(self, heads: Heads) -> None:
-        self.heads = heads
-        self.objects = heads.objects
-        self.group = GroupCommit(heads)
-
-    async def store(self, change: Change) -> int:
-        """Returns the commit position. Raises one of ``CONFLICTS`` if a check fails, or the upload was deleted."""
-        operations = [*change.first, *change.last]
-        entry = self._entry(operations, change.news)
-        if change.streams or (change.first and (entry.size > BATCH_BYTES or len(operations) > BATCH_OPERATIONS)):
-            upload = Upload(self, change.scope)
-            await upload.add(change.first, change.streams)
-            return await upload.complete(change.last, change.news)
-        return await self.group.commit(change.scope.thread_id, entry)
-
-    async def commit(self, thread_id: str, operations: Sequence[Operation], news: Mapping[str, Any]) -> int:
-        return await self.group.commit(thread_id, self._entry(operations, news))
-
-    def _entry(self, operations: Sequence[Operation], news: Mapping[str, Any]) -> Entry:
-        encoded = self.heads.encode(operations)
-        return Entry(encoded, {one["id"] for one in operations}, len(encoded), news)
+Rebuild = Callable[[], Awaitable[Change]]
+"""Returns the same change for the current state of the thread."""
 
 
-class Upload:
-    """Several commits that need a marker, which any deletion of their objects removes first."""
+class Plan:
+    """The commits that are still to be sent.
 
-    def __init__(self, changes: Changes, scope: Scope) -> None:
-        self._changes = changes
-        self._thread_id = scope.thread_id
-        self._id = f"{scope.values()}!{uuid4()}"
-        self._has_marker = False
-        self._streams: Streams = {}
+    Several commits form an upload. It needs a marker, which any deletion of its objects removes first.
+    """
 
-    async def add(self, operations: Sequence[Operation], streams: Streams) -> None:
-        await self._send_all(stream_markers(self._thread_id, streams))
-        self._streams.update(dict.fromkeys(streams, b""))
-        await self._changes.objects.upload(streams, self._changes.heads.expiry.objects)
-        await self._send_all(operations)
+    def __init__(self, scope: Scope) -> None:
+        self.scope = scope
+        self.commits: deque[tuple[Entry, Streams]] = deque()
+        """Each with the streams that are uploaded after it."""
+        self.stream_ids: list[str] = []
+        self._marker_id: str | None = None
 
-    async def complete(self, operations: Sequence[Operation], news: Mapping[str, Any]) -> int:
-        marker = [{"op": "delete", "id": self._id}] if self._has_marker else []
-        return await self._send([*marker, *operations], news)
+    @staticmethod
+    def of(change: Change) -> "Plan":
+        plan = Plan(change.scope)
+        whole = Entry([*change.prerequisites, *change.operations], change.summary_fields, change.task)
+        fits = whole.size <= BATCH_BYTES and len(whole.operations) <= BATCH_OPERATIONS
+        if change.streams or (change.prerequisites and not fits):
+            plan.add(change.prerequisites, change.streams)
+            plan.complete(change.operations, change.summary_fields)
+        else:
+            plan.commits.append((whole, {}))
+        return plan
 
-    async def _send_all(self, operations: Sequence[Operation]) -> None:
+    def add(self, operations: Sequence[Operation], streams: Streams) -> None:
+        """Adds streams and operations to the upload."""
+        if streams:
+            self._add_batches(stream_markers(self.scope.thread_id, streams))
+            self.commits[-1][1].update(streams)
+            self.stream_ids += streams
+        self._add_batches(operations)
+
+    def complete(self, operations: Sequence[Operation], summary_fields: Mapping[str, Any]) -> None:
+        """Adds the last commit of the upload."""
+        marker = [{"op": "delete", "id": self._marker_id}] if self._marker_id else []
+        self.commits.append((Entry([*marker, *operations], summary_fields, None), {}))
+
+    def _add_batches(self, operations: Sequence[Operation]) -> None:
         batches: list[list[Operation]] = []
         batch_bytes = 0
         for operation in operations:
@@ -79,18 +80,53 @@ class Upload:
             batches[-1].append(operation)
             batch_bytes += size
         for batch in batches:
-            marker = {"op": "check"} if self._has_marker else {"op": "put", "type": UPLOAD}
-            await self._send([{**marker, "id": self._id}, *batch], {})
-            self._has_marker = True
+            marker = {"op": "check"} if self._marker_id else {"op": "put", "type": UPLOAD}
+            self._marker_id = self._marker_id or f"{self.scope.values()}!{uuid4()}"
+            self.commits.append((Entry([{**marker, "id": self._marker_id}, *batch], {}, None), {}))
 
-    async def _send(self, operations: Sequence[Operation], news: Mapping[str, Any]) -> int:
+
+class Changes:
+    def __init__(self, summaries: Summaries) -> None:
+        self.summaries = summaries
+        self.objects = summaries.objects
+        self.group_commit = GroupCommit(summaries)
+
+    async def store(self, change: Change, rebuild: Rebuild | None = None) -> int:
+        """Returns the commit position."""
+        return await self.send(Plan.of(change), rebuild)
+
+    async def send(self, plan: Plan, rebuild: Rebuild | None = None) -> int:
+        """Sends the commits of a plan, and returns the position of the last one. This is the only loop that retries.
+
+        - A commit without an outcome is sent again: the summary was outdated, or its group was rejected as a whole.
+        - After one of ``CONFLICTS``, a check has failed or the upload was deleted. The change is then built again.
+        """
+        queue, position, rebuilds = self.group_commit.queue(plan.scope.thread_id), 0, 0
         try:
-            return await self._changes.commit(self._thread_id, operations, news)
-        except CONFLICTS:
-            # A deletion of the thread misses a stream that is created after its marker was deleted.
-            objects = self._changes.objects
-            markers = [one["id"] for one in stream_markers(self._thread_id, self._streams)]
-            for id, marker in zip(self._streams, await objects.connection.get(markers), strict=True):
-                if marker is None:
-                    await objects.delete_stream(self._thread_id, id)
-            raise
+            while plan.commits:
+                entry, streams = plan.commits[0]
+                try:
+                    await queue.advance(entry)
+                    if isinstance(entry.outcome, Exception):
+                        raise entry.outcome
+                    if entry.outcome is not None:
+                        position = entry.outcome
+                        plan.commits.popleft()
+                        await self.objects.upload(streams, self.summaries.expiry.objects)
+                except CONFLICTS:
+                    await self._delete_orphans(plan)
+                    if rebuild is None or (rebuilds := rebuilds + 1) > _MAX_REBUILDS:
+                        raise
+                    plan = Plan.of(await rebuild())
+        finally:
+            if plan.commits:
+                queue.withdraw(plan.commits[0][0])
+        return position
+
+    async def _delete_orphans(self, plan: Plan) -> None:
+        """A deletion of the thread misses a stream that is created after its marker was deleted."""
+        thread_id = plan.scope.thread_id
+        markers = await self.objects.connection.get([stream_prefix(thread_id) + id for id in plan.stream_ids])
+        for id, marker in zip(plan.stream_ids, markers, strict=True):
+            if marker is None:
+                await self.objects.delete_stream(thread_id, id)

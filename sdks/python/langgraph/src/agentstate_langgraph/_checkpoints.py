@@ -5,35 +5,28 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequenc
 from typing import Any, NamedTuple
 
 from agentstate import IntegrityError, NotFoundError, StoredObject
-from agentstate._concurrency.per_process import PerProcess
+from agentstate.adapters import PerProcess
 from pydantic_core import to_json
 
 from ._bundles import BUNDLE, NO_BUNDLES, Bundles, bundle_ids, fit_into_bundles, rebundled
 from ._changes import Change, Changes
 from ._connection import T
 from ._deletion import DELETION
-from ._group_commit import Entry
-from ._heads import CHECKPOINT, FORMAT, THREAD, check_format
+from ._group_commit import Task
+from ._summaries import CHECKPOINT, FORMAT, THREAD, check_format
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
-from ._summaries import news_of_writes
-from ._thread_objects import CONFLICTS, Operation, Streams, pack
+from ._readable_fields import summary_fields_of_writes
+from ._thread_objects import Operation, Streams, pack
 from ._values import Serialized, Value, join, split
 
 WRITES = "langgraph.writes"
-# An attempt fails if another client deletes, prunes or renews the thread at the same time.
-_ATTEMPTS = 8
 # Memory for the values of recent checkpoints, and the estimated overhead of each value and checkpoint.
 _CACHE_BYTES = 64 * 1024 * 1024
 _CACHE_ENTRY_BYTES = 2_048
-# Most reads need the head, two bundles, and one checkpoint with few writes. Later pages are larger.
+# Most reads need the summary, two bundles, and one checkpoint with few writes. Later pages are larger.
 _FIRST_PAGE_OBJECTS = 6
 _PAGE_OBJECTS = 200
-# Smaller writes are packed by the thread that sends them. Compressing and hashing release the GIL, so the put of the
-# same step would otherwise overtake its writes, and each would need a request of its own.
-_DEFERRED_BYTES = 64 * 1024
-# An operation without its body.
-_OPERATION_BYTES = 1_024
 
 
 class Found(NamedTuple):
@@ -59,8 +52,7 @@ class Draft(NamedTuple):
     changed: Mapping[str, Serialized | None]
     serialize: Callable[[str], Serialized | None]
     """Returns the value of an unchanged channel, in case the parent doesn't have it."""
-    news: Mapping[str, Any]
-    """Fields for the thread's summary."""
+    summary_fields: Mapping[str, Any]
     searchable: Callable[["Base | None"], Mapping[str, Any]]
     """Returns the fields for searches, given the parent."""
 
@@ -128,16 +120,6 @@ def _bundled(scope: Scope, body: Mapping[str, Any], known: Mapping[str, str | No
     return parts if len(parts) == len(ids) and fit_into_bundles(parts) else {}
 
 
-async def _repeated(attempt: Callable[[bool], Awaitable[None]]) -> None:
-    """Repeats a write after a conflict. The argument is true for the first attempt."""
-    for number in range(_ATTEMPTS - 1):
-        try:
-            return await attempt(number == 0)
-        except CONFLICTS:
-            continue
-    await attempt(False)
-
-
 class Checkpoints:
     def __init__(self, changes: Changes, recent: RecentCheckpoints) -> None:
         self.changes = changes
@@ -146,26 +128,32 @@ class Checkpoints:
         self._connection = changes.objects.connection
 
     async def put(self, draft: Draft) -> None:
-        async def attempt(is_first: bool) -> None:
-            await self._put_on(await self._base_of(draft, self.recent.get(draft.scope) if is_first else None), draft)
+        stored: Base
 
-        await _repeated(attempt)
+        async def build(cached: Base | None = None) -> Change:
+            nonlocal stored
+            change, stored = self._change_of(await self._base_of(draft, cached), draft)
+            return change
+
+        commit_seq = await self.changes.store(await build(self.recent.get(draft.scope)), build)
+        self.recent.set(draft.scope, stored._replace(commit_seq=commit_seq))
 
     async def _base_of(self, draft: Draft, cached: Base | None) -> Base | None:
         if not draft.parent or draft.parent == draft.checkpoint_id:
             return None
         if cached and cached.id == draft.scope.checkpoints(draft.parent):
             return cached
-        # The parent is usually the latest checkpoint, which comes with the head and the bundles.
+        # The parent is usually the latest checkpoint, which comes with the summary and the bundles.
         found = await self.find(draft.scope)
         if found and found.body["checkpoint_id"] != draft.parent:
             found = await self.find(draft.scope, draft.parent)
         return await self.unless_deleted(found, self.load(found)) if found else None
 
-    async def _put_on(self, base: Base | None, draft: Draft) -> None:
+    def _change_of(self, base: Base | None, draft: Draft) -> tuple[Change, Base]:
+        """Returns the change that stores a checkpoint, and the checkpoint without its commit position."""
         scope = draft.scope
         streams: Streams = {}
-        values, first = self._values_of(base, draft, streams)
+        values, new_parts = self._values_of(base, draft, streams)
         body = {
             "format": FORMAT,
             "thread_id": scope.thread_id,
@@ -180,17 +168,17 @@ class Checkpoints:
         parts, bundles = (base.parts, base.bundles) if base else ({}, NO_BUNDLES)
         puts: Sequence[Operation] = ()
         # Most steps store no part, and the bundles have all those of their parent.
-        if first or not parts.keys() <= bundles[0] | bundles[1]:
-            parts = _bundled(scope, body, {**parts, **{one["id"]: one["body"].get("data") for one in first}})
+        if new_parts or not parts.keys() <= bundles[0] | bundles[1]:
+            parts = _bundled(scope, body, {**parts, **{one["id"]: one["body"].get("data") for one in new_parts}})
             bundles, puts = rebundled(scope.thread_id, bundles, parts)
         id = scope.checkpoints(draft.checkpoint_id)
-        last: list[Operation] = [{"op": "put", "id": id, "type": CHECKPOINT, "tags": draft.tags, "body": body}, *puts]
+        operations = [{"op": "put", "id": id, "type": CHECKPOINT, "tags": draft.tags, "body": body}, *puts]
         if base:
-            last.append({"op": "check", "id": base.id, "if_match": base.commit_seq})
+            operations.append({"op": "check", "id": base.id, "if_match": base.commit_seq})
         size = sum(len(value.content) for value in values.values())
-        news = {} if scope.checkpoint_ns else {**draft.news, "checkpoint_id": draft.checkpoint_id, "size": size}
-        commit_seq = await self.changes.store(Change(scope, last, first, streams, news))
-        self.recent.set(scope, Base(id, commit_seq, values, parts, bundles, body.get("said")))
+        fields = {**draft.summary_fields, "checkpoint_id": draft.checkpoint_id, "size": size}
+        change = Change(scope, operations, new_parts, streams, {} if scope.checkpoint_ns else fields)
+        return change, Base(id, 0, values, parts, bundles, body.get("said"))
 
     def _values_of(self, base: Base | None, draft: Draft, streams: Streams) -> tuple[dict[str, Value], list[Operation]]:
         """Returns the values of a new checkpoint, and the puts of their new parts."""
@@ -216,31 +204,19 @@ class Checkpoints:
         """Stores the writes of one call as one object. Its checkpoint need not exist yet."""
         content = b"".join([value[1] for _, _, value in writes])
         body = {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
-        prefix = scope.checkpoints(checkpoint_id)
-        described = to_json(body)
-        channels = [channel for channel, _, _ in writes]
-        news = {} if scope.checkpoint_ns else news_of_writes(checkpoint_id, task["task_id"], channels)
+        prefix, channels = scope.checkpoints(checkpoint_id), [channel for channel, _, _ in writes]
+        fields = {} if scope.checkpoint_ns else summary_fields_of_writes(checkpoint_id, task["task_id"], channels)
         # No checkpoint follows an error or an interrupt.
         expects_put = "__error__" not in channels and "__interrupt__" not in channels
 
-        def operations(streams: Streams) -> list[Operation]:
-            id = prefix + digest(described + content)
-            return [{"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}]
+        async def build() -> Change:
+            id, streams = prefix + digest(to_json(body) + content), Streams()
+            put = {"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}
+            return Change(scope, [put], (), streams, fields, Task(f"{prefix} {task['task_id']}", expects_put))
 
-        async def attempt(_: bool) -> None:
-            streams: Streams = {}
-            packed = operations(streams) if len(content) > _DEFERRED_BYTES else None
-            if packed and streams:
-                await self.changes.store(Change(scope, packed, (), streams, news))
-                return
-            encode = self.changes.heads.encode
-            encoded = encode(packed) if packed else None
-            size = len(encoded) if encoded else len(described) + 2 * len(content) + _OPERATION_BYTES
-            keys = {f"{prefix} {task['task_id']}"}
-            entry = Entry(encoded or (lambda: encode(operations({}))), keys, size, news, True, expects_put)
-            await self.changes.group.commit(scope.thread_id, entry)
-
-        await _repeated(attempt)
+        with self.changes.group_commit.queue(scope.thread_id).announcing_writes():
+            change = await build()
+        await self.changes.store(change, build)
 
     async def find(self, scope: Scope, checkpoint_id: str | None = None) -> Found | None:
         """Returns a checkpoint; without an id, the latest one."""
@@ -248,7 +224,7 @@ class Checkpoints:
 
     async def scan(self, scope: Scope, only: str | None = None, below: str | None = None) -> AsyncIterator[Found]:
         """Yields checkpoints of a scope, newest first. In this order, writes come directly before their checkpoint."""
-        heads, is_live = self.changes.heads, False
+        summaries, is_live = self.changes.summaries, False
         writes: list[StoredObject] = []
         bundles: dict[str, dict[str, str]] = {}
         limit = _FIRST_PAGE_OBJECTS
@@ -259,7 +235,7 @@ class Checkpoints:
                 if one.type == DELETION:
                     return
                 if one.type == THREAD:
-                    heads.saw(scope.thread_id, one)
+                    summaries.saw(scope.thread_id, one)
                     is_live = True
                 elif one.type == BUNDLE:
                     bundles[one.id] = dict(zip(one.body["ids"], one.body["data"], strict=True))
@@ -267,9 +243,9 @@ class Checkpoints:
                     writes.append(one)
                 else:
                     check_format(one)
-                    heads.saw_checkpoint(scope.thread_id, one)
-                    # The objects of an expired thread outlive its head.
-                    if one.expires_at and not (is_live := is_live or await heads.is_live(scope.thread_id)):
+                    summaries.saw_checkpoint(scope.thread_id, one)
+                    # The objects of an expired thread outlive its summary.
+                    if one.expires_at and not (is_live := is_live or await summaries.is_live(scope.thread_id)):
                         return
                     own = [each for each in writes if each.id.startswith(one.id)]
                     yield Found(one.id, one.commit_seq, one.body, own, bundles)

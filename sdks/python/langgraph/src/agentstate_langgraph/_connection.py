@@ -12,19 +12,14 @@ from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from agentstate import AsyncClient, Client, Query, StoredObject
-from agentstate._answers import Answer, Request
-from agentstate._calls import Page, query_page
-from agentstate._concurrency.per_process import PerProcess
-from agentstate._concurrency.threads import THREADS
-from agentstate._unsettled import UnsettledWrites
-from agentstate._concurrency.write_order import LOOP_ORDER, Turn, WriteOrder
+from agentstate.adapters import PerProcess, Threads, Turn, WriteOrder, Writer
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, T]]
 
 PAGE_OBJECTS = 1_000
+THREADS = Threads()
 _LOOP_CHECK_SECONDS = 0.5
-_THREAD_ORDER = PerProcess(lambda: WriteOrder(concurrent.futures.Future))
 _PUT_NUMBERS = itertools.count()
 
 
@@ -46,7 +41,7 @@ class Connection:
         self._owns_client = isinstance(client, str)
         self.namespace = self.client.namespace(namespace)
         self.is_async = isinstance(client, AsyncClient)
-        self._unsettled = UnsettledWrites(self.client._transport, namespace)
+        self.writer = Writer(self.client, namespace, "langgraph", blocks=True)
         # The first two loops that have used the client. A forked child inherits loops that only seem to run.
         self._loops: PerProcess[set[asyncio.AbstractEventLoop]] = PerProcess(set)
         self._note_loop()
@@ -95,16 +90,16 @@ class Connection:
         """Like ``run``, after the earlier writes to ids with a prefix. Puts run together, and can share a commit."""
         if self.is_async:
             return self.run(self.awrite(prefix, work, is_put=is_put))
-        with self._turn(_THREAD_ORDER.get(), prefix, is_put) as turn:
+        with self._turn(WriteOrder.of_threads(), prefix, is_put) as turn:
             return self._run_in_turn(turn, prefix, work)
 
     async def awrite(self, prefix: str, work: Work[T], *, is_put: bool = False) -> T:
         """Like ``write``. In a thread, the work outlasts a cancellation, and keeps its turn."""
         if self.is_async:
-            with self._turn(LOOP_ORDER.get(), prefix, is_put) as turn:
+            with self._turn(WriteOrder.of_loop(), prefix, is_put) as turn:
                 await turn.wait()
                 return await self.arun(self._settled(prefix, work))
-        turn = self._turn(_THREAD_ORDER.get(), prefix, is_put)
+        turn = self._turn(WriteOrder.of_threads(), prefix, is_put)
         running: concurrent.futures.Future[T] = THREADS.start(self._run_in_turn, turn, prefix, work)
         running.add_done_callback(turn.end)
         return await asyncio.wrap_future(running)
@@ -117,33 +112,17 @@ class Connection:
         return self.run(self._settled(prefix, work))
 
     async def _settled(self, prefix: str, work: Work[T]) -> T:
-        await self._unsettled.settle(prefix, self._send)
+        await self.writer.settle(prefix)
         return await work()
-
-    async def send(self, prefix: str, request: Request) -> Answer:
-        """Sends a write to ids with a prefix. No earlier one that was cancelled or has failed is applied after it."""
-        await self._unsettled.settle(prefix, self._send)
-        with self._unsettled.sending(prefix, request):
-            return await self._send(request)
-
-    async def _send(self, request: Request) -> Answer:
-        return await result(self.client._transport.send(request))
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
         return await result(self.namespace.get_many(ids, consistency="linearizable")) if ids else []
 
     async def query(self, query: Mapping[str, Any], limit: int = 2**53) -> list[StoredObject]:
-        """Sends plain calls, because the generators of ``Namespace.query`` would slow every load."""
-        found: list[StoredObject] = []
-        cursor = None
-        while len(found) < limit:
-            size = min(limit - len(found), PAGE_OBJECTS)
-            call = query_page(self.namespace.name, cast(Query, query), size, cursor, {}, None)
-            page: Page[StoredObject] = await result(self.client._transport.run(call))
-            found += page.items
-            if (cursor := page.next_cursor) is None:
-                break
-        return found
+        pages = self.namespace.query(
+            cast(Query, query), limit=limit, page_size=PAGE_OBJECTS, consistency="linearizable"
+        )
+        return await result(pages.all())
 
     async def count(self, filter: Mapping[str, Any]) -> int:
         return await result(self.namespace.count(cast(Query, filter), consistency="linearizable"))

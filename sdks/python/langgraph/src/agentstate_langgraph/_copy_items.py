@@ -4,9 +4,9 @@ import warnings
 from collections.abc import Callable
 from typing import NamedTuple
 
-from agentstate._concurrency.threads import THREADS
 from langgraph.store.base import BaseStore, Item
 
+from ._connection import THREADS
 from ._copy_report import CopyError, reporter, same
 from ._copy_sql import set_up
 from ._copy_stores import Record, records_of, utc

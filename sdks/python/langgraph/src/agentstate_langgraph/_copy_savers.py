@@ -9,13 +9,13 @@ from agentstate import StoredObject
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple
 
-from ._changes import Change, Changes
+from ._changes import Change, Changes, Rebuild
 from ._checkpoints import Checkpoints, RecentCheckpoints, part_ids, scope_of
 from ._connection import Connection
 from ._copy_sql import Row, Sql, is_a
-from ._heads import CHECKPOINT, Heads
+from ._summaries import CHECKPOINT, Summaries
 from ._ids import Scope, thread_prefix
-from ._summaries import updated
+from ._readable_fields import updated
 from ._thread_objects import Operation, Streams, ThreadObjects
 from .saver import AgentStateSaver
 
@@ -110,18 +110,21 @@ class _BufferedChanges(Changes):
     """
 
     def __init__(self, direct: Changes) -> None:
-        super().__init__(direct.heads)
+        super().__init__(direct.summaries)
         self._puts: dict[str, Operation] = {}
         self._streams: Streams = {}
-        self._news: dict[str, Any] = {}
+        self._summary_fields: dict[str, Any] = {}
         self._bytes = 0
         self._scope = Scope("", "")
 
-    async def store(self, change: Change) -> int:
-        puts = {one["id"]: one for one in [*change.first, *change.last] if one["op"] == "put"}
+    async def store(self, change: Change, rebuild: Rebuild | None = None) -> int:
+        if change.task and not change.streams:
+            # Commit positions order the writes of a task, so each call needs its own.
+            return await super().store(change, rebuild)
+        puts = {one["id"]: one for one in [*change.prerequisites, *change.operations] if one["op"] == "put"}
         self._puts.update(puts)
         self._streams.update(change.streams)
-        updated(self._news, [change.news])
+        updated(self._summary_fields, [change.summary_fields])
         self._bytes += len(json.dumps(puts)) + sum(map(len, change.streams.values()))
         self._scope = change.scope
         if self._bytes > _BUFFER_BYTES:
@@ -130,8 +133,8 @@ class _BufferedChanges(Changes):
 
     async def flush(self) -> None:
         puts = list(self._puts.values())
-        change = Change(self._scope, puts[-1:], puts[:-1], self._streams, self._news)
-        self._puts, self._streams, self._news, self._bytes = {}, {}, {}, 0
+        change = Change(self._scope, puts[-1:], puts[:-1], self._streams, self._summary_fields)
+        self._puts, self._streams, self._summary_fields, self._bytes = {}, {}, {}, 0
         if puts:
             await super().store(change)
 
@@ -164,9 +167,10 @@ class _AgentStateThreads(Threads):
     def thread_ids(self) -> Iterator[str]:
         query: dict[str, object] = {"prefix": "thread/", "type": CHECKPOINT, "fields": ["thread_id"], "order": "id"}
         while found := self._connection.run(self._connection.query(query, 1)):
-            if not found[0].expires_at or self._connection.run(self._buffer.heads.is_live(found[0].body["thread_id"])):
-                yield found[0].body["thread_id"]
-            query["id"] = {"gt": f"{thread_prefix(found[0].body['thread_id'])}~"}
+            thread_id = found[0].body["thread_id"]
+            if not found[0].expires_at or self._connection.run(self._buffer.summaries.is_live(thread_id)):
+                yield thread_id
+            query["id"] = {"gt": f"{thread_prefix(thread_id)}~"}
 
     def addresses(self, thread_id: str) -> list[tuple[str, str]]:
         found = self._connection.run(self._original._checkpoints.addresses(prefix=f"{thread_prefix(thread_id)}c/"))
@@ -189,7 +193,8 @@ class _AgentStateThreads(Threads):
             some = needed[start : start + _PARTS_PER_REQUEST]
             parts.update(zip(some, await self._connection.get(some), strict=True))
         prefetched = ThreadObjects(_Prefetched(self._connection, parts))
-        reader = self._view(Changes(Heads(prefetched, self._buffer.heads.expiry, self._buffer.heads.own_type)))
+        shared = self._buffer.summaries
+        reader = self._view(Changes(Summaries(prefetched, shared.expiry, shared.own_type)))
         self._paths = {
             one.body["checkpoint_id"]: {write.body["task_id"]: write.body["task_path"] for write in one.writes}
             for one in found

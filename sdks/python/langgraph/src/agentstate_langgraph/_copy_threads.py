@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from agentstate._concurrency.threads import THREADS
 from langgraph.checkpoint.base import (
     WRITES_IDX_MAP,
     BaseCheckpointSaver,
@@ -16,6 +15,7 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.types import RESUME
 
+from ._connection import THREADS
 from ._copy_report import CopyError, reporter, same
 from ._copy_savers import Threads, config_of, threads_of
 from ._copy_sql import is_a, set_up

@@ -1,16 +1,16 @@
-"""Deletes a whole thread. A mark replaces its head, so no write succeeds until the last object is gone."""
+"""Deletes a whole thread. A mark replaces its summary, so no write succeeds until the last object is gone."""
 
 from agentstate import Erasure
 
 from ._connection import result
-from ._ids import head_id, stream_prefix, thread_prefix
+from ._ids import summary_id, stream_prefix, thread_prefix
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, STREAM, Operation, ThreadObjects
 
 DELETION = "langgraph.deletion"
 
 
 async def delete_thread(objects: ThreadObjects, thread_id: str, **condition: object) -> None:
-    mark = {"op": "put", "id": head_id(thread_id), "type": DELETION, **condition}
+    mark = {"op": "put", "id": summary_id(thread_id), "type": DELETION, **condition}
     await finish_deletion(objects, thread_id, await objects.write(thread_id, [mark]))
 
 
@@ -27,7 +27,7 @@ async def finish_deletion(objects: ThreadObjects, thread_id: str, mark_seq: int)
             if await _delete_page(objects, thread_id, mark_seq):
                 return
         except CONFLICTS:
-            [mark] = await objects.connection.get([head_id(thread_id)])
+            [mark] = await objects.connection.get([summary_id(thread_id)])
             if mark is None or mark.type != DELETION:
                 return
             mark_seq = mark.commit_seq
@@ -35,7 +35,7 @@ async def finish_deletion(objects: ThreadObjects, thread_id: str, mark_seq: int)
 
 async def _delete_page(objects: ThreadObjects, thread_id: str, mark_seq: int) -> bool:
     """Deletes in the order of the ids, so an interruption leaves no checkpoint without its values."""
-    mark: Operation = {"op": "check", "id": head_id(thread_id), "if_match": mark_seq}
+    mark: Operation = {"op": "check", "id": summary_id(thread_id), "if_match": mark_seq}
     page = await objects.connection.query({"prefix": thread_prefix(thread_id), "fields": []}, BATCH_OPERATIONS)
     deletes = [{"op": "delete", "id": one.id} for one in page if one.type not in (STREAM, DELETION)]
     streams = [one.id.removeprefix(stream_prefix(thread_id)) for one in page if one.type == STREAM]

@@ -1,4 +1,4 @@
-"""Keeps every object of a thread alive for at least as long as its head; see FORMAT.md of the TypeScript package."""
+"""Keeps every object of a thread alive for at least as long as its summary; see FORMAT.md of the TypeScript package."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -6,7 +6,7 @@ from datetime import datetime
 
 from agentstate import NotFoundError, PayloadTooLargeError, StoredObject
 
-from ._ids import head_id, renewal_id, stream_prefix, thread_prefix
+from ._ids import summary_id, renewal_id, stream_prefix, thread_prefix
 from ._ranks import rank_of
 from ._thread_objects import BATCH_OPERATIONS, STREAM, Operation, Streams, ThreadObjects, pack, stream_markers
 
@@ -24,13 +24,13 @@ class Expiry:
     def __init__(self, minutes: float | None) -> None:
         if minutes is not None and (isinstance(minutes, bool) or not 0 < minutes <= _MAX_MINUTES):
             raise ValueError(f"ttl_minutes must be above 0 and at most 50 years, but is {minutes!r}")
-        self.head = None if minutes is None else max(1, round(minutes * 60))
-        self.period = max(self.head // 2, _MIN_PERIOD_SECONDS) if self.head else _REMOVAL_SECONDS
-        self.objects = self.head and self.head + self.period
+        self.summary = None if minutes is None else max(1, round(minutes * 60))
+        self.period = max(self.summary // 2, _MIN_PERIOD_SECONDS) if self.summary else _REMOVAL_SECONDS
+        self.objects = self.summary and self.summary + self.period
 
     def marker(self, thread_id: str) -> Operation:
-        """Returns the put that starts a period. Writes may extend the life of the head until this object expires."""
-        body = {"ttl_seconds": self.head}
+        """Returns the put that starts a period. Writes may extend the life of the summary until this object expires."""
+        body = {"ttl_seconds": self.summary}
         return {"op": "put", "id": renewal_id(thread_id), "type": _RENEWAL, "body": body, "ttl_seconds": self.period}
 
     def applied_to(self, operations: Sequence[Operation]) -> Sequence[Operation]:
@@ -42,17 +42,17 @@ class Expiry:
 class Renewal:
     """Gives the objects of a thread a new time to live, or removes it."""
 
-    def __init__(self, objects: ThreadObjects, expiry: Expiry, head: StoredObject) -> None:
+    def __init__(self, objects: ThreadObjects, expiry: Expiry, summary: StoredObject) -> None:
         self._objects = objects
         self._expiry = expiry
-        self._head = head
-        self._thread_id: str = head.body["thread_id"]
+        self._summary = summary
+        self._thread_id: str = summary.body["thread_id"]
 
     async def advance(self, marker: StoredObject | None) -> None:
-        """Takes the next step. The caller reads the head and the marker again, until the head names the marker."""
-        expiry, head, write = self._expiry, self._head, self._objects.write
-        unchanged = {"id": head.id, "if_match": head.commit_seq}
-        if marker is None or marker.body["ttl_seconds"] != expiry.head:
+        """Takes the next step. The caller reads both objects again, until the summary names the marker."""
+        expiry, summary, write = self._expiry, self._summary, self._objects.write
+        unchanged = {"id": summary.id, "if_match": summary.commit_seq}
+        if marker is None or marker.body["ttl_seconds"] != expiry.summary:
             condition = {"if_match": marker.commit_seq} if marker else {"if_none_match": True}
             await write(
                 self._thread_id, [{"op": "check", **unchanged}, {**expiry.marker(self._thread_id), **condition}]
@@ -62,13 +62,13 @@ class Renewal:
         renewed = None
         if not self._outlives_objects(marker):
             await self._renew_objects(marker, check)
-            renewed, check = (marker.commit_seq, check) if expiry.head else (None, {**check, "op": "delete"})
-        patch = {"ttl_seconds": expiry.head, "body": {"renewed": renewed}}
+            renewed, check = (marker.commit_seq, check) if expiry.summary else (None, {**check, "op": "delete"})
+        patch = {"ttl_seconds": expiry.summary, "body": {"renewed": renewed}}
         await write(self._thread_id, [check, {"op": "patch", **unchanged, "patch": patch}])
 
     def _outlives_objects(self, marker: StoredObject) -> bool:
-        """Whether the life of the head must be shortened first."""
-        ttl, end = self._expiry.objects, self._head.expires_at
+        """Whether the life of the summary must be shortened first."""
+        ttl, end = self._expiry.objects, self._summary.expires_at
         return ttl is not None and (end is None or (time_of(end) - time_of(marker.ts)).total_seconds() > ttl)
 
     async def _renew_objects(self, marker: StoredObject, check: Operation) -> None:
@@ -78,7 +78,7 @@ class Renewal:
         operations, replaced = [], []
         for one in await objects.connection.query(query):
             has_ttl = one.ttl_seconds == ttl
-            if one.id in (head_id(thread_id), marker.id) or (has_ttl and one.commit_seq > marker.commit_seq):
+            if one.id in (summary_id(thread_id), marker.id) or (has_ttl and one.commit_seq > marker.commit_seq):
                 continue
             if one.type == STREAM and not has_ttl:
                 replaced.append(one.id.removeprefix(stream_prefix(thread_id)))

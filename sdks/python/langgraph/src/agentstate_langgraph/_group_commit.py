@@ -1,136 +1,171 @@
-"""Joins the concurrent writes of a thread into one commit. Each call returns only when its write is committed.
+"""Joins the concurrent writes of a thread into one commit.
 
 LangGraph calls ``put_writes`` for the last task of a step, and ``put`` right after it, from two threads or asyncio
-tasks. The first call therefore waits briefly for the second one.
+tasks. The first to arrive therefore waits briefly for the other, as with PostgreSQL's ``commit_delay``.
 """
 
 import asyncio
+import concurrent.futures
 import threading
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, NamedTuple
+from weakref import WeakValueDictionary
 
-from agentstate import ApiError
-from agentstate._concurrency.waiters import AsyncWaiter, Waiter
-from agentstate._concurrency.per_process import PerProcess
-from agentstate._concurrency.signals import raise_if_from_signal
+from agentstate import AgentStateError, ApiError
+from agentstate.adapters import PerProcess
+from pydantic_core import to_json
 
-from ._connection import result
-from ._heads import Heads
-from ._thread_objects import BATCH_OPERATIONS
+from ._summaries import Summaries
+from ._thread_objects import BATCH_OPERATIONS, Operation
 
 # Leaves room below the server's default request limit of 1 MiB.
 BATCH_BYTES = 768 * 1024
-_WAIT_SECONDS = 0.005
-# Writes stop waiting after this many waits in vain, for example if a delta channel makes the put wait for them.
-_PATIENCE = 3
+_DELAY_SECONDS = 0.005
 _REJECTIONS = (400, 404, 412, 413)
 
 
-@dataclass(eq=False)
+class Task(NamedTuple):
+    """The task whose writes an entry stores."""
+
+    key: str
+    expects_put: bool
+
+
 class Entry:
     """Operations that must be committed together."""
 
-    encoded: bytes | Callable[[], bytes]
-    """The result of ``Heads.encode``. A function is called by the sender, once for each attempt."""
-    keys: set[str]
-    """One for each operation: its id or, for writes, their task. Two entries with the same key never share a commit."""
-    size: int
-    news: Mapping[str, Any]
-    is_writes: bool = False
-    expects_put: bool = False
-    is_alone: bool = False
-    outcome: int | Exception | None = None
-
-
-class _Queue:
-    """The unfinished entries of one thread."""
-
-    def __init__(self) -> None:
-        self.entries: list[Entry] = []
-        self.sending: list[Entry] = []
-        self.waiters: list[Waiter | AsyncWaiter] = []
-        """One for each caller."""
-        self.commits = 0
-
-    def take(self) -> list[Entry]:
-        keys: set[str] = set()
-        size = 0
-        for entry in self.entries:
-            fits = size + entry.size <= BATCH_BYTES and len(keys) + len(entry.keys) <= BATCH_OPERATIONS
-            if self.sending and (entry.is_alone or self.sending[0].is_alone or not fits or keys & entry.keys):
-                break
-            self.sending.append(entry)
-            keys |= entry.keys
-            size += entry.size
-        return self.sending
-
-    def finish(self) -> None:
-        self.entries = [entry for entry in self.entries if entry.outcome is None]
-        self.sending = []
-        self.commits += 1
-        for waiter in self.waiters:
-            waiter.wake()
+    def __init__(self, operations: Sequence[Operation], summary_fields: Mapping[str, Any], task: Task | None) -> None:
+        self.operations = operations
+        self.summary_fields = summary_fields
+        self.task = task
+        self.size = len(to_json(operations))
+        self.keys = {task.key} if task else {one["id"] for one in operations}
+        """Entries with a key in common never share a commit. Commit positions order the writes of a task."""
+        self.is_alone = False
+        self.outcome: int | AgentStateError | None = None
 
 
 class GroupCommit:
-    def __init__(self, heads: Heads) -> None:
-        self._heads = heads
-        self._patience = 1
+    def __init__(self, summaries: Summaries) -> None:
+        self.summaries = summaries
+        self.is_delay_useful = True
+        """False after a delay in vain. With a delta channel, for example, the put starts only after the writes end."""
         # A forked child inherits none of the threads that would send the queues or release the lock.
-        self._state: PerProcess[tuple[threading.Lock, dict[object, _Queue]]] = PerProcess(
-            lambda: (threading.Lock(), {})
+        self._state: PerProcess[tuple[threading.Lock, WeakValueDictionary[object, Queue]]] = PerProcess(
+            lambda: (threading.Lock(), WeakValueDictionary())
         )
 
-    async def commit(self, thread_id: str, entry: Entry) -> int:
+    def queue(self, thread_id: str) -> "Queue":
+        """Returns the queue that the current callers for a thread share."""
         lock, queues = self._state.get()
-        loop = asyncio.get_running_loop() if self._heads.objects.connection.is_async else None
-        waiter = AsyncWaiter() if loop else Waiter()
+        loop = asyncio.get_running_loop() if self.summaries.objects.connection.is_async else None
         with lock:
-            queue = queues[loop, thread_id] = queues.get((loop, thread_id)) or _Queue()
-            if self._patience < _PATIENCE and not entry.is_writes and any(other.expects_put for other in queue.entries):
-                self._patience = _PATIENCE
-            queue.entries.append(entry)
-            queue.waiters.append(waiter)
-            commits = queue.commits
-        try:
-            if entry.expects_put and self._patience > 0:
-                await result(waiter.wait(_WAIT_SECONDS))
-                if queue.commits == commits and not queue.sending:
-                    self._patience -= 1
-            # Any caller sends the queue if no other does. If it is cancelled, the next one sends the entries again.
-            while True:
-                with lock:
-                    if isinstance(entry.outcome, Exception):
-                        raise entry.outcome
-                    if entry.outcome is not None:
-                        return entry.outcome
-                    group = None if queue.sending else queue.take()
-                if group is None:
-                    await result(waiter.wait())
-                    continue
-                try:
-                    await self._send(thread_id, group)
-                finally:
-                    with lock:
-                        queue.finish()
-        finally:
-            with lock:
-                if entry in queue.entries:
-                    queue.entries.remove(entry)
-                queue.waiters.remove(waiter)
-                if not queue.waiters:
-                    del queues[loop, thread_id]
+            return queues.get((loop, thread_id)) or queues.setdefault((loop, thread_id), Queue(self, thread_id, loop))
 
-    async def _send(self, thread_id: str, group: Sequence[Entry]) -> None:
-        encoded = [entry.encoded() if callable(entry.encoded) else entry.encoded for entry in group]
-        outcome: int | Exception | None
+
+class Queue:
+    """The entries of one thread that have no outcome yet, in the order of their calls.
+
+    Any caller sends the first ones if no other does. If it is cancelled or interrupted, the next one sends them again.
+    """
+
+    def __init__(self, owner: GroupCommit, thread_id: str, loop: asyncio.AbstractEventLoop | None) -> None:
+        self._owner = owner
+        self._thread_id = thread_id
+        self._lock = threading.Lock()
+        self._entries: list[Entry] = []
+        self._is_sending = False
+        self._announced = 0
+        self._new_future = loop.create_future if loop else concurrent.futures.Future
+        self._attempt: Any = self._new_future()
+        """Done when the current or next attempt has ended."""
+
+    @contextmanager
+    def announcing_writes(self) -> Iterator[None]:
+        """Encloses the preparation of writes. Compression releases the GIL, so the put could overtake them."""
+        with self._lock:
+            self._announced += 1
         try:
-            outcome = await self._heads.commit(thread_id, encoded, [entry.news for entry in group])
-        except Exception as error:
-            raise_if_from_signal(error)
-            # One rejected entry must not fail the others, so each is sent again alone.
-            is_rejected = isinstance(error, ApiError) and error.status in _REJECTIONS
-            outcome = None if is_rejected and len(group) > 1 else error
-        for entry in group:
-            entry.outcome, entry.is_alone = outcome, True
+            yield
+        finally:
+            with self._lock:
+                self._announced -= 1
+
+    async def advance(self, entry: Entry) -> None:
+        """Queues an entry if it is new. Then makes one attempt to commit, or waits for that of another caller."""
+        with self._lock:
+            if entry.outcome is not None:
+                return
+            is_delayed = entry not in self._entries and self._add(entry)
+            group = [] if is_delayed or self._is_sending else self._take()
+            attempt = self._attempt
+        if group:
+            await self._send(group)
+        elif is_delayed:
+            await _wait(attempt, _DELAY_SECONDS)
+            if entry.task and not attempt.done() and not self._is_sending:
+                self._owner.is_delay_useful = False
+        else:
+            await _wait(attempt, None)
+
+    def withdraw(self, entry: Entry) -> None:
+        """Removes an entry whose caller has left."""
+        with self._lock:
+            if entry in self._entries:
+                self._entries.remove(entry)
+
+    def _add(self, entry: Entry) -> bool:
+        """Returns whether the entry waits for the other call of its step."""
+        has_put = any(other.task is None for other in self._entries)
+        has_writes = any(other.task and other.task.expects_put for other in self._entries)
+        self._entries.append(entry)
+        if entry.task:
+            return entry.task.expects_put and self._owner.is_delay_useful and not has_put
+        if has_writes:
+            self._owner.is_delay_useful = True
+        return self._announced > 0
+
+    def _take(self) -> list[Entry]:
+        group: list[Entry] = []
+        keys: set[str] = set()
+        size = 0
+        for entry in self._entries:
+            fits = size + entry.size <= BATCH_BYTES and len(keys) + len(entry.keys) <= BATCH_OPERATIONS
+            if group and (entry.is_alone or group[0].is_alone or not fits or keys & entry.keys):
+                break
+            group.append(entry)
+            keys |= entry.keys
+            size += entry.size
+        self._is_sending = True
+        return group
+
+    async def _send(self, group: Sequence[Entry]) -> None:
+        outcome: int | AgentStateError | None = None
+        try:
+            operations = [one for entry in group for one in entry.operations]
+            fields = [entry.summary_fields for entry in group]
+            outcome = await self._owner.summaries.commit(self._thread_id, operations, fields)
+        except AgentStateError as error:
+            if isinstance(error, ApiError) and error.status in _REJECTIONS and len(group) > 1:
+                # One rejected entry must not fail the others.
+                for entry in group:
+                    entry.is_alone = True
+            else:
+                outcome = error
+        finally:
+            with self._lock:
+                for entry in group:
+                    entry.outcome = outcome
+                self._entries = [entry for entry in self._entries if entry.outcome is None]
+                ended, self._attempt, self._is_sending = self._attempt, self._new_future(), False
+            with suppress(RuntimeError):  # The loop is closed.
+                ended.set_result(None)
+
+
+async def _wait(future: Any, seconds: float | None) -> None:
+    if isinstance(future, asyncio.Future):
+        await asyncio.wait([future], timeout=seconds)
+    else:
+        with suppress(concurrent.futures.TimeoutError):
+            future.result(seconds)

@@ -71,8 +71,8 @@ def thread_prefix(thread_id: str) -> str:
 
 
 @lru_cache(maxsize=256, typed=True)
-def head_id(thread_id: str) -> str:
-    """Sorts after the checkpoints of the root graph, so a query for the newest one also returns the head."""
+def summary_id(thread_id: str) -> str:
+    """Sorts after the checkpoints of the root graph, so a query for the newest one also returns the summary."""
     return f"{thread_prefix(thread_id)}c//~"
 
 

@@ -5,14 +5,14 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from agentstate import IntegrityError, StoredObject
 
 from ._bundles import BUNDLE
-from ._changes import Changes, Upload
+from ._changes import Changes, Plan
 from ._checkpoints import WRITES, part_ids, scope_of
 from ._deletion import DELETION
 from ._expiry import UPLOAD
-from ._heads import CHECKPOINT, THREAD, check_format
+from ._summaries import CHECKPOINT, THREAD, check_format
 from ._ids import Scope, thread_prefix
 from ._ranks import first_rank_of, rank_of
-from ._summaries import SUMMARY_FIELDS
+from ._readable_fields import SUMMARY_FIELDS
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, Operation, Streams, ThreadObjects, pack
 
 
@@ -22,8 +22,8 @@ async def copy_thread(changes: Changes, source: str, target: str) -> None:
     fields = ["format", "thread_id", "checkpoint_ns", "values", "task_id", "rank", *SUMMARY_FIELDS]
     found = await objects.connection.query({"prefix": f"{old}c/", "fields": fields})
     checkpoints = [one for one in found if one.type == CHECKPOINT]
-    head = next((one for one in found if one.type in (THREAD, DELETION)), None)
-    is_gone = head.type == DELETION if head else any(one.expires_at for one in found)
+    summary = next((one for one in found if one.type in (THREAD, DELETION)), None)
+    is_gone = summary.type == DELETION if summary else any(one.expires_at for one in found)
     if old == new or is_gone or not found:
         return
     for one in checkpoints:
@@ -31,7 +31,7 @@ async def copy_thread(changes: Changes, source: str, target: str) -> None:
     values = {id for one in checkpoints for id in part_ids(scope_of(one.body), one.body)}
     writes = _write_rounds([one for one in found if one.type == WRITES])
     bundles = [one.id for one in found if one.type == BUNDLE]
-    upload = Upload(changes, Scope(str(target), ""))
+    upload = Plan(Scope(str(target), ""))
     for ids in [sorted(values), *writes, [one.id for one in checkpoints], bundles]:
         for start in range(0, len(ids), BATCH_OPERATIONS):
             puts: list[Operation] = []
@@ -46,12 +46,15 @@ async def copy_thread(changes: Changes, source: str, target: str) -> None:
                     body["ids"] = [new + id.removeprefix(old) for id in body["ids"]]
                 if "stream" in body:
                     body.update(pack(await objects.unpack({"stream": body.pop("stream")}), streams))
-                    await upload.add((), streams)
+                    upload.add((), streams)
+                    await changes.send(upload)
                     streams.clear()
                 id = new + original.id.removeprefix(old)
                 puts.append({"op": "put", "id": id, "type": original.type, "tags": original.tags, "body": body})
-            await upload.add(puts, {})
-    await upload.complete((), {name: head.body[name] for name in SUMMARY_FIELDS if head and name in head.body})
+            upload.add(puts, {})
+            await changes.send(upload)
+    upload.complete((), {name: summary.body[name] for name in SUMMARY_FIELDS if summary and name in summary.body})
+    await changes.send(upload)
 
 
 def _write_rounds(writes: Sequence[StoredObject]) -> list[list[str]]:

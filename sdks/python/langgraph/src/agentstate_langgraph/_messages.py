@@ -4,7 +4,7 @@ Every step serializes all messages of a conversation, and every load rebuilds th
 several layers of Python for each message. Any other value, and any unusual message, still goes through them.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
@@ -30,11 +30,6 @@ _PLAIN = (
     | ormsgpack.OPT_PASSTHROUGH_SUBCLASS
     | ormsgpack.OPT_PASSTHROUGH_UUID
 )
-# The fields in which messages with only text differ.
-_BLANK = dict.fromkeys(("content", "id", "response_metadata"))
-# This validator only concerns tool calls. A class with any other one is always validated.
-_KNOWN_VALIDATORS = {"_backwards_compat_tool_calls"}
-_set = object.__setattr__
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,17 +40,10 @@ class _Kind:
     module: str
     name: str
     field_count: int
-    validate: Callable[..., object]
-    defaults: Mapping[str, object] | None
-    """The fields of a message with only text, overlaid with ``_BLANK``; ``None`` if every message is validated."""
 
     @staticmethod
-    def of(sample: BaseMessage) -> "_Kind":
-        model = type(sample)
-        validators = {*model.__pydantic_decorators__.model_validators, *model.__pydantic_decorators__.field_validators}
-        defaults = {**sample.model_dump(), **_BLANK} if validators <= _KNOWN_VALIDATORS else None
-        count, validate = len(model.__pydantic_fields__), model.__pydantic_validator__.validate_python
-        return _Kind(model, model.__module__, model.__name__, count, validate, defaults)
+    def of(model: type[BaseMessage]) -> "_Kind":
+        return _Kind(model, model.__module__, model.__name__, len(model.model_fields))
 
 
 def dumps(serde: SerializerProtocol, value: object) -> Serialized:
@@ -75,7 +63,7 @@ def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
         if code == _MODEL:
             try:
                 module, name, fields, _ = ormsgpack.unpackb(data)
-                return _message_of(_KINDS_BY_NAME[module, name], fields)
+                return (m := _KINDS_BY_NAME[module, name].model).__pydantic_validator__.validate_python(fields, self_instance=object.__new__(m))
             except Exception:  # The serializer has rules for other classes, nested objects and invalid fields.
                 pass
         return serde.loads_typed((type, ormsgpack.packb(ormsgpack.Ext(code, data))))
@@ -104,27 +92,11 @@ def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
     return packed
 
 
-def _message_of(kind: _Kind, fields: dict[str, Any]) -> Any:
-    """Returns the same as the constructor. A message with only text skips the validators, which don't change it."""
-    message = object.__new__(kind.model)
-    has_only_text = {**fields, **_BLANK} == kind.defaults and type(fields["content"]) is type(fields["id"]) is str
-    if not has_only_text:
-        return kind.validate(fields, self_instance=message)
-    _set(message, "__dict__", fields)
-    _set(message, "__pydantic_fields_set__", set(fields))
-    _set(message, "__pydantic_extra__", {})
-    _set(message, "__pydantic_private__", None)
-    return message
-
-
 def _kind_of(sample: BaseMessage) -> _Kind | None:
     """Returns ``None`` unless the installed versions of LangGraph and LangChain treat a class as this module does."""
     with suppress(Exception):
-        kind, serde = _Kind.of(sample), JsonPlusSerializer()
-        stored = serde.dumps_typed(sample)
-        is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0]))
-        loaded = _message_of(kind, sample.model_dump())
-        if is_packed_alike and loaded.__getstate__() == serde.loads_typed(stored).__getstate__():
+        kind, serde = _Kind.of(type(sample)), JsonPlusSerializer()
+        if serde.dumps_typed(sample) == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0])):
             return kind
     return None
 

@@ -43,17 +43,14 @@ class Ownership:
         self._connection = connection
         self._renewed = time.time()
 
-    async def headers(self, thread_id: str) -> dict[str, str]:
-        """Returns the fencing token for a write, which the server checks in the same commit."""
+    async def lease_for(self, thread_id: str) -> Fence:
+        """Returns the lease for a write, whose fencing token the server checks in the same commit."""
         if str(thread_id) != self.thread_id:
             raise ValueError(f"this saver writes only thread {self.thread_id!r}; claim thread {thread_id!r} separately")
         if self._connection and time.time() - self._renewed >= _RENEW_AFTER_SECONDS:
             await _send(self._connection, "renew", thread_id, token=self._lease.token)
             self._renewed = time.time()
-        key, token = self._lease.key, str(self._lease.token)
-        # HTTP removes spaces at the ends of a header.
-        name, value = ("if-resource", key) if key == key.strip(" ") else ("if-resource-encoded", quote(key, safe=""))
-        return {name: value, "if-fence": token}
+        return self._lease
 
 
 async def claim(connection: Connection, thread_id: str) -> Ownership:

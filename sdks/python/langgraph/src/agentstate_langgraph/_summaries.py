@@ -1,212 +1,158 @@
-"""The readable fields of a thread: its summary for lists, and the text of its messages for searches."""
+"""The summary of a thread, which FORMAT.md of the TypeScript package calls its head.
 
-import math
-import zlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+Every commit replaces it on condition that it is unchanged. That orders the commit with deletions and expiry.
+"""
 
-from ._json import is_well_formed, well_formed
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
 
-_PREVIEW_CHARACTERS = 200
-_TEXT_CHARACTERS = 32_768
-_NAME_CHARACTERS = 128
-_METADATA_CHARACTERS = 2_048
-# An object has at most 64 tags, whose names and values have at most 256 bytes.
-_METADATA_NAMES = 60
-_TAG_BYTES = 256
-_REMEMBERED_CHECKPOINTS = 1_000
-_OWN_METADATA = frozenset(("source", "step", "thread_id", "checkpoint_id", "checkpoint_ns"))
-_ROLES = {"user": "human", "assistant": "ai"}
-_NULL_TASK = "00000000-0000-0000-0000-000000000000"
-_REMOVE_ALL = "__remove_all__"
-SUMMARY_FIELDS = ("checkpoint_id", "steps", "size", "opaque", "message", "metadata", "pause")
+from agentstate import StoredObject
+
+from ._deletion import DELETION, delete_thread, finish_deletion
+from ._expiry import Expiry, Renewal
+from ._ids import Scope, summary_id, renewal_id, thread_prefix
+from ._readable_fields import tags_of, updated
+from ._thread_objects import CONFLICTS, Operation, ThreadObjects
+
+FORMAT = 2
+THREAD = "langgraph.thread"
+CHECKPOINT = "langgraph.checkpoint"
+_KNOWN_SUMMARIES = 4_096
 
 
-def updated(body: dict[str, Any], news: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Adds news to a summary. They can arrive in any order, so those of an earlier checkpoint are ignored."""
-    for fields in news:
-        if "pause" in fields and fields["pause"][0] >= body.get("pause", [""])[0]:
-            body["pause"] = fields["pause"]
-        if "checkpoint_id" in fields and fields["checkpoint_id"] >= body.get("checkpoint_id", ""):
-            metadata = _merged(body.get("metadata", {}), fields.get("metadata", {}))
-            body.update({name: value for name, value in fields.items() if name != "pause"}, metadata=metadata)
-            if body.get("opaque"):
-                body.update(message=None, metadata={})
-    return body
+class Summary(NamedTuple):
+    commit_seq: int
+    """0 if the thread has no summary."""
+    body: dict[str, Any]
+
+    @staticmethod
+    def stored(commit_seq: int, body: dict[str, Any]) -> "Summary":
+        """A marker that was written together with its summary is recorded as position 0."""
+        return Summary(commit_seq, {**body, "renewed": commit_seq} if body.get("renewed") == 0 else body)
 
 
-def status_of(body: Mapping[str, Any]) -> str:
-    checkpoint_id, status = body.get("pause", ("", "idle"))
-    return str(status) if checkpoint_id >= body.get("checkpoint_id", "") else "idle"
+def check_format(one: StoredObject) -> None:
+    if (format := one.body["format"]) not in (1, FORMAT):
+        raise ValueError(f"{one.id} has format {format}; upgrade agentstate-langgraph")
 
 
-def tags_of(body: Mapping[str, Any]) -> dict[str, str]:
-    return {"status": status_of(body), **metadata_tags(body.get("metadata", {}))}
+class Summaries:
+    def __init__(self, objects: ThreadObjects, expiry: Expiry, own_type: Callable[[], str]) -> None:
+        """``own_type`` returns the type that the saver's serializer gives a checkpoint."""
+        self.objects = objects
+        self.expiry = expiry
+        self.own_type = own_type
+        # Saves a read before each commit. An outdated entry fails the commit's condition.
+        self._known: dict[str, Summary] = {}
 
+    def saw(self, thread_id: str, summary: StoredObject) -> None:
+        check_format(summary)
+        if summary.ttl_seconds == self.expiry.summary and (summary.ttl_seconds is None or "renewed" in summary.body):
+            self._remember(thread_id, Summary.stored(summary.commit_seq, summary.body))
 
-def metadata_tags(metadata: Mapping[str, object]) -> dict[str, str]:
-    """Returns a tag for each short string and each integer. Unlike fields of the body, tags are always indexed."""
-    tags = {}
-    for name, value in metadata.items():
-        text = int(value) if isinstance(value, float) and value.is_integer() else value
-        if isinstance(text, (str, int)) and not isinstance(text, bool):
-            tag = f"metadata.{name}", str.__str__(text) if isinstance(text, str) else f"{text:d}"
-            if all(len(part.encode(errors="replace")) <= _TAG_BYTES for part in tag):
-                tags[tag[0]] = tag[1]
-    return tags
+    def is_foreign(self, checkpoint: Mapping[str, Any]) -> bool:
+        """Whether a body is from TypeScript, which stores JSON, and could not read what this saver stores."""
+        return str(checkpoint["type"]).startswith("json") and not self.own_type().startswith("json")
 
+    def saw_checkpoint(self, thread_id: str, checkpoint: StoredObject) -> None:
+        """Without a known summary, the next commit checks the language of the thread."""
+        if self.is_foreign(checkpoint.body):
+            self._known.pop(thread_id, None)
 
-def news_of_writes(checkpoint_id: str, task_id: str, channels: Sequence[str]) -> dict[str, Any]:
-    if "__error__" in channels:
-        return {"pause": [checkpoint_id, "failed"]}
-    if "__interrupt__" in channels:
-        return {"pause": [checkpoint_id, "waiting"]}
-    return {"pause": [checkpoint_id, "idle"]} if "__resume__" in channels and task_id == _NULL_TASK else {}
+    async def _check_language(self, thread_id: str) -> None:
+        query = {"prefix": Scope(thread_id, "").checkpoints(), "type": CHECKPOINT, "order": "-id", "fields": ["type"]}
+        if any(self.is_foreign(latest.body) for latest in await self.objects.connection.query(query, 1)):
+            raise ValueError(
+                f"thread {thread_id!r} is stored as JSON, as TypeScript does, and would become unreadable there; "
+                "continue it with the language and serializer that wrote it, or use another thread id"
+            )
 
+    def _remember(self, thread_id: str, summary: Summary) -> None:
+        if len(self._known) >= _KNOWN_SUMMARIES and thread_id not in self._known:
+            self._known.clear()
+        self._known[thread_id] = summary
 
-def readable_news(messages: object, metadata: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns the last message, and the user's metadata that JSON can hold."""
-    news: dict[str, Any] = {
-        "metadata": {name: value for name, value in metadata.items() if _is_listed(name, value)},
-    }
-    if isinstance(messages, list):
-        news["message"] = _preview(messages[-1]) if messages else None
-    return news
+    async def is_live(self, thread_id: str) -> bool:
+        [summary] = await self.objects.connection.get([summary_id(thread_id)])
+        return summary is not None and summary.type == THREAD
 
+    async def commit(
+        self, thread_id: str, operations: Sequence[Operation], fields: Sequence[Mapping[str, Any]]
+    ) -> int | None:
+        """Makes one attempt to apply operations together with new fields of the summary, and returns their position.
 
-def texts_of(messages: Sequence[object]) -> list[str]:
-    # Each step reads all messages, and most have a string as their content.
-    return [text if type(text := getattr(one, "content", None)) is str else _text_of(one) for one in messages]
+        Returns ``None`` if the summary was outdated or not ready: the caller then repeats the call.
+        """
+        summary = self._known.get(thread_id) or await self._read_unknown(thread_id)
+        if summary is None:
+            return None
+        try:
+            return await self._commit_on(summary, thread_id, operations, fields)
+        except CONFLICTS:
+            self._known.pop(thread_id, None)
+            current = await self._read(thread_id)
+            if current and current.commit_seq == summary.commit_seq:
+                raise
+            return None
 
+    async def _commit_on(
+        self, summary: Summary, thread_id: str, operations: Sequence[Operation], fields: Sequence[Mapping[str, Any]]
+    ) -> int:
+        body = updated({**summary.body, "format": FORMAT, "thread_id": thread_id}, fields)
+        body["owner"] = self.objects.ownership and self.objects.ownership.name
+        put: Operation = {"op": "put", "id": summary_id(thread_id), "type": THREAD, "body": body}
+        put["tags"] = tags_of(body)
+        put.update({"if_match": summary.commit_seq} if summary.commit_seq else {"if_none_match": True})
+        batch = [*self.expiry.applied_to(operations), put]
+        if self.expiry.summary:
+            put["ttl_seconds"] = self.expiry.summary
+            renewed = body.setdefault("renewed", 0)
+            check = {"op": "check", "id": renewal_id(thread_id), "if_match": renewed}
+            batch.append(check if renewed else self.expiry.marker(thread_id))
+        commit_seq = await self.objects.write(thread_id, batch)
+        self._remember(thread_id, Summary.stored(commit_seq, body))
+        return commit_seq
 
-def searchable(
-    texts: Sequence[str], parent: Sequence[int] | None, parent_texts: Callable[[], Sequence[str]], keep_last: int | None
-) -> dict[str, Any]:
-    """Returns the fields ``said`` and ``text`` of a checkpoint. ``parent`` is the ``said`` of its parent."""
-    count, parent_checksum, age = parent or (0, 0, 0)
-    checksum = _checksum(texts[:count])
-    if parent is None or (keep_last and age + 1 >= keep_last):
-        added, age = texts, -1
-    elif checksum == parent_checksum:
-        added = texts[count:]
-    else:
-        known = set(parent_texts())
-        added = [text for text in texts if text not in known]
-    said = {"said": [len(texts), _checksum(texts[count:], checksum), age + 1]}
-    return {**said, "text": text} if (text := joined(added)) else said
+    async def _read_unknown(self, thread_id: str) -> Summary | None:
+        """Most threads that a saver writes without having read their summary are new."""
+        return await self._read(thread_id) if await self._first_object(thread_id) else Summary(0, {})
 
+    async def _read(self, thread_id: str) -> Summary | None:
+        """Returns the summary if a commit can follow it. Otherwise takes one step towards that state."""
+        try:
+            return await self._prepare(thread_id)
+        except CONFLICTS:  # Another client has taken the step.
+            return None
 
-def joined(texts: Sequence[str]) -> str:
-    """Returns the last texts that fit into a checkpoint."""
-    kept: list[str] = []
-    room = _TEXT_CHARACTERS
-    for text in filter(None, reversed(texts)):
-        kept.append(text[:room])
-        if (room := room - len(text) - 1) <= 0:
-            break
-    return well_formed("\n".join(reversed(kept)))
-
-
-def _checksum(texts: Sequence[str], start: int = 0) -> int:
-    return zlib.crc32("\0".join([*texts, ""]).encode(errors="surrogatepass"), start)
-
-
-def replayed(values: Iterable[object]) -> list[object]:
-    """Applies a snapshot and writes of a delta channel. The saver lacks its reducer, and assumes ``add_messages``."""
-    messages: dict[object, object] = {}
-    for value in values:
-        if _replacement(value) is not None:
-            messages.clear()
-        for message in _messages_in(value):
-            id = _field(message, "id") or object()
-            if _role_of(message) != "remove":
-                messages[id] = message
-            elif id == _REMOVE_ALL:
-                messages.clear()
+    async def _prepare(self, thread_id: str) -> Summary | None:
+        objects, ttl = self.objects, self.expiry.summary
+        stored, marker = await objects.connection.get([summary_id(thread_id), renewal_id(thread_id)])
+        if stored is None:
+            first = await self._first_object(thread_id)
+            if first and first.expires_at:
+                await delete_thread(objects, thread_id, if_none_match=True)
+                return None
+            await self._check_language(thread_id)
+            if first and ttl:
+                # A thread of format 1 needs a summary before it can get a time to live.
+                body = {"format": FORMAT, "thread_id": thread_id}
+                put = {"op": "put", "id": summary_id(thread_id), "type": THREAD, "body": body, "if_none_match": True}
+                await objects.write(thread_id, [put])
             else:
-                messages.pop(id, None)
-    return list(messages.values())
+                return Summary(0, {})
+        elif stored.type == DELETION:
+            await finish_deletion(objects, thread_id, stored.commit_seq)
+        else:
+            check_format(stored)
+            await self._check_language(thread_id)
+            summary = Summary.stored(stored.commit_seq, stored.body)
+            is_renewed = not ttl or (marker and marker.commit_seq == summary.body.get("renewed"))
+            if stored.ttl_seconds == ttl and is_renewed:
+                self._remember(thread_id, summary)
+                return summary
+            await Renewal(objects, self.expiry, stored).advance(marker)
+        return None
 
-
-def _replacement(value: object) -> object:
-    """Returns the content of a snapshot or of an ``Overwrite``."""
-    return value.get("__overwrite__") if isinstance(value, dict) else getattr(value, "value", None)
-
-
-def _messages_in(value: object) -> list[object]:
-    content = value if (replacement := _replacement(value)) is None else replacement
-    return content if isinstance(content, list) else [content]
-
-
-class WrittenMessages:
-    """The recent writes to ``messages``. If that is a delta channel, the next checkpoint does not contain them."""
-
-    def __init__(self) -> None:
-        self._writes: dict[tuple[str, str | None], dict[tuple[str, str], list[object]]] = {}
-
-    def add(
-        self, thread_id: str, checkpoint_id: str, task: Mapping[str, str], writes: Sequence[tuple[str, object]]
-    ) -> None:
-        if values := [value for channel, value in writes if channel == "messages"]:
-            if len(self._writes) >= _REMEMBERED_CHECKPOINTS:
-                self._writes.clear()
-            self._writes.setdefault((thread_id, checkpoint_id), {})[task["task_path"], task["task_id"]] = values
-
-    def after(self, thread_id: str, parent: str | None, value: object) -> object:
-        """Returns the ``value`` of a new checkpoint if it is a list, and otherwise the messages that its step wrote."""
-        tasks = self._writes.pop((thread_id, parent), {})
-        if isinstance(value, list):
-            return value
-        # A snapshot of the channel can take the place of the writes.
-        values = [one for task in sorted(tasks) for one in tasks[task]] or [value]
-        written = [message for one in values for message in _messages_in(one)]
-        return [
-            {"role": role, "content": _text_of(one)}
-            for one in written
-            if (role := _role_of(one)) != "remove" and (isinstance(one, str) or _field(one, "content") is not None)
-        ] or None
-
-
-def _is_listed(name: object, value: object) -> bool:
-    if not isinstance(name, str) or name in _OWN_METADATA or name.startswith(("langgraph_", "ls_", "__")):
-        return False
-    if isinstance(value, float):
-        return math.isfinite(value) and is_well_formed(name)
-    return isinstance(value, (str, int)) and is_well_formed(f"{name}{value}")
-
-
-def _merged(old: dict[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
-    """Keeps the keys of earlier runs while there is room."""
-    merged: dict[str, Any] = {}
-    room = _METADATA_CHARACTERS
-    for name, value in {**new, **old, **new}.items():
-        if (size := len(name) + len(str(value))) <= room and len(merged) < _METADATA_NAMES:
-            merged[name] = value
-            room -= size
-    return merged
-
-
-def _preview(message: object) -> dict[str, str]:
-    return {"role": _role_of(message), "text": well_formed(_text_of(message)[:_PREVIEW_CHARACTERS])}
-
-
-def _role_of(message: object) -> str:
-    role = _field(message, "role") or _field(message, "type")
-    role = well_formed(role[:_NAME_CHARACTERS]) if isinstance(role, str) else "human"
-    return _ROLES.get(role, role)
-
-
-def _text_of(message: object) -> str:
-    content = message if isinstance(message, str) else _field(message, "content")
-    if not isinstance(content, list):
-        return content if isinstance(content, str) else ""
-    texts = (block if isinstance(block, str) else _field(block, "text") for block in content)
-    return "\n".join(text for text in texts if isinstance(text, str))
-
-
-def _field(message: object, name: str) -> object:
-    """A message is an object, a dictionary, or a pair of role and content."""
-    if isinstance(message, (tuple, list)):
-        message = dict(zip(("role", "content"), message, strict=False))
-    # Unlike getattr, this is quick for a field that a pydantic model lacks.
-    return (message if isinstance(message, dict) else getattr(message, "__dict__", {})).get(name)
+    async def _first_object(self, thread_id: str) -> StoredObject | None:
+        found = await self.objects.connection.query({"prefix": thread_prefix(thread_id), "fields": []}, 1)
+        return found[0] if found else None

@@ -12,10 +12,10 @@ from agentstate import CompactedError, StoredObject
 
 from ._connection import Connection, result
 from ._expiry import time_of
-from ._heads import CHECKPOINT, THREAD, check_format
-from ._ids import head_id
+from ._summaries import CHECKPOINT, THREAD, check_format
+from ._ids import summary_id
 from ._json import well_formed
-from ._summaries import metadata_tags
+from ._readable_fields import metadata_tags
 
 ThreadStatus = Literal["idle", "waiting", "failed"]
 Scalar = str | int | float | bool
@@ -71,17 +71,17 @@ async def list_threads(
         raise ValueError("the time has no time zone; use datetime.now(timezone.utc), for example")
     threads: list[ThreadSummary] = []
 
-    async def take(heads: Sequence[StoredObject]) -> bool:
-        for head in heads:
-            if after and time_of(head.ts) <= after:
+    async def take(summaries: Sequence[StoredObject]) -> bool:
+        for summary in summaries:
+            if after and time_of(summary.ts) <= after:
                 return False
-            if "checkpoint_id" in head.body and not (before and time_of(head.ts) >= before):
-                threads.append(_summary_of(head))
+            if "checkpoint_id" in summary.body and not (before and time_of(summary.ts) >= before):
+                threads.append(_summary_of(summary))
         return len(threads) < limit
 
     async def take_unchanged(past: Sequence[StoredObject]) -> bool:
         current = zip(past, await connection.get([one.id for one in past]), strict=True)
-        return await take([head for then, head in current if head and head.commit_seq == then.commit_seq])
+        return await take([summary for then, summary in current if summary and summary.commit_seq == then.commit_seq])
 
     page = min(limit, _FIRST_PAGE_THREADS)
     # A query of the past starts at that time, but has no indexes for the other conditions.
@@ -120,14 +120,14 @@ async def search_threads(
     while True:
         passages, hits = await _passages(connection, words, wanted)
         matches: list[ThreadMatch] = []
-        for id, head in zip(passages, await connection.get([head_id(id) for id in passages]), strict=True):
-            if head is None or head.type != THREAD or len(matches) == limit:
+        for id, summary in zip(passages, await connection.get([summary_id(id) for id in passages]), strict=True):
+            if summary is None or summary.type != THREAD or len(matches) == limit:
                 continue
             if id not in texts:
-                text = None if head.body.get("opaque") else await current_text(id)
+                text = None if summary.body.get("opaque") else await current_text(id)
                 texts[id] = text and well_formed(text)
             if current := [one for one in passages[id] if (text := texts[id]) is None or one in text]:
-                matches.append(ThreadMatch(_summary_of(head), current[0]))
+                matches.append(ThreadMatch(_summary_of(summary), current[0]))
         if len(matches) == limit or hits < wanted or wanted == _MAX_HITS:
             return matches
         wanted = min(wanted * _HITS_PER_THREAD, _MAX_HITS)
@@ -153,14 +153,14 @@ def _check_limit(limit: int) -> None:
         raise ValueError(f"limit must be an integer of at least 1, but is {limit!r}")
 
 
-def _summary_of(head: StoredObject) -> ThreadSummary:
-    check_format(head)
-    body, status = head.body, head.tags.get("status")
+def _summary_of(summary: StoredObject) -> ThreadSummary:
+    check_format(summary)
+    body, status = summary.body, summary.tags.get("status")
     return ThreadSummary(
         thread_id=body["thread_id"],
         status="waiting" if status == "waiting" else "failed" if status == "failed" else "idle",
-        updated_at=time_of(head.ts),
-        expires_at=time_of(head.expires_at) if head.expires_at else None,
+        updated_at=time_of(summary.ts),
+        expires_at=time_of(summary.expires_at) if summary.expires_at else None,
         steps=body.get("steps", 0),
         size=body.get("size", 0),
         owner=body.get("owner"),

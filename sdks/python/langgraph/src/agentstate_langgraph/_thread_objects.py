@@ -1,5 +1,6 @@
 """Writes the objects of threads. Their content is compressed; large content goes to a stream."""
 
+import zlib
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -8,23 +9,19 @@ from urllib.parse import quote
 from uuid import uuid4
 
 from agentstate import FenceStaleError, LeaseLostError, NotFoundError, PreconditionFailedError
-from agentstate._answers import Request
-from agentstate._calls import random_name
-from pydantic_core import to_json
 
-from ._compression import compress, decompress
 from ._connection import Connection, items, result
 from ._ids import stream_prefix, thread_prefix
 from ._ownership import Ownership, StaleWriteOwnerError
 
 # Leaves room below the server's default request limit of 1 MiB.
 _INLINE_BYTES = 256 * 1024
-# The server accepts 128. The rest is for the head and for checks.
+# The server accepts 128. The rest is for the summary and for checks.
 BATCH_OPERATIONS = 124
 STREAM = "langgraph.stream"
 CONFLICTS = (NotFoundError, PreconditionFailedError)
 """The errors of a write to an object that another client has changed or deleted."""
-_WRITE_HEADERS = {"prefer": "return=minimal", "x-actor": "langgraph"}
+_COMPRESSION_LEVEL = 1
 
 Operation = dict[str, Any]
 Streams = dict[str, bytes]
@@ -32,17 +29,12 @@ Streams = dict[str, bytes]
 
 def pack(content: bytes, streams: Streams) -> dict[str, str]:
     """Returns the fields of a body for this content. Adds large content to ``streams``."""
-    packed = compress(content)
+    packed = zlib.compress(content, _COMPRESSION_LEVEL)
     if len(packed) <= _INLINE_BYTES:
         return {"data": b2a_base64(packed, newline=False).decode()}
     id = str(uuid4())
     streams[id] = packed
     return {"stream": id}
-
-
-def encode(operations: Sequence[Operation]) -> bytes:
-    """Returns the JSON of operations, separated by commas."""
-    return to_json(operations)[1:-1]
 
 
 def stream_markers(thread_id: str, streams: Streams) -> list[Operation]:
@@ -59,21 +51,16 @@ class ThreadObjects:
 
     async def unpack(self, body: Mapping[str, Any]) -> bytes:
         if "data" in body:
-            return decompress(a2b_base64(body["data"]))
-        return decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
+            return zlib.decompress(a2b_base64(body["data"]))
+        return zlib.decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
 
-    async def write(self, thread_id: str, operations: Sequence[Operation], encoded: Sequence[bytes] = ()) -> int:
-        """Applies a batch that begins with the ``encoded`` operations, and returns its commit position.
-
-        A plain request, because ``batch`` receives all stored objects again, and cannot name a default author.
-        """
-        headers = {"content-type": "application/json", "idempotency-key": random_name(), **_WRITE_HEADERS}
-        content = b'{"ops":[%b]}' % b",".join(filter(None, [*encoded, encode(operations)]))
+    async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
+        """Returns the commit position. No earlier write that was cancelled or has failed is applied after this one."""
+        writer, prefix = self.connection.writer, thread_prefix(thread_id)
         try:
-            if self.ownership:
-                headers.update(await self.ownership.headers(thread_id))
-            request = Request("POST", f"{self._path}/batch", headers, content, fits_channel=True)
-            return (await self.connection.send(thread_prefix(thread_id), request)).position or 0
+            lease = await self.ownership.lease_for(thread_id) if self.ownership else None
+            await writer.settle(prefix)
+            return await writer.batch(prefix, operations, lease)
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error
 

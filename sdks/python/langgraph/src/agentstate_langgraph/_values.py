@@ -1,4 +1,11 @@
-"""Splits a serialized channel value into parts, so that a version shares its beginning with the previous one."""
+"""Splits a serialized channel value, so that a version shares its beginning with the previous one.
+
+The stored format names three pieces, and a value is their concatenation:
+
+- ``head``: the first bytes, which are in the description of the value.
+- ``parts``: immutable objects, which versions share.
+- ``tail``: the remaining bytes, which are in the checkpoint.
+"""
 
 from binascii import a2b_base64, b2a_base64
 from collections.abc import Iterator
@@ -29,7 +36,7 @@ class Layout(TypedDict):
     head: str
     parts: list[Part]
     tail: int
-    """The number of bytes after the parts, which the checkpoint itself holds."""
+    """Its length in bytes."""
 
 
 class Value(NamedTuple):

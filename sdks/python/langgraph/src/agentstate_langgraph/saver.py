@@ -33,13 +33,13 @@ from ._connection import Connection, Work
 from ._deletion import delete_thread, erase_thread
 from ._expiry import Expiry
 from ._filters import contains
-from ._heads import Heads
+from ._summaries import Summaries
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._messages import dumps, is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
-from ._summaries import WrittenMessages, joined, readable_news, replayed, searchable, texts_of
+from ._readable_fields import WrittenMessages, joined, readable_summary_fields, replayed, searchable, texts_of
 from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list_threads, search_threads
 from ._thread_objects import CONFLICTS, ThreadObjects
 from ._values import Serialized
@@ -72,8 +72,9 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._keep_last = keep_last
         super().__init__(serde=serde)
         self._connection = Connection(client, namespace)
-        heads = Heads(ThreadObjects(self._connection), Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
-        self._checkpoints = Checkpoints(Changes(heads), RecentCheckpoints())
+        objects = ThreadObjects(self._connection)
+        summaries = Summaries(objects, Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
+        self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
         self._written = WrittenMessages()
 
     @property
@@ -107,9 +108,9 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
     def _owned_by(self, ownership: Ownership) -> AgentStateSaver:
         saver = copy.copy(self)
-        shared = self._checkpoints.changes.heads
-        heads = Heads(ThreadObjects(self._connection, ownership), shared.expiry, shared.own_type)
-        saver._checkpoints = Checkpoints(Changes(heads), self._checkpoints.recent)
+        shared = self._checkpoints.changes.summaries
+        summaries = Summaries(ThreadObjects(self._connection, ownership), shared.expiry, shared.own_type)
+        saver._checkpoints = Checkpoints(Changes(summaries), self._checkpoints.recent)
         return saver
 
     def check_write_ownership(self) -> None:
@@ -233,7 +234,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     async def _current_text(self, thread_id: str) -> str | None:
         """Returns ``None`` for a thread of the other language."""
         while found := await self._checkpoints.find(Scope(thread_id, "")):
-            if self._checkpoints.changes.heads.is_foreign(found.body):
+            if self._checkpoints.changes.summaries.is_foreign(found.body):
                 return None
             if (texts := await self._checkpoints.unless_deleted(found, self._texts_of(found))) is not None:
                 return "\n".join(texts)
@@ -295,7 +296,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         scope, parent, step = _scope(config), get_checkpoint_id(config), metadata.get("step")
         is_readable = not self._is_opaque and not scope.checkpoint_ns
         messages = self._written.after(scope.thread_id, parent, values.get("messages"))
-        news = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": self._is_opaque}
+        fields = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": self._is_opaque}
         texts = texts_of(messages) if is_readable and isinstance(messages, list) else None
 
         def fields_for_searches(base: Base | None) -> Mapping[str, Any]:
@@ -314,7 +315,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             versions={channel: str(version) for channel, version in versions.items()},
             changed={channel: serialize(channel) for channel in new_versions},
             serialize=serialize,
-            news={**news, **readable_news(messages, metadata)} if is_readable else news,
+            summary_fields={**fields, **readable_summary_fields(messages, metadata)} if is_readable else fields,
             searchable=fields_for_searches,
         )
         await self._checkpoints.put(draft)
@@ -424,7 +425,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         """Gives the latest checkpoint the text of all its messages, which searches have found in deleted ones."""
         checkpoints = self._checkpoints
         found = None if scope.checkpoint_ns or self._is_opaque else await checkpoints.find(scope)
-        if found is None or checkpoints.changes.heads.is_foreign(found.body):
+        if found is None or checkpoints.changes.summaries.is_foreign(found.body):
             return
         if text := joined(await checkpoints.unless_deleted(found, self._texts_of(found)) or []):
             patch = {"op": "patch", "id": found.id, "patch": {"body": {"text": text}}}

@@ -9,7 +9,7 @@ from typing import Any, Literal
 from urllib.parse import unquote
 
 from agentstate import AsyncClient, Client, StoredObject
-from agentstate._concurrency.write_order import LOOP_ORDER
+from agentstate.adapters import WriteOrder
 from langgraph.store.base import (
     BaseStore,
     GetOp,
@@ -103,7 +103,7 @@ class AgentStateStore(Openable, BaseStore):
         steps = self._steps(ops)
         results: list[Result] = [None] * len(steps)
         written = [item_prefix(op.namespace, op.key) for _, op, _, _ in steps if isinstance(op, PutOp)]
-        with LOOP_ORDER.get().turn(self._connection, written) as turn:
+        with WriteOrder.of_loop().turn(self._connection, written) as turn:
             for at, op, draft, texts in steps:
                 vectors = []
                 if self._embeddings and texts and draft:
@@ -225,4 +225,4 @@ def _time(text: str) -> datetime:
 def _matches(condition: MatchCondition, labels: tuple[str, ...]) -> bool:
     extra = len(labels) - len(condition.path)
     compared = labels if condition.match_type == "prefix" else labels[extra:]
-    return extra >= 0 and all(wanted in ("*", label) for wanted, label in zip(condition.path, compared))
+    return extra >= 0 and all(wanted in ("*", label) for wanted, label in zip(condition.path, compared, strict=False))

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from .per_loop import PerLoop
+from .per_process import PerProcess
 
 Value = TypeVar("Value")
 # A future of asyncio or of threads, which is done when a write has ended.
@@ -63,6 +64,16 @@ class WriteOrder:
         # A signal handler can write while its thread holds the lock.
         self._lock = threading.RLock()
 
+    @staticmethod
+    def of_loop() -> WriteOrder:
+        """Returns the order of the tasks of the running loop."""
+        return _OF_LOOPS.get()
+
+    @staticmethod
+    def of_threads() -> WriteOrder:
+        """Returns the order of the threads of this process."""
+        return _OF_THREADS.get()
+
     def turn(self, scope: Hashable, ids: Iterable[str] = (), *, prefix: str | None = None) -> Turn:
         """Returns the next place for a write to some ids, or to all with a prefix."""
         ends, end = self._ids if prefix is None else self._prefixes, self._new_end()
@@ -88,11 +99,11 @@ class WriteOrder:
         return Turn(earlier, release)
 
 
-LOOP_ORDER = PerLoop(lambda: WriteOrder(asyncio.get_running_loop().create_future))
-"""The order of the tasks of each event loop."""
+_OF_LOOPS = PerLoop(lambda: WriteOrder(asyncio.get_running_loop().create_future))
+_OF_THREADS = PerProcess(lambda: WriteOrder(concurrent.futures.Future))
 
 
 def turn_of(scope: Hashable, writes: Iterable[object] = (), *, prefix: object = None) -> Turn:
     """Returns the next place in the running loop for objects or batch operations, which the server has yet to check."""
     ids = [str(one["id"]) for one in writes if isinstance(one, Mapping) and one.get("id") is not None]
-    return LOOP_ORDER.get().turn(scope, ids, prefix=None if prefix is None else str(prefix))
+    return WriteOrder.of_loop().turn(scope, ids, prefix=None if prefix is None else str(prefix))

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import replace
 from datetime import datetime
 from typing import Any, TypeVar, cast
 
 from .. import _calls
 from .._concurrency.threads import THREADS
-from .._unsettled import UnsettledWrites
+from ..adapters import Writer
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
 from ..models import Filter, Query, StoredObject
@@ -30,8 +29,7 @@ class Objects:
         self.name = name
         """The namespace."""
         self._namespace = client.namespace(name)
-        self._unsettled = UnsettledWrites(client._transport, name)
-        self._headers = {"x-actor": author} if author and client._transport.settings.actor is None else {}
+        self._writer = Writer(client, name, author)
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
         """Returns the objects with these ids, and ``None`` for each id without one."""
@@ -61,12 +59,11 @@ class Objects:
 
     async def batch(self, *operations: Operation) -> int:
         """Applies operations atomically, and returns their commit position."""
-        first = operations[0].get("id", "") if operations else ""
-        return (await self._write(first, _calls.batch(self.name, operations, {}))).commit_seq
+        return await self._writer.batch(operations[0].get("id", "") if operations else "", operations)
 
     async def delete_matching(self, filter: Filter) -> None:
         """Deletes all matching objects, in several commits if they are many."""
-        while (await self._write(filter.get("prefix", ""), _calls.delete_matching(self.name, filter, {}))).more:
+        while (await self._writer.delete_matching(filter)).more:
             pass
 
     async def delete_prefix(self, prefix: str) -> None:
@@ -75,19 +72,13 @@ class Objects:
 
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to ids with a prefix is applied later."""
-        await self._unsettled.settle(prefix, lambda request: self.call(lambda ns: ns._transport.send(request)))
+        await self._writer.settle(prefix)
 
     async def call(self, request: Callable[[Namespace | AsyncNamespace], Result | Awaitable[Result]]) -> Result:
         """Makes any other call of the namespace, for example ``call(lambda ns: ns.count())``."""
         if isinstance(self._namespace, AsyncNamespace):
             return await cast(Awaitable[Result], request(self._namespace))
         return cast(Result, await THREADS.run(request, self._namespace))
-
-    async def _write(self, id: str, call: _calls.Call[Result]) -> Result:
-        # In a shared request, the write would lose the idempotency key that settles it.
-        request = call.request._replace(headers={**call.request.headers, **self._headers}, op=None)
-        with self._unsettled.sending(id, request):
-            return await self._run(replace(call, request=request))
 
     async def _run(self, call: _calls.Call[Result]) -> Result:
         return await self.call(lambda ns: ns._transport.run(call))

@@ -1,0 +1,93 @@
+"""The parts of the client that adapters of frameworks need for their own calls. Applications don't need them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, TypeVar
+from weakref import WeakKeyDictionary
+
+from . import _calls
+from ._concurrency.per_process import PerProcess
+from ._concurrency.runtimes import result_of
+from ._concurrency.threads import THREADS, Threads
+from ._concurrency.write_order import Turn, WriteOrder
+from ._retries.attempts import is_transient
+from .async_client import AsyncClient
+from .client import Client
+from .errors import ApiError, StorageFullError
+from .models import Deletion, Filter
+from .options import Fence
+
+__all__ = ["PerProcess", "Threads", "Turn", "WriteOrder", "Writer"]
+
+Result = TypeVar("Result")
+# No network or gateway holds a request for this long.
+_LIFETIME_SECONDS = 3600.0
+# The namespace, id and time of each idempotency key. An application may create an adapter for each request, so they
+# belong to the client's transport.
+_UNSETTLED: WeakKeyDictionary[object, dict[str, tuple[str, str, float]]] = WeakKeyDictionary()
+
+
+class Writer:
+    """Writes to a namespace through either client.
+
+    A write that was cancelled, or has failed without a result, may still arrive. ``settle`` prevents that.
+    """
+
+    def __init__(self, client: Client | AsyncClient, ns: str, author: str | None, *, blocks: bool = False) -> None:
+        """A server without keys records ``author``, unless the client has an ``actor``.
+
+        A ``Client`` sends from other threads. With ``blocks``, it sends from the caller's, and no method suspends.
+        """
+        self._transport = client._transport
+        self._ns = ns
+        self._uses_threads = isinstance(client, Client) and not blocks
+        self._headers = {"x-actor": author} if author else {}
+        self._unsettled = _UNSETTLED.setdefault(self._transport, {})
+
+    async def batch(self, id: str, operations: Sequence[Mapping[str, Any]], lease: Fence | None = None) -> int:
+        """Applies operations atomically, and returns their commit position. ``id`` is one of theirs, or a prefix."""
+        call = _calls.minimal_batch(self._ns, operations, {} if lease is None else {"lease": lease})
+        return (await self._write(id, call)).commit_seq
+
+    async def delete_matching(self, filter: Filter) -> Deletion:
+        """Like ``Namespace.delete_matching``."""
+        return await self._write(filter.get("prefix", ""), _calls.delete_matching(self._ns, filter, {}))
+
+    async def settle(self, prefix: str) -> None:
+        """Ensures that no cancelled or failed write of this client to an id with this prefix is applied later.
+
+        Sends a check with its idempotency key: the server runs whichever of the two arrives first, and refuses the
+        other.
+        """
+        for key, (ns, id, failed) in self._unsettled.copy().items():
+            if time.monotonic() - failed < _LIFETIME_SECONDS:
+                if ns != self._ns or not id.startswith(prefix):
+                    continue
+                try:
+                    await self._run(_calls.batch(ns, [{"op": "check", "id": id}], {"idempotency_key": key}))
+                except ApiError as error:
+                    if _is_unknown(error):
+                        raise
+            self._unsettled.pop(key, None)
+
+    async def _write(self, id: str, call: _calls.Call[Result]) -> Result:
+        # In a shared request, the write would lose the idempotency key that settles it.
+        request = call.request._replace(headers={**call.request.headers, **self._headers}, op=None)
+        try:
+            return await self._run(replace(call, request=request))
+        except BaseException as error:
+            if _is_unknown(error):
+                self._unsettled[request.headers["idempotency-key"]] = self._ns, id, time.monotonic()
+            raise
+
+    async def _run(self, call: _calls.Call[Result]) -> Result:
+        run: Any = self._transport.run
+        result: Result = await result_of(THREADS.run(run, call) if self._uses_threads else run(call))
+        return result
+
+
+def _is_unknown(error: BaseException) -> bool:
+    return not isinstance(error, ApiError) or (is_transient(error) and not isinstance(error, StorageFullError))
