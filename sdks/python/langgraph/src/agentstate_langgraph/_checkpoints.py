@@ -214,7 +214,8 @@ class Checkpoints:
             put = {"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}
             return Change(scope, [put], (), streams, fields, Task(f"{prefix} {task['task_id']}", expects_put))
 
-        with self.changes.group_commit.queue(scope.thread_id).announcing_writes():
+        queue = self.changes.group_commit.queue(scope.thread_id)
+        with queue.announcing_writes():
             change = await build()
         await self.changes.store(change, build)
 

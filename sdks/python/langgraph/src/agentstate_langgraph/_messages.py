@@ -1,12 +1,9 @@
-"""Serializes lists of LangChain messages to the same bytes as LangGraph's serializer, in a third of its time.
+"""Loads lists of LangChain messages with the same result as LangGraph's serializer, in about half of its time.
 
-Every step serializes all messages of a conversation, and every load rebuilds them. The serializer does that through
-several layers of Python for each message. Any other value, and any unusual message, still goes through them.
+The serializer rebuilds each message through several layers of Python, which is a large share of the time of a load.
+Any other value, and any unusual message, still goes through them.
 """
 
-from collections.abc import Mapping
-from contextlib import suppress
-from dataclasses import dataclass
 from typing import Any
 
 import ormsgpack
@@ -18,39 +15,9 @@ from ._values import Serialized
 
 # LangGraph's extension type for a pydantic model: [module, class, fields, method].
 _MODEL = 5
-_METHOD = "model_validate_json"
 _MODULES = b"langchain_core.messages."
 # The headers of a list and of its first member end within this many bytes.
 _FIRST_MODULE_BYTES = 64
-# With these options and without a default, anything but plain data raises an error.
-_PLAIN = (
-    ormsgpack.OPT_PASSTHROUGH_DATACLASS
-    | ormsgpack.OPT_PASSTHROUGH_DATETIME
-    | ormsgpack.OPT_PASSTHROUGH_ENUM
-    | ormsgpack.OPT_PASSTHROUGH_SUBCLASS
-    | ormsgpack.OPT_PASSTHROUGH_UUID
-)
-
-
-@dataclass(frozen=True, slots=True)
-class _Kind:
-    """A class of messages. Reading these attributes from a pydantic class takes longer than packing a message."""
-
-    model: type[BaseMessage]
-    module: str
-    name: str
-    field_count: int
-
-    @staticmethod
-    def of(model: type[BaseMessage]) -> "_Kind":
-        return _Kind(model, model.__module__, model.__name__, len(model.model_fields))
-
-
-def dumps(serde: SerializerProtocol, value: object) -> Serialized:
-    """Returns the same as ``serde.dumps_typed``."""
-    if type(value) is list and value and type(value[0]) in _KINDS and is_standard(serde):
-        value = _packed(value, _KINDS)
-    return serde.dumps_typed(value)
 
 
 def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
@@ -63,7 +30,7 @@ def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
         if code == _MODEL:
             try:
                 module, name, fields, _ = ormsgpack.unpackb(data)
-                return (m := _KINDS_BY_NAME[module, name].model).__pydantic_validator__.validate_python(fields, self_instance=object.__new__(m))
+                return _validated(_MODELS[module, name], fields)
             except Exception:  # The serializer has rules for other classes, nested objects and invalid fields.
                 pass
         return serde.loads_typed((type, ormsgpack.packb(ormsgpack.Ext(code, data))))
@@ -73,32 +40,23 @@ def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
 
 def is_standard(serde: SerializerProtocol) -> bool:
     """Whether it is LangGraph's serializer, with neither a hook nor pickle."""
-    # Pickle can't store packed messages.
     is_default = type(serde) is JsonPlusSerializer and not serde.pickle_fallback
     return is_default and not getattr(serde, "_custom_unpack_ext_hook", True)
 
 
-def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
-    """Packs each message whose fields equal the result of ``model_dump``. A call for each would double the time."""
-    packed = members.copy()
-    for at, one in enumerate(members):
-        kind = kinds.get(type(one))
-        if kind and not one.__pydantic_extra__ and len(fields := one.__dict__) == kind.field_count:
-            try:
-                content = ormsgpack.packb((kind.module, kind.name, fields, _METHOD), option=_PLAIN)
-            except ormsgpack.MsgpackEncodeError:
-                continue
-            packed[at] = ormsgpack.Ext(_MODEL, content)
-    return packed
+def _validated(model: type[BaseMessage], fields: dict[str, Any]) -> Any:
+    """Runs all validators, as the constructor does after three layers that only pass on its arguments."""
+    return model.__pydantic_validator__.validate_python(fields, self_instance=object.__new__(model))
 
 
-def _kind_of(sample: BaseMessage) -> _Kind | None:
-    """Returns ``None`` unless the installed versions of LangGraph and LangChain treat a class as this module does."""
-    with suppress(Exception):
-        kind, serde = _Kind.of(type(sample)), JsonPlusSerializer()
-        if serde.dumps_typed(sample) == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0])):
-            return kind
-    return None
+def _loads_alike(sample: BaseMessage) -> bool:
+    """Whether the installed versions of LangGraph and LangChain treat a class as this module does."""
+    try:
+        serde = JsonPlusSerializer()
+        expected = serde.loads_typed(serde.dumps_typed(sample))
+        return bool(_validated(type(sample), sample.model_dump()).__getstate__() == expected.__getstate__())
+    except Exception:
+        return False
 
 
 _SAMPLES = (
@@ -107,5 +65,4 @@ _SAMPLES = (
     SystemMessage("a", id="b"),
     ToolMessage("a", id="b", tool_call_id="c"),
 )
-_KINDS = {kind.model: kind for one in _SAMPLES if (kind := _kind_of(one))}
-_KINDS_BY_NAME = {(kind.module, kind.name): kind for kind in _KINDS.values()}
+_MODELS = {(type(one).__module__, type(one).__name__): type(one) for one in _SAMPLES if _loads_alike(one)}
