@@ -8,7 +8,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache, lru_cache
-from string import ascii_letters, digits
 from typing import Any, Generic, Optional, TypeVar, cast
 from urllib.parse import quote, urlencode
 
@@ -55,7 +54,6 @@ _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
 # Additional time for the response to a fork or merge, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
 _REQUEST_OPTIONS = frozenset({"at", "at_seq", "idempotency_key", "min_seq", "request_id"})
-_UNRESERVED = f"{ascii_letters}{digits}_.~-".encode()
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
 
@@ -105,8 +103,6 @@ def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -
 
 def get(ns: str, id: str, options: GetOptions, session: Positions | None) -> Call[StoredObject]:
     """Reads the current version of an object, or an earlier one."""
-    if not options and session is None:
-        return Call(ns, Request("GET", ns_path(ns) + _object_path(id), {}, op="get", fits_channel=True), _OBJECT)
     return _read(ns, "GET", _object_path(id), _at(options), options, session, _OBJECT, op="get")
 
 
@@ -393,7 +389,7 @@ def _write(
 ) -> Call[Result]:
     headers = _write_headers(options)
     headers["content-type"] = content_type
-    shared = _shared(op, options) if options else op
+    shared = _shared(op, options)
     return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content), 0.0, shared, op is not None), parse)
 
 
@@ -453,8 +449,6 @@ def _object_path(id: str) -> str:
 
 def encoded_id(id: str) -> str:
     """Encodes an id for a path. The transport protects the ids ``.`` and ``..`` from URL parsers."""
-    if isinstance(id, str) and id and id.isascii() and not id.encode().translate(None, _UNRESERVED):
-        return id
     if id == "":
         raise ConfigurationError(f"{id!r} cannot be used as an id in a request path; use another id")
     check_characters(id)
@@ -470,8 +464,6 @@ def _call_headers(options: CallOptions) -> dict[str, str]:
 
 
 def _write_headers(options: WriteOptions) -> dict[str, str]:
-    if not options:
-        return {"idempotency-key": random_name()}
     headers = _call_headers(options)
     headers["idempotency-key"] = options.get("idempotency_key") or random_name()
     check_version(options)

@@ -32,6 +32,7 @@ class _Layers:
     def __init__(self, settings: Settings, session: Positions | None, chains: Chains) -> None:
         self.settings = settings
         self.session = session
+        self.runtime = chains.runtime
         support = Support()
         self._chains = chains
         self._retries = Retries(settings, chains, support.learn)

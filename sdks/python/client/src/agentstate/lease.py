@@ -6,6 +6,7 @@ import asyncio
 import random
 import threading
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from types import TracebackType
@@ -13,6 +14,7 @@ from types import TracebackType
 from . import _calls
 from ._concurrency.per_loop import Background, Signal, has_running_loop
 from ._concurrency.per_process import current_process
+from ._concurrency.runtimes import complete, result_of
 from ._transport import AsyncTransport, Transport
 from .errors import AgentStateError, ApiError, ConfigurationError, ConflictError, LeaseHeldError, LeaseLostError
 from .models import ClaimRecord, LeaseRecord, StoredObject
@@ -76,9 +78,13 @@ class _Held:
 
 
 class _LeaseView:
-    """The public properties of a lease."""
+    """The parts of a lease that both clients share."""
 
-    _held: _Held
+    def __init__(self, transport: Transport | AsyncTransport, ns: str, held: _Held, ttl_seconds: float) -> None:
+        self._transport = transport
+        self._ns = ns
+        self._held = held
+        self._ttl = ttl_seconds
 
     @property
     def key(self) -> str:
@@ -115,6 +121,23 @@ class _LeaseView:
     def _keep_renewing(self) -> None:
         """Resumes renewals that have stopped. Those of a thread never do."""
 
+    async def _renew_once(self) -> None:
+        """Makes a single attempt that ends before the lease does. The loop of the caller retries it."""
+        held, sent = self._held, time.monotonic()
+        if (remaining := held.remaining()) <= 0:
+            held.expire()
+            return
+        try:
+            call = _calls.renew(self._ns, held.record, self._ttl)
+            held.renewed(call.parse(await result_of(self._transport.once(call.request, remaining))), sent)
+        except AgentStateError as error:
+            held.renewal_failed(error)
+
+    async def _send_release(self) -> None:
+        if self._held.lost is None:
+            with suppress(ConflictError):  # The lease was already lost.
+                await result_of(self._transport.run(_calls.release(self._ns, self._held.record)))
+
 
 class Lease(_LeaseView):
     """A held lease, renewed by a thread. Writes with ``lease=lease`` succeed only while it is held.
@@ -123,10 +146,7 @@ class Lease(_LeaseView):
     """
 
     def __init__(self, transport: Transport, ns: str, held: _Held, ttl_seconds: float) -> None:
-        self._transport = transport
-        self._ns = ns
-        self._held = held
-        self._ttl = ttl_seconds
+        super().__init__(transport, ns, held, ttl_seconds)
         self._released = threading.Event()
         self._lost = threading.Event()
         self._thread = threading.Thread(target=self._renew, name=f"agentstate lease {held.record.key}", daemon=True)
@@ -144,11 +164,7 @@ class Lease(_LeaseView):
         self._held.is_released = True
         self._released.set()
         self._thread.join()
-        if self._held.lost is None:
-            try:
-                self._transport.run(_calls.release(self._ns, self._held.record))
-            except ConflictError:
-                pass  # The lease was already lost.
+        complete(self._send_release())
 
     def __enter__(self) -> Lease:
         return self
@@ -161,17 +177,7 @@ class Lease(_LeaseView):
     def _renew(self) -> None:
         held = self._held
         while not self._released.wait(held.until_renewal()):
-            remaining = held.remaining()
-            if remaining <= 0:
-                held.expire()
-            else:
-                try:
-                    sent = time.monotonic()
-                    call = _calls.renew(self._ns, held.record, self._ttl)
-                    # A single attempt that ends before the lease does. The loop retries it.
-                    held.renewed(call.parse(self._transport.once(call.request, remaining)), sent)
-                except AgentStateError as error:
-                    held.renewal_failed(error)
+            complete(self._renew_once())
             if held.lost is not None:
                 self._lost.set()
                 return
@@ -184,10 +190,7 @@ class AsyncLease(_LeaseView):
     """
 
     def __init__(self, transport: AsyncTransport, ns: str, held: _Held, ttl_seconds: float) -> None:
-        self._transport = transport
-        self._ns = ns
-        self._held = held
-        self._ttl = ttl_seconds
+        super().__init__(transport, ns, held, ttl_seconds)
         self._lost = Signal()
         self._renewals = self._start_renewals()
 
@@ -203,11 +206,7 @@ class AsyncLease(_LeaseView):
             return
         self._held.is_released = True
         await self._renewals.stop()
-        if self._held.lost is None:
-            try:
-                await self._transport.run(_calls.release(self._ns, self._held.record))
-            except ConflictError:
-                pass  # The lease was already lost.
+        await self._send_release()
 
     async def __aenter__(self) -> AsyncLease:
         self._keep_renewing()
@@ -235,35 +234,10 @@ class AsyncLease(_LeaseView):
         held = self._held
         while not held.is_released:
             await asyncio.sleep(held.until_renewal())
-            remaining = held.remaining()
-            if remaining <= 0:
-                held.expire()
-            else:
-                try:
-                    sent = time.monotonic()
-                    call = _calls.renew(self._ns, held.record, self._ttl)
-                    held.renewed(call.parse(await self._transport.once(call.request, remaining)), sent)
-                except AgentStateError as error:
-                    held.renewal_failed(error)
+            await self._renew_once()
             if held.lost is not None:
                 self._lost.set()
                 return
-
-
-class _AcquireDeadline:
-    """The deadline for acquiring a lease that another client holds."""
-
-    def __init__(self, options: LeaseOptions) -> None:
-        self._deadline = time.monotonic() + options.get("wait", 0.0)
-
-    def pause(self, error: LeaseHeldError) -> float:
-        """Returns the seconds until the next attempt, or raises the error after the deadline."""
-        remaining = self._deadline - time.monotonic()
-        if remaining <= 0:
-            raise error
-        poll = min(max(_seconds_until(error.expires_at), 0.02), _POLL_SECONDS)
-        # A random delay spreads the requests of clients that wait for the same lease.
-        return min(poll / 2 + random.random() * poll / 2, remaining)
 
 
 def _seconds_until(moment: str | None) -> float:
@@ -274,34 +248,31 @@ def _seconds_until(moment: str | None) -> float:
         return _POLL_SECONDS
 
 
-def acquire(transport: Transport, ns: str, key: str, options: LeaseOptions) -> Lease:
-    """Acquires a lease. Raises ``LeaseHeldError`` if another client still holds it after the ``wait`` option's time."""
+async def _acquire(transport: Transport | AsyncTransport, ns: str, key: str, options: LeaseOptions) -> _Held:
+    """Raises ``LeaseHeldError`` if another client still holds the lease after the ``wait`` option's time."""
     owner = options.get("owner") or _calls.random_name()
-    deadline = _AcquireDeadline(options)
+    deadline = time.monotonic() + options.get("wait", 0.0)
     while True:
         requested = time.monotonic()
         try:
-            record = transport.run(_calls.acquire(ns, key, owner, options))
+            record: LeaseRecord = await result_of(transport.run(_calls.acquire(ns, key, owner, options)))
+            return _Held(record, _calls.ttl_of(options), requested)
         except LeaseHeldError as error:
-            time.sleep(deadline.pause(error))
-        else:
-            ttl = _calls.ttl_of(options)
-            return Lease(transport, ns, _Held(record, ttl, requested), ttl)
+            if (remaining := deadline - time.monotonic()) <= 0:
+                raise
+            poll = min(max(_seconds_until(error.expires_at), 0.02), _POLL_SECONDS)
+        # A random delay spreads the requests of clients that wait for the same lease.
+        await transport.runtime.sleep(min(poll / 2 + random.random() * poll / 2, remaining))
+
+
+def acquire(transport: Transport, ns: str, key: str, options: LeaseOptions) -> Lease:
+    """Acquires a lease, and renews it."""
+    return Lease(transport, ns, complete(_acquire(transport, ns, key, options)), _calls.ttl_of(options))
 
 
 async def acquire_async(transport: AsyncTransport, ns: str, key: str, options: LeaseOptions) -> AsyncLease:
-    """Acquires a lease. Raises ``LeaseHeldError`` if another client still holds it after the ``wait`` option's time."""
-    owner = options.get("owner") or _calls.random_name()
-    deadline = _AcquireDeadline(options)
-    while True:
-        requested = time.monotonic()
-        try:
-            record = await transport.run(_calls.acquire(ns, key, owner, options))
-        except LeaseHeldError as error:
-            await asyncio.sleep(deadline.pause(error))
-        else:
-            ttl = _calls.ttl_of(options)
-            return AsyncLease(transport, ns, _Held(record, ttl, requested), ttl)
+    """Acquires a lease, and renews it."""
+    return AsyncLease(transport, ns, await _acquire(transport, ns, key, options), _calls.ttl_of(options))
 
 
 @dataclass(frozen=True)

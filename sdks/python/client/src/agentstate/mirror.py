@@ -70,6 +70,11 @@ class _Copy(ABC):
         self._keep_following()
         return lambda: self._listeners.remove(listener) if listener in self._listeners else None
 
+    def raise_if_ended(self) -> None:
+        """Raises the error that ended the mirror, for example an expired token."""
+        if self._error is not None:
+            raise self._error
+
     @abstractmethod
     def _keep_following(self) -> None:
         """Starts a new watch if the thread or task of the old one is gone."""
@@ -159,11 +164,6 @@ class Mirror(_Copy):
             raise AgentStateError("the mirror was closed before it was complete")
         return True
 
-    def raise_if_ended(self) -> None:
-        """Raises the error that ended the mirror, for example an expired token."""
-        if self._error is not None:
-            raise self._error
-
     def close(self) -> None:
         """Closes the mirror. The copy stays readable."""
         self._is_closed = True
@@ -230,11 +230,6 @@ class AsyncMirror(_Copy):
         self.raise_if_ended()
         if not self._is_complete:
             raise AgentStateError("the mirror was closed before it was complete")
-
-    def raise_if_ended(self) -> None:
-        """Raises the error that ended the mirror, for example an expired token."""
-        if self._error is not None:
-            raise self._error
 
     async def aclose(self) -> None:
         """Closes the mirror. The copy stays readable."""

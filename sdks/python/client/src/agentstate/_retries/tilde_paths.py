@@ -22,8 +22,6 @@ def tilde_path(path: str) -> str:
     """
     if "%" not in path and "/." not in path:
         return path
-    if "?" not in path and "/." not in path and path.startswith("/v1/"):
-        return "/v1/~" + path[3:].replace("~", "~7E").replace("%", "~")
     route, mark, query = path.partition("?")
     has_dots = "/." in route and _DOTS.search(route) is not None
     if not (has_dots or "%" in route) or not route.startswith(("/v1/", "/admin/")):

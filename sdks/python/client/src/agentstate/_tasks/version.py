@@ -11,6 +11,7 @@ from weakref import WeakKeyDictionary
 
 from .. import _calls
 from .._calls import Call
+from .._concurrency.runtimes import complete, result_of
 from .._concurrency.write_order import Turn
 from .._transport import AsyncTransport, Transport
 from ..lease import AsyncLease, Lease
@@ -19,6 +20,7 @@ from ..options import WriteOptions
 
 Result = TypeVar("Result", StoredObject, Deleted, BatchResult)
 Operations = Sequence[Mapping[str, Any]]
+_Build = Callable[[Operations], Call[Result]]
 
 
 class TaskVersion:
@@ -49,18 +51,23 @@ class _TaskWrite:
         self._target = target
         self._own_seq: int | None = 0 if target.get("if_none_match") else target.get("if_match")
 
-    def plan(self, ns: str, options: Mapping[str, Any]) -> tuple[Call[BatchResult] | None, Operations]:
-        """Returns a check to send first, if any, and the operations with the condition."""
-        if self._own_seq is not None:
-            return None, self._operations
-        seq = self.version.seq
+    async def send(
+        self, transport: Transport | AsyncTransport, ns: str, options: Mapping[str, Any], call: _Build[Result]
+    ) -> Result:
+        """Sends the write on condition that the task has the worker's version. The caller holds the version's lock."""
+        operations, seq = self._operations, self.version.seq
         condition: dict[str, Any] = {"if_match": seq} if seq else {"if_none_match": "*"}
-        if options.get("idempotency_key"):
+        if self._own_seq is None and options.get("idempotency_key"):
             # A later run repeats the write with the same key, so the condition must not be part of it.
-            return _calls.batch(ns, [{"op": "check", "id": self.version.id, **condition}], {}), self._operations
-        return None, [{**one, **condition} if one is self._target else one for one in self._operations]
+            check = {"op": "check", "id": self.version.id, **condition}
+            await result_of(transport.run(_calls.batch(ns, [check], {})))
+        elif self._own_seq is None:
+            operations = [{**one, **condition} if one is self._target else one for one in operations]
+        result: Result = await result_of(transport.run(call(operations)))
+        self._written(result.commit_seq)
+        return result
 
-    def written(self, seq: int) -> None:
+    def _written(self, seq: int) -> None:
         """Records the new version."""
         version, op = self.version, self._target.get("op")
         # With a condition of its own, the handler may have changed the version of a producer, which still needs a run.
@@ -81,29 +88,20 @@ def _task_write(operations: Operations, options: Mapping[str, Any]) -> _TaskWrit
 
 def single(
     op: str, id: object, options: WriteOptions, call: Callable[[WriteOptions], Call[Result]]
-) -> tuple[Operations, WriteOptions, Callable[[Operations], Call[Result]]]:
+) -> tuple[Operations, WriteOptions, _Build[Result]]:
     """Describes a write of one object as a batch: the last arguments of ``write`` and ``write_async``."""
     return [{**options, "op": op, "id": id}], options, lambda operations: call(cast(WriteOptions, operations[0]))
 
 
 def write(
-    transport: Transport,
-    ns: str,
-    operations: Operations,
-    options: Mapping[str, Any],
-    call: Callable[[Operations], Call[Result]],
+    transport: Transport, ns: str, operations: Operations, options: Mapping[str, Any], call: _Build[Result]
 ) -> Result:
     """Sends a write. Those of a worker to its task are sent one at a time, and require its version."""
     task = _task_write(operations, options)
     if task is None:
         return transport.run(call(operations))
     with task.version.lock:
-        check, operations = task.plan(ns, options)
-        if check is not None:
-            transport.run(check)
-        result = transport.run(call(operations))
-        task.written(result.commit_seq)
-        return result
+        return complete(task.send(transport, ns, options, call))
 
 
 async def write_async(
@@ -111,18 +109,13 @@ async def write_async(
     ns: str,
     operations: Operations,
     options: Mapping[str, Any],
-    call: Callable[[Operations], Call[Result]],
+    call: _Build[Result],
     turn: Turn,
 ) -> Result:
-    """Sends a write in its turn. Those of a worker to its task are sent one at a time, and require its version."""
+    """Like ``write``, in its turn."""
     task = _task_write(operations, options)
     if task is None:
         return await transport.run(call(operations), turn)
     await turn.wait()
     async with task.version.async_lock:
-        check, operations = task.plan(ns, options)
-        if check is not None:
-            await transport.run(check)
-        result = await transport.run(call(operations))
-        task.written(result.commit_seq)
-        return result
+        return await task.send(transport, ns, options, call)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-import time
 from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
@@ -14,6 +13,7 @@ from typing_extensions import Self, Unpack
 from .._answers import Answer, Request
 from .._concurrency.per_loop import PerLoop
 from .._concurrency.per_process import PerProcess
+from .._concurrency.runtimes import complete, result_of
 from .._concurrency.threads import THREADS
 from .._retries.attempts import is_transient
 from .._transport import AsyncTransport, Transport
@@ -45,14 +45,9 @@ class _AsyncProducer:
         self.sender: asyncio.Task[None] | None = None
 
 
-class StreamReader:
-    """Yields the content of a stream: the values of a JSON stream, the text of a text stream, the bytes of any other.
-
-    After a failure, it continues where it stopped. A second loop continues where the first one ended.
-    """
-
+class _Reader:
     def __init__(
-        self, transport: Transport, path: str, options: StreamReadOptions, kind: Kind | None = None
+        self, transport: Transport | AsyncTransport, path: str, options: StreamReadOptions, kind: Kind | None = None
     ) -> None:
         self._transport = transport
         self._path = path
@@ -65,16 +60,31 @@ class StreamReader:
         """The offset after the last chunk. Store it once the chunk is processed, and later continue from it."""
         return self._reading.offset
 
-    def __iter__(self) -> Iterator[Any]:
+    def _resume(self) -> Reading:
         options: StreamReadOptions = {**self._options, "offset": self.offset}
-        self._reading = reading = Reading(self._path, self._transport.settings.retry, options, self._kind)
+        self._reading = Reading(self._path, self._transport.settings.retry, options, self._kind)
+        return self._reading
+
+    async def _next_chunks(self, reading: Reading) -> Iterable[Any]:
+        """Returns none after a failure that the next call retries."""
+        try:
+            response: Answer = await result_of(self._transport.send(reading.request()))
+        except AgentStateError as error:
+            await self._transport.runtime.sleep(reading.pause(error))
+            return ()
+        return reading.chunks(response)
+
+
+class StreamReader(_Reader):
+    """Yields the content of a stream: the values of a JSON stream, the text of a text stream, the bytes of any other.
+
+    After a failure, it continues where it stopped. A second loop continues where the first one ended.
+    """
+
+    def __iter__(self) -> Iterator[Any]:
+        reading = self._resume()
         while not reading.is_over:
-            try:
-                response = self._transport.send(reading.request())
-            except AgentStateError as error:
-                time.sleep(reading.pause(error))
-            else:
-                yield from reading.chunks(response)
+            yield from complete(self._next_chunks(reading))
 
 
 class Stream:
@@ -239,37 +249,17 @@ class Stream:
         done.result()
 
 
-class AsyncStreamReader:
+class AsyncStreamReader(_Reader):
     """Yields the content of a stream: the values of a JSON stream, the text of a text stream, the bytes of any other.
 
     After a failure, it continues where it stopped. A second loop continues where the first one ended.
     """
 
-    def __init__(
-        self, transport: AsyncTransport, path: str, options: StreamReadOptions, kind: Kind | None = None
-    ) -> None:
-        self._transport = transport
-        self._path = path
-        self._options = options
-        self._kind = kind
-        self._reading = Reading(path, transport.settings.retry, options, kind)
-
-    @property
-    def offset(self) -> str:
-        """The offset after the last chunk. Store it once the chunk is processed, and later continue from it."""
-        return self._reading.offset
-
     async def __aiter__(self) -> AsyncIterator[Any]:
-        options: StreamReadOptions = {**self._options, "offset": self.offset}
-        self._reading = reading = Reading(self._path, self._transport.settings.retry, options, self._kind)
+        reading = self._resume()
         while not reading.is_over:
-            try:
-                response = await self._transport.send(reading.request())
-            except AgentStateError as error:
-                await asyncio.sleep(reading.pause(error))
-            else:
-                for chunk in reading.chunks(response):
-                    yield chunk
+            for chunk in await self._next_chunks(reading):
+                yield chunk
 
 
 class AsyncStream:
