@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from types import TracebackType
 from typing import Any, cast
 
@@ -89,6 +89,12 @@ def blocking(client: agentstate.AsyncClient) -> Iterator[agentstate.Client]:
         loop.run_until_complete(_cancel_tasks())
     finally:
         loop.close()
+
+
+def either(kind: str, *args: Any, **options: Any) -> AbstractContextManager[agentstate.Client]:
+    """Creates a ``Client`` or a wrapped ``AsyncClient``."""
+    client = getattr(agentstate, kind)(*args, **options)
+    return client if kind == "Client" else blocking(client)
 
 
 async def _cancel_tasks() -> None:

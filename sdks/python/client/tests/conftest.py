@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from nodes import _build_if_missing
+from nodes import Node, _build_if_missing, cluster_of
 from scripted_server import ScriptedServer, scripted_server
 
 
@@ -13,6 +13,17 @@ from scripted_server import ScriptedServer, scripted_server
 def server() -> Iterator[ScriptedServer]:
     with scripted_server() as running:
         yield running
+
+
+@pytest.fixture(scope="module")
+def node() -> Iterator[Node]:
+    with cluster_of(1) as cluster:
+        yield cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def url(node: Node) -> str:
+    return node.url
 
 
 @pytest.fixture(autouse=True)

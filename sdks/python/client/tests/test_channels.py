@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 
 import pytest
-from blocking import blocking
+from blocking import either
 from nodes import Node, cluster_of, until
 
 import agentstate
@@ -62,12 +62,6 @@ class Handler(socketserver.BaseRequestHandler):
                     client.sendall(changed)
 
 
-@pytest.fixture(scope="module")
-def node() -> Iterator[Node]:
-    with cluster_of(1) as cluster:
-        yield cluster.nodes[0]
-
-
 @contextlib.contextmanager
 def relay_to(node: Node) -> Iterator[Relay]:
     with Relay(node) as server:
@@ -92,8 +86,7 @@ def ns() -> str:
 @pytest.fixture(params=["Client", "AsyncClient"])
 def connect(request: pytest.FixtureRequest, relay: Relay) -> Connect:
     def create(**options) -> AbstractContextManager[agentstate.Client]:
-        client = getattr(agentstate, request.param)(relay.url, **options)
-        return client if request.param == "Client" else blocking(client)
+        return either(request.param, relay.url, **options)
 
     return create
 

@@ -24,7 +24,7 @@ from contextlib import AbstractContextManager
 import httpcore2
 import httpx2
 import pytest
-from blocking import blocking
+from blocking import either
 
 import agentstate
 from agentstate._carriers.proxies import Proxies
@@ -80,8 +80,7 @@ def node() -> Iterator[Server]:
 @pytest.fixture(params=["Client", "AsyncClient"])
 def connect(request: pytest.FixtureRequest, node: Server) -> Connect:
     def create(url: str = node.url, **options) -> AbstractContextManager[agentstate.Client]:
-        client = getattr(agentstate, request.param)(url, retry=NO_RETRY, **options)
-        return client if request.param == "Client" else blocking(client)
+        return either(request.param, url, retry=NO_RETRY, **options)
 
     return create
 

@@ -10,16 +10,10 @@ from contextlib import aclosing
 
 import httpx2
 import pytest
-from nodes import cluster_of, until
+from nodes import until
 
 import agentstate
 from agentstate._concurrency.per_loop import within
-
-
-@pytest.fixture(scope="module")
-def url() -> Iterator[str]:
-    with cluster_of(1) as cluster:
-        yield cluster.nodes[0].url
 
 
 @pytest.fixture

@@ -4,8 +4,8 @@ import uuid
 from itertools import islice
 
 import pytest
-from blocking import blocking
-from nodes import cluster_of, until
+from blocking import either
+from nodes import until
 from pydantic import BaseModel
 
 import agentstate
@@ -17,16 +17,9 @@ class Note(BaseModel):
     text: object
 
 
-@pytest.fixture(scope="module")
-def url():
-    with cluster_of(1) as running:
-        yield running.nodes[0].url
-
-
 @pytest.fixture(params=["Client", "AsyncClient"])
 def notes(url, request):
-    made = getattr(agentstate, request.param)(url, token=False)
-    with made if request.param == "Client" else blocking(made) as client:
+    with either(request.param, url, token=False) as client:
         namespace = client.namespace(uuid.uuid4().hex)
         namespace.put({"id": "a", "type": "note", "body": {"user": "ada", "text": "hello"}})
         yield namespace

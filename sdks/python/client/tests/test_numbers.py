@@ -3,8 +3,7 @@
 import uuid
 
 import pytest
-from blocking import blocking
-from nodes import cluster_of
+from blocking import either
 from pydantic import BaseModel
 
 import agentstate
@@ -17,16 +16,9 @@ class Score(BaseModel):
     note: str | None = None
 
 
-@pytest.fixture(scope="module")
-def url():
-    with cluster_of(1) as running:
-        yield running.nodes[0].url
-
-
 @pytest.fixture(params=["Client", "AsyncClient"])
 def objects(url, request):
-    client = getattr(agentstate, request.param)(url, token=False)
-    with client if request.param == "Client" else blocking(client) as made:
+    with either(request.param, url, token=False) as made:
         yield made.namespace(uuid.uuid4().hex)
 
 

@@ -13,19 +13,13 @@ from pathlib import Path
 
 import httpx2
 import pytest
-from nodes import cluster_of, until
+from nodes import until
 
 import agentstate
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
 # Generous, because it only stops a child that hangs.
 DEADLINE_SECONDS = 60
-
-
-@pytest.fixture(scope="module")
-def url() -> Iterator[str]:
-    with cluster_of(1) as cluster:
-        yield cluster.nodes[0].url
 
 
 @pytest.fixture

@@ -11,28 +11,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from blocking import blocking
-from nodes import Cluster, cluster_of
+from blocking import either
 from pydantic import BaseModel
 
 import agentstate
 
 
-@pytest.fixture(scope="module")
-def node() -> Iterator[Cluster]:
-    with cluster_of(1) as running:
-        yield running
-
-
 @pytest.fixture(params=["Client", "AsyncClient"])
-def client(node: Cluster, request: pytest.FixtureRequest) -> Iterator[agentstate.Client]:
-    url = node.nodes[0].url
-    if request.param == "Client":
-        with agentstate.Client(url, token=False) as made:
-            yield made
-    else:
-        with blocking(agentstate.AsyncClient(url, token=False)) as made:
-            yield made
+def client(url: str, request: pytest.FixtureRequest) -> Iterator[agentstate.Client]:
+    with either(request.param, url, token=False) as made:
+        yield made
 
 
 @pytest.fixture
@@ -299,13 +287,13 @@ def test_fence_with_a_key_outside_ascii(tasks: agentstate.Namespace) -> None:
         assert tasks.put({"id": "a"}, lease=lease).id == "a"
 
 
-def test_concurrent_writes_take_effect_in_the_order_of_their_calls(node: Cluster) -> None:
+def test_concurrent_writes_take_effect_in_the_order_of_their_calls(url: str) -> None:
     async def main() -> list[int]:
         async def embed(texts: list[str]) -> list[list[float]]:
             await started.wait()
             return [[1.0]]
 
-        async with agentstate.AsyncClient(node.nodes[0].url, token=False) as client:
+        async with agentstate.AsyncClient(url, token=False) as client:
             notes, body, started = client.namespace("order"), {"n": 2}, asyncio.Event()
             writes = [
                 client.namespace("order", embed=embed).put({"id": "a/1", "body": {"n": 1, "text": "x" * 40_000}}),

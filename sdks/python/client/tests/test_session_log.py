@@ -21,7 +21,7 @@ import pytest
 from agentstate import AsyncClient, Client, Namespace
 from agentstate.session_log import Message, SessionLog, SessionLogs, list_sessions, search_sessions
 from interference import busy_default_executor, slow_network
-from nodes import ROOT, cluster_of, until
+from nodes import ROOT, until
 
 MAIN, OTHER = "p/s/main/", "p/s/other/"
 LARGE = "é" * 140_000
@@ -47,12 +47,6 @@ class Sessions:
     def put_golden(self) -> None:
         for stored in json.loads((ROOT / "sdks/typescript/claude-agent-sdk/test/golden.json").read_bytes()):
             self.objects.put(stored)
-
-
-@pytest.fixture(scope="module")
-def url() -> Iterator[str]:
-    with cluster_of(1) as cluster:
-        yield cluster.nodes[0].url
 
 
 @pytest.fixture

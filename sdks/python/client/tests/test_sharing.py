@@ -19,8 +19,8 @@ from typing import NamedTuple
 
 import httpx2
 import pytest
-from blocking import blocking
-from nodes import Node, cluster_of, until
+from blocking import either
+from nodes import Node, until
 from together import busy, gathered_tasks, together
 
 import agentstate
@@ -92,12 +92,6 @@ class Forwarding(http.server.BaseHTTPRequestHandler):
     do_DELETE = do_GET = do_HEAD = do_PATCH = do_POST = do_PUT = forward
 
 
-@pytest.fixture(scope="module")
-def node() -> Iterator[Node]:
-    with cluster_of(1) as cluster:
-        yield cluster.nodes[0]
-
-
 @pytest.fixture
 def gateway(node: Node) -> Iterator[Gateway]:
     with Gateway(node) as server:
@@ -114,8 +108,7 @@ def ns(request: pytest.FixtureRequest) -> str:
 @pytest.fixture(params=["Client", "AsyncClient"])
 def connect(request: pytest.FixtureRequest, gateway: Gateway) -> Connect:
     def create(**options) -> AbstractContextManager[agentstate.Client]:
-        client = getattr(agentstate, request.param)(gateway.url, retry=PATIENT, **options)
-        return client if request.param == "Client" else blocking(client)
+        return either(request.param, gateway.url, retry=PATIENT, **options)
 
     return create
 

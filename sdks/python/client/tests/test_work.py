@@ -6,18 +6,12 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from nodes import cluster_of, until
+from nodes import until
 
 import agentstate
 
 OPEN = {"tags": {"status": "open"}}
 DONE = {"tags": {"status": "done"}}
-
-
-@pytest.fixture(scope="module")
-def url():
-    with cluster_of(1) as running:
-        yield running.nodes[0].url
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from nodes import cluster_of, until
+from nodes import until
 
 import agentstate
 
@@ -129,12 +129,6 @@ def work_async(model, url):
             assert all(worker.cancelled() for worker in workers)
 
     asyncio.run(main())
-
-
-@pytest.fixture(scope="module")
-def url():
-    with cluster_of(1) as running:
-        yield running.nodes[0].url
 
 
 @pytest.mark.parametrize("work", [work_blocking, work_async], ids=lambda work: f"{work.__name__}, SEED={SEED}")
