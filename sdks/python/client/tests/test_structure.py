@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from graphlib import TopologicalSorter
 from pathlib import Path
 
@@ -42,12 +42,13 @@ def test_neither_files_nor_folders_import_each_other_in_a_circle() -> None:
 
 @pytest.mark.parametrize("adapter", ADAPTERS, ids=lambda folder: folder.name)
 def test_an_adapter_uses_no_private_name_of_the_client(adapter: Path) -> None:
-    def defined(package: Path) -> set[str]:
-        nodes = [node for file in package.rglob("*.py") for node in nodes_of(file)]
+    def defined(files: Iterable[Path]) -> set[str]:
+        nodes = [node for file in files for node in nodes_of(file)]
         stored = {node.attr for node in nodes if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)}
         return stored | {node.name for node in nodes if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef))}
 
-    of_client = defined(CLIENT) - defined(adapter)
+    public = [*CLIENT.glob("[a-z]*.py"), *CLIENT.glob("[a-z]*/__init__.py"), *CLIENT.glob("session_log/*.py")]
+    of_client = defined(public) - defined(adapter.rglob("*.py"))
     used: list[str] = []
     for node in (node for file in adapter.rglob("*.py") for node in nodes_of(file)):
         if isinstance(node, ast.ImportFrom) and not node.level:

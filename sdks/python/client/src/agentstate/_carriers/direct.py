@@ -47,7 +47,7 @@ class DirectCarrier:
         return None if self._idle.is_closed else self._origins.get(url)
 
     def take_busy(self, origin: Origin) -> Connection | None:
-        """Gives up a connection that should become a channel."""
+        """Removes and returns a connection that should become a channel."""
         connection = self._idle.take(origin)
         if connection is None or connection.requests >= _REQUESTS_OF_A_BUSY_CONNECTION:
             return connection
