@@ -13,10 +13,10 @@ from ._changes import Change, Changes
 from ._connection import T
 from ._deletion import DELETION
 from ._group_commit import Task
-from ._summaries import CHECKPOINT, FORMAT, THREAD, check_format
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
 from ._readable_fields import summary_fields_of_writes
+from ._summaries import CHECKPOINT, FORMAT, THREAD, check_format
 from ._thread_objects import Operation, Streams, pack
 from ._values import Serialized, Value, join, split
 

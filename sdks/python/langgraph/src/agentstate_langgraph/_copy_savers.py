@@ -13,9 +13,9 @@ from ._changes import Change, Changes, Rebuild
 from ._checkpoints import Checkpoints, RecentCheckpoints, part_ids, scope_of
 from ._connection import Connection
 from ._copy_sql import Row, Sql, is_a
-from ._summaries import CHECKPOINT, Summaries
 from ._ids import Scope, thread_prefix
 from ._readable_fields import updated
+from ._summaries import CHECKPOINT, Summaries
 from ._thread_objects import Operation, Streams, ThreadObjects
 from .saver import AgentStateSaver
 

@@ -3,7 +3,7 @@
 from agentstate import Erasure
 
 from ._connection import result
-from ._ids import summary_id, stream_prefix, thread_prefix
+from ._ids import stream_prefix, summary_id, thread_prefix
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, STREAM, Operation, ThreadObjects
 
 DELETION = "langgraph.deletion"

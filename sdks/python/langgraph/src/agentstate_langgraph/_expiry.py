@@ -6,7 +6,7 @@ from datetime import datetime
 
 from agentstate import NotFoundError, PayloadTooLargeError, StoredObject
 
-from ._ids import summary_id, renewal_id, stream_prefix, thread_prefix
+from ._ids import renewal_id, stream_prefix, summary_id, thread_prefix
 from ._ranks import rank_of
 from ._thread_objects import BATCH_OPERATIONS, STREAM, Operation, Streams, ThreadObjects, pack, stream_markers
 

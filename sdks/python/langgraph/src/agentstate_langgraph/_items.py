@@ -51,10 +51,10 @@ class Draft:
         plain = _REQUEST_BYTES // (json_bytes(self.body) + overhead) if fits_a_body(self.body) else 0
         if plain >= max(wanted, 1):
             return wanted
-        head = {"format": _PACKED_FORMAT, "outline": json_text({**self.body, **_outline(self.value)})}
-        packed = max(1, _REQUEST_BYTES // (json_bytes(head) + overhead))
+        outlined = {"format": _PACKED_FORMAT, "outline": json_text({**self.body, **_outline(self.value)})}
+        packed = max(1, _REQUEST_BYTES // (json_bytes(outlined) + overhead))
         if packed > plain:
-            self.body, self.is_packed = head, True
+            self.body, self.is_packed = outlined, True
         return min(wanted, max(packed, plain))
 
 

@@ -9,10 +9,10 @@ from ._changes import Changes, Plan
 from ._checkpoints import WRITES, part_ids, scope_of
 from ._deletion import DELETION
 from ._expiry import UPLOAD
-from ._summaries import CHECKPOINT, THREAD, check_format
 from ._ids import Scope, thread_prefix
 from ._ranks import first_rank_of, rank_of
 from ._readable_fields import SUMMARY_FIELDS
+from ._summaries import CHECKPOINT, THREAD, check_format
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, Operation, Streams, ThreadObjects, pack
 
 

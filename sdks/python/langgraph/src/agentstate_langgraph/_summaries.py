@@ -10,7 +10,7 @@ from agentstate import StoredObject
 
 from ._deletion import DELETION, delete_thread, finish_deletion
 from ._expiry import Expiry, Renewal
-from ._ids import Scope, summary_id, renewal_id, thread_prefix
+from ._ids import Scope, renewal_id, summary_id, thread_prefix
 from ._readable_fields import tags_of, updated
 from ._thread_objects import CONFLICTS, Operation, ThreadObjects
 

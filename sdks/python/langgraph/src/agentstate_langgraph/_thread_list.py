@@ -12,10 +12,10 @@ from agentstate import CompactedError, StoredObject
 
 from ._connection import Connection, result
 from ._expiry import time_of
-from ._summaries import CHECKPOINT, THREAD, check_format
 from ._ids import summary_id
 from ._json import well_formed
 from ._readable_fields import metadata_tags
+from ._summaries import CHECKPOINT, THREAD, check_format
 
 ThreadStatus = Literal["idle", "waiting", "failed"]
 Scalar = str | int | float | bool

@@ -33,13 +33,13 @@ from ._connection import Connection, Work
 from ._deletion import delete_thread, erase_thread
 from ._expiry import Expiry
 from ._filters import contains
-from ._summaries import Summaries
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._messages import is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
 from ._readable_fields import WrittenMessages, joined, readable_summary_fields, replayed, searchable, texts_of
+from ._summaries import Summaries
 from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list_threads, search_threads
 from ._thread_objects import CONFLICTS, ThreadObjects
 from ._values import Serialized
