@@ -37,23 +37,22 @@ class Plan:
     Several commits form an upload. It needs a marker, which any deletion of its objects removes first.
     """
 
-    def __init__(self, scope: Scope) -> None:
+    def __init__(self, scope: Scope, *entries: Entry) -> None:
         self.scope = scope
-        self.commits: deque[tuple[Entry, Streams]] = deque()
+        self.commits: deque[tuple[Entry, Streams]] = deque((entry, {}) for entry in entries)
         """Each with the streams that are uploaded after it."""
         self.stream_ids: list[str] = []
         self._marker_id: str | None = None
 
     @staticmethod
     def of(change: Change) -> "Plan":
-        plan = Plan(change.scope)
         whole = Entry([*change.prerequisites, *change.operations], change.summary_fields, change.task)
-        fits = whole.size <= BATCH_BYTES and len(whole.operations) <= BATCH_OPERATIONS
-        if change.streams or (change.prerequisites and not fits):
-            plan.add(change.prerequisites, change.streams)
-            plan.complete(change.operations, change.summary_fields)
-        else:
-            plan.commits.append((whole, {}))
+        fits = whole.size <= BATCH_BYTES and len(whole.operations()) <= BATCH_OPERATIONS
+        if not change.streams and (fits or not change.prerequisites):
+            return Plan(change.scope, whole)
+        plan = Plan(change.scope)
+        plan.add(change.prerequisites, change.streams)
+        plan.complete(change.operations, change.summary_fields)
         return plan
 
     def add(self, operations: Sequence[Operation], streams: Streams) -> None:
@@ -89,7 +88,7 @@ class Changes:
     def __init__(self, summaries: Summaries) -> None:
         self.summaries = summaries
         self.objects = summaries.objects
-        self.group_commit = GroupCommit(summaries)
+        self._group_commit = GroupCommit(summaries)
 
     async def store(self, change: Change, rebuild: Rebuild | None = None) -> int:
         """Returns the commit position."""
@@ -101,7 +100,7 @@ class Changes:
         - A commit without an outcome is sent again: the summary was outdated, or its group was rejected as a whole.
         - After one of ``CONFLICTS``, a check has failed or the upload was deleted. The change is then built again.
         """
-        queue, position, rebuilds = self.group_commit.queue(plan.scope.thread_id), 0, 0
+        queue, position, rebuilds = self._group_commit.queue(plan.scope.thread_id), 0, 0
         try:
             while plan.commits:
                 entry, streams = plan.commits[0]

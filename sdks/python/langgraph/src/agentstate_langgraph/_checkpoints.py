@@ -9,10 +9,10 @@ from agentstate.adapters import PerProcess
 from pydantic_core import to_json
 
 from ._bundles import BUNDLE, NO_BUNDLES, Bundles, bundle_ids, fit_into_bundles, rebundled
-from ._changes import Change, Changes
+from ._changes import Change, Changes, Plan
 from ._connection import T
 from ._deletion import DELETION
-from ._group_commit import Task
+from ._group_commit import Entry, Task
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
 from ._readable_fields import summary_fields_of_writes
@@ -27,6 +27,11 @@ _CACHE_ENTRY_BYTES = 2_048
 # Most reads need the summary, two bundles, and one checkpoint with few writes. Later pages are larger.
 _FIRST_PAGE_OBJECTS = 6
 _PAGE_OBJECTS = 200
+# Smaller writes are packed by the thread that sends them. Compressing and hashing release the GIL, so the put of the
+# same step would otherwise overtake its writes, and each would need a request of its own.
+_DEFERRED_BYTES = 64 * 1024
+# An operation without its body.
+_OPERATION_BYTES = 1_024
 
 
 class Found(NamedTuple):
@@ -208,16 +213,21 @@ class Checkpoints:
         fields = {} if scope.checkpoint_ns else summary_fields_of_writes(checkpoint_id, task["task_id"], channels)
         # No checkpoint follows an error or an interrupt.
         expects_put = "__error__" not in channels and "__interrupt__" not in channels
+        described, writer = to_json(body), Task(f"{prefix} {task['task_id']}", expects_put)
+
+        def operations(streams: Streams) -> list[Operation]:
+            id = prefix + digest(described + content)
+            return [{"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}]
 
         async def build() -> Change:
-            id, streams = prefix + digest(to_json(body) + content), Streams()
-            put = {"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}
-            return Change(scope, [put], (), streams, fields, Task(f"{prefix} {task['task_id']}", expects_put))
+            streams: Streams = {}
+            return Change(scope, operations(streams), (), streams, fields, writer)
 
-        queue = self.changes.group_commit.queue(scope.thread_id)
-        with queue.announcing_writes():
-            change = await build()
-        await self.changes.store(change, build)
+        if len(content) > _DEFERRED_BYTES:
+            await self.changes.store(await build(), build)
+        else:
+            size = len(described) + 2 * len(content) + _OPERATION_BYTES
+            await self.changes.send(Plan(scope, Entry.deferred(lambda: operations({}), size, fields, writer)), build)
 
     async def find(self, scope: Scope, checkpoint_id: str | None = None) -> Found | None:
         """Returns a checkpoint; without an id, the latest one."""

@@ -1,14 +1,14 @@
 """Joins the concurrent writes of a thread into one commit.
 
 LangGraph calls ``put_writes`` for the last task of a step, and ``put`` right after it, from two threads or asyncio
-tasks. The first to arrive therefore waits briefly for the other, as with PostgreSQL's ``commit_delay``.
+tasks. The first call therefore waits briefly for the second, as with PostgreSQL's ``commit_delay``.
 """
 
 import asyncio
 import concurrent.futures
 import threading
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
 
@@ -36,7 +36,7 @@ class Entry:
     """Operations that must be committed together."""
 
     def __init__(self, operations: Sequence[Operation], summary_fields: Mapping[str, Any], task: Task | None) -> None:
-        self.operations = operations
+        self.operations: Callable[[], Sequence[Operation]] = lambda: operations
         self.summary_fields = summary_fields
         self.task = task
         self.size = len(to_json(operations))
@@ -44,6 +44,15 @@ class Entry:
         """Entries with a key in common never share a commit. Commit positions order the writes of a task."""
         self.is_alone = False
         self.outcome: int | AgentStateError | None = None
+
+    @staticmethod
+    def deferred(
+        operations: Callable[[], Sequence[Operation]], max_size: int, summary_fields: Mapping[str, Any], task: Task
+    ) -> "Entry":
+        """Returns an entry whose operations are built by the caller that sends them."""
+        entry = Entry((), summary_fields, task)
+        entry.operations, entry.size = operations, max_size
+        return entry
 
 
 class GroupCommit:
@@ -76,21 +85,9 @@ class Queue:
         self._lock = threading.Lock()
         self._entries: list[Entry] = []
         self._is_sending = False
-        self._announced = 0
         self._new_future = loop.create_future if loop else concurrent.futures.Future
         self._attempt: Any = self._new_future()
         """Done when the current or next attempt has ended."""
-
-    @contextmanager
-    def announcing_writes(self) -> Iterator[None]:
-        """Encloses the preparation of writes. Compression releases the GIL, so the put could overtake them."""
-        with self._lock:
-            self._announced += 1
-        try:
-            yield
-        finally:
-            with self._lock:
-                self._announced -= 1
 
     async def advance(self, entry: Entry) -> None:
         """Queues an entry if it is new. Then makes one attempt to commit, or waits for that of another caller."""
@@ -104,7 +101,7 @@ class Queue:
             await self._send(group)
         elif is_delayed:
             await _wait(attempt, _DELAY_SECONDS)
-            if entry.task and not attempt.done() and not self._is_sending:
+            if not attempt.done() and not self._is_sending:
                 self._owner.is_delay_useful = False
         else:
             await _wait(attempt, None)
@@ -116,15 +113,11 @@ class Queue:
                 self._entries.remove(entry)
 
     def _add(self, entry: Entry) -> bool:
-        """Returns whether the entry waits for the other call of its step."""
-        has_put = any(other.task is None for other in self._entries)
-        has_writes = any(other.task and other.task.expects_put for other in self._entries)
-        self._entries.append(entry)
-        if entry.task:
-            return entry.task.expects_put and self._owner.is_delay_useful and not has_put
-        if has_writes:
+        """Returns whether the entry waits for a put."""
+        if entry.task is None and any(other.task and other.task.expects_put for other in self._entries):
             self._owner.is_delay_useful = True
-        return self._announced > 0
+        self._entries.append(entry)
+        return entry.task is not None and entry.task.expects_put and self._owner.is_delay_useful
 
     def _take(self) -> list[Entry]:
         group: list[Entry] = []
@@ -143,7 +136,7 @@ class Queue:
     async def _send(self, group: Sequence[Entry]) -> None:
         outcome: int | AgentStateError | None = None
         try:
-            operations = [one for entry in group for one in entry.operations]
+            operations = [one for entry in group for one in entry.operations()]
             fields = [entry.summary_fields for entry in group]
             outcome = await self._owner.summaries.commit(self._thread_id, operations, fields)
         except AgentStateError as error:
