@@ -103,6 +103,8 @@ def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -
 
 def get(ns: str, id: str, options: GetOptions, session: Positions | None) -> Call[StoredObject]:
     """Reads the current version of an object, or an earlier one."""
+    if not options and session is None:
+        return Call(ns, Request("GET", ns_path(ns) + _object_path(id), {}, op="get", fits_channel=True), _OBJECT)
     return _read(ns, "GET", _object_path(id), _at(options), options, session, _OBJECT, op="get")
 
 
@@ -464,6 +466,8 @@ def _call_headers(options: CallOptions) -> dict[str, str]:
 
 
 def _write_headers(options: WriteOptions) -> dict[str, str]:
+    if not options:
+        return {"idempotency-key": random_name()}
     headers = _call_headers(options)
     headers["idempotency-key"] = options.get("idempotency_key") or random_name()
     check_version(options)

@@ -407,7 +407,11 @@ class AsyncClient:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        return await self.namespace(ns).put(object, **options)
+        if "lease" in options:
+            return await self.namespace(ns).put(object, **options)
+        # Without a lease, a put needs none of the view's work for tasks and embeddings.
+        with turn_of((self._transport, ns), [object]) as turn:
+            return await self._transport.run(_calls.put(ns, object, options), turn)
 
     async def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""

@@ -395,7 +395,10 @@ class Client:
 
         If the token does not grant ``GET``, every write returns only ``id``, ``ns`` and ``commit_seq``.
         """
-        return self.namespace(ns).put(object, **options)
+        if "lease" in options:
+            return self.namespace(ns).put(object, **options)
+        # Without a lease, a put needs none of the view's work for tasks and embeddings.
+        return self._transport.run(_calls.put(ns, object, options))
 
     def get(self, ns: str, id: str, **options: Unpack[GetOptions]) -> StoredObject:
         """Returns the current version of an object, or an earlier one. Raises ``NotFoundError`` if there is none."""
