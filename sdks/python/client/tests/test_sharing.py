@@ -19,12 +19,12 @@ from typing import NamedTuple
 
 import httpx2
 import pytest
-from blocking import blocking
-from nodes import Node, cluster_of, until
+from blocking import either
+from nodes import Node, until
 from together import busy, gathered_tasks, together
 
 import agentstate
-from agentstate._gathering import _REQUESTS_BEFORE_GATHERING
+from agentstate._sharing.gathering import _REQUESTS_BEFORE_GATHERING
 
 Connect = Callable[..., AbstractContextManager[agentstate.Client]]
 PATIENT = agentstate.Retry(max_retries=600, base_delay=0.01, max_delay=0.2)
@@ -92,12 +92,6 @@ class Forwarding(http.server.BaseHTTPRequestHandler):
     do_DELETE = do_GET = do_HEAD = do_PATCH = do_POST = do_PUT = forward
 
 
-@pytest.fixture(scope="module")
-def node() -> Iterator[Node]:
-    with cluster_of(1) as cluster:
-        yield cluster.nodes[0]
-
-
 @pytest.fixture
 def gateway(node: Node) -> Iterator[Gateway]:
     with Gateway(node) as server:
@@ -114,8 +108,7 @@ def ns(request: pytest.FixtureRequest) -> str:
 @pytest.fixture(params=["Client", "AsyncClient"])
 def connect(request: pytest.FixtureRequest, gateway: Gateway) -> Connect:
     def create(**options) -> AbstractContextManager[agentstate.Client]:
-        client = getattr(agentstate, request.param)(gateway.url, retry=PATIENT, **options)
-        return client if request.param == "Client" else blocking(client)
+        return either(request.param, gateway.url, retry=PATIENT, **options)
 
     return create
 
@@ -289,7 +282,7 @@ def test_calls_share_a_request_while_others_are_under_way(
 ) -> None:
     # A group is then sent when it has two calls, and no earlier.
     for name, value in {"_MAX_CALLS": 2, "_WAIT_PER_REQUEST": 600, "_MAX_WAIT": 600}.items():
-        monkeypatch.setattr(f"agentstate._gathering.{name}", value)
+        monkeypatch.setattr(f"agentstate._sharing.gathering.{name}", value)
     proceed, slow = threading.Event(), _REQUESTS_BEFORE_GATHERING + 1
     client = getattr(agentstate, kind)(gateway.url, timeout=2 * DEADLINE_SECONDS)
 

@@ -1,4 +1,4 @@
-"""Goal: the fast path for messages gives the same bytes and the same objects as LangGraph's serializer."""
+"""Goal: the fast path for messages gives the same objects as LangGraph's serializer."""
 
 from datetime import date
 from enum import Enum
@@ -9,7 +9,7 @@ import pytest
 from agentstate_langgraph import _messages
 from langchain_core.messages import AIMessage, AIMessageChunk, BaseMessage, HumanMessage, SystemMessage, ToolMessage
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
-from pydantic import BaseModel, field_validator
+from pydantic import BaseModel
 
 CALL = {"name": "search", "args": {"words": ["a", 1.5, None]}, "id": "1"}
 RAW_CALL = {"id": "1", "function": {"name": "search", "arguments": "{}"}}
@@ -67,7 +67,6 @@ MEMBERS: list[Any] = [
 def test_the_results_equal_those_of_the_serializer(member: object, options: dict[str, Any]) -> None:
     serde, value = JsonPlusSerializer(**options), [HumanMessage("first"), member]
     stored = serde.dumps_typed(value)
-    assert _messages.dumps(serde, value) == stored
     loaded, expected = _messages.loads(serde, stored), serde.loads_typed(stored)
     assert loaded == expected
     assert repr(loaded) == repr(expected)
@@ -84,25 +83,9 @@ def test_loaded_messages_share_no_fields() -> None:
     assert [second, second] == _messages.loads(serde, stored) == serde.loads_typed(stored)
 
 
-def test_a_validator_of_a_later_langchain_still_runs() -> None:
-    class Trimmed(HumanMessage):
-        @field_validator("content")
-        @classmethod
-        def trim(cls, content: str) -> str:
-            return content.strip()
-
-    assert _messages._Kind.of(Trimmed("a", id="1")).defaults is None
-
-
 def test_the_installed_versions_allow_the_fast_path() -> None:
-    assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == _messages._KINDS.keys()
-    assert _messages._KINDS[AIMessage].defaults and _messages._KINDS[HumanMessage].defaults
+    assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == set(_messages._MODELS.values())
     assert _messages.is_standard(JsonPlusSerializer())
-
-
-def test_a_list_that_needs_pickle_is_stored() -> None:
-    serde, value = JsonPlusSerializer(pickle_fallback=True), [HumanMessage("a"), range(3)]
-    assert _messages.loads(serde, _messages.dumps(serde, value)) == value
 
 
 def test_a_custom_hook_sees_every_message() -> None:

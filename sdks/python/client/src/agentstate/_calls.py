@@ -8,16 +8,15 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache, lru_cache
-from string import ascii_letters, digits
 from typing import Any, Generic, Optional, TypeVar, cast
 from urllib.parse import quote, urlencode
 
 from pydantic import BaseModel, TypeAdapter, ValidationError
 
 from ._answers import Answer, Request
-from ._conditions import check_filter, check_read_filter, check_version, missing
-from ._numbers import finite_json
-from ._unicode import check_characters, well_formed_json
+from ._input.conditions import check_filter, check_read_filter, check_version, missing
+from ._input.numbers import finite_json
+from ._input.unicode import check_characters, well_formed_json
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Timeline
@@ -34,6 +33,7 @@ from .models import (
     Query,
     StoredObject,
     Version,
+    WireModel,
 )
 from .options import BatchOptions, CallOptions, ClaimOptions, GetOptions, LeaseOptions, ReadOptions, WriteOptions
 from .search import SearchHit, SearchOptions, VectorSettings
@@ -54,7 +54,6 @@ _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
 # Additional time for the response to a fork or merge, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
 _REQUEST_OPTIONS = frozenset({"at", "at_seq", "idempotency_key", "min_seq", "request_id"})
-_UNRESERVED = f"{ascii_letters}{digits}_.~-".encode()
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
 
@@ -185,6 +184,19 @@ def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOption
             check_characters(operation.get("id"))
     content = {"ops": operations}
     return _write(ns, "POST", "/batch", content, cast(WriteOptions, options), _model(BatchResult), op="batch")
+
+
+class Committed(WireModel):
+    """The response to a write with ``Prefer: return=minimal``."""
+
+    commit_seq: int
+
+
+def minimal_batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[Committed]:
+    """Like ``batch``, but the response doesn't repeat the stored objects."""
+    request = batch(ns, operations, options).request
+    request.headers["prefer"] = "return=minimal"
+    return Call(ns, request, _model(Committed))
 
 
 def list_page(
@@ -379,7 +391,7 @@ def _write(
 ) -> Call[Result]:
     headers = _write_headers(options)
     headers["content-type"] = content_type
-    shared = _shared(op, options) if options else op
+    shared = _shared(op, options)
     return Call(ns, Request(method, ns_path(ns) + path, headers, json_of(content), 0.0, shared, op is not None), parse)
 
 
@@ -439,8 +451,6 @@ def _object_path(id: str) -> str:
 
 def encoded_id(id: str) -> str:
     """Encodes an id for a path. The transport protects the ids ``.`` and ``..`` from URL parsers."""
-    if isinstance(id, str) and id and id.isascii() and not id.encode().translate(None, _UNRESERVED):
-        return id
     if id == "":
         raise ConfigurationError(f"{id!r} cannot be used as an id in a request path; use another id")
     check_characters(id)

@@ -8,10 +8,9 @@ from collections.abc import Callable, ItemsView
 from functools import partial
 from types import TracebackType
 
-from ._async_transport import AsyncTransport
-from ._per_loop import Background, Signal, has_running_loop
-from ._per_process import PerProcess, current_process
-from ._transport import Transport
+from ._concurrency.per_loop import Background, Signal, has_running_loop
+from ._concurrency.per_process import PerProcess, current_process
+from ._transport import AsyncTransport, Transport
 from .errors import AgentStateError
 from .models import BookmarkEvent, ChangeEvent, PutEvent, ResyncEvent, StoredObject, WatchEvent, removal_of
 from .options import FilterOptions, WatchOptions, compares_objects
@@ -70,6 +69,11 @@ class _Copy(ABC):
         self._listeners.append(listener)
         self._keep_following()
         return lambda: self._listeners.remove(listener) if listener in self._listeners else None
+
+    def raise_if_ended(self) -> None:
+        """Raises the error that ended the mirror, for example an expired token."""
+        if self._error is not None:
+            raise self._error
 
     @abstractmethod
     def _keep_following(self) -> None:
@@ -160,11 +164,6 @@ class Mirror(_Copy):
             raise AgentStateError("the mirror was closed before it was complete")
         return True
 
-    def raise_if_ended(self) -> None:
-        """Raises the error that ended the mirror, for example an expired token."""
-        if self._error is not None:
-            raise self._error
-
     def close(self) -> None:
         """Closes the mirror. The copy stays readable."""
         self._is_closed = True
@@ -231,11 +230,6 @@ class AsyncMirror(_Copy):
         self.raise_if_ended()
         if not self._is_complete:
             raise AgentStateError("the mirror was closed before it was complete")
-
-    def raise_if_ended(self) -> None:
-        """Raises the error that ended the mirror, for example an expired token."""
-        if self._error is not None:
-            raise self._error
 
     async def aclose(self) -> None:
         """Closes the mirror. The copy stays readable."""
