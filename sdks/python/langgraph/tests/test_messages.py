@@ -1,4 +1,4 @@
-"""Goal: the fast path for messages gives the same objects as LangGraph's serializer."""
+"""Goal: the fast path for messages gives the same bytes and the same objects as LangGraph's serializer."""
 
 from datetime import date
 from enum import Enum
@@ -67,6 +67,7 @@ MEMBERS: list[Any] = [
 def test_the_results_equal_those_of_the_serializer(member: object, options: dict[str, Any]) -> None:
     serde, value = JsonPlusSerializer(**options), [HumanMessage("first"), member]
     stored = serde.dumps_typed(value)
+    assert _messages.dumps(serde, value) == stored
     loaded, expected = _messages.loads(serde, stored), serde.loads_typed(stored)
     assert loaded == expected
     assert repr(loaded) == repr(expected)
@@ -84,8 +85,13 @@ def test_loaded_messages_share_no_fields() -> None:
 
 
 def test_the_installed_versions_allow_the_fast_path() -> None:
-    assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == set(_messages._MODELS.values())
+    assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == _messages._KINDS.keys()
     assert _messages.is_standard(JsonPlusSerializer())
+
+
+def test_a_list_that_needs_pickle_is_stored() -> None:
+    serde, value = JsonPlusSerializer(pickle_fallback=True), [HumanMessage("a"), range(3)]
+    assert _messages.loads(serde, _messages.dumps(serde, value)) == value
 
 
 def test_a_custom_hook_sees_every_message() -> None:

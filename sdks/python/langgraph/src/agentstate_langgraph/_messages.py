@@ -1,10 +1,11 @@
-"""Loads lists of LangChain messages with the same result as LangGraph's serializer, in about half of its time.
+"""Serializes lists of LangChain messages to the same bytes as LangGraph's serializer, in a third of its time.
 
-The serializer rebuilds each message through several layers of Python, which is a large share of the time of a load.
-Any other value, and any unusual message, still goes through them.
+Every step serializes all messages of a conversation, and every load rebuilds them. The serializer does that through
+several layers of Python for each message. Any other value, and any unusual message, still goes through them.
 """
 
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
 import ormsgpack
 from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
@@ -15,9 +16,44 @@ from ._values import Serialized
 
 # LangGraph's extension type for a pydantic model: [module, class, fields, method].
 _MODEL = 5
+_METHOD = "model_validate_json"
 _MODULES = b"langchain_core.messages."
 # The headers of a list and of its first member end within this many bytes.
 _FIRST_MODULE_BYTES = 64
+# With these options and without a default, anything but plain data raises an error.
+_PLAIN = (
+    ormsgpack.OPT_PASSTHROUGH_DATACLASS
+    | ormsgpack.OPT_PASSTHROUGH_DATETIME
+    | ormsgpack.OPT_PASSTHROUGH_ENUM
+    | ormsgpack.OPT_PASSTHROUGH_SUBCLASS
+    | ormsgpack.OPT_PASSTHROUGH_UUID
+)
+
+
+class _Kind(NamedTuple):
+    """A class of messages. Reading these attributes from a pydantic class takes longer than packing a message."""
+
+    model: type[BaseMessage]
+    module: str
+    name: str
+    field_count: int
+    validate: Callable[..., object]
+
+    @staticmethod
+    def of(model: type[BaseMessage]) -> "_Kind":
+        validate = model.__pydantic_validator__.validate_python
+        return _Kind(model, model.__module__, model.__name__, len(model.__pydantic_fields__), validate)
+
+    def build(self, fields: dict[str, Any]) -> Any:
+        """Runs all validators, as the constructor does after three layers that only pass on its arguments."""
+        return self.validate(fields, self_instance=object.__new__(self.model))
+
+
+def dumps(serde: SerializerProtocol, value: object) -> Serialized:
+    """Returns the same as ``serde.dumps_typed``."""
+    if type(value) is list and value and type(value[0]) in _KINDS and is_standard(serde):
+        value = _packed(value, _KINDS)
+    return serde.dumps_typed(value)
 
 
 def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
@@ -30,7 +66,7 @@ def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
         if code == _MODEL:
             try:
                 module, name, fields, _ = ormsgpack.unpackb(data)
-                return _validated(_MODELS[module, name], fields)
+                return _KINDS_BY_NAME[module, name].build(fields)
             except Exception:  # The serializer has rules for other classes, nested objects and invalid fields.
                 pass
         return serde.loads_typed((type, ormsgpack.packb(ormsgpack.Ext(code, data))))
@@ -40,21 +76,33 @@ def loads(serde: SerializerProtocol, serialized: Serialized) -> Any:
 
 def is_standard(serde: SerializerProtocol) -> bool:
     """Whether it is LangGraph's serializer, with neither a hook nor pickle."""
+    # Pickle can't store packed messages.
     is_default = type(serde) is JsonPlusSerializer and not serde.pickle_fallback
     return is_default and not getattr(serde, "_custom_unpack_ext_hook", True)
 
 
-def _validated(model: type[BaseMessage], fields: dict[str, Any]) -> Any:
-    """Runs all validators, as the constructor does after three layers that only pass on its arguments."""
-    return model.__pydantic_validator__.validate_python(fields, self_instance=object.__new__(model))
+def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
+    """Packs each message whose fields equal the result of ``model_dump``. A call for each would double the time."""
+    packed = members.copy()
+    for at, one in enumerate(members):
+        kind = kinds.get(type(one))
+        if kind and not one.__pydantic_extra__ and len(fields := one.__dict__) == kind.field_count:
+            try:
+                content = ormsgpack.packb((kind.module, kind.name, fields, _METHOD), option=_PLAIN)
+            except ormsgpack.MsgpackEncodeError:
+                continue
+            packed[at] = ormsgpack.Ext(_MODEL, content)
+    return packed
 
 
-def _loads_alike(sample: BaseMessage) -> bool:
+def _is_treated_alike(sample: BaseMessage) -> bool:
     """Whether the installed versions of LangGraph and LangChain treat a class as this module does."""
     try:
-        serde = JsonPlusSerializer()
-        expected = serde.loads_typed(serde.dumps_typed(sample))
-        return bool(_validated(type(sample), sample.model_dump()).__getstate__() == expected.__getstate__())
+        kind, serde = _Kind.of(type(sample)), JsonPlusSerializer()
+        stored = serde.dumps_typed(sample)
+        is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0]))
+        loaded = kind.build(sample.model_dump())
+        return is_packed_alike and bool(loaded.__getstate__() == serde.loads_typed(stored).__getstate__())
     except Exception:
         return False
 
@@ -65,4 +113,5 @@ _SAMPLES = (
     SystemMessage("a", id="b"),
     ToolMessage("a", id="b", tool_call_id="c"),
 )
-_MODELS = {(type(one).__module__, type(one).__name__): type(one) for one in _SAMPLES if _loads_alike(one)}
+_KINDS = {type(one): _Kind.of(type(one)) for one in _SAMPLES if _is_treated_alike(one)}
+_KINDS_BY_NAME = {(kind.module, kind.name): kind for kind in _KINDS.values()}

@@ -35,7 +35,7 @@ from ._expiry import Expiry
 from ._filters import contains
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
-from ._messages import is_standard, loads
+from ._messages import dumps, is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
 from ._readable_fields import WrittenMessages, joined, readable_summary_fields, replayed, searchable, texts_of
@@ -287,7 +287,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         def serialize(channel: str) -> Serialized | None:
             if channel not in values:
                 return None
-            type, content = self.serde.dumps_typed(values[channel])
+            type, content = dumps(self.serde, values[channel])
             # The serializer returns a bytearray as it is, and the caller may modify it later.
             return type, bytes(content)
 
@@ -342,7 +342,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         if not checkpoint_id:
             raise ValueError("the config has no checkpoint_id; pass the config that put returns")
         serialized = [
-            (channel, WRITES_IDX_MAP.get(channel, index), self.serde.dumps_typed(value))
+            (channel, WRITES_IDX_MAP.get(channel, index), dumps(self.serde, value))
             for index, (channel, value) in enumerate(writes)
         ]
         self._written.add(scope.thread_id, checkpoint_id, task, writes)
