@@ -177,13 +177,18 @@ def delete_all(ns: str, options: BatchOptions, number: int) -> Call[Deletion]:
 
 def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[BatchResult]:
     """Applies all operations atomically, at one commit position."""
+    content = batch_content(operations)
+    return _write(ns, "POST", "/batch", content, cast(WriteOptions, options), _model(BatchResult), op="batch")
+
+
+def batch_content(operations: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Returns the body of a batch, unless an operation lacks its condition or has a malformed id."""
     for number, operation in enumerate(operations):
         if isinstance(operation, Mapping):
             if operation.get("op") in ("delete", "check"):
                 check_version(operation, f"ops[{number}].")
             check_characters(operation.get("id"))
-    content = {"ops": operations}
-    return _write(ns, "POST", "/batch", content, cast(WriteOptions, options), _model(BatchResult), op="batch")
+    return {"ops": operations}
 
 
 class Committed(WireModel):
@@ -192,11 +197,10 @@ class Committed(WireModel):
     commit_seq: int
 
 
-def minimal_batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[Committed]:
-    """Like ``batch``, but the response doesn't repeat the stored objects."""
-    request = batch(ns, operations, options).request
-    request.headers["prefer"] = "return=minimal"
-    return Call(ns, request, _model(Committed))
+def minimal_batch(ns: str, content: bytes, options: WriteOptions) -> Call[Committed]:
+    """Like ``batch`` for an encoded body, but the response doesn't repeat the stored objects."""
+    headers = {**_write_headers(options), "content-type": "application/json", "prefer": "return=minimal"}
+    return Call(ns, Request("POST", ns_path(ns) + "/batch", headers, content, 0.0, None, True), _model(Committed))
 
 
 def list_page(

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
+
+from pydantic_core import to_json
 
 from . import _calls
 from ._concurrency.per_process import PerProcess
 from ._concurrency.runtimes import result_of
 from ._concurrency.threads import THREADS, Threads
 from ._concurrency.write_order import Turn, WriteOrder
+from ._input.unicode import well_formed_json
 from ._retries.attempts import is_transient
 from .async_client import AsyncClient
 from .client import Client
@@ -47,9 +49,18 @@ class Writer:
         self._headers = {"x-actor": author} if author else {}
         self._unsettled = _UNSETTLED.setdefault(self._transport, {})
 
-    async def batch(self, id: str, operations: Sequence[Mapping[str, Any]], lease: Fence | None = None) -> int:
-        """Applies operations atomically, and returns their commit position. ``id`` is one of theirs, or a prefix."""
-        call = _calls.minimal_batch(self._ns, operations, {} if lease is None else {"lease": lease})
+    async def batch(
+        self, id: str, operations: Sequence[Mapping[str, Any]], lease: Fence | None = None, *, is_checked: bool = False
+    ) -> int:
+        """Applies operations atomically, and returns their commit position. ``id`` is one of theirs, or a prefix.
+
+        ``is_checked`` means that the adapter has built them from plain JSON values, without NaN and missing conditions.
+        """
+        if is_checked:
+            content = well_formed_json({"ops": operations}, to_json)
+        else:
+            content = _calls.json_of(_calls.batch_content(operations))
+        call = _calls.minimal_batch(self._ns, content, {} if lease is None else {"lease": lease})
         return (await self._write(id, call)).commit_seq
 
     async def delete_matching(self, filter: Filter) -> Deletion:
@@ -75,9 +86,10 @@ class Writer:
 
     async def _write(self, id: str, call: _calls.Call[Result]) -> Result:
         # In a shared request, the write would lose the idempotency key that settles it.
-        request = call.request._replace(headers={**call.request.headers, **self._headers}, op=None)
+        request = call.request if call.request.op is None else call.request._replace(op=None)
+        request.headers.update(self._headers)
         try:
-            return await self._run(replace(call, request=request))
+            return await self._run(_calls.Call(call.ns, request, call.parse))
         except BaseException as error:
             if _is_unknown(error):
                 self._unsettled[request.headers["idempotency-key"]] = self._ns, id, time.monotonic()

@@ -29,7 +29,10 @@ Streams = dict[str, bytes]
 
 def pack(content: bytes, streams: Streams) -> dict[str, str]:
     """Returns the fields of a body for this content. Adds large content to ``streams``."""
-    packed = zlib.compress(content, _COMPRESSION_LEVEL)
+    # Setting up the full window and hash table takes longer than compressing a message.
+    window_bits = min(max(len(content).bit_length(), 10), zlib.MAX_WBITS)
+    compressor = zlib.compressobj(_COMPRESSION_LEVEL, zlib.DEFLATED, window_bits, window_bits - 7)
+    packed = compressor.compress(content) + compressor.flush()
     if len(packed) <= _INLINE_BYTES:
         return {"data": b2a_base64(packed, newline=False).decode()}
     id = str(uuid4())
@@ -60,7 +63,7 @@ class ThreadObjects:
         try:
             lease = await self.ownership.lease_for(thread_id) if self.ownership else None
             await writer.settle(prefix)
-            return await writer.batch(prefix, operations, lease)
+            return await writer.batch(prefix, operations, lease, is_checked=True)
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error
 

@@ -14,6 +14,8 @@ from .per_process import PerProcess
 Value = TypeVar("Value")
 # A future of asyncio or of threads, which is done when a write has ended.
 End = Any
+# The future that the successors of a write wait for. Most writes have no successor, and then need no future.
+Successors = list[End]
 
 
 class Turn:
@@ -59,8 +61,8 @@ class WriteOrder:
 
     def __init__(self, new_end: Callable[[], End]) -> None:
         self._new_end = new_end
-        self._ids: dict[tuple[Hashable, str], End] = {}
-        self._prefixes: dict[tuple[Hashable, str], End] = {}
+        self._ids: dict[tuple[Hashable, str], Successors] = {}
+        self._prefixes: dict[tuple[Hashable, str], Successors] = {}
         # A signal handler can write while its thread holds the lock.
         self._lock = threading.RLock()
 
@@ -76,7 +78,8 @@ class WriteOrder:
 
     def turn(self, scope: Hashable, ids: Iterable[str] = (), *, prefix: str | None = None) -> Turn:
         """Returns the next place for a write to some ids, or to all with a prefix."""
-        ends, end = self._ids if prefix is None else self._prefixes, self._new_end()
+        ends = self._ids if prefix is None else self._prefixes
+        end: Successors = []
         keys = [(scope, name) for name in (ids if prefix is None else [prefix])]
         with self._lock:
             if prefix is None:
@@ -87,6 +90,9 @@ class WriteOrder:
             for (own, start), one in list(self._prefixes.items()):
                 if own == scope and any(name.startswith(start) for _, name in keys):
                     earlier.append(one)
+            for one in earlier:
+                if not one:
+                    one.append(self._new_end())
             ends.update(dict.fromkeys(keys, end))
 
         def release() -> None:
@@ -94,9 +100,10 @@ class WriteOrder:
                 for key in keys:
                     if ends.get(key) is end:
                         del ends[key]
-            end.set_result(None)
+            for future in end:
+                future.set_result(None)
 
-        return Turn(earlier, release)
+        return Turn([one[0] for one in earlier], release)
 
 
 _OF_LOOPS = PerLoop(lambda: WriteOrder(asyncio.get_running_loop().create_future))
