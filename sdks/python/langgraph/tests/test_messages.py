@@ -9,7 +9,7 @@ import pytest
 from agentstate_langgraph import _messages
 from langchain_core.messages import AIMessage, AIMessageChunk, BaseMessage, HumanMessage, SystemMessage, ToolMessage
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
-from pydantic import BaseModel
+from pydantic import BaseModel, field_validator
 
 CALL = {"name": "search", "args": {"words": ["a", 1.5, None]}, "id": "1"}
 RAW_CALL = {"id": "1", "function": {"name": "search", "arguments": "{}"}}
@@ -84,8 +84,19 @@ def test_loaded_messages_share_no_fields() -> None:
     assert [second, second] == _messages.loads(serde, stored) == serde.loads_typed(stored)
 
 
+def test_a_validator_of_a_later_langchain_still_runs() -> None:
+    class Trimmed(HumanMessage):
+        @field_validator("content")
+        @classmethod
+        def trim(cls, content: str) -> str:
+            return content.strip()
+
+    assert _messages._Kind.of(Trimmed("a", id="1")).defaults is None
+
+
 def test_the_installed_versions_allow_the_fast_path() -> None:
     assert {AIMessage, HumanMessage, SystemMessage, ToolMessage} == _messages._KINDS.keys()
+    assert _messages._KINDS[AIMessage].defaults and _messages._KINDS[HumanMessage].defaults
     assert _messages.is_standard(JsonPlusSerializer())
 
 

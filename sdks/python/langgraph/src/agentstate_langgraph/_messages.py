@@ -28,6 +28,11 @@ _PLAIN = (
     | ormsgpack.OPT_PASSTHROUGH_SUBCLASS
     | ormsgpack.OPT_PASSTHROUGH_UUID
 )
+# The fields in which messages with only text differ.
+_BLANK = dict.fromkeys(("content", "id", "response_metadata"))
+# This validator only concerns tool calls. A class with any other one is always validated.
+_KNOWN_VALIDATORS = {"_backwards_compat_tool_calls"}
+_set = object.__setattr__
 
 
 class _Kind(NamedTuple):
@@ -38,15 +43,30 @@ class _Kind(NamedTuple):
     name: str
     field_count: int
     validate: Callable[..., object]
+    defaults: Mapping[str, object] | None
+    """The fields of a message with only text, overlaid with ``_BLANK``; ``None`` if every message is validated."""
 
     @staticmethod
-    def of(model: type[BaseMessage]) -> "_Kind":
-        validate = model.__pydantic_validator__.validate_python
-        return _Kind(model, model.__module__, model.__name__, len(model.__pydantic_fields__), validate)
+    def of(sample: BaseMessage) -> "_Kind":
+        model = type(sample)
+        validators = {*model.__pydantic_decorators__.model_validators, *model.__pydantic_decorators__.field_validators}
+        defaults = {**sample.model_dump(), **_BLANK} if validators <= _KNOWN_VALIDATORS else None
+        count, validate = len(model.__pydantic_fields__), model.__pydantic_validator__.validate_python
+        return _Kind(model, model.__module__, model.__name__, count, validate, defaults)
 
     def build(self, fields: dict[str, Any]) -> Any:
-        """Runs all validators, as the constructor does after three layers that only pass on its arguments."""
-        return self.validate(fields, self_instance=object.__new__(self.model))
+        """Returns the same as the constructor.
+
+        A message with only text skips the validators, which don't change it. That saves a tenth of a load.
+        """
+        message = object.__new__(self.model)
+        if {**fields, **_BLANK} != self.defaults or not type(fields["content"]) is type(fields["id"]) is str:
+            return self.validate(fields, self_instance=message)
+        _set(message, "__dict__", fields)
+        _set(message, "__pydantic_fields_set__", set(fields))
+        _set(message, "__pydantic_extra__", {})
+        _set(message, "__pydantic_private__", None)
+        return message
 
 
 def dumps(serde: SerializerProtocol, value: object) -> Serialized:
@@ -98,7 +118,7 @@ def _packed(members: list[Any], kinds: Mapping[type, _Kind]) -> list[object]:
 def _is_treated_alike(sample: BaseMessage) -> bool:
     """Whether the installed versions of LangGraph and LangChain treat a class as this module does."""
     try:
-        kind, serde = _Kind.of(type(sample)), JsonPlusSerializer()
+        kind, serde = _Kind.of(sample), JsonPlusSerializer()
         stored = serde.dumps_typed(sample)
         is_packed_alike = stored == ("msgpack", ormsgpack.packb(_packed([sample], {kind.model: kind})[0]))
         loaded = kind.build(sample.model_dump())
@@ -113,5 +133,5 @@ _SAMPLES = (
     SystemMessage("a", id="b"),
     ToolMessage("a", id="b", tool_call_id="c"),
 )
-_KINDS = {type(one): _Kind.of(type(one)) for one in _SAMPLES if _is_treated_alike(one)}
+_KINDS = {type(one): _Kind.of(one) for one in _SAMPLES if _is_treated_alike(one)}
 _KINDS_BY_NAME = {(kind.module, kind.name): kind for kind in _KINDS.values()}
