@@ -40,7 +40,7 @@ interface Progress {
   readonly givenUp: GivenUp[];
 }
 
-/** How far the data of a replica is erased, as its status reports it. */
+/** The progress of erasure in a replica, as its status reports it. */
 type Erased = Required<Pick<ReplicaStatus, 'scrubbedTo' | 'clearedTo' | 'erasedTo'>>;
 
 const NOT_ERASED = { scrubbedTo: 0, clearedTo: 0, erasedTo: 0 } as Erased;
