@@ -177,7 +177,7 @@ class Stream:
         Both then continue independently, and share the content in storage.
         """
         fork = Stream(self._transport, self._ns, id)
-        creation = _core.Fork(self._path, self.head(), fork._path, options)
+        creation = _core.ForkCreation(self._path, self.head(), fork._path, options)
         copied = None if creation.copied is None else self._transport.send(creation.copied)
         self._transport.send(creation.request(copied))
         return fork
@@ -344,7 +344,7 @@ class AsyncStream:
         Both then continue independently, and share the content in storage.
         """
         fork = AsyncStream(self._transport, self._ns, id)
-        creation = _core.Fork(self._path, await self.head(), fork._path, options)
+        creation = _core.ForkCreation(self._path, await self.head(), fork._path, options)
         copied: Answer | None = None
         if creation.copied is not None:
             copied = await self._transport.send(creation.copied)

@@ -66,7 +66,7 @@ def next_offset(response: Answer) -> str:
     return offset
 
 
-class Fork:
+class ForkCreation:
     """The requests that create a fork."""
 
     def __init__(self, path: str, source: StreamInfo, new_path: str, options: ForkStreamOptions) -> None:
