@@ -9,7 +9,7 @@ import { longChat, threadPuts } from '../../tools/browser/threads';
 import { Scratch } from '../../tools/launcher/scratch';
 
 const golden = <Content>(file: string): Content =>
-  JSON.parse(readFileSync(require.resolve(`../sdks/${file}`), 'utf8')) as Content;
+  JSON.parse(readFileSync(require.resolve(`../../sdks/${file}`), 'utf8')) as Content;
 const THREADS = golden<Record<string, PutObject[]>>('typescript/langgraph/test/golden-threads.json');
 const puts = (objects: readonly PutObject[]) => objects.map((object) => ({ op: 'put', ...object }) as const);
 const user = (content: string) => ({ role: 'user', content });
