@@ -8,7 +8,7 @@ import {
   StateError,
 } from '#contracts';
 import type { Message } from '#raft';
-import { Admission } from '../cluster/admission';
+import { Joins } from '../cluster/joins';
 import { ClusterAdmin } from '../cluster/cluster-admin';
 import type { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
@@ -56,7 +56,7 @@ export class NodeCore implements NodePart {
   readonly context: CoreContext;
   readonly requests: PeerRequests;
   readonly book: PeerBook;
-  readonly admission: Admission;
+  readonly joins: Joins;
   private readonly founder: GroupFounder;
   private readonly sender: SnapshotSender;
   private readonly receiver: SnapshotReceiver;
@@ -68,7 +68,7 @@ export class NodeCore implements NodePart {
     const context = (this.context = this.newContext());
     const { identity, driver, regionPolicy, member, admin } = context;
     this.book = new PeerBook({ ...settings, directory: context.directory });
-    this.admission = new Admission({ ...context, clusterId: identity.clusterId });
+    this.joins = new Joins({ ...context, clusterId: identity.clusterId });
     this.founder = new GroupFounder({ ...context, mayHold: (group) => regionPolicy.allows(group, member) });
     this.sender = new SnapshotSender({
       ...context,
@@ -87,7 +87,7 @@ export class NodeCore implements NodePart {
     this.requests = {
       [PeerKind.status]: (_, body) => this.answerStatus(body),
       [PeerKind.nodes]: () => this.book.answer(),
-      [PeerKind.join]: (_, body) => this.admission.admit(body),
+      [PeerKind.join]: (_, body) => this.joins.admit(body),
       [PeerKind.snapshotChunk]: (from, body) => this.sender.serve(from, body),
       [PeerKind.time]: () => settings.clock.answer(),
       [PeerKind.transfer]: (_, body) => {

@@ -96,11 +96,11 @@ export class Node {
     return this.context.driver.get(group)?.status().confState;
   }
 
-  /** Responds to a node that is not a member, or may no longer be one: {@link Admission}, {@link Standing}. */
+  /** Responds to a node that is not a member, or may no longer be one: {@link Joins}, {@link Standing}. */
   async answerStranger(kind: number, question: Uint8Array): Promise<Uint8Array> {
     return kind === PeerKind.standing
       ? this.core.book.standing.answer(question)
-      : this.core.admission.admit(question);
+      : this.core.joins.admit(question);
   }
 
   /** Whether a peer that has proven the secret is the node that the cluster has recorded under its member id. */

@@ -1,6 +1,6 @@
 import { commitSeq, memberId, type MemberId, type NodeName, StateError } from '#contracts';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
-import { Admission } from './admission';
+import { Joins } from './joins';
 import type { JoinRequest, JoinResponse } from './cluster-messages';
 import type { Versioned } from './directory';
 import type { NodeDocument } from './documents';
@@ -18,12 +18,12 @@ const document = (member: number, state: NodeDocument['state'] = 'active'): Vers
 });
 
 /** A leader of the meta group: node 1 of three, with links to the nodes in `connected`. */
-function leader(connected: readonly number[]): { admission: Admission; written: NodeDocument[][] } {
+function leader(connected: readonly number[]): { joins: Joins; written: NodeDocument[][] } {
   const nodes = new Map(
     [1, 2, 3].map((member) => [memberId(member), document(member, member === 3 ? 'removed' : 'active')]),
   );
   const written: NodeDocument[][] = [];
-  const admission = new Admission({
+  const joins = new Joins({
     clusterId: 'c',
     member: memberId(1),
     driver: { get: () => undefined },
@@ -40,7 +40,7 @@ function leader(connected: readonly number[]): { admission: Admission; written: 
       request: () => Promise.reject(new Error('no peer')),
     },
   });
-  return { admission, written };
+  return { joins, written };
 }
 
 const question = (name: string, incarnation: string, region = 'r', commandLevel = 5): Uint8Array => {
@@ -60,20 +60,20 @@ const memberOf = (answer: Uint8Array): number =>
 
 describe('a node that requests membership', () => {
   test('gets a member id that was never used, not even by a removed node', async () => {
-    const { admission, written } = leader([2]);
-    expect(memberOf(await admission.admit(question('node-9', 'new')))).toBe(4);
+    const { joins, written } = leader([2]);
+    expect(memberOf(await joins.admit(question('node-9', 'new')))).toBe(4);
     expect(written).toEqual([[expect.objectContaining({ member: 4, name: 'node-9', state: 'active' })]]);
   });
 
   test('gets the same id when it repeats the request', async () => {
-    const { admission, written } = leader([2]);
-    expect(memberOf(await admission.admit(question('node-2', 'disk-2')))).toBe(2);
+    const { joins, written } = leader([2]);
+    expect(memberOf(await joins.admit(question('node-2', 'disk-2')))).toBe(2);
     expect(written).toEqual([]);
   });
 
   test('with another disk replaces the old node, in the same write', async () => {
-    const { admission, written } = leader([]);
-    expect(memberOf(await admission.admit(question('node-2', 'new')))).toBe(4);
+    const { joins, written } = leader([]);
+    expect(memberOf(await joins.admit(question('node-2', 'new')))).toBe(4);
     expect(written[0]?.map(({ member, state }) => [member, state])).toEqual([
       [4, 'active'],
       [2, 'removed'],
@@ -81,8 +81,8 @@ describe('a node that requests membership', () => {
   });
 
   test('in another region does not replace the old node', async () => {
-    const { admission, written } = leader([]);
-    await expect(admission.admit(question('node-2', 'new', 'elsewhere'))).rejects.toMatchObject({
+    const { joins, written } = leader([]);
+    await expect(joins.admit(question('node-2', 'new', 'elsewhere'))).rejects.toMatchObject({
       code: 'conflict',
       message: expect.stringContaining('in the region r, not elsewhere') as string,
     });
@@ -93,14 +93,14 @@ describe('a node that requests membership', () => {
     ['a connected node', 'node-2', [2]],
     ['the leader, which has no link to itself', 'node-1', [2]],
   ])('with the name of %s is rejected', async (_, name, connected) => {
-    const { admission, written } = leader(connected);
-    await expect(admission.admit(question(name, 'new'))).rejects.toBeInstanceOf(StateError);
+    const { joins, written } = leader(connected);
+    await expect(joins.admit(question(name, 'new'))).rejects.toBeInstanceOf(StateError);
     expect(written).toEqual([]);
   });
 });
 
 test('a node of an earlier release than all members is refused', async () => {
-  const { admission, written } = leader([2]);
-  await expect(admission.admit(question('node-4', 'disk-4', 'r', 4))).rejects.toThrow('Upgrade node-4 first');
+  const { joins, written } = leader([2]);
+  await expect(joins.admit(question('node-4', 'disk-4', 'r', 4))).rejects.toThrow('Upgrade node-4 first');
   expect(written).toEqual([]);
 });

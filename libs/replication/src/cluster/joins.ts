@@ -22,7 +22,7 @@ const JOIN_FIELDS = {
 } as const;
 const FORWARD_TIMEOUT_MS = 5_000;
 
-export interface AdmissionOptions {
+export interface JoinsOptions {
   readonly clusterId: string;
   /** This node. */
   readonly member: MemberId;
@@ -37,8 +37,8 @@ export interface AdmissionOptions {
  * id. A node that returns under a recorded name with another disk replaces the old node, unless that one is alive (two
  * nodes must not have the same name) or in another region.
  */
-export class Admission {
-  constructor(private readonly options: AdmissionOptions) {}
+export class Joins {
+  constructor(private readonly options: JoinsOptions) {}
 
   async admit(body: Uint8Array): Promise<Uint8Array> {
     const { driver, directory, writer, network, member } = this.options;
