@@ -41,7 +41,7 @@ function threeNodes(hasLeader: boolean): ClusterView {
     return { group, regions: group === 0 ? undefined : ['eu'], leader, replicas, wanted, namespaces: group };
   });
   const nodes = [...MEMBERS.map((member) => node(member, 'active')), node(4, 'removed')];
-  return { clusterId: 'c0ffee', member: memberId(1), nodes, groups };
+  return { clusterId: 'c0ffee', member: memberId(1), nodes, groups, heavyCallers: [] };
 }
 
 let test: TestServer;
@@ -76,6 +76,7 @@ describe('/admin/cluster', () => {
     expect(response.json()).toEqual({
       cluster_id: 'c0ffee',
       balancer: null,
+      heavy_callers: [],
       node_id: 'node-1',
       region: 'local',
       nodes: [

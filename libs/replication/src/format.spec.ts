@@ -228,6 +228,11 @@ const SAMPLES: readonly (readonly [name: string, encoded: Uint8Array])[] = [
     'forwarded-read-from',
     encodeForwardedRead({ ...read, consistency: { kind: 'stale', minSeq: commitSeq(6) } }),
   ],
+  [
+    'forwarded-write-of',
+    encodeForwardedWrite({ group, hops: 1, timeoutMs: 10_000, subject: 'é', command: bytes('command') }),
+  ],
+  ['forwarded-read-of', encodeForwardedRead({ ...read, subject: 'é', consistency: { kind: 'stale' } })],
   ['forwarded-claim', encodeForwardedClaim(forwardedClaim)],
   ['read-answer', encodeReadResponse({ commitSeq: commitSeq(6), outcome: { kind: 'absent' } })],
   ['chunk-request', encodeChunkRequest({ group, transfer: 7, sequence: 2 })],
@@ -307,6 +312,16 @@ describe('golden bytes are decoded', () => {
     ] as const) {
       expect(decodeForwardedRead(goldenBytes(name))).toEqual({ ...read, consistency });
     }
+    expect(decodeForwardedWrite(goldenBytes('forwarded-write-of'))).toMatchObject({
+      hops: 1,
+      subject: 'é',
+      command: bytes('command'),
+    });
+    expect(decodeForwardedRead(goldenBytes('forwarded-read-of'))).toEqual({
+      ...read,
+      subject: 'é',
+      consistency: { kind: 'stale' },
+    });
     expect(decodeForwardedClaim(goldenBytes('forwarded-claim'))).toEqual(forwardedClaim);
     expect(decodeReadResponse(goldenBytes('read-answer'))).toEqual({
       commitSeq: 6,

@@ -1,6 +1,9 @@
 export * from './ports';
 export * from './node/engine';
-export type { Consistency, ReadResponse } from './protocol/reads';
+export type { Consistency, ReadOptions, ReadResponse, RequestOptions } from './protocol/reads';
+export type { Caller, Work } from './admission/fair-queue';
+export { Turns } from './admission/turns';
+export { QUEUE_NAMES, type QueueOptions, WaitingRoom, type WaitObserver } from './admission/waiting-room';
 export type { ClusterOperations, ClusterView, GroupView } from './cluster/cluster-operations';
 export type { ReadinessCheck } from './cluster/node-part';
 export type { AccessDocuments } from './features/access/access-operations';

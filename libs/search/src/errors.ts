@@ -22,11 +22,6 @@ export function outOfMemory(limitBytes: number): StateError {
   );
 }
 
-export function overloaded(): StateError {
-  const detail = 'Too many searches of this namespace are waiting; try again later.';
-  return new StateError('overloaded', detail, { retry_after: 1 });
-}
-
 export function resultsTooLarge(): StateError {
   const detail = `The objects found exceed ${LIMITS.searchResultBytes} bytes in total; lower the limit.`;
   return new StateError('payload_too_large', detail, { limit_bytes: LIMITS.searchResultBytes });

@@ -9,18 +9,16 @@ import {
   type StreamPage,
   type VectorSettings,
 } from '#contracts';
-import type { Engine, NamespaceOperations } from '#replication';
+import { type Engine, type NamespaceOperations, type ReadOptions, WaitingRoom } from '#replication';
 import { feedPosition } from '#state-machine';
-import { building, outOfMemory, overloaded } from './errors';
+import { building, outOfMemory } from './errors';
 import type { IndexStatus } from './indexes';
 import { checkQuery, ownVectorField } from './query-settings';
 import type { Hit, SearchQuery } from './search-index';
 import { SearchThread } from './search-thread';
 
-type ReadOptions = Parameters<Engine['read']>[1];
-
 export interface SearchOptions {
-  readonly engine: Pick<Engine, 'read' | 'outvotedStates'> & {
+  readonly engine: Pick<Engine, 'read' | 'outvotedStates' | 'queues'> & {
     readonly namespaces: Pick<NamespaceOperations, 'settings' | 'searchable'>;
   };
   /** Memory of all indexes. */
@@ -39,7 +37,8 @@ const READ_TIMEOUT_MS = 5_000;
 const MAINTAINED_INDEXES = 200;
 /** An index in use is updated this often while its namespace changes, so that a search has little to catch up. */
 const FOLLOW_MS = 50;
-const WAITING_SEARCHES = 256;
+/** The time for the simplest search. */
+const SEARCH_MS = 0.1;
 /** An index without a search for this long is idle. */
 const IDLE_MS = 600_000;
 /** Pause before an index is built again that didn't fit into memory. */
@@ -68,8 +67,8 @@ interface Index {
   /** The `erasedThrough` of the feed at the last purge. */
   purgedThrough?: number | undefined;
   /** Searches of one namespace run one after another, so that namespaces take turns in the thread. */
-  lastSearch: Promise<unknown>;
-  waitingSearches: number;
+  readonly searches: WaitingRoom;
+  isSearching?: boolean;
 }
 
 /** The search indexes of one node. Each follows the feed of its namespace, like a client. */
@@ -172,8 +171,7 @@ export class Search {
       status: { isComplete: false, objects: 0, bytes: 0 },
       target: 0 as CommitSeq,
       searchedMs: -Infinity,
-      lastSearch: Promise.resolve(),
-      waitingSearches: 0,
+      searches: new WaitingRoom('search', this.options.engine.queues),
     };
     this.indexes.set(key, index);
     return index;
@@ -241,20 +239,27 @@ export class Search {
     this.evicted.set(victim.key, isIdle(victim) ? 0 : performance.now() + REFUSAL_MS);
   }
 
-  private async inTurn(
+  private inTurn(
     index: Index,
     query: SearchQuery,
-    read: ReadOptions,
+    { subject }: ReadOptions,
   ): Promise<readonly Hit[] | undefined> {
-    if (index.waitingSearches >= WAITING_SEARCHES) throw overloaded();
-    const deadlineMs = performance.now() + read.timeoutMs;
-    const hits = index.lastSearch.then(() => {
-      if (performance.now() > deadlineMs) throw overloaded();
-      return this.isOpen(index) ? this.thread.call('search', index.number, query, Date.now()) : undefined;
+    const { ns, searches } = index;
+    const caller = { ns, subject };
+    const hits = searches.wait({ caller, costMs: SEARCH_MS }, async () => {
+      const startMs = performance.now();
+      index.isSearching = true;
+      try {
+        return await (this.isOpen(index)
+          ? this.thread.call('search', index.number, query, Date.now())
+          : undefined);
+      } finally {
+        searches.charge(caller, performance.now() - startMs);
+        index.isSearching = false;
+        if (searches.next !== undefined) searches.startNext();
+      }
     });
-    const leave = (): number => index.waitingSearches--;
-    index.waitingSearches++;
-    index.lastSearch = hits.then(leave, leave);
+    if (index.isSearching !== true && searches.next !== undefined) searches.startNext();
     return hits;
   }
 

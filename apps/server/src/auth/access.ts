@@ -5,6 +5,8 @@ import { CLOCK_SKEW_SECONDS, type Grant, type Operation, type VerifiedToken } fr
 export interface Access {
   /** The namespace, decoded and checked; empty on routes without one. */
   readonly ns: string;
+  /** The caller within the namespace, for admission control. Without a token, it is the header `X-Actor`. */
+  readonly subject: string | undefined;
   readonly operation: CapabilityOperation;
   /** `undefined` in dev mode without keys, where everything is allowed. */
   readonly capability?: Capability;

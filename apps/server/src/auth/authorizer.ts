@@ -1,5 +1,11 @@
 import type { FastifyReply } from 'fastify';
-import { ADMIN_NAMESPACE, type NamespacePattern, RESERVED_NAMESPACE_PREFIX, StateError } from '#contracts';
+import {
+  ADMIN_NAMESPACE,
+  LIMITS,
+  type NamespacePattern,
+  RESERVED_NAMESPACE_PREFIX,
+  StateError,
+} from '#contracts';
 import type { NamespaceSettings } from '#replication';
 import { type Grant, reaches } from '#tokens';
 import type { ServerConfig } from '../config';
@@ -55,13 +61,16 @@ export class Authorizer {
     token: Capability | undefined,
     operations: readonly CapabilityOperation[],
     ns: string | undefined,
+    actor?: string,
   ): Access {
+    const subject = (token ? (token.actor ?? token.owner) : actor)?.slice(0, LIMITS.actorCharacters);
     const first = operations[0];
     const limitBytes = Math.min(this.config.maxBodyBytes, token?.maxBodyBytes ?? Infinity);
     if (ns === undefined || first === undefined || first === 'ADMIN') {
       if (token && first) this.checkCapability(token, first, first === 'ADMIN' ? ADMIN_NAMESPACE : undefined);
       return {
         ns: '',
+        subject,
         operation: first ?? 'GET',
         capability: token,
         bodyLimitBytes: limitBytes,
@@ -72,7 +81,7 @@ export class Authorizer {
     const operation = (capability && operations.find((one) => capability.operations.has(one))) ?? first;
     this.checkPermission(token, operation, ns);
     const bodyLimitBytes = Math.min(limitBytes, this.settingsOf(ns)?.maxBytes ?? Infinity);
-    return { ns, operation, capability, bodyLimitBytes, otherNamespaces: [] };
+    return { ns, subject, operation, capability, bodyLimitBytes, otherNamespaces: [] };
   }
 
   checkRegionPin(ns: string, operation: CapabilityOperation): void {

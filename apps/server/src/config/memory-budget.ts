@@ -11,11 +11,12 @@ export function availableBytes(): number {
 
 /** Limits on the largest users of memory, in bytes. */
 export interface MemoryBudget {
-  /**
-   * Request bodies in progress. Each byte needs about ten until its request has ended: text, parsed values, the log
-   * entry and the stored row.
-   */
+  /** Request bodies that have arrived in part. */
+  readonly arrivingBytes: number;
+  /** Requests in progress, with their text, parsed values, log entries and stored rows. */
   readonly requestBytes: number;
+  /** Responses that their clients have not read yet. */
+  readonly responseBytes: number;
   /** Entries that a leader has proposed but not committed, for each group. */
   readonly uncommittedBytes: number;
   /** Rows cached for point reads, for each group. */
@@ -30,7 +31,9 @@ export function memoryBudget(limitBytes: number, groups = 1): MemoryBudget {
   const share = (divisor: number, maxMebibytes: number): number =>
     Math.min(maxMebibytes * MEBIBYTE, Math.floor(limitBytes / divisor));
   return {
-    requestBytes: share(32, 256),
+    arrivingBytes: share(32, 256),
+    requestBytes: share(4, 1_024),
+    responseBytes: share(8, 2_048),
     uncommittedBytes: share(16, 64),
     rowCacheBytes: share(32 * groups, 32),
     blockCacheBytes: share(16, 64),

@@ -3,7 +3,7 @@ import { StateError } from '#contracts';
 import { http2StreamOf, writableOf } from '../http/http2';
 import type { BodyLimit, BodySource } from '../pipeline';
 
-/** The size of all bodies received for requests that have not ended. */
+/** The size of all bodies that have arrived in part. Admission control counts the complete ones. */
 export class BodiesInProgress {
   private totalBytes = 0;
   private readonly tokenBytes = new Map<string, number>();
@@ -35,12 +35,11 @@ export class HttpBody implements BodySource {
     private readonly all: BodiesInProgress,
   ) {}
 
-  get hasBody(): boolean {
+  get announcedBytes(): number | undefined {
     const { headers, raw } = this.reply.request;
-    const stream = http2StreamOf(raw);
-    if (stream !== undefined) return !stream.endAfterHeaders;
     const { 'content-length': length, 'transfer-encoding': coding } = headers;
-    return coding !== undefined || (length !== undefined && length !== '0');
+    if (length !== undefined) return Number(length);
+    return (http2StreamOf(raw)?.endAfterHeaders ?? coding === undefined) ? 0 : undefined;
   }
 
   get isDisconnected(): boolean {
@@ -48,10 +47,10 @@ export class HttpBody implements BodySource {
   }
 
   read(limit: BodyLimit): Promise<Buffer> {
-    const { raw: message, headers } = this.reply.request;
-    if (Number(headers['content-length'] ?? 0) > limit.bytes) throw limit.error();
-    // Fastify's `onResponse` isn't called if the client disconnects.
-    this.reply.raw.once('close', () => this.hold(-this.heldBytes));
+    const { announcedBytes } = this;
+    const message = this.reply.request.raw;
+    if ((announcedBytes ?? 0) > limit.bytes) throw limit.error();
+    if (this.isDisconnected) throw endedEarly();
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       const stop = (error: StateError): void => {
@@ -64,12 +63,18 @@ export class HttpBody implements BodySource {
       const onData = (chunk: Buffer): void => {
         const fits = this.hold(chunk.length);
         if (this.heldBytes > limit.bytes) stop(limit.error());
-        else if (fits) chunks.push(chunk);
+        else if (fits || this.heldBytes === announcedBytes) chunks.push(chunk);
         else stop(tooManyBytes());
       };
+      const onClose = (): void => stop(endedEarly());
       message.on('data', onData);
-      message.on('error', () => stop(endedEarly()));
-      message.on('end', () => resolve(chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)));
+      message.on('error', onClose);
+      this.reply.raw.on('close', onClose);
+      message.on('end', () => {
+        this.reply.raw.off('close', onClose);
+        this.hold(-this.heldBytes);
+        resolve(chunks.length === 1 ? (chunks.pop() as Buffer) : Buffer.concat(chunks.splice(0)));
+      });
     });
   }
 

@@ -4,13 +4,16 @@ import { type ArgumentsHost, Catch, type ExceptionFilter, type Type } from '@nes
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import { StateError } from '#contracts';
 import { memoryBudget, type ServerConfig } from '../config';
-import { discardRestOfBody, MethodNotAllowed, unknownRoute } from '../http/errors';
+import { MethodNotAllowed, unknownRoute } from '../http/errors';
+import { http2StreamOf, writableOf } from '../http/http2';
+import { discardRestOfBody } from '../http/refused-bodies';
 import { METHODS_WITH_BODY, type Pipeline, type RouteRules, type ServedRoute } from '../pipeline';
 import type { Lifecycle } from '../process/lifecycle';
 import { Cors } from './cors';
 import { BodiesInProgress, HttpBody } from './http-bodies';
 import { LocalRequests } from './local-requests';
 import { RouteTable } from './route-table';
+import type { UnsentResponses } from './unsent-responses';
 
 /** A route as `@Route` attaches it to a method of a controller. */
 export interface ControllerRoute {
@@ -40,6 +43,7 @@ export interface HttpRequestsHost {
   readonly config: ServerConfig;
   readonly lifecycle: Lifecycle;
   readonly pipeline: Pipeline;
+  readonly unsent: UnsentResponses;
   readonly instanceOf: (controller: Type<unknown>) => unknown;
   readonly isOnAdminPort: (message: IncomingMessage) => boolean;
 }
@@ -59,13 +63,23 @@ export class HttpRequests implements ExceptionFilter {
     fastify: FastifyInstance,
     private readonly host: HttpRequestsHost,
   ) {
-    const { config, pipeline } = host;
+    const { config, pipeline, unsent } = host;
     this.cors = new Cors(config.corsOrigins);
     this.local = config.isOpen ? new LocalRequests(config, (origin) => this.cors.allows(origin)) : undefined;
     this.bodies = new BodiesInProgress(
-      Math.max(memoryBudget(config.memoryLimitBytes).requestBytes, 2 * config.maxBodyBytes),
+      Math.max(memoryBudget(config.memoryLimitBytes).arrivingBytes, 2 * config.maxBodyBytes),
     );
-    for (const name of ['route', 'bodySource', 'access', 'isAdmitted', 'startMs', 'errorCode', 'calls'])
+    for (const name of [
+      'route',
+      'bodySource',
+      'access',
+      'isAdmitted',
+      'startMs',
+      'errorCode',
+      'calls',
+      'seat',
+      'responseBytes',
+    ])
       fastify.decorateRequest(name, undefined);
     fastify.decorateReply('takeOver', function (this: FastifyReply) {
       this.hijack();
@@ -76,9 +90,12 @@ export class HttpRequests implements ExceptionFilter {
       fastify.addHttpMethod(method, { hasBody: false, overrideExisting: true });
     fastify.addHook('onRoute', (route) => this.addRoute(route));
     fastify.addHook('onRequest', (request, reply, done) => this.receive(request, reply, done));
-    fastify.addHook('onSend', (request, reply, _payload, done) => {
+    fastify.addHook('onSend', (request, reply, payload, done) => {
+      const bytes = typeof payload === 'string' || payload instanceof Uint8Array ? payload.length : 0;
+      request.responseBytes = bytes;
       pipeline.report(request, reply.statusCode);
       done();
+      unsent.add(bytes, writableOf(reply.raw), http2StreamOf(reply.raw) ?? request.raw.socket);
       if (request.errorCode !== undefined) discardRestOfBody(request.raw);
     });
     // The token is checked first, so only operators learn that an admin path does not exist.

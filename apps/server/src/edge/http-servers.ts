@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { SecureContextOptions, Server as TlsServer, TlsOptions } from 'node:tls';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import type { ServerConfig } from '../config';
+import { memoryBudget, type ServerConfig } from '../config';
 import { SERVER_LIMITS } from '../config/server-limits';
 import { problemOf, stateErrorOf } from '../http/errors';
 import { createHttp2Server } from '../http/http2';
@@ -18,6 +18,7 @@ import { ConnectionLimiter } from './connection-limiter';
 import { HttpRequests, type HttpRequestsHost } from './http-requests';
 import { closeWithConnection } from './pipelining';
 import { respondWhileStarting } from './starting-responses';
+import { UnsentResponses } from './unsent-responses';
 import { percentEncodedUrl } from './tilde-paths';
 
 type Handler = (message: IncomingMessage, response: ServerResponse) => void;
@@ -50,10 +51,12 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
   const connections = new ConnectionLimiter(config.maxConnectionsPerAddress, host.onConnectionRefused);
   const tlsServers: TlsServer[] = [];
   const { lifecycle } = host;
+  const unsent = new UnsentResponses(memoryBudget(config.memoryLimitBytes).responseBytes);
   let channelRequests: ChannelRequests;
   const channels = new Channels({
     ...host,
     standing,
+    unsent,
     onFrame: (frame, channel) => channelRequests.receive(frame, channel),
   });
   const serverOf = (whenStarted: Handler, isForApi: boolean): Server => {
@@ -113,7 +116,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     carryTo: (application) => {
       channelRequests = new ChannelRequests(application.pipeline, standing);
       const isOnAdminPort = (message: IncomingMessage): boolean => onAdminPort.has(message);
-      return new HttpRequests(fastify, { ...application, config, lifecycle, isOnAdminPort });
+      return new HttpRequests(fastify, { ...application, config, lifecycle, unsent, isOnAdminPort });
     },
     destroyConnections: () => connections.destroyAll(),
     useTls: (material) => {

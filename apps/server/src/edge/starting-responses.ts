@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { StateError } from '#contracts';
-import { problemOf, discardRestOfBody } from '../http/errors';
+import { problemOf } from '../http/errors';
+import { discardRestOfBody } from '../http/refused-bodies';
 import { ALIVE, type ProbeResponse, readinessResponse } from '../http/probe-responses';
 import type { Lifecycle } from '../process/lifecycle';
 import { type StandingHeaders, requestIdOf } from './client-errors';

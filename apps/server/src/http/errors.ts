@@ -1,4 +1,3 @@
-import type { IncomingMessage } from 'node:http';
 import { HttpException } from '@nestjs/common';
 import {
   type ErrorCode,
@@ -8,7 +7,6 @@ import {
   stringifyExactJson,
 } from '#contracts';
 import { StateCorruption, Unreadable } from '#replication';
-import { http2StreamOf } from './http2';
 
 export const PROBLEM_CONTENT_TYPE = 'application/problem+json';
 
@@ -162,25 +160,4 @@ function statusOf(error: unknown): number | undefined {
   if (error instanceof HttpException) return error.getStatus();
   const isFastify = String((error as { code?: unknown } | undefined)?.code).startsWith('FST_ERR_');
   return isFastify ? (error as { statusCode?: number }).statusCode : undefined;
-}
-
-/** Bytes of a rejected body that are read and dropped before the connection is closed. */
-const DISCARD_BYTES = 16 * 1_048_576;
-
-/**
- * Reads and drops the rest of a request body after the response is decided. Closing a connection with unread bytes
- * resets it, and the client might never receive the response (RFC 9112, section 9.6). The limit keeps rejected
- * clients from wasting bandwidth indefinitely.
- */
-export function discardRestOfBody(message: IncomingMessage): void {
-  if (message.complete || message.destroyed) return;
-  let leftBytes = DISCARD_BYTES;
-  message.on('error', () => undefined);
-  message.on('data', (chunk: Buffer) => {
-    leftBytes -= chunk.length;
-    if (leftBytes >= 0) return;
-    http2StreamOf(message)?.close();
-    message.destroy();
-  });
-  message.resume();
 }

@@ -1,14 +1,16 @@
 import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
-import type { QuotaReport } from '#replication';
+import type { QuotaReport, WaitObserver } from '#replication';
 import { FAULT_REASONS } from '#transport';
 import { registerQuotaMetrics } from './quota-metrics';
 import { FastHistogram, type Observations } from './fast-histogram';
+import { waitMetrics } from './wait-metrics';
 
 /**
  * Receives events of the engine as plain calls, which keeps the engine independent of Prometheus. Durations are in
  * seconds.
  */
 export interface EngineObserver {
+  readonly waits: WaitObserver;
   walSynced(seconds: number, batchBytes: number): void;
   watchEventsSent(type: string, count: number): void;
   /** Events of watched namespaces received by this node, by source. */
@@ -79,11 +81,13 @@ const BATCH_BUCKETS_BYTES = [256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_5
 
 /** Metrics of the log, the groups and the watchers. */
 export class EngineMetrics implements EngineObserver {
+  readonly waits: WaitObserver;
   private readonly metrics: Metrics;
   private gauges: (() => EngineGauges) | undefined;
 
   constructor(private readonly registry: Registry) {
     this.metrics = createMetrics(registry);
+    this.waits = waitMetrics(registry);
     this.registerGauges(registry);
     this.initializeSeries();
   }

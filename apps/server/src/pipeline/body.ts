@@ -1,47 +1,49 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS, mediaTypeOf, StateError } from '#contracts';
-import { bodyTooLarge } from '../auth';
+import { type Access, bodyTooLarge } from '../auth';
 import { parseJsonBytes } from '../http/json-text';
-import type { ApiRequest, BodyLimit } from './request';
+import type { ApiRequest } from './request';
 import type { RouteRules } from './route';
 
 export const METHODS_WITH_BODY: readonly string[] = ['POST', 'PUT', 'PATCH', 'DELETE'];
 const JSON_ALONE: readonly string[] = ['application/json'];
 const NO_BYTES = Buffer.alloc(0);
-/** Other work runs between parsing a body of this size and handling it, which takes about as long. */
+/** After a slow parsing, other work runs before the handler, which takes about as long. Smaller bodies are never slow. */
+const SLOW_PARSING_MS = 100;
 const LARGE_BYTES = 262_144;
+/** The size that admission control assumes for a body without a length. */
+const UNANNOUNCED_BYTES = 131_072;
 
-const SHARED_LIMIT: BodyLimit = {
-  bytes: LIMITS.sharedBytes,
-  error: () =>
-    new StateError(
-      'payload_too_large',
-      `A shared request has at most ${LIMITS.sharedBytes} bytes. Send fewer calls, and large ones on their ordinary routes.`,
-      { limit_bytes: LIMITS.sharedBytes },
-    ),
-};
+/** The bytes that {@link readBody} will read. That is none for a body beyond its limit. */
+export function expectedBytes({ access, bodySource, method }: ApiRequest, route: RouteRules): number {
+  if (!METHODS_WITH_BODY.includes(method)) return 0;
+  const { announcedBytes = Math.min(UNANNOUNCED_BYTES, access.bodyLimitBytes) } = bodySource;
+  return announcedBytes > limitBytes(access, route) ? 0 : announcedBytes;
+}
 
-/** Checks the media type and the size of a body, and parses it into `request.body`. */
-export function receiveBody(
+/** Checks the media type and the size of a body, and returns its bytes. */
+export function readBody(
   request: ApiRequest,
   route: RouteRules,
   maxBodyBytes: number,
-): Promise<void> | void {
+): Buffer | Promise<Buffer> {
   const { access, bodySource } = request;
-  request.body = route.hasRawBody ? NO_BYTES : route.emptyBody;
-  if (!bodySource.hasBody || !METHODS_WITH_BODY.includes(request.method)) return;
+  if (bodySource.announcedBytes === 0 || !METHODS_WITH_BODY.includes(request.method)) return NO_BYTES;
   checkMediaType(request.headers['content-type'] ?? '', route);
-  const bytes = bodySource.read(
-    route.hasCalls
-      ? SHARED_LIMIT
-      : {
-          bytes: access.bodyLimitBytes + (route.extra?.bytes ?? 0),
-          error: () => bodyTooLarge(access, maxBodyBytes),
-        },
+  const error = route.hasCalls ? tooManyCallBytes : (): StateError => bodyTooLarge(access, maxBodyBytes);
+  return bodySource.read({ bytes: limitBytes(access, route), error });
+}
+
+function limitBytes({ bodyLimitBytes }: Access, { hasCalls, extra }: RouteRules): number {
+  return hasCalls ? LIMITS.sharedBytes : bodyLimitBytes + (extra?.bytes ?? 0);
+}
+
+function tooManyCallBytes(): StateError {
+  return new StateError(
+    'payload_too_large',
+    `A shared request has at most ${LIMITS.sharedBytes} bytes. Send fewer calls, and large ones on their ordinary routes.`,
+    { limit_bytes: LIMITS.sharedBytes },
   );
-  return bytes instanceof Promise
-    ? bytes.then((all) => parse(request, route, all))
-    : parse(request, route, bytes);
 }
 
 function checkMediaType(
@@ -55,9 +57,13 @@ function checkMediaType(
   );
 }
 
-function parse(request: ApiRequest, { hasRawBody, extra }: RouteRules, bytes: Buffer): Promise<void> | void {
-  if (bytes.length > 0) request.body = hasRawBody ? bytes : parseJsonBytes(bytes, extra?.depth);
-  if (!hasRawBody && bytes.length >= LARGE_BYTES) return letOthersRun();
+/** Replaces the bytes in `request.body` by their value. */
+export function parseBody(request: ApiRequest, route: RouteRules): Promise<void> | void {
+  const bytes = request.body as Buffer;
+  const { hasRawBody, emptyBody, extra } = route;
+  const startMs = bytes.length >= LARGE_BYTES ? performance.now() : undefined;
+  request.body = hasRawBody ? bytes : bytes.length === 0 ? emptyBody : parseJsonBytes(bytes, extra?.depth);
+  if (startMs !== undefined && performance.now() - startMs >= SLOW_PARSING_MS) return letOthersRun();
 }
 
 /** Waits for two turns, because the first can come before timers, and so before heartbeats. */

@@ -20,12 +20,14 @@ export abstract class DecodedRequest implements ApiRequest, ApiReply, BodySource
   startMs: number | undefined = undefined;
   errorCode: ApiRequest['errorCode'] = undefined;
   calls: ApiRequest['calls'] = undefined;
+  seat: ApiRequest['seat'] = undefined;
+  responseBytes: number | undefined = undefined;
   status = 200;
   sent = false;
   readonly isDisconnected = false;
 
-  get hasBody(): boolean {
-    return this.bytes.length > 0;
+  get announcedBytes(): number {
+    return this.bytes.length;
   }
 
   read(limit: BodyLimit): Buffer {

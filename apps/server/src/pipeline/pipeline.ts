@@ -3,7 +3,7 @@ import { CALLS_LEVEL, LIMITS, StateError } from '#contracts';
 import type { Engine } from '#replication';
 import { Pending } from '#tokens';
 import { Authorizer, type CapabilityOperation, mcpNamespaceOf } from '../auth';
-import { SERVER_CONFIG, type ServerConfig } from '../config';
+import { memoryBudget, SERVER_CONFIG, type ServerConfig } from '../config';
 import { problemOf, stateErrorOf } from '../http/errors';
 import { JSON_CONTENT_TYPE } from '../http/json-text';
 import { queryParameters } from '../http/query-string';
@@ -12,8 +12,9 @@ import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
 import { Tracing } from '../telemetry/tracing';
 import { AuditLog } from './audit-log';
-import { letOthersRun, receiveBody } from './body';
+import { expectedBytes, letOthersRun, parseBody, readBody } from './body';
 import type { ApiReply, ApiRequest } from './request';
+import { RequestAdmission } from './request-admission';
 import type { NamedRoute, RouteRules } from './route';
 import { validatorOf } from './validator';
 
@@ -38,6 +39,7 @@ const WRITES: ReadonlySet<CapabilityOperation | undefined> = new Set(['PUT', 'DE
 export class Pipeline {
   /** By method and URL, such as `GET /v1/:ns/objects/:id`. */
   readonly routes = new Map<string, ServedRoute>();
+  private readonly load: RequestAdmission;
   /** The calls of a shared request can all fail with one error. */
   private lastLogged: StateError | undefined;
 
@@ -46,8 +48,15 @@ export class Pipeline {
     this.token.bind(this),
     this.region.bind(this),
     this.limits.bind(this),
-    this.admit.bind(this),
+    this.hints.bind(this),
+    this.admission.bind(this),
     this.body.bind(this),
+    this.turn.bind(this),
+  ];
+
+  // These run within the request's turn of the event loop, which measures their time.
+  private readonly stagesInTurn: readonly Stage[] = [
+    parseBody,
     this.validation.bind(this),
     this.handler.bind(this),
   ];
@@ -60,7 +69,9 @@ export class Pipeline {
     private readonly audit: AuditLog,
     private readonly metrics: ServerMetrics,
     @Optional() private readonly tracing?: Tracing,
-  ) {}
+  ) {
+    this.load = new RequestAdmission(memoryBudget(config.memoryLimitBytes).requestBytes, engine.queues);
+  }
 
   add(method: string, url: string, rules: RouteRules, handle: ServedRoute['handle']): ServedRoute {
     const route = { ...rules, capability: [rules.capability].flat(), method, url, handle };
@@ -73,12 +84,11 @@ export class Pipeline {
   async run(request: ApiRequest, route: ServedRoute, reply: ApiReply): Promise<void> {
     request.route = route;
     try {
-      for (const stage of this.stages) {
-        const delay = stage(request, route, reply);
-        if (delay !== undefined) await delay;
-      }
+      await pass(this.stages, request, route, reply);
     } catch (error) {
       this.fail(request, reply, error);
+    } finally {
+      this.load.leave(request);
     }
   }
 
@@ -121,6 +131,7 @@ export class Pipeline {
         capability,
         live && 'live' in query ? [live] : route.capability,
         ns,
+        request.headers['x-actor'] as string | undefined,
       );
     } catch (error) {
       if (!(error instanceof Pending)) throw error;
@@ -146,7 +157,7 @@ export class Pipeline {
   }
 
   /** Starts the span, and lets the client share its next requests and send its writes straight to the leader. */
-  private admit(request: ApiRequest, route: ServedRoute, reply: ApiReply): void {
+  private hints(request: ApiRequest, route: ServedRoute, reply: ApiReply): void {
     request.isAdmitted = true;
     if (request.sharing) return;
     this.tracing?.requestBegan(request);
@@ -158,8 +169,19 @@ export class Pipeline {
       reply.header('x-agentstate-leader', leader.url).header('x-agentstate-leader-instance', leader.instance);
   }
 
+  /** Delays or refuses a caller that sends more than its share. A shared request has entered for its calls. */
+  private admission(request: ApiRequest, route: ServedRoute): Promise<void> | void {
+    if (!request.sharing) return this.load.enter(request, route, expectedBytes(request, route));
+  }
+
   private body(request: ApiRequest, route: ServedRoute): Promise<void> | void {
-    return receiveBody(request, route, this.config.maxBodyBytes);
+    const bytes = readBody(request, route, this.config.maxBodyBytes);
+    if (bytes instanceof Promise) return bytes.then((all) => void (request.body = all));
+    request.body = bytes;
+  }
+
+  private turn(request: ApiRequest, route: ServedRoute, reply: ApiReply): Promise<void> | void {
+    return this.load.inTurn(request, route, () => pass(this.stagesInTurn, request, route, reply));
   }
 
   private validation(request: ApiRequest, { query, body }: ServedRoute): Promise<void> | void {
@@ -178,6 +200,22 @@ export class Pipeline {
 }
 
 const NO_QUERY = {};
+
+/** Calls the stages in order, without a pause unless one of them returns a promise. */
+function pass(
+  stages: readonly Stage[],
+  request: ApiRequest,
+  route: ServedRoute,
+  reply: ApiReply,
+): Promise<void> | void {
+  for (let at = 0; at < stages.length; at++) {
+    const delay = (stages[at] as Stage)(request, route, reply);
+    if (delay === undefined) continue;
+    return at === stages.length - 1
+      ? delay
+      : delay.then(() => pass(stages.slice(at + 1), request, route, reply));
+  }
+}
 
 function disconnected(): StateError {
   return new StateError(

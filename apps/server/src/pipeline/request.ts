@@ -4,6 +4,7 @@ import type { FastifyRequest } from 'fastify';
 import type { Call, CommandOutcome, ErrorCode, StateError } from '#contracts';
 import type { ReadResponse } from '#replication';
 import type { Access, Credentials } from '../auth';
+import type { Seat } from './memory-shares';
 import type { NamedRoute } from './route';
 
 /** The fields that the carrier and the stages fill in. */
@@ -15,6 +16,10 @@ interface Progress {
   access: Access;
   /** Whether the request has passed the checks of its token, region and limits. */
   isAdmitted: boolean;
+  /** Set by the stage `admission`, except in a call of a shared request. */
+  seat: Seat | undefined;
+  /** Set by the carrier. */
+  responseBytes: number | undefined;
   /** When the validation began, by the monotonic clock. */
   startMs: number | undefined;
   errorCode: ErrorCode | undefined;
@@ -56,7 +61,8 @@ export interface BodyLimit {
 }
 
 export interface BodySource {
-  readonly hasBody: boolean;
+  /** The size of the body; `undefined` if the client sends it without a length. */
+  readonly announcedBytes: number | undefined;
   readonly isDisconnected: boolean;
   /** Stops with the error of the limit as soon as the body exceeds it. */
   read(limit: BodyLimit): Buffer | Promise<Buffer>;

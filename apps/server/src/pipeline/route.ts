@@ -25,6 +25,8 @@ export interface RouteRules<Body = unknown, Query = unknown> {
   readonly extra?: { readonly bytes: number; readonly depth: number };
   /** Replaces an empty body. */
   readonly emptyBody?: unknown;
+  /** Its requests keep something alive, so they don't wait behind data. */
+  readonly isUrgent?: true;
   /** Channels serve the route too. */
   readonly isOnChannels?: true;
 }

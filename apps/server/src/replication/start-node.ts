@@ -107,6 +107,12 @@ function nodeObserver(context: NodeContext): NodeObserver {
       // All shards follow the meta group, but the node counts each change once.
       if (group !== META_GROUP || shards.own === 0) metrics.raftLeaderChanged(group);
     },
+    waits: metrics.waits,
+    overloaded: (callers) =>
+      logger.warn(
+        { callers: callers.map(({ workMs, ...caller }) => ({ ...caller, work_ms: Math.round(workMs) })) },
+        'clients send more work than this node can do; refusing requests of the heaviest callers',
+      ),
     proposalFailed: (_, reason) => metrics.raftProposalFailed(reason),
     snapshotTaken: (result, seconds) => metrics.snapshotTaken(result, seconds),
     statesDiffer: (what) => {

@@ -96,6 +96,9 @@ export class ClusterAdmin implements ClusterOperations {
       clusterId,
       member,
       nodes: this.nodes().map((node) => ({ ...node, alive: alive.has(node.member) })),
+      heavyCallers: statuses.flatMap(({ heavyCallers = [], member }) =>
+        heavyCallers.map((one) => ({ member, ...one })),
+      ),
       balancer: statuses.find(({ balancer }) => balancer !== undefined)?.balancer,
       groups: groups
         .sort((left, right) => left - right)

@@ -1,5 +1,6 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { Digest } from '#state-machine';
+import type { Admission } from '../admission/admission';
 import type { DamagedGroups } from '../group/damaged-groups';
 import type { Driver } from '../group/driver';
 import type { Replica } from '../group/replica';
@@ -27,6 +28,7 @@ export interface NodeContext {
   readonly stores: StateStores;
   readonly network: Network;
 
+  readonly admission: Admission;
   readonly driver: Driver;
   readonly host: ReplicaHost;
   /** Groups whose next state is being built on this node; one at a time for each group. */

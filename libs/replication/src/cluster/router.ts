@@ -16,7 +16,7 @@ import { isUnreadable, Unreadable } from '../group/state-corruption';
 import type { Forwarding } from '../peers/forwarding';
 import type { Clock } from '../ports';
 import { FORK_RECORDS_LEVEL, STREAMS_LEVEL } from '../protocol/levels';
-import { type Consistency, levelOfRead, type ReadResponse } from '../protocol/reads';
+import { levelOfRead, type ReadOptions, type ReadResponse, type RequestOptions } from '../protocol/reads';
 import type { Directory } from './directory';
 import type { Routing } from './routing';
 
@@ -75,7 +75,7 @@ export class Router {
   }
 
   /** See `Engine.write`. */
-  async write(command: ClientCommand, { timeoutMs }: { timeoutMs: number }): Promise<CommandOutcome> {
+  async write(command: ClientCommand, { timeoutMs, subject }: RequestOptions): Promise<CommandOutcome> {
     this.refuseWhenDraining();
     const { routing, driver, clock, forwarding } = this.options;
     routing.refuseOutside(command.ns);
@@ -87,50 +87,47 @@ export class Router {
         return await replica.proposals.submit({
           command: fitCommand(command, this.commandLevel),
           deadlineMs,
+          subject,
         });
       } catch (error) {
         if (!isLeaderless(error) && !isMoved(error)) throw error;
       }
     }
     return this.routed(command.ns, deadlineMs - clock.monotonicMs(), (group, leftMs) =>
-      forwarding.submit(group, fitCommand(command, this.commandLevel), leftMs),
+      forwarding.submit(group, fitCommand(command, this.commandLevel), leftMs, subject),
     );
   }
 
   /** See `Engine.read`. */
-  async read(
-    request: ReadRequest,
-    { consistency, timeoutMs }: { consistency: Consistency; timeoutMs: number },
-  ): Promise<ReadResponse> {
+  async read(request: ReadRequest, options: ReadOptions): Promise<ReadResponse> {
     this.refuseWhenDraining();
-    const { routing, driver, clock, forwarding, directory } = this.options;
+    const { routing, driver, forwarding, directory } = this.options;
     // Before every node supports streams, there are none.
     if (request.kind === 'streams' && directory.commandLevel < STREAMS_LEVEL)
       return { outcome: { kind: 'streams', ids: [] }, commitSeq: 0 as CommitSeq };
     if (directory.commandLevel < levelOfRead(request)) throw upgradePending();
     routing.refuseOutside(request.ns);
-    if (consistency.kind === 'linearizable') this.noteCall(request.ns);
+    if (options.consistency.kind === 'linearizable') this.noteCall(request.ns);
     const replica = driver.get(routing.groupOf(request.ns));
     if (replica?.ownership.mayRead(request.ns) === true && routing.knows(request.ns)) {
       try {
-        return await readFrom(replica, request, { consistency, timeoutMs, clock, driver });
+        return await readFrom(replica, request, options, this.options);
       } catch (error) {
         if (!isMoved(error) && !isLeaderless(error) && !isUnreadable(error)) throw error;
       }
     }
-    return this.routed(request.ns, timeoutMs, (group, leftMs) => {
+    return this.routed(request.ns, options.timeoutMs, (group, timeoutMs) => {
+      const left = { ...options, timeoutMs };
       const holder = driver.get(group);
       // An older node would return expiries as deletions.
       const isForMerge = request.kind === 'differences' && request.isForMerge;
       if (!holder && isForMerge && directory.commandLevel < FORK_RECORDS_LEVEL) throw upgradePending();
-      const forward = (): Promise<ReadResponse> => forwarding.read(group, request, consistency, leftMs);
+      const forward = (): Promise<ReadResponse> => forwarding.read(group, request, left);
       if (holder === undefined) return forward();
-      return readFrom(holder, request, { consistency, timeoutMs: leftMs, clock, driver }).catch(
-        (error: unknown) => {
-          if (isUnreadable(error)) return forward();
-          throw error;
-        },
-      );
+      return readFrom(holder, request, left, this.options).catch((error: unknown) => {
+        if (isUnreadable(error)) return forward();
+        throw error;
+      });
     });
   }
 

@@ -1,12 +1,14 @@
 import type { GroupId, HardState, LogEntry } from '#contracts';
 import type { Message } from '#raft';
-import { PageTurns } from './page-turns';
+import type { QueueOptions } from '../admission/waiting-room';
 import type { Clock, LogStore, LogWrite } from '../ports';
+import { PageTurns } from './page-turns';
 import type { Replica } from './replica';
 
 export interface DriverOptions {
   readonly log: LogStore;
   readonly clock: Clock;
+  readonly queues: QueueOptions;
   readonly tickMs: number;
   /** A ReadIndex round without a response for this long starts again. */
   readonly readRetryMs: number;
@@ -49,7 +51,7 @@ export class Driver {
   private cancelTick: () => void = () => undefined;
 
   constructor(private readonly options: DriverOptions) {
-    this.pageTurns = new PageTurns(options.clock);
+    this.pageTurns = new PageTurns(options.queues);
     this.scheduleTick();
   }
 

@@ -22,6 +22,8 @@ export interface Proposal<Kind extends Command = Command> {
   readonly command: Kind;
   /** By the monotonic clock. */
   readonly deadlineMs: number;
+  /** The subject of the client's token. It only decides the order in which waiting commands enter the log. */
+  readonly subject?: string | undefined;
   /** The encoded command, if the node that forwarded it or a stage has encoded it. The log gets these same bytes. */
   readonly bytes?: Uint8Array | undefined;
   /** The command carries at least this time, even if the leader's clock is behind. */

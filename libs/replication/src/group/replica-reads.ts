@@ -2,7 +2,7 @@ import { type ObjectVersion, type ReadRequest, StateError } from '#contracts';
 import { evaluateRead, readFeed, refuseDiscarded } from '#state-machine';
 import { moved } from '../errors';
 import type { Clock } from '../ports';
-import type { Consistency, ReadResponse } from '../protocol/reads';
+import type { ReadOptions, ReadResponse } from '../protocol/reads';
 import type { Driver } from './driver';
 import type { Replica } from './replica';
 
@@ -30,14 +30,9 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
 export async function readFrom(
   replica: Replica,
   request: ReadRequest,
-  options: {
-    readonly consistency: Consistency;
-    readonly timeoutMs: number;
-    readonly clock: Clock;
-    readonly driver: Driver;
-  },
+  { consistency, timeoutMs, subject }: ReadOptions,
+  { clock, driver }: { readonly clock: Clock; readonly driver: Driver },
 ): Promise<ReadResponse> {
-  const { consistency, timeoutMs, clock, driver } = options;
   // The replica may have been removed while the page waited for its turn.
   const refuseMoved = (): void => {
     if (driver.get(replica.group) !== replica || !replica.ownership.mayRead(request.ns)) throw moved();
@@ -63,7 +58,7 @@ export async function readFrom(
   }
   if (!isPaged) return evaluate();
   const inTurn = <Result>(read: () => Result): Promise<Result> =>
-    driver.pageTurns.run(request.ns, deadlineMs, read);
+    driver.pageTurns.read({ ns: request.ns, subject }, deadlineMs, read);
   if (request.kind !== 'feed') return readAllParts(request, (part) => inTurn(() => evaluate(part)));
   // A page of a feed has whole commits, however large they are.
   const steps = readFeed(replica.reader, request);

@@ -7,6 +7,7 @@ import type {
   ReadRequest,
 } from '#contracts';
 import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch';
+import type { QueueOptions } from '../admission/waiting-room';
 import type { ClusterOperations } from '../cluster/cluster-operations';
 import type { ReadinessCheck } from '../cluster/node-part';
 import type { AccessDocuments } from '../features/access/access-operations';
@@ -14,7 +15,7 @@ import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
-import type { Consistency, ReadResponse } from '../protocol/reads';
+import type { ReadOptions, ReadResponse, RequestOptions } from '../protocol/reads';
 
 /** Selects namespaces that match any of the patterns, behind the name `after`. */
 export interface NamespaceQuery {
@@ -46,7 +47,7 @@ export interface Engine {
    * `StateError`: `no_leader`, `overloaded`, `storage_full` or `draining` if nothing was written, `timeout` if the
    * outcome is unknown.
    */
-  write(command: ClientCommand, options: { readonly timeoutMs: number }): Promise<CommandOutcome>;
+  write(command: ClientCommand, options: RequestOptions): Promise<CommandOutcome>;
   /**
    * Leases the first free objects that match the claim's filter; waits for one if there is none. The results contain
    * each object, followed by its lease, and are empty if the wait has ended. `signal` ends it early. Rejects like
@@ -56,13 +57,10 @@ export interface Engine {
     request: ClaimRequest,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<CommandOutcome>;
-  /** Rejects with `no_leader`, `timeout` or `draining`. */
-  read(
-    request: ReadRequest,
-    options: { readonly consistency: Consistency; readonly timeoutMs: number },
-  ): Promise<ReadResponse>;
+  /** Rejects with `no_leader`, `timeout`, `overloaded` or `draining`. */
+  read(request: ReadRequest, options: ReadOptions): Promise<ReadResponse>;
   /** Lists the namespaces that the region of this node may serve. Rejects like {@link read}. */
-  listNamespaces(query: NamespaceQuery, options: Parameters<Engine['read']>[1]): Promise<NamespacePage>;
+  listNamespaces(query: NamespaceQuery, options: ReadOptions): Promise<NamespacePage>;
   /**
    * Rejects with `compacted` or `too_many_watchers`. If this replica is behind the requested start and can't catch up,
    * rejects with `no_leader` or `timeout`. See {@link WatchSink} for the stream.
@@ -80,6 +78,8 @@ export interface Engine {
   leaderHint(ns: string): LeaderHint | undefined;
   /** Distinguishes this member from those of all clusters, so that clients can verify where a URL leads. */
   readonly instance: string;
+  /** For queues in front of the engine, so that the node reports their waits with its own. */
+  readonly queues: QueueOptions;
   readonly access: AccessDocuments;
   readonly cluster: ClusterOperations;
   readonly forks: ForkOperations;

@@ -8,13 +8,14 @@ import {
   StateError,
 } from '#contracts';
 import type { Message } from '#raft';
-import { Joins } from '../cluster/joins';
+import { Admission } from '../admission/admission';
 import { ClusterAdmin } from '../cluster/cluster-admin';
 import type { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
 import { nearestHolders, roundTripToRegionOf } from '../cluster/holders';
 import { knownMembers } from '../cluster/identity';
+import { Joins } from '../cluster/joins';
 import { MetaWriter } from '../cluster/meta-writer';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart, PeerRequests } from '../cluster/node-part';
@@ -132,7 +133,8 @@ export class NodeCore implements NodePart {
     const { region } = address;
     const patienceMs = leaderPatienceMs(this.settings);
     const directory = new Directory(founders, identity.homeGroups, identity.name);
-    const driver = this.newDriver();
+    const admission = new Admission(clock, observer.waits);
+    const driver = this.newDriver(admission);
     const damaged = new DamagedGroups((group, error) => observer.corruptionFound?.(error, group));
     stores.onCorruption = (group, error) => damaged.report(group, error);
     const regionPolicy = new RegionPolicy(directory, { member, region });
@@ -146,6 +148,7 @@ export class NodeCore implements NodePart {
     const holders = (group: GroupId) => nearestHolders(group, { directory, founders }, isDistant);
     const forwarding = new PeerService({
       ...base,
+      admission,
       regionPolicy,
       tracer: this.settings.tracer,
       holders,
@@ -175,6 +178,7 @@ export class NodeCore implements NodePart {
       holders(group).every((holder) => holder === member);
     return {
       ...base,
+      admission,
       host: this.newHost(driver, directory, damaged),
       building: new Set(),
       damaged,
@@ -200,13 +204,14 @@ export class NodeCore implements NodePart {
     };
   }
 
-  private newDriver(): Driver {
+  private newDriver(queues: Admission): Driver {
     const { settings } = this;
     const { log, clock, network } = settings;
     const outbox = new Outbox(network);
     return new Driver({
       log,
       clock,
+      queues,
       tickMs: settings.tickMs,
       readRetryMs: electionTimeoutMs(settings),
       diskPatienceMs: leaderPatienceMs(settings),

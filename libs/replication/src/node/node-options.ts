@@ -2,6 +2,7 @@ import type { ErrorCode, GroupId, MemberId, Term } from '#contracts';
 import type { RaftConfig } from '#raft';
 import type { Digest } from '#state-machine';
 import type { WatchLimits, WatchObserver } from '#watch';
+import type { WaitObserver } from '../admission/waiting-room';
 import type { AuditLevel, Quota } from '../cluster/documents';
 import type { Introductions } from '../cluster/formation';
 import type { IdentityStore, NodeIdentity } from '../cluster/identity';
@@ -22,6 +23,7 @@ import type { ReplicaLimits } from '../group/replica-settings';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { BalancerMode } from '../protocol/balance-reports';
+import type { HeavyCaller } from '../protocol/node-status';
 
 export interface NodeOptions {
   readonly identity: NodeIdentity;
@@ -83,6 +85,9 @@ export interface NodeOptions {
 
 /** Receives the events of a node. Calls come from the engine's event loop: they must be cheap and must not throw. */
 export interface NodeObserver extends SnapshotEvents, RepairEvents {
+  readonly waits?: WaitObserver;
+  /** Names the callers whose work the node refuses. Called at most every ten seconds. */
+  overloaded?(callers: readonly HeavyCaller[]): void;
   leaderChanged(group: GroupId, leader: MemberId, term: Term): void;
   /** A write was refused or abandoned after it reached its leader; `reason` is the error's code. */
   proposalFailed?(group: GroupId, reason: ErrorCode): void;

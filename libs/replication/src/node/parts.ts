@@ -6,6 +6,7 @@ import { type ChangesPart, changesPart } from '../features/changes/changes-part'
 import { claimsPart, type ClaimsPart } from '../features/claims/claims-part';
 import { diskReliefPart } from '../features/disk-relief/disk-relief-part';
 import { erasurePart } from '../features/erasure/erasure-part';
+import { fairnessPart } from '../features/fairness/fairness-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
 import { indexesPart } from '../features/indexes/indexes-part';
 import { membershipPart } from '../features/membership/membership-part';
@@ -57,6 +58,8 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       // Quotas refuse single operations, so they come before the stages that combine them.
       quotas,
       streamsPart(),
+      // The last stage, so that it sees the commands as they enter the log.
+      fairnessPart(context, settings.observer),
       retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group)),
       indexesPart(context, settings),
       moves,

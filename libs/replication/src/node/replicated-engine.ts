@@ -22,6 +22,7 @@ export function replicatedEngine(
       return router.commandLevel;
     },
     instance: instanceOf(identity),
+    queues: context.admission,
     cluster: admin,
     access,
     namespaces,

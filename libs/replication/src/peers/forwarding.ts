@@ -1,5 +1,5 @@
 import type { Command, CommandOutcome, GroupId, MemberId, ReadRequest } from '#contracts';
-import type { Consistency, ReadResponse } from '../protocol/reads';
+import type { ReadOptions, ReadResponse } from '../protocol/reads';
 
 /** Forwards requests to a node that can serve them. */
 export interface Forwarding {
@@ -9,12 +9,7 @@ export interface Forwarding {
    * Submits a command to the group's leader, on this node or on another one. Rejects like `Proposals.submit`, and with
    * `no_leader` if none is known.
    */
-  submit(group: GroupId, command: Command, timeoutMs: number): Promise<CommandOutcome>;
+  submit(group: GroupId, command: Command, timeoutMs: number, subject?: string): Promise<CommandOutcome>;
   /** Sends a read to a node that has a replica of the group. */
-  read(
-    group: GroupId,
-    request: ReadRequest,
-    consistency: Consistency,
-    timeoutMs: number,
-  ): Promise<ReadResponse>;
+  read(group: GroupId, request: ReadRequest, options: ReadOptions): Promise<ReadResponse>;
 }

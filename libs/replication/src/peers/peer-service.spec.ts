@@ -2,6 +2,7 @@
 import { encodeOutcome } from '#codec';
 import { type Command, type CommandOutcome, commitSeq, groupId, memberId } from '#contracts';
 import { SimClock } from '#testkit';
+import { Admission } from '../admission/admission';
 import type { Driver } from '../group/driver';
 import type { Network } from '../ports';
 import { PeerKind } from '../protocol/peer-kinds';
@@ -27,6 +28,8 @@ function submitOutside(command: Command): { readonly outcome: Promise<CommandOut
     network: network as Network,
     driver: new Map() as unknown as Driver,
     clock: new SimClock(),
+    admission: new Admission(new SimClock(), undefined),
+    directory: { commandLevel: 1 },
     holders: () => [INSIDE],
     isDistant: () => false,
     ask: () => Promise.resolve(undefined),

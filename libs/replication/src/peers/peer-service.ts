@@ -10,6 +10,7 @@ import {
   StateError,
 } from '#contracts';
 import type { Message } from '#raft';
+import type { Admission } from '../admission/admission';
 import { isMoved, moved, noLeader } from '../errors';
 import { encodeWithinLimit, ruleOf } from '../group/command-rules';
 import type { Driver } from '../group/driver';
@@ -20,9 +21,10 @@ import { readFrom } from '../group/replica-reads';
 import { StateCorruption, Unreadable } from '../group/state-corruption';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Clock, Network } from '../ports';
+import { SUBJECTS_LEVEL } from '../protocol/levels';
 import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
-import type { Consistency, ReadResponse } from '../protocol/reads';
+import type { ReadOptions, ReadResponse } from '../protocol/reads';
 import type { Forwarding } from './forwarding';
 import { PendingForwards } from './pending-forwards';
 import { readRaftFrame } from './raft-frame';
@@ -34,15 +36,16 @@ import {
   encodeForwardedRead,
   encodeForwardedWrite,
   encodeReadResponse,
+  type ForwardedWrite,
 } from './request-messages';
 
 export interface PeerServiceOptions {
   readonly member: MemberId;
   readonly network: Network;
   readonly driver: Driver;
-
   readonly clock: Clock;
-
+  readonly admission: Admission;
+  readonly directory: { readonly commandLevel: number };
   readonly tracer?: WriteTracer | undefined;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
@@ -67,6 +70,8 @@ export interface PeerServiceOptions {
 
 /** A forwarded write passes at most this many nodes: a replica, then the leader. */
 export const MAX_HOPS = 2;
+/** A replica that takes longer to apply a forwarded write is catching up, and must not hold up further ones. */
+const APPLY_PATIENCE_MS = 1_000;
 
 /** This node's side of the peer links: handles the messages of peers, and forwards requests to other nodes. */
 export class PeerService implements Forwarding {
@@ -92,32 +97,50 @@ export class PeerService implements Forwarding {
     });
   }
 
-  async submit(group: GroupId, command: Command, timeoutMs: number): Promise<CommandOutcome> {
-    const { driver, clock, tracer } = this.options;
+  async submit(
+    group: GroupId,
+    command: Command,
+    timeoutMs: number,
+    subject?: string,
+  ): Promise<CommandOutcome> {
+    const { driver, clock, tracer, admission } = this.options;
     const replica = driver.get(group);
-    if (replica?.isLeader === true)
-      return replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + timeoutMs });
-    const outcome = this.forward(
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    if (replica?.isLeader === true) return replica.proposals.submit({ command, deadlineMs, subject });
+    const forward = async (): Promise<CommandOutcome> => {
+      const bytes = encodeWithinLimit(command, clock.wallMs());
+      const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
+      return this.forward({ group, hops: 0, timeoutMs: leftMs, subject, command: bytes });
+    };
+    if (ruleOf(command).sender !== 'client') return forward();
+    // The link to the leader can't be reordered either, and it carries this node's Raft messages.
+    const sent = command as ClientCommand;
+    const outcome = admission.admit({
+      command: sent,
+      subject,
+      deadlineMs,
       group,
-      replica?.leader,
-      encodeWithinLimit(command, clock.wallMs()),
-      timeoutMs,
-    );
-    if (ruleOf(command).sender === 'client')
-      tracer?.began('forward', group, command as ClientCommand, outcome);
+      state: replica?.reader,
+      commit: forward,
+      // A replica that is busy with clients could otherwise fall ever further behind, and its reads with it.
+      applied:
+        replica &&
+        (async (done) =>
+          done.kind === 'done'
+            ? replica
+                .whenReached(done.commitSeq, clock.monotonicMs() + APPLY_PATIENCE_MS)
+                .catch(() => undefined)
+            : undefined),
+    });
+    tracer?.began('forward', group, sent, outcome);
     return outcome;
   }
 
-  private async forward(
-    group: GroupId,
-    leader: MemberId | undefined,
-    command: Uint8Array,
-    timeoutMs: number,
-    hops = 0,
-  ): Promise<CommandOutcome> {
-    const to = this.towardsLeader(group, leader);
+  private async forward(write: ForwardedWrite): Promise<CommandOutcome> {
+    const { group, hops, timeoutMs, command } = write;
+    const to = this.towardsLeader(group, this.options.driver.get(group)?.leader);
     this.refuseCommandBeyond(group, to, command);
-    const body = encodeForwardedWrite({ group, hops: hops + 1, timeoutMs, command });
+    const body = encodeForwardedWrite({ ...write, hops: hops + 1, subject: this.sendable(write.subject) });
     try {
       const response = this.options.network.request(to, PeerKind.write, body, { timeoutMs });
       return decodeOutcome(await this.pending.add(group, to, response, outcomeUnknown));
@@ -138,12 +161,14 @@ export class PeerService implements Forwarding {
     return to;
   }
 
-  async read(
-    group: GroupId,
-    request: ReadRequest,
-    consistency: Consistency,
-    timeoutMs: number,
-  ): Promise<ReadResponse> {
+  private sendable(subject: string | undefined): string | undefined {
+    return subject !== undefined && this.options.directory.commandLevel >= SUBJECTS_LEVEL
+      ? subject
+      : undefined;
+  }
+
+  async read(group: GroupId, request: ReadRequest, options: ReadOptions): Promise<ReadResponse> {
+    const { consistency, timeoutMs, subject } = options;
     const { holders, isDistant } = this.options;
     const nearest = this.nearestHolder(group, this.refusers.get(group));
     this.refusers.delete(group);
@@ -152,7 +177,13 @@ export class PeerService implements Forwarding {
     const to = (isForLeader ? this.remoteLeaders.get(group) : undefined) ?? nearest;
     if (to === undefined) throw noLeader();
     this.refuseBeyond(group, to);
-    const body = encodeForwardedRead({ group, timeoutMs, consistency, request });
+    const body = encodeForwardedRead({
+      group,
+      timeoutMs,
+      consistency,
+      subject: this.sendable(subject),
+      request,
+    });
     const response = this.options.network.request(to, PeerKind.read, body, { timeoutMs });
     try {
       return decodeReadResponse(await this.pending.add(group, to, response, noLeader));
@@ -221,27 +252,32 @@ export class PeerService implements Forwarding {
   }
 
   private async serveWrite(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
-    const { group, hops, timeoutMs, command } = decodeForwardedWrite(body);
+    const write = decodeForwardedWrite(body);
+    const { group, hops, timeoutMs, subject, command } = write;
     const { clock, driver } = this.options;
     const replica = driver.get(group);
     this.refuseCommandBeyond(group, from, command);
     if (replica?.isLeader === true) {
       const deadlineMs = clock.monotonicMs() + timeoutMs;
       return encodeOutcome(
-        await replica.proposals.submit({ command: readForwarded(command), bytes: command, deadlineMs }),
+        await replica.proposals.submit({
+          command: readForwarded(command),
+          bytes: command,
+          deadlineMs,
+          subject,
+        }),
       );
     }
     if (replica === undefined || hops >= MAX_HOPS) throw noLeader();
-    return encodeOutcome(await this.forward(group, replica.leader, command, timeoutMs, hops));
+    return encodeOutcome(await this.forward(write));
   }
 
   private async serveRead(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
-    const { group, timeoutMs, consistency, request } = decodeForwardedRead(body);
-    this.refuseBeyond(group, from);
-    const { clock, driver } = this.options;
-    const replica = driver.get(group);
+    const read = decodeForwardedRead(body);
+    this.refuseBeyond(read.group, from);
+    const replica = this.options.driver.get(read.group);
     if (replica === undefined) throw noLeader();
-    return encodeReadResponse(await readFrom(replica, request, { consistency, timeoutMs, clock, driver }));
+    return encodeReadResponse(await readFrom(replica, read.request, read, this.options));
   }
 }
 

@@ -18,14 +18,30 @@ export interface ForwardedWrite {
   /** Number of nodes it has passed. The limit ends a loop of two nodes that take each other for the leader. */
   readonly hops: number;
   readonly timeoutMs: number;
+  readonly subject?: string | undefined;
   readonly command: Uint8Array;
 }
 
-export function encodeForwardedWrite({ group, hops, timeoutMs, command }: ForwardedWrite): Uint8Array {
-  const writer = new ByteWriter(9 + command.length);
+/** Added to the hops of a write, or to the consistency of a read. */
+const HAS_SUBJECT = 0x80;
+
+const flagOf = (subject: string | undefined): number => (subject === undefined ? 0 : HAS_SUBJECT);
+
+/** An upper limit. */
+const bytesOf = (subject: string | undefined): number => (subject === undefined ? 0 : 2 + 3 * subject.length);
+
+export function encodeForwardedWrite({
+  group,
+  hops,
+  timeoutMs,
+  subject,
+  command,
+}: ForwardedWrite): Uint8Array {
+  const writer = new ByteWriter(9 + bytesOf(subject) + command.length);
   writer.u32(group);
-  writer.u8(hops);
+  writer.u8(hops | flagOf(subject));
   writer.u32(timeoutMs);
+  if (subject !== undefined) writer.string(subject);
   writer.raw(command);
   return writer.finish();
 }
@@ -35,7 +51,8 @@ export function decodeForwardedWrite(body: Uint8Array): ForwardedWrite {
   const group = groupId(reader.u32());
   const hops = reader.u8();
   const timeoutMs = reader.u32();
-  return { group, hops, timeoutMs, command: reader.raw(reader.remaining) };
+  const subject = hops & HAS_SUBJECT ? reader.string() : undefined;
+  return { group, hops: hops & ~HAS_SUBJECT, timeoutMs, subject, command: reader.raw(reader.remaining) };
 }
 
 /** A claim that is forwarded to a group's leader. */
@@ -75,6 +92,7 @@ export interface ForwardedRead {
   readonly group: GroupId;
   readonly timeoutMs: number;
   readonly consistency: Consistency;
+  readonly subject?: string | undefined;
   readonly request: ReadRequest;
 }
 
@@ -82,14 +100,16 @@ const LINEARIZABLE = 0;
 const STALE = 1;
 const STALE_FROM_POSITION = 2;
 
-export function encodeForwardedRead({ group, timeoutMs, consistency, request }: ForwardedRead): Uint8Array {
+export function encodeForwardedRead(read: ForwardedRead): Uint8Array {
+  const { group, timeoutMs, consistency, subject, request } = read;
   const asked = encodeReadRequest(request);
-  const writer = new ByteWriter(17 + asked.length);
+  const writer = new ByteWriter(17 + bytesOf(subject) + asked.length);
   writer.u32(group);
   writer.u32(timeoutMs);
-  if (consistency.kind === 'linearizable') writer.u8(LINEARIZABLE);
-  else writer.u8(consistency.minSeq === undefined ? STALE : STALE_FROM_POSITION);
+  if (consistency.kind === 'linearizable') writer.u8(LINEARIZABLE | flagOf(subject));
+  else writer.u8((consistency.minSeq === undefined ? STALE : STALE_FROM_POSITION) | flagOf(subject));
   writer.u64(consistency.kind === 'stale' ? (consistency.minSeq ?? 0) : 0);
+  if (subject !== undefined) writer.string(subject);
   writer.raw(asked);
   return writer.finish();
 }
@@ -98,14 +118,16 @@ export function decodeForwardedRead(body: Uint8Array): ForwardedRead {
   const reader = new ByteReader(body);
   const group = groupId(reader.u32());
   const timeoutMs = reader.u32();
-  const kind = reader.u8();
+  const flagged = reader.u8();
+  const kind = flagged & ~HAS_SUBJECT;
   const minSeq = commitSeq(reader.u64());
+  const subject = flagged & HAS_SUBJECT ? reader.string() : undefined;
   if (kind > STALE_FROM_POSITION) throw new CodecError(`forwarded read: unknown consistency ${kind}`);
   const consistency: Consistency =
     kind === LINEARIZABLE
       ? { kind: 'linearizable' }
       : { kind: 'stale', minSeq: kind === STALE_FROM_POSITION ? minSeq : undefined };
-  return { group, timeoutMs, consistency, request: decodeReadRequest(reader.raw(reader.remaining)) };
+  return { group, timeoutMs, consistency, subject, request: decodeReadRequest(reader.raw(reader.remaining)) };
 }
 
 export function encodeReadResponse({ outcome, commitSeq: position }: ReadResponse): Uint8Array {

@@ -42,3 +42,6 @@ export const REWRITING_LEVEL = 6;
 
 /** Nodes report their callers, and keep the promises that leases of leaders rely on. Namespaces can have a home region. */
 export const REGIONS_LEVEL = 7;
+
+/** Forwarded writes and reads name the subject of their client. */
+export const SUBJECTS_LEVEL = 8;

@@ -50,6 +50,16 @@ export interface RoundLoss {
   readonly givenUp: readonly GivenUp[];
 }
 
+/** The work of one caller that a node has delayed or refused in the last 30 to 60 seconds. */
+export interface HeavyCaller {
+  readonly ns: string;
+  readonly subject?: string | undefined;
+  /** Its estimated processing time. */
+  readonly workMs: number;
+  readonly delayed: number;
+  readonly refused: number;
+}
+
 /** A node's own status report (`PeerKind.status`). */
 export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus> {
   readonly member: MemberId;
@@ -66,6 +76,8 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly rounds?: readonly RoundLoss[];
   /** Absent if there are none. */
   readonly damaged?: readonly GroupDamage[];
+  /** Absent if there are none. */
+  readonly heavyCallers?: readonly HeavyCaller[];
   /** Whether it is leaving, and load balancers may still send it requests. */
   readonly delaysRemoval?: boolean;
   /** Whether its disk has room for writes that grow the data. */

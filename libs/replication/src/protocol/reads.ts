@@ -48,3 +48,13 @@ export function levelOfRead(request: ReadRequest): number {
       return FIRST_LEVEL;
   }
 }
+
+export interface RequestOptions {
+  readonly timeoutMs: number;
+  /** The subject of the client's token. Under load, the subjects of a namespace get equal shares. */
+  readonly subject?: string | undefined;
+}
+
+export interface ReadOptions extends RequestOptions {
+  readonly consistency: Consistency;
+}

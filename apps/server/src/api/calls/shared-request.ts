@@ -5,13 +5,13 @@ import {
   type IdempotencyKey,
   StateError,
 } from '#contracts';
-import type { Engine, ReadResponse } from '#replication';
+import type { Engine, ReadOptions, ReadResponse } from '#replication';
 import { invalidField, stateErrorOf, STATUS_TABLE } from '../../http/errors';
 import { type ApiReply, type ApiRequest, type Pipeline, type ServedRoute, validatorOf } from '../../pipeline';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { NoParameters, readOptions, type ReadParameters } from '../requests/parameters';
 import { rejection } from '../responses/responses';
-import { doneOf, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { doneOf, writeOptions } from '../writes/engine-writes';
 import { versionsOnly } from '../writes/permissions';
 import { type CallResponse, splitCalls } from './call-frames';
 import { bodyOf, headersOf, inheritedHeaders, readHead, routeNameOf } from './call-head';
@@ -59,7 +59,7 @@ export class SharedRequest implements CallGroup {
     if (gets > 0 && gets < routed.length)
       throw invalidField('body', 'must have either only gets or only writes');
     if (gets === 0) validatorOf(NoParameters).read(request.query);
-    const options = readOptions(request.query);
+    const options = readOptions(request.access, request.query);
     const idempotency =
       gets > 0 ? undefined : idempotencyKeyOf(request.headers, () => request.body as Buffer);
     if (routed[0]) routed[0].isCounted = true;
@@ -140,7 +140,7 @@ export class SharedRequest implements CallGroup {
     return all;
   }
 
-  private async read(options: Parameters<Engine['read']>[1]): Promise<void> {
+  private async read(options: ReadOptions): Promise<void> {
     const gets: Get[] = [];
     for (const get of this.inOrder<Get>()) {
       if (get?.call.overLimit) this.resume(get).reject(get.call.overLimit);
@@ -167,7 +167,10 @@ export class SharedRequest implements CallGroup {
   private async write(idempotency: IdempotencyKey | undefined): Promise<void> {
     const { ns } = this.request.access;
     const commit = (writes: readonly (Write | undefined)[]): Promise<CommandOutcome> =>
-      this.engine.write({ kind: 'calls', ns, calls: writes.map(callOf), idempotency }, WRITE_TIMEOUT);
+      this.engine.write(
+        { kind: 'calls', ns, calls: writes.map(callOf), idempotency },
+        writeOptions(this.request.access),
+      );
     let writes = this.inOrder<Write>();
     const outcome = await commit(writes).catch((error: unknown) => {
       const isFull = error instanceof StateError && error.code === 'storage_full';

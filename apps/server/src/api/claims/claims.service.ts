@@ -15,7 +15,7 @@ import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { provenanceOf } from '../requests/provenance';
 import { WaitingRequests } from '../requests/waiting-requests';
 import { sendClaimed } from '../responses/responses';
-import { type Done, doneOf, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { type Done, doneOf, writeOptions } from '../writes/engine-writes';
 import type { ClaimDto } from './claim.dto';
 
 /** Converts claims for the engine, and limits how many of them wait. */
@@ -77,7 +77,7 @@ export class ClaimsService {
     const idempotency = idempotencyKeyOf(request.headers, () => encodeClaimRequest({ ...claim, waitMs: 0 }));
     const outcome = await this.engine.claim(
       { ...claim, idempotency, provenance: provenanceOf(request) },
-      { ...WRITE_TIMEOUT, signal },
+      { ...writeOptions(request.access), signal },
     );
     return doneOf(reply, outcome);
   }
@@ -89,7 +89,7 @@ export class ClaimsService {
       const { key, owner, token } = result.lease;
       const command = { kind: 'lease', action: 'release', ns, key, owner, token } as const;
       // If this fails, the lease expires on its own.
-      await this.engine.write(command, WRITE_TIMEOUT).catch(() => undefined);
+      await this.engine.write(command, writeOptions({ ns })).catch(() => undefined);
     }
   }
 }

@@ -43,6 +43,15 @@ export function clusterResponse(
         shards,
       })),
     groups: view.groups.map((group) => groupResponse(group, nameOf, alive)),
+    heavy_callers: [...view.heavyCallers]
+      .sort((left, right) => right.workMs - left.workMs)
+      .map(({ member, ns, subject = null, delayed, refused }) => ({
+        node_id: nodeOf(nameOf(member)),
+        ns,
+        subject,
+        delayed,
+        refused,
+      })),
     balancer:
       view.balancer === undefined
         ? null

@@ -180,6 +180,29 @@ export class ClusterGroupView {
   members!: readonly GroupMemberView[];
 }
 
+/** A caller whose requests a node has delayed or refused in the last 30 to 60 seconds. */
+export class HeavyCallerView {
+  @ApiProperty({ example: 'node-1' })
+  node_id!: string;
+
+  @ApiProperty({ example: 'agent://demo' })
+  ns!: string;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: 'crawler-7',
+    description: 'The subject of its token; null without one, and in a namespace with a region pin',
+  })
+  subject!: string | null;
+
+  @ApiProperty({ type: 'integer', example: 420, description: 'Waits of at least 100 ms' })
+  delayed!: number;
+
+  @ApiProperty({ type: 'integer', example: 35 })
+  refused!: number;
+}
+
 /** The cluster as seen by the responding node. */
 export class ClusterView {
   @ApiProperty({ example: '6f1c0a7de3b94c52a8d07f10c39be245' })
@@ -196,6 +219,9 @@ export class ClusterView {
 
   @ApiProperty({ type: [ClusterGroupView] })
   groups!: readonly ClusterGroupView[];
+
+  @ApiProperty({ type: [HeavyCallerView], description: 'Up to five for each node, the heaviest first' })
+  heavy_callers!: readonly HeavyCallerView[];
 
   @ApiProperty({ type: BalancerView, nullable: true, description: 'null while group 0 has no leader' })
   balancer!: BalancerView | null;

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
 import { type CommitSeq, LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
-import type { Engine } from '#replication';
+import type { Caller, Engine } from '#replication';
 import { isUnfiltered } from '#state-machine';
 import { invalidField } from '../../http/errors';
 import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
@@ -12,7 +12,7 @@ import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { rejection, sendJson } from '../responses/responses';
-import { EngineWrites, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { EngineWrites, writeOptions } from '../writes/engine-writes';
 import { denied } from '../writes/permissions';
 
 /** A request continues to delete for this long. Then it responds with `more`, and the client repeats it. */
@@ -41,7 +41,7 @@ export class DeletionsService {
   async deleteMatching(request: HttpRequest<FilterDto>, reply: FastifyReply): Promise<void> {
     const query = deletionQuery(request);
     refusePreconditions(request);
-    const found = await this.findObjects(query);
+    const found = await this.findObjects(request.access, query);
     send(reply, await this.remove(request, reply, found, { requested: JSON.stringify(query), part: 0 }));
   }
 
@@ -58,7 +58,8 @@ export class DeletionsService {
     let deleted = 0;
     for (let part = 0; ; part++) {
       // An empty part records that the time is over.
-      const found = performance.now() < endMs ? await this.findPart(ns) : { ns, objects: [], hasMore: true };
+      const found =
+        performance.now() < endMs ? await this.findPart(request.access) : { ns, objects: [], hasMore: true };
       const removed = await this.deletePart(request, reply, found, part);
       deleted += removed.deleted;
       if (!removed.more || removed.deleted === 0) return send(reply, { ...removed, deleted });
@@ -79,7 +80,7 @@ export class DeletionsService {
     const removed = await this.remove(request, reply, rest, description);
     if (removed.isReplayed) return removed;
     const operations = streams.map((id) => ({ op: 'delete', id }) as const);
-    await this.engine.write({ kind: 'streams', ns: found.ns, operations }, WRITE_TIMEOUT);
+    await this.engine.write({ kind: 'streams', ns: found.ns, operations }, writeOptions(request.access));
     return { ...removed, deleted: streams.length };
   }
 
@@ -97,7 +98,7 @@ export class DeletionsService {
     const whole = idempotencyKeyOf(headers, () => Buffer.from(requested));
     // No client can send a key with a line break, so these keys belong to the parts alone.
     const idempotency = whole && part > 0 ? { ...whole, key: `${whole.key}\n${part}` } : whole;
-    const outcome = await this.writes.commit(reply, {
+    const outcome = await this.writes.commit(request, reply, {
       kind: 'remove',
       ...found,
       idempotency,
@@ -115,22 +116,26 @@ export class DeletionsService {
   }
 
   /** Finds the next objects of a namespace, or its next streams if it has none. */
-  private async findPart(ns: string): Promise<Found> {
-    const found = await this.findObjects(queryRequest(ns, {}));
+  private async findPart(caller: Caller): Promise<Found> {
+    const { ns } = caller;
+    const found = await this.findObjects(caller, queryRequest(ns, {}));
     if (found.hasMore) return found;
     const limit = LIMITS.streamOperations;
-    const { outcome } = await this.engine.read({ kind: 'streams', ns, limit: limit + 1 }, readOptions({}));
+    const { outcome } = await this.engine.read(
+      { kind: 'streams', ns, limit: limit + 1 },
+      readOptions(caller),
+    );
     const ids = outcome.kind === 'streams' ? outcome.ids : [];
     if (ids.length === 0) return found;
     if (found.objects.length > 0) return { ...found, hasMore: true };
     return { ...found, streams: ids.slice(0, limit), hasMore: ids.length > limit };
   }
 
-  private async findObjects(query: QueryRequest): Promise<Found> {
+  private async findObjects(caller: Caller, query: QueryRequest): Promise<Found> {
     const { ns } = query;
     const limit = LIMITS.deletedObjects;
     const request = { kind: 'matches', ns, query, limit: limit + 1, limitBytes: LIMITS.writeBytes } as const;
-    const { outcome } = await this.engine.read(request, readOptions({}));
+    const { outcome } = await this.engine.read(request, readOptions(caller));
     if (outcome.kind === 'rejected') throw rejection(outcome);
     if (outcome.kind !== 'matches') throw new Error(`expected matches from the engine, got ${outcome.kind}`);
     const hasMore = outcome.nextCursor !== undefined || outcome.matches.length > limit;

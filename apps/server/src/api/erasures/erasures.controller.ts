@@ -106,7 +106,7 @@ export class ErasuresController {
     // The record outlives the erasure, and its key may name the erased person.
     const idempotency = given && !digestsKeys ? { ...given, key: `\n${hash('sha256', given.key)}` } : given;
     const { ns } = request.access;
-    const outcome = await this.writes.commit(reply, {
+    const outcome = await this.writes.commit(request, reply, {
       kind: 'erasure',
       ns,
       filter,
@@ -119,11 +119,11 @@ export class ErasuresController {
   }
 
   private async read(ns: string, id: number, reply: FastifyReply): Promise<ErasureView> {
-    const { outcome, commitSeq } = await this.engine.read({ kind: 'erasure', ns, id }, readOptions({}));
+    const { outcome, commitSeq } = await this.engine.read({ kind: 'erasure', ns, id }, readOptions({ ns }));
     if (outcome.kind !== 'erasure') throw unknownErasure();
     reply.header('x-commit-seq', String(commitSeq));
     const request = { kind: 'forks', ns, limit: LIMITS.pageRows } as const;
-    const { forks } = await new PastReads(this.engine, readOptions({})).read(request, 'forks');
+    const { forks } = await new PastReads(this.engine, readOptions({ ns })).read(request, 'forks');
     return viewOf(
       ns,
       outcome.erasure,

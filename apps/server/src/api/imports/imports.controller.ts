@@ -69,7 +69,7 @@ export class ImportsController {
       provenance,
     }));
     const idempotency = idempotencyKeyOf(headers, () => Buffer.from(stringifyExactJson(request.body)));
-    const { commitSeq, results } = await this.writes.commit(reply, {
+    const { commitSeq, results } = await this.writes.commit(request, reply, {
       kind: 'calls',
       ns: access.ns,
       calls,

@@ -90,6 +90,7 @@ export class LeasesController {
   @Route('POST /v1/:ns/lease/renew', {
     capability: 'LEASE',
     metric: 'lease_renew',
+    isUrgent: true,
     body: RenewLeaseDto,
     query: NoParameters,
     summary: 'Extend a lease to ttl seconds from now',
@@ -105,6 +106,7 @@ export class LeasesController {
   @Route('POST /v1/:ns/lease/release', {
     capability: 'LEASE',
     metric: 'lease_release',
+    isUrgent: true,
     body: ReleaseLeaseDto,
     query: NoParameters,
     summary: 'Release a lease',
@@ -130,7 +132,7 @@ export class LeasesController {
     const key = checkId(pathParameter(request.params, 'key'), 'key');
     const { outcome, commitSeq } = await this.engine.read(
       { kind: 'lease', ns: request.access.ns, key },
-      readOptions(request.query),
+      readOptions(request.access, request.query),
     );
     if (outcome.kind === 'rejected') throw rejection(outcome);
     if (outcome.kind !== 'lease') throw new StateError('not_found', 'The lease is free. Acquire it first.');
@@ -150,7 +152,7 @@ export class LeasesController {
     const ttlMs = ttl === undefined ? undefined : ttl * 1_000;
     const command: LeaseCommand = { kind: 'lease', ns: request.access.ns, ...lease, ttlMs };
     const idempotency = idempotencyOf(request.headers, command);
-    const { commitSeq, results } = await this.writes.commit(reply, { ...command, idempotency });
+    const { commitSeq, results } = await this.writes.commit(request, reply, { ...command, idempotency });
     const result = results[0];
     if (result?.kind === 'lease') sendLease(reply, result.lease, commitSeq);
     else sendDeleted(reply, commitSeq);

@@ -2,7 +2,7 @@ import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import { LIMITS } from '#contracts';
-import type { Engine, ReadResponse } from '#replication';
+import type { Caller, Engine, ReadResponse } from '#replication';
 import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { LeaseView } from '../leases/leases.controller';
@@ -75,7 +75,7 @@ export class ListingsController {
   })
   @ApiTags('leases')
   async leases(request: HttpRequest<unknown, ListParameters>, reply: FastifyReply): Promise<void> {
-    sendPage(reply, await this.list('leases', request.access.ns, request.query));
+    sendPage(reply, await this.list('leases', request.access, request.query));
   }
 
   @Route('GET /v1/:ns/streams', {
@@ -88,7 +88,7 @@ export class ListingsController {
   })
   @ApiTags('streams')
   async streams(request: HttpRequest<unknown, ListParameters>, reply: FastifyReply): Promise<void> {
-    sendPage(reply, await this.list('streamList', request.access.ns, request.query));
+    sendPage(reply, await this.list('streamList', request.access, request.query));
   }
 
   @Route('GET /v1/:ns/commits', {
@@ -109,11 +109,15 @@ export class ListingsController {
       limit = LIMITS.pageRowsDefault,
     } = parameters;
     const read = { kind: 'commits', ns: request.access.ns, fromSeq, toSeq, select, limit } as const;
-    sendPage(reply, await this.engine.read(read, readOptions(parameters)));
+    sendPage(reply, await this.engine.read(read, readOptions(request.access, parameters)));
   }
 
-  private list(kind: 'leases' | 'streamList', ns: string, parameters: ListParameters): Promise<ReadResponse> {
+  private list(
+    kind: 'leases' | 'streamList',
+    caller: Caller,
+    parameters: ListParameters,
+  ): Promise<ReadResponse> {
     const { prefix = '', limit = LIMITS.pageRowsDefault, cursor } = parameters;
-    return this.engine.read({ kind, ns, prefix, limit, cursor }, readOptions(parameters));
+    return this.engine.read({ kind, ns: caller.ns, prefix, limit, cursor }, readOptions(caller, parameters));
   }
 }

@@ -66,7 +66,10 @@ export class NamespaceListController {
     const granted = this.authorizer.grantedNamespaces(request.access);
     const patterns = granted.flatMap((pattern) => within(pattern, prefix));
     const after = cursor === undefined ? undefined : nameOf(cursor);
-    const page = await this.engine.listNamespaces({ patterns, after, limit }, readOptions(parameters));
+    const page = await this.engine.listNamespaces(
+      { patterns, after, limit },
+      readOptions(request.access, parameters),
+    );
     if (page.next !== undefined) reply.header('x-next-cursor', Buffer.from(page.next).toString('base64url'));
     reply.code(200).send(page.namespaces.map((totals) => this.viewOf(totals)));
   }

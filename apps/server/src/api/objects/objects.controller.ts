@@ -114,7 +114,10 @@ export class ObjectsController {
     const id = idOf(request);
     const { outcome, commitSeq } = await (sharing
       ? sharing.get(id)
-      : this.engine.read({ kind: 'get', ns: access.ns, id, at: momentOf(query) }, readOptions(query)));
+      : this.engine.read(
+          { kind: 'get', ns: access.ns, id, at: momentOf(query) },
+          readOptions(access, query),
+        ));
     if (outcome.kind === 'rejected') throw rejection(outcome);
     if (outcome.kind !== 'object') throw NO_SUCH_OBJECT;
     sendObject(reply, { json: outcome.json, version: outcome.commitSeq, position: commitSeq });
@@ -136,7 +139,7 @@ export class ObjectsController {
   ): Promise<void> {
     sendPage(
       reply,
-      await this.engine.read({ kind: 'objects', ns: access.ns, ids: body.ids }, readOptions(query)),
+      await this.engine.read({ kind: 'objects', ns: access.ns, ids: body.ids }, readOptions(access, query)),
     );
   }
 
@@ -150,7 +153,7 @@ export class ObjectsController {
   async prefixes({ access, query }: ApiRequest<unknown, PrefixParameters>, reply: ApiReply): Promise<void> {
     const { prefix = '', delimiter = '/', limit = LIMITS.pageRowsDefault, cursor } = query;
     const page = { kind: 'segments', ns: access.ns, prefix, delimiter, limit, cursor } as const;
-    sendPage(reply, await this.engine.read(page, readOptions(query)));
+    sendPage(reply, await this.engine.read(page, readOptions(access, query)));
   }
 
   @Route('GET /v1/:ns/objects/:id/history', {
@@ -164,7 +167,7 @@ export class ObjectsController {
   async history(request: ApiRequest<unknown, PageParameters>, reply: ApiReply): Promise<void> {
     const { limit = LIMITS.pageRowsDefault, cursor } = request.query;
     const page = { kind: 'history', ns: request.access.ns, id: idOf(request), limit, cursor } as const;
-    sendPage(reply, await this.engine.read(page, readOptions(request.query)));
+    sendPage(reply, await this.engine.read(page, readOptions(request.access, request.query)));
   }
 
   @Route('DELETE /v1/:ns/objects/:id', {
@@ -193,7 +196,7 @@ export class ObjectsController {
   async list({ access, query }: ApiRequest<unknown, ListParameters>, reply: ApiReply): Promise<void> {
     const { prefix, limit = LIMITS.pageRowsDefault, cursor } = query;
     const page = { kind: 'list', ns: access.ns, at: momentOf(query), prefix, limit, cursor } as const;
-    sendPage(reply, await this.engine.read(page, readOptions(query)));
+    sendPage(reply, await this.engine.read(page, readOptions(access, query)));
   }
 }
 

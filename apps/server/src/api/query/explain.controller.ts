@@ -70,7 +70,7 @@ export class ExplainController {
     this.authorizer.checkRegionPin(ns, 'ADMIN');
     const { outcome } = await this.engine.read(
       { kind: 'explain', ns, query: queryRequest(ns, query) },
-      readOptions({}),
+      readOptions({ ns }),
     );
     if (outcome.kind === 'rejected') throw rejection(outcome);
     if (outcome.kind !== 'plan')

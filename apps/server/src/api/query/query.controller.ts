@@ -28,7 +28,7 @@ export class QueryController {
     const { body: query, query: parameters } = request;
     const { ns } = request.access;
     const search = queryRequest(ns, query, parameters);
-    const options = readOptions(parameters);
+    const options = readOptions(request.access, parameters);
     const page = await this.engine.read(search, options);
     if (parameters.count ?? query.count) {
       const all = { ...search, cursor: undefined };

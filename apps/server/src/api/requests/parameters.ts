@@ -1,6 +1,6 @@
 import { isString, length } from 'class-validator';
 import { commitSeq, type ErrorCode, LIMITS, type PastMoment, readTime } from '#contracts';
-import type { Consistency, Engine } from '#replication';
+import type { Caller, Consistency, ReadOptions } from '#replication';
 import { invalidField } from '../../http/errors';
 import type { Parameter } from '../openapi';
 import { oneOf, OptionalField, rule, type Rule, TEXT, wholeNumber } from './fields';
@@ -27,15 +27,18 @@ export class ReadParameters {
 
 /** After this time, a client receives `timeout`. */
 const READ_TIMEOUT_MS = 10_000;
-const LINEARIZABLE = { consistency: { kind: 'linearizable' }, timeoutMs: READ_TIMEOUT_MS } as const;
+const LINEARIZABLE = { kind: 'linearizable' } as const;
 
-export function readOptions({ consistency, min_seq: minSeq }: ReadParameters): Parameters<Engine['read']>[1] {
+export function readOptions(
+  { subject }: Caller,
+  { consistency, min_seq: minSeq }: ReadParameters = {},
+): ReadOptions {
   if (consistency === 'stale') {
     const position = minSeq === undefined ? undefined : commitSeq(minSeq);
-    return { consistency: { kind: consistency, minSeq: position }, timeoutMs: READ_TIMEOUT_MS };
+    return { consistency: { kind: consistency, minSeq: position }, timeoutMs: READ_TIMEOUT_MS, subject };
   }
   if (minSeq !== undefined) throw invalidField('min_seq', 'requires consistency=stale');
-  return LINEARIZABLE;
+  return { consistency: LINEARIZABLE, timeoutMs: READ_TIMEOUT_MS, subject };
 }
 
 /** Query parameters of a paged read. */

@@ -24,6 +24,6 @@ export class SearchController {
     errors: ['not_ready', 'overloaded', 'storage_full'],
   })
   async search(request: HttpRequest<SearchDto, ReadParameters>, reply: FastifyReply): Promise<void> {
-    sendPage(reply, await this.searches.search(request.access.ns, request.body, request.query));
+    sendPage(reply, await this.searches.search(request.access, request.body, request.query));
   }
 }

@@ -1,7 +1,7 @@
 import { Inject, Injectable, type OnModuleDestroy } from '@nestjs/common';
 import { Gauge } from 'prom-client';
 import { type CommitSeq, LIMITS, type VectorSettings } from '#contracts';
-import type { Engine, ReadResponse } from '#replication';
+import type { Caller, Engine, ReadResponse } from '#replication';
 import { resultsTooLarge, Search, type SearchQuery } from '#search';
 import { memoryBudget, SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
@@ -45,13 +45,14 @@ export class SearchService implements OnModuleDestroy {
   }
 
   /** Returns a page with the JSON of each result. */
-  async search(ns: string, search: SearchDto, parameters: ReadParameters): Promise<ReadResponse> {
+  async search(caller: Caller, search: SearchDto, parameters: ReadParameters): Promise<ReadResponse> {
+    const { ns } = caller;
     const query = queryOf(ns, search);
-    const { hits, commitSeq } = await this.indexes.search(ns, query, readOptions(parameters));
+    const { hits, commitSeq } = await this.indexes.search(ns, query, readOptions(caller, parameters));
     const objects: Uint8Array[] = [];
     let bytes = 0;
     for (const { id, json, ...scored } of hits) {
-      const object = json ?? (await this.readStored(ns, id, query, commitSeq));
+      const object = json ?? (await this.readStored(caller, id, query, commitSeq));
       if (object === undefined) continue;
       if (bytes > LIMITS.searchResultBytes) throw resultsTooLarge();
       bytes += object.length;
@@ -63,14 +64,14 @@ export class SearchService implements OnModuleDestroy {
 
   /** Reads an object with its vector as the client wrote it; `undefined` if the object no longer matches. */
   private async readStored(
-    ns: string,
+    caller: Caller,
     id: string,
     { filter, fields }: SearchQuery,
     minSeq: CommitSeq,
   ): Promise<Uint8Array | undefined> {
     const { outcome } = await this.engine.read(
-      { kind: 'query', ns, ids: { gte: id, lte: id }, fields, order: 'id', limit: 1, ...filter },
-      readOptions({ consistency: 'stale', min_seq: minSeq }),
+      { kind: 'query', ns: caller.ns, ids: { gte: id, lte: id }, fields, order: 'id', limit: 1, ...filter },
+      readOptions(caller, { consistency: 'stale', min_seq: minSeq }),
     );
     if (outcome.kind !== 'page') throw new Error(`expected a page from the engine, got ${outcome.kind}`);
     return outcome.objects[0];

@@ -16,7 +16,7 @@ import {
   type StreamRequest,
   type StreamResult,
 } from '#contracts';
-import type { Consistency, Engine } from '#replication';
+import type { Caller, Consistency, Engine } from '#replication';
 import { Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
@@ -294,7 +294,7 @@ export class StreamsService {
     const isSupported = this.engine.commandLevel >= RETRIES_LEVEL;
     const outcome = await (request.sharing && operation.op === 'append'
       ? request.sharing.write({ kind: 'append', operation })
-      : this.commit(ns, isSupported ? { idempotency, ...operation } : withoutEpoch(operation)));
+      : this.commit(request.access, isSupported ? { idempotency, ...operation } : withoutEpoch(operation)));
     if (outcome.kind === 'rejected') throw rejection(outcome);
     const [result] = outcome.results;
     if (result && 'replayed' in result) reply.header('idempotency-replayed', 'true');
@@ -304,13 +304,13 @@ export class StreamsService {
   }
 
   /** Repeats an operation if the connection to its leader was lost, unless that could apply it twice. */
-  private async commit(ns: string, operation: StreamOperation): Promise<CommandOutcome> {
+  private async commit({ ns, subject }: Caller, operation: StreamOperation): Promise<CommandOutcome> {
     const command = { kind: 'streams', ns, operations: [operation] } as const;
     const endMs = performance.now() + TIMEOUT_MS;
     for (;;) {
       const timeoutMs = Math.max(1, endMs - performance.now());
       try {
-        return await this.engine.write(command, { timeoutMs });
+        return await this.engine.write(command, { timeoutMs, subject });
       } catch (error) {
         const isUnknown = error instanceof StateError && error.code === 'timeout';
         if (!isUnknown || !isRepeatable(operation) || performance.now() >= endMs) throw error;

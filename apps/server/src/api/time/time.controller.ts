@@ -16,7 +16,7 @@ import {
   readOptions,
 } from '../requests/parameters';
 import { sendPage } from '../responses/responses';
-import { doneOf, WRITE_TIMEOUT } from '../writes/engine-writes';
+import { doneOf, writeOptions } from '../writes/engine-writes';
 import { readDiff } from './diff';
 import { forkRequest, mergeRequest } from './fork-requests';
 import {
@@ -48,7 +48,7 @@ export class TimeController {
   })
   async timeline(request: HttpRequest<unknown, GetParameters>): Promise<TimelineView> {
     const parameters = request.query;
-    const reads = new PastReads(this.engine, readOptions(parameters));
+    const reads = new PastReads(this.engine, readOptions(request.access, parameters));
     const { oldest, newest, at, origin } = await reads.timeline(request.access.ns, momentOf(parameters));
     return {
       oldest: positionView(oldest),
@@ -72,7 +72,10 @@ export class TimeController {
     const access = request.access;
     if (parameters.with !== undefined) this.authorizer.authorizeNamespace(parameters.with, access);
     // `min_seq` is a position of one namespace, which the other may never reach.
-    const reads = new PastReads(this.engine, readOptions(parameters.with === undefined ? parameters : {}));
+    const reads = new PastReads(
+      this.engine,
+      readOptions(request.access, parameters.with === undefined ? parameters : {}),
+    );
     sendPage(reply, await readDiff(reads, access.ns, parameters));
   }
 
@@ -90,7 +93,7 @@ export class TimeController {
   async fork(request: HttpRequest<ForkDto>, reply: FastifyReply): Promise<void> {
     const { origin, isReplayed } = await this.engine.forks.fork(
       forkRequest(request, this.authorizer),
-      WRITE_TIMEOUT,
+      writeOptions(request.access),
     );
     if (isReplayed) reply.header('idempotency-replayed', 'true');
     const { source, seq, copied } = origin;
@@ -126,7 +129,10 @@ export class TimeController {
     ],
   })
   async merge(request: HttpRequest<MergeDto>, reply: FastifyReply): Promise<void> {
-    const outcome = await this.engine.forks.merge(mergeRequest(request, this.authorizer), WRITE_TIMEOUT);
+    const outcome = await this.engine.forks.merge(
+      mergeRequest(request, this.authorizer),
+      writeOptions(request.access),
+    );
     const { commitSeq, results } = doneOf(reply, outcome);
     if (results[0]?.kind !== 'merged') throw new Error('the engine returned no result for a merge');
     const { counts, streams = 0 } = results[0];

@@ -1,7 +1,7 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { monotonicFactory } from 'ulid';
 import type { ClientCommand, CommandOutcome, Operation, WriteCommand } from '#contracts';
-import type { Engine } from '#replication';
+import type { Caller, Engine, RequestOptions } from '#replication';
 import type { ApiReply, ApiRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { fenceOf } from '../requests/conditions';
@@ -11,7 +11,11 @@ import { rejection } from '../responses/responses';
 import { grantedOperations, rejectionOf, visibleResults } from './permissions';
 
 /** After this time, a client receives `timeout`, because the outcome is unknown. */
-export const WRITE_TIMEOUT = { timeoutMs: 10_000 } as const;
+const WRITE_TIMEOUT_MS = 10_000;
+
+export function writeOptions({ subject }: Caller): RequestOptions {
+  return { timeoutMs: WRITE_TIMEOUT_MS, subject };
+}
 
 export type Done = Extract<CommandOutcome, { kind: 'done' }>;
 
@@ -43,15 +47,17 @@ export class EngineWrites {
       fence: fenceOf(headers),
       provenance: provenanceOf(request),
     };
-    const outcome = await (sharing ? sharing.write(command) : this.engine.write(command, WRITE_TIMEOUT));
+    const outcome = await (sharing
+      ? sharing.write(command)
+      : this.engine.write(command, writeOptions(access)));
     markReplayed(reply, outcome);
     if (outcome.kind === 'rejected') throw rejectionOf(outcome, named, operations, ns);
     return { kind: 'done', commitSeq: outcome.commitSeq, results: visibleResults(access, outcome) };
   }
 
   /** Sends any command, and throws the rejection of the state machine. */
-  async commit(reply: ApiReply, command: ClientCommand): Promise<Done> {
-    return doneOf(reply, await this.engine.write(command, WRITE_TIMEOUT));
+  async commit({ access }: ApiRequest, reply: ApiReply, command: ClientCommand): Promise<Done> {
+    return doneOf(reply, await this.engine.write(command, writeOptions(access)));
   }
 }
 

@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../config/server-limits';
+import type { UnsentResponses } from '../unsent-responses';
 import { frameLength, PREFIX_BYTES } from './frames';
 
 /** One connection that carries frames. Like HTTP/1.1, it has one request at a time. */
@@ -16,6 +17,7 @@ export class Channel {
   constructor(
     readonly socket: Socket,
     private readonly onFrame: (frame: Buffer | undefined, channel: Channel) => void,
+    private readonly unsent: UnsentResponses,
   ) {
     socket.on('data', (chunk: Buffer) => this.receive(chunk));
     socket.on('drain', () => socket.resume());
@@ -27,7 +29,7 @@ export class Channel {
     this.usedMs = performance.now();
     if (!this.socket.writable) return;
     // A client that doesn't read its responses can't send further requests.
-    if (!this.socket.write(frame)) this.socket.pause();
+    if (!this.socket.write(frame)) this.unsent.add(frame.length, this.socket, this.socket.pause());
     if (this.isEnding) this.socket.destroySoon();
   }
 

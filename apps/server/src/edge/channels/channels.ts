@@ -5,6 +5,7 @@ import { SERVER_LIMITS } from '../../config/server-limits';
 import { unknownRoute } from '../../http/errors';
 import type { Lifecycle } from '../../process/lifecycle';
 import { endWithProblem, pendingResponseOf, type StandingHeaders } from '../client-errors';
+import type { UnsentResponses } from '../unsent-responses';
 import { Channel } from './channel';
 
 /** The target of the request that opens a channel. The port is the version of the frames. */
@@ -18,6 +19,7 @@ export interface ChannelsOptions {
   readonly standing: StandingHeaders;
   /** The identity of the node, as in the response to `GET /health`. */
   readonly instance: () => string | undefined;
+  readonly unsent: UnsentResponses;
   readonly onFrame: ConstructorParameters<typeof Channel>[1];
 }
 
@@ -57,7 +59,7 @@ export class Channels {
     }
     // Node would restart this timer for each read and write.
     socket.setTimeout(0);
-    const channel = new Channel(socket, this.options.onFrame);
+    const channel = new Channel(socket, this.options.onFrame, this.options.unsent);
     this.open.add(channel);
     socket.once('close', () => this.open.delete(channel));
     this.timer ??= setInterval(() => this.closeIdle(), SERVER_LIMITS.checkIntervalMs).unref();

@@ -38,6 +38,7 @@ export class FramedRequest extends DecodedRequest {
   }
 
   protected respond(body: Uint8Array = NO_BODY): void {
+    this.responseBytes = body.length;
     this.channel.respond(encodeResponse(this.status, this.responseHeaders, body));
     this.pipeline.report(this, this.status);
   }

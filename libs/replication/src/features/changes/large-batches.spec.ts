@@ -2,6 +2,7 @@
 import { commitSeq, type Operation, ReplacedDetail } from '#contracts';
 import { applyNext, MemoryStateStore, SimClock } from '#testkit';
 import type { ChangePage } from '#watch';
+import { Admission } from '../../admission/admission';
 import type { Driver } from '../../group/driver';
 import { PageTurns } from '../../group/page-turns';
 import type { Replica } from '../../group/replica';
@@ -16,7 +17,8 @@ it('reads the objects that a commit has deleted in several turns, for all watche
   write(ids.map((id) => ({ op: 'delete', id })));
   const clock = new SimClock();
   const replica = { store } as unknown as Replica;
-  const driver = { get: () => replica, pageTurns: new PageTurns(clock) } as unknown as Driver;
+  const pageTurns = new PageTurns(new Admission(clock, undefined));
+  const driver = { get: () => replica, pageTurns } as unknown as Driver;
   const history = new LocalHistory(replica, { driver, clock, onWarning: (_, error) => fail(error) });
   const get = jest.spyOn(store, 'get');
   const objectsRead = (): number =>

@@ -15,7 +15,7 @@ export class LargeBatches {
   /** `isOpen` says whether the replica still has its state. */
   constructor(
     private readonly isOpen: () => boolean,
-    private readonly turns: Pick<PageTurns, 'run'>,
+    private readonly turns: Pick<PageTurns, 'read'>,
   ) {}
 
   pending(request: PageRequest): Promise<Page> | undefined {
@@ -32,7 +32,7 @@ export class LargeBatches {
 
   private async run(ns: string, steps: Steps<Page>): Promise<Page> {
     for (;;) {
-      const step = await this.turns.run(ns, Infinity, () => (this.isOpen() ? steps.next() : undefined));
+      const step = await this.turns.read({ ns }, Infinity, () => (this.isOpen() ? steps.next() : undefined));
       if (step === undefined) return undefined;
       if (step.done) return step.value;
     }

@@ -183,7 +183,7 @@ export class ClaimDesk implements StateFollower {
       objects: new FreeObjects(ns, filter),
       reader: () => this.replica.reader,
       taken: claims.taken,
-      whenTurn: (read) => this.options.pageTurns.run(ns, Infinity, read),
+      whenTurn: (read) => this.options.pageTurns.read({ ns }, Infinity, read),
     });
     const used = { queue, conditions, usedMs: this.options.clock.monotonicMs() };
     claims.queues.set(text, used);

@@ -48,7 +48,7 @@ export class Claims {
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
         const command = { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance } as const;
         const deadlineMs = clock.monotonicMs() + limits.timeoutMs;
-        const outcome = await replica.proposals.submit({ command, deadlineMs });
+        const outcome = await replica.proposals.submit({ command, deadlineMs, subject: provenance?.by });
         if (outcome.kind === 'rejected' || outcome.results.length > 0) return outcome;
       } finally {
         taken.release();

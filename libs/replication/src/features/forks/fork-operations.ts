@@ -6,6 +6,7 @@ import type {
   PastMoment,
   Provenance,
 } from '#contracts';
+import type { RequestOptions } from '../../protocol/reads';
 
 /** `ours` keeps the origin's version of an object that both namespaces changed; `theirs` takes that of the fork. */
 export type ConflictResolution = 'fail' | 'ours' | 'theirs';
@@ -44,9 +45,7 @@ export interface MergeRequest extends CopyingRequest {
 }
 
 /** The limit for each of the reads and writes that a fork or a merge consists of. */
-export interface StepTimeout {
-  readonly timeoutMs: number;
-}
+export type StepTimeout = RequestOptions;
 
 /**
  * Forks and merges, available on every node. Both reject with a `StateError`. After `timeout` the outcome is unknown;

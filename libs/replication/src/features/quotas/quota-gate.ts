@@ -174,7 +174,7 @@ export class QuotaGate {
   /** Shares the event loop with other namespaces. */
   private inTurn<Result>(deadlineMs: number, run: () => Result): Promise<Result> {
     const { ns, replica, turns } = this.options;
-    return turns.run(ns, deadlineMs, () => {
+    return turns.read({ ns }, deadlineMs, () => {
       // A refusal must not rest on the usage in a group that the namespace has left.
       if (!replica.proposals.accepts(ns)) throw moved();
       return run();

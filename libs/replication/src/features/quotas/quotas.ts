@@ -62,7 +62,8 @@ export class Quotas {
       return gate;
     };
     return {
-      admit: ({ command, bytes, deadlineMs }, next) => {
+      admit: (proposal, next) => {
+        const { command, bytes } = proposal;
         if (command.kind !== 'write' && command.kind !== 'streams' && command.kind !== 'calls')
           return undefined;
         if (this.quotaOf(command.ns) === undefined || !growsData(command)) return undefined;
@@ -70,7 +71,7 @@ export class Quotas {
         // A dry run decides by the time in the bytes, which must be the leader's.
         if (bytes !== undefined) stampCommand(bytes, clock.wallMs());
         const encoded = bytes ?? encodeWithinLimit(command, clock.wallMs());
-        return gateOf(command.ns, next).admit({ command, bytes: encoded, deadlineMs });
+        return gateOf(command.ns, next).admit({ ...proposal, command, bytes: encoded });
       },
     };
   }
@@ -86,7 +87,7 @@ export class Quotas {
     const reports: QuotaReport[] = [];
     for (const ns of names) {
       const report = await driver.pageTurns
-        .run('', deadlineMs, () => this.reportOf(ns))
+        .read({ ns: '' }, deadlineMs, () => this.reportOf(ns))
         .catch(() => undefined);
       if (report) reports.push(report);
       if (clock.monotonicMs() >= deadlineMs) break;

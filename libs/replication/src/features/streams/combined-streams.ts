@@ -1,10 +1,11 @@
 import { type CommandOutcome, LIMITS, type StreamOperation } from '#contracts';
+import type { Caller } from '../../admission/fair-queue';
 import { overloaded } from '../../errors';
 import type { NextStage, Proposal, Stage } from '../../group/proposals';
 
 /** Data that one command combines. A larger operation has a command of its own. */
 const COMMAND_BYTES = 4_194_304;
-/** Data that waits in a namespace; beyond it, appends are refused. */
+/** Data that waits for one caller; beyond it, appends are refused. */
 const WAITING_BYTES = 33_554_432;
 
 interface Waiting {
@@ -21,18 +22,19 @@ interface Queue {
 }
 
 /**
- * Combines operations on streams at the leader. While a command of a namespace is being committed, further operations of
- * this namespace wait, and then share the next command. A thousand small appends thus need a few entries of the log.
+ * Combines operations on streams at the leader. While a command of a caller is being committed, further operations of
+ * this caller wait, and then share the next command. A thousand small appends thus need a few entries of the log.
  */
 export class CombinedStreams implements Stage {
-  /** Exists for a namespace while a command of it is being committed. */
+  /** Exists for a namespace and subject while a command of theirs is being committed. */
   private readonly queues = new Map<string, Queue>();
 
-  admit({ command, deadlineMs }: Proposal, next: NextStage): Promise<CommandOutcome> | undefined {
+  admit({ command, deadlineMs, subject }: Proposal, next: NextStage): Promise<CommandOutcome> | undefined {
     if (command.kind !== 'streams') return undefined;
     const { ns, operations } = command;
     const { queues } = this;
-    const busy = queues.get(ns);
+    const key = `${ns} ${subject ?? ''}`;
+    const busy = queues.get(key);
     const queue = busy ?? { waiting: [], bytes: 0 };
     const bytes = operations.reduce((sum, operation) => sum + sizeOf(operation), 0);
     if (queue.bytes + bytes > WAITING_BYTES && queue.waiting.length > 0) return Promise.reject(overloaded());
@@ -40,18 +42,18 @@ export class CombinedStreams implements Stage {
       queue.waiting.push({ operations, bytes, deadlineMs, resolve, reject });
       queue.bytes += bytes;
       if (busy !== undefined) return;
-      queues.set(ns, queue);
-      void this.run(ns, queue, next).finally(() => queues.delete(ns));
+      queues.set(key, queue);
+      void this.run({ ns, subject }, queue, next).finally(() => queues.delete(key));
     });
   }
 
-  private async run(ns: string, queue: Queue, next: NextStage): Promise<void> {
+  private async run({ ns, subject }: Caller, queue: Queue, next: NextStage): Promise<void> {
     while (queue.waiting.length > 0) {
       const taken = takeNext(queue);
       const operations = taken.flatMap((waiting) => waiting.operations);
       try {
         const deadlineMs = Math.max(...taken.map((waiting) => waiting.deadlineMs));
-        respond(taken, await next({ command: { kind: 'streams', ns, operations }, deadlineMs }));
+        respond(taken, await next({ command: { kind: 'streams', ns, operations }, deadlineMs, subject }));
       } catch (error) {
         for (const { reject } of taken) reject(error);
       }
