@@ -40,6 +40,8 @@ export interface BalancerOptions extends BalancerTuning {
 const BUSY_CHECKS = 6;
 /** A namespace that was moved stays for this many checks. */
 const RESTING_CHECKS = 120;
+/** After a group has formed, this many checks follow at once, so that leaders settle before clients depend on them. */
+const EARLY_CHECKS = 3;
 const REPORTED_STEPS = 10;
 const REPORTED_HOMES = 100;
 
@@ -52,6 +54,7 @@ export class Balancer {
   private isChecking = false;
   private checkedMs = 0;
   private checks = 0;
+  private earlyChecks = 0;
   private busyChecks = new Map<GroupId, number>();
   /** The check in which each resting namespace was moved. */
   private readonly moved = new Map<string, number>();
@@ -69,13 +72,17 @@ export class Balancer {
 
   /** Starts a check if one is due; called periodically. */
   tick(): void {
-    const { mode, clock, writer, balanceMs, regions, onError } = this.options;
+    const { mode, clock, directory, writer, balanceMs, regions, onError } = this.options;
     if (!writer.leads) {
       regions.reset();
       return this.busyChecks.clear();
     }
     const isIdle = mode === 'off' && !regions.hasFixedHomes && this.homes.length === 0;
-    if (isIdle || this.isChecking || clock.monotonicMs() - this.checkedMs < balanceMs) return;
+    const isForming = [...directory.groups.values()].some(({ forming }) => forming);
+    if (isForming) this.earlyChecks = EARLY_CHECKS;
+    const isEarly = !isForming && this.earlyChecks > 0;
+    if (isIdle || this.isChecking || (!isEarly && clock.monotonicMs() - this.checkedMs < balanceMs)) return;
+    if (isEarly) this.earlyChecks -= 1;
     this.isChecking = true;
     this.checkedMs = clock.monotonicMs();
     this.checks += 1;

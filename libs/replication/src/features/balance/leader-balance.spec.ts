@@ -82,3 +82,13 @@ test('a stopping node gets no group, and a leader that an operator has chosen st
   expect(steps([status('1: *1 *2'), { ...status('2: 1 2'), isStopping: true }])).toEqual([]);
   expect(nextHandover([status('1: *1 *2'), status('2: 1 2')], [groupId(1)])?.group).toBe(2);
 });
+
+test('under overload, only busy groups move', () => {
+  const overloaded = (...perSecond: number[]) => {
+    const loads = perSecond.map((rate, at) => ({ group: groupId(at + 1), perSecond: rate, busiest: [] }));
+    const heavyCallers = [{ ns: 'a', workMs: 1, delayed: 1, refused: 0 }];
+    return [{ ...status('1: *1 *2 *3'), loads, heavyCallers }, status('2: 1 2 3'), status('3: 1 2 3')];
+  };
+  expect(steps(overloaded(500, 20, 0))).toEqual([]);
+  expect(steps(overloaded(500, 0, 500))).toEqual(['1: 1 > 2']);
+});

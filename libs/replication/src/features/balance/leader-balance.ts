@@ -19,25 +19,28 @@ export function ledLoads({ replicas, loads }: NodeStatus): readonly GroupLoad[] 
 export const ledWrites = (status: NodeStatus): number =>
   ledLoads(status).reduce((sum, { perSecond }) => sum + perSecond, 0);
 
-const weightOf = ({ perSecond }: GroupLoad): number => 1 + Math.floor(perSecond / WRITES_PER_WEIGHT);
-
 /**
  * Returns one step towards an even load: a node hands a group over to one that has an up-to-date replica of it, and then
  * still has clearly less load than the first had. The leaders of `fixed` groups stay. Returns `undefined` if no such step
  * is left.
+ *
+ * Writes wait during a transfer, which takes longer under overload. So only the busy groups count and move then.
  */
 export function nextHandover(
   statuses: readonly NodeStatus[],
   fixed: readonly GroupId[] = [],
   mayLead: (group: GroupId, region: string) => boolean = () => true,
 ): Handover | undefined {
+  const idleWeight = statuses.some(({ heavyCallers }) => heavyCallers !== undefined) ? 0 : 1;
+  const weightOf = ({ perSecond }: GroupLoad): number =>
+    idleWeight + Math.floor(perSecond / WRITES_PER_WEIGHT);
   const idlestFirst = statuses
     .map((status) => ({ ...status, weight: ledLoads(status).reduce((sum, load) => sum + weightOf(load), 0) }))
     .sort((left, right) => left.weight - right.weight || left.member - right.member);
   for (const from of [...idlestFirst].sort((left, right) => right.weight - left.weight)) {
     for (const load of ledLoads(from)) {
       const replica = from.replicas.find(({ group }) => group === load.group);
-      if (replica === undefined || fixed.includes(load.group)) continue;
+      if (replica === undefined || weightOf(load) === 0 || fixed.includes(load.group)) continue;
       const to = idlestFirst.find(
         (node) => acceptsLoad(node) && keepsUp(replica, node.member) && mayLead(load.group, node.region),
       );
