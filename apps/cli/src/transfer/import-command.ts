@@ -17,6 +17,9 @@ Examples:
   $ agentstate import agent://customers customers.json --id-field email
 `;
 
+/** The client's default retries, because a busy cluster may slow an import down. */
+const PATIENT = { retry: {} };
+
 export function importCommand(terminal: Terminal): Command {
   return withEndpointOptions(new Command('import'))
     .description('store exported objects and streams, or plain records')
@@ -35,23 +38,28 @@ export function importCommand(terminal: Terminal): Command {
         let importer: Importer | undefined;
         let isRefused = true;
         try {
-          await withClient(options, terminal, async (client) => {
-            importer = new Importer(client, ns, progress, {
-              idField: options.idField,
-              nowMs: () => terminal.nowMs(),
-            });
-            try {
-              for await (const record of readRecords(readInputChunks(file))) {
-                await importer.add(record);
-                progress.show();
+          await withClient(
+            options,
+            terminal,
+            async (client) => {
+              importer = new Importer(client, ns, progress, {
+                idField: options.idField,
+                nowMs: () => terminal.nowMs(),
+              });
+              try {
+                for await (const record of readRecords(readInputChunks(file))) {
+                  await importer.add(record);
+                  progress.show();
+                }
+                await importer.end();
+              } catch (error) {
+                if (error instanceof InputError) await importer.flush();
+                isRefused = !(error instanceof InputError || error instanceof CommandFailure);
+                throw error;
               }
-              await importer.end();
-            } catch (error) {
-              if (error instanceof InputError) await importer.flush();
-              isRefused = !(error instanceof InputError || error instanceof CommandFailure);
-              throw error;
-            }
-          });
+            },
+            PATIENT,
+          );
         } catch (error) {
           const { message } = error as Error;
           if (importer === undefined || (!isRefused && error instanceof CommandFailure)) throw error;

@@ -74,10 +74,15 @@ const EMPTY = new Uint8Array();
 /** After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect. */
 const RETRIED = new Set([408, 429, 502, 503, 504]);
 
+/** The longest time that a request waits for the other requests of its client, beyond its retries. */
+const OVERLOAD_PATIENCE_MS = 600_000;
+
 /** Selects a node for each request and retries where that is safe. All views of a client share one sender. */
 export class Sender {
   /** The most calls that may share a request, as the nodes have announced it. */
   maxCalls = 0;
+  /** The number of requests that have succeeded. */
+  private successes = 0;
   private readonly pool: EndpointPool;
   private readonly leaders: Leaders;
   private readonly outage: Outage;
@@ -146,6 +151,7 @@ export class Sender {
     let allowedRegions: readonly string[] | undefined;
     let { retries = 0, token } = delivery;
     const startMs = Date.now();
+    let knownSuccesses = this.successes;
     for (;;) {
       // If no endpoint qualifies, the best of all is used.
       const endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
@@ -156,6 +162,7 @@ export class Sender {
         const result = await this.attemptLeaderFirst(endpoint, { ...delivery, request: authorized });
         delivery.onEndpoint?.(endpoint);
         this.outage.end();
+        this.successes++;
         return result;
       } catch (error) {
         this.recordFailure(endpoint, error);
@@ -166,7 +173,13 @@ export class Sender {
           if (this.pool.pick(rejectedBy, allowedRegions) === undefined) throw error;
           continue;
         }
-        if (!isRetried(error) || retries >= retry.maxRetries) throw error;
+        // A client that sends more than a node can take is slowed down: its calls wait while others succeed.
+        const isQueued =
+          isOverloaded(error) &&
+          this.successes > knownSuccesses &&
+          Date.now() - startMs < OVERLOAD_PATIENCE_MS;
+        knownSuccesses = this.successes;
+        if (!isRetried(error) || (retries >= retry.maxRetries && !(isQueued && retries > 0))) throw error;
         const delayMs = this.delayMs(error, retries);
         if (delayMs === undefined) throw error;
         retries++;
@@ -273,6 +286,8 @@ export class Sender {
 export const isTransient = (error: unknown): boolean =>
   (error instanceof ConnectionError && !(error instanceof CertificateError)) ||
   (error instanceof ApiError && (error.status === 408 || error.status === 429 || error.status >= 500));
+
+const isOverloaded = (error: unknown): boolean => error instanceof ApiError && error.code === 'overloaded';
 
 export const isRetried = (error: unknown): boolean =>
   error instanceof ConnectionError || (error instanceof ApiError && RETRIED.has(error.status));

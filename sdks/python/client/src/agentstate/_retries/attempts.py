@@ -13,6 +13,8 @@ from .outage import Outage
 
 # After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect.
 _RETRIED = frozenset({408, 429, 502, 503, 504})
+# The longest time in seconds that a request waits for the other requests of its client, beyond its retries.
+_OVERLOAD_PATIENCE = 600.0
 
 
 def backoff(retry: int, options: Retry) -> float:
@@ -39,6 +41,7 @@ class Attempts:
         self._retry = retry
         self._retries = 0
         self._started = time.monotonic()
+        self._known_successes = pool.successes
         self._rejected_by: set[PooledEndpoint] = set()
         self._allowed_regions: Collection[str] | None = None
 
@@ -67,11 +70,18 @@ class Attempts:
                 raise error
             return 0.0
         is_retried = isinstance(error, ConnectionError) or (isinstance(error, ApiError) and error.status in _RETRIED)
-        if not is_retried or self._retries >= self._retry.max_retries:
+        is_queued = self._is_queued(error)
+        if not is_retried or (self._retries >= self._retry.max_retries and not (is_queued and self._retries > 0)):
             raise error
         delay = self._delay(error)
         self._retries += 1
         return delay
+
+    def _is_queued(self, error: Exception) -> bool:
+        """A client that sends more than a node can take is slowed down: its calls wait while others succeed."""
+        known, self._known_successes = self._known_successes, self._pool.successes
+        is_overloaded = isinstance(error, ApiError) and error.code == "overloaded"
+        return is_overloaded and self._known_successes > known and time.monotonic() - self._started < _OVERLOAD_PATIENCE
 
     def _delay(self, error: Exception) -> float:
         wait = backoff(self._retries + 1, self._retry)

@@ -36,6 +36,8 @@ class EndpointPool:
         self._endpoints = [PooledEndpoint(one.url, one.region) for one in endpoints]
         self._region = region
         self._now = now
+        self.successes = 0
+        """The number of requests that have succeeded."""
 
     def __len__(self) -> int:
         return len(self._endpoints)
@@ -65,6 +67,7 @@ class EndpointPool:
 
     def succeeded(self, endpoint: PooledEndpoint, region: str | None) -> None:
         """Ends the cooldown and records the region of the node."""
+        self.successes += 1
         endpoint.failures = 0
         endpoint.cooldown_ends = 0.0
         if region is not None:
