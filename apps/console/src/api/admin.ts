@@ -29,6 +29,14 @@ export interface Cluster {
   readonly node_id: string;
   readonly nodes: readonly ClusterNode[];
   readonly groups: readonly Group[];
+  /** Absent on older nodes. */
+  readonly heavy_callers?: readonly {
+    readonly node_id: string;
+    readonly ns: string;
+    readonly subject: string | null;
+    readonly delayed: number;
+    readonly refused: number;
+  }[];
   readonly balancer: {
     readonly steps: readonly Readonly<Record<'ts' | 'action' | 'reason', string>>[];
     /** Absent while older nodes run. */

@@ -1,4 +1,5 @@
 import { GlobeIcon, LockIcon, ServerIcon } from '@primer/octicons-react';
+import type { ReactNode } from 'react';
 import { UnknownRouteError } from '#client';
 import { type Cluster, type ClusterNode, type Group, useAdmin } from '../api/admin';
 import { useSession } from '../api/session';
@@ -49,6 +50,7 @@ export function ClusterView() {
           ),
         }}
       />
+      <HeavyCallers cluster={cluster} />
       <div className="tiles">
         {regions.map((region) => (
           <section className="region stack" key={region}>
@@ -170,6 +172,30 @@ function GroupTable({ cluster: { groups, nodes } }: { cluster: Cluster }) {
         </tbody>
       </table>
     </div>
+  );
+}
+
+function HeavyCallers({ cluster: { heavy_callers: callers = [] } }: { cluster: Cluster }): ReactNode {
+  if (callers.length === 0) return null;
+  return (
+    <section className="card sheet" aria-label="Heaviest callers">
+      <h2>Heaviest callers</h2>
+      <p className="muted">In the last minute, these callers sent more work than their share of a node.</p>
+      <ul className="list">
+        {callers.map(({ node_id: node, ns, subject, delayed, refused }, at) => (
+          <li key={at}>
+            <div className="row">
+              <span className="clip grow">{ns || 'Requests without a namespace'}</span>
+              {refused > 0 && <span className="badge warn">{number(refused)} refused</span>}
+            </div>
+            <small>
+              {subject !== null && `${subject} · `}
+              {number(delayed)} delayed on {node}
+            </small>
+          </li>
+        ))}
+      </ul>
+    </section>
   );
 }
 
