@@ -221,6 +221,15 @@ groups:
           summary: A node's clock is wrong
           description: 'The clock of {{ $labels.instance }} differs from the other nodes by {{ $value | humanizeDuration }}.'
           runbook: docs/operations/troubleshooting.md#a-nodes-clock-is-off
+      - alert: AgentStateRefusingWork
+        expr: 'sum by (cluster, instance) (rate(admission_refused_total[5m])) > 1'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A client sends more work than a node can do
+          description: '{{ $labels.instance }} refuses requests of its heaviest callers. The console and the log name them.'
+          runbook: docs/operations/troubleshooting.md#a-client-overloads-a-node
       - alert: AgentStateLogHeld
         expr: 'snapshot_log_held > 0'
         for: 15m
