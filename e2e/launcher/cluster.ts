@@ -21,6 +21,8 @@ export interface ClusterOptions {
   readonly dataDir?: (name: string) => string | undefined;
   /** Whether the test starts the nodes itself. */
   readonly isStartedByTest?: boolean;
+  /** Connects the nodes without relays. Their links can't be cut, and don't wait for this process when it is busy. */
+  readonly hasDirectLinks?: boolean;
 }
 
 /** A node needs several milliseconds to write its metrics, so a search for the leader without pauses would take a core. */
@@ -195,7 +197,8 @@ export class Cluster {
       const members = await Promise.all(
         names.map(async (other, otherAt) => {
           const { peer } = portsOf(otherAt);
-          if (other === name) return `${other}=127.0.0.1:${peer}@${regionOf(otherAt)}`;
+          if (other === name || this.options.hasDirectLinks)
+            return `${other}=127.0.0.1:${peer}@${regionOf(otherAt)}`;
           const relay = await LinkRelay.open(peer);
           this.relays.set(`${name}>${other}`, relay);
           return `${other}=127.0.0.1:${relay.port}@${regionOf(otherAt)}`;
