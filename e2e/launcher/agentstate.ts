@@ -1,7 +1,5 @@
 import { execFile } from 'node:child_process';
-import path from 'node:path';
-
-const PROGRAM = path.join(__dirname, '../../bin/agentstate');
+import { AGENTSTATE } from '../../tools/launcher/server-process';
 
 export interface CommandResult {
   /** -1 when the process was ended by a signal. */
@@ -30,7 +28,7 @@ export function agentstate(args: readonly string[], options: RunOptions = {}): P
     ...environment,
   };
   return new Promise((resolve) => {
-    execFile(PROGRAM, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
+    execFile(AGENTSTATE, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
       const signal = error?.signal ?? undefined;
       const code = error === null ? 0 : signal === undefined ? Number(error.code) : -1;
       resolve({ code, signal, out, err });

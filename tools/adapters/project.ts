@@ -5,11 +5,20 @@ import path from 'node:path';
 import { expectOutput, type ProgramInDocument } from '../docs/program-output';
 import type { DocumentedProgram } from '../docs/programs';
 import type { Scratch } from '../launcher/scratch';
+import { AGENTSTATE } from '../launcher/server-process';
 import { withScriptedModel } from './scripted-model';
 
-export const ROOT = path.join(__dirname, '../..');
+export const ROOT = path.join(AGENTSTATE, '../..');
 /** Only ends a hanging command. A first installation downloads hundreds of megabytes. */
 export const DEADLINE_MS = 900_000;
+export const NPM_INSTALL = [
+  'install',
+  '--ignore-scripts',
+  '--prefer-offline',
+  '--no-audit',
+  '--no-fund',
+  '--save-exact',
+];
 
 /** `ADAPTER_CHECKS` selects the static checks (types and lint) or the tests. By default, both run. */
 const checksOf = (kind: string): ((name: string, define: () => void) => void) =>

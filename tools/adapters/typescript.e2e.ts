@@ -5,20 +5,12 @@ import { Scratch } from '../launcher/scratch';
 import { testConversation } from './conversation';
 import { testCopies } from './copies';
 import { ownPrograms } from './documents';
-import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
+import { adapters, DEADLINE_MS, NPM_INSTALL, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/typescript');
 const OLDEST_NODE = '20.19.0';
 const NEWEST_NODE = '26.15.1';
 const TEST_TOOLS = ['vitest@4.1.12', '@types/node@20.19.43'];
-const INSTALL = [
-  'install',
-  '--ignore-scripts',
-  '--prefer-offline',
-  '--no-audit',
-  '--no-fund',
-  '--save-exact',
-];
 const NODE_PACKAGE = `node-${process.platform}-${process.arch}`.replace('darwin-arm64', 'bin-darwin-arm64');
 
 interface Manifest {
@@ -39,7 +31,7 @@ beforeAll(async () => {
     const nodes = [OLDEST_NODE, NEWEST_NODE].map(
       (version) => `node-${version}@npm:${NODE_PACKAGE}@${version}`,
     );
-    await tools.run('npm', [...INSTALL, '--no-bin-links', ...nodes]);
+    await tools.run('npm', [...NPM_INSTALL, '--no-bin-links', ...nodes]);
     await tools.run(process.execPath, [path.join(SDKS, 'build-adapters.mjs')]);
   });
 });
@@ -65,7 +57,7 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
       .map((file) => tools.path(file));
     const peers = pinned.filter(([name]) => name in manifest.peerDependencies).map((pin) => pin.join('@'));
     const PATH = `${path.dirname(node(version))}${path.delimiter}${process.env['PATH']}`;
-    await empty.run('npm', [...INSTALL, ...tarballs, ...peers], { PATH });
+    await empty.run('npm', [...NPM_INSTALL, ...tarballs, ...peers], { PATH });
     await empty.run(node(version), ['--eval', `require('${manifest.name}'); import('${manifest.name}');`]);
   }
 
@@ -73,7 +65,7 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
     project = await projectOn(OLDEST_NODE);
     await project.prepare(async () => {
       await install(project, OLDEST_NODE);
-      await project.run('npm', [...INSTALL, ...TEST_TOOLS, ...pinned.map((pin) => pin.join('@'))]);
+      await project.run('npm', [...NPM_INSTALL, ...TEST_TOOLS, ...pinned.map((pin) => pin.join('@'))]);
     });
     for (const folder of ['src', 'test']) {
       await rm(project.path(folder), { recursive: true, force: true });
