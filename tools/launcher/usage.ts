@@ -1,4 +1,5 @@
-// Memory and CPU time of processes, from Linux's /proc.
+// Memory, open files and CPU time of processes, from Linux's /proc, and the disk use of folders.
+import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 
 interface Process {
@@ -9,6 +10,16 @@ interface Process {
 export function residentMib({ processId }: Process, which: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
   const status = readFileSync(`/proc/${processId}/status`, 'utf8');
   return Number(new RegExp(`^${which}:\\s+(\\d+) kB`, 'm').exec(status)?.[1]) / 1024;
+}
+
+/** Number of open files, including sockets. */
+export function openFiles({ processId }: Process): number {
+  return readdirSync(`/proc/${processId}/fd`).length;
+}
+
+/** Disk space of a folder in MiB. `du` also prints the total if it fails for a file that was just deleted. */
+export function diskMib(folder: string): Promise<number> {
+  return new Promise((resolve) => execFile('du', ['-sk', folder], (_, out) => resolve(parseInt(out) / 1024)));
 }
 
 /** CPU time of a process in milliseconds: of all its threads, and of its main thread. Linux counts in steps of 10 ms. */
