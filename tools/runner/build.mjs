@@ -16,6 +16,10 @@ const SERVER = {
 const CONSOLE = { label: 'console', args: ['apps/console/build.mjs'] };
 const BUNDLE = { label: 'bundle', args: ['tools/runner/bundle.mjs'] };
 const ADAPTERS = { label: 'adapters', args: ['sdks/typescript/build-adapters.mjs'] };
+const SOAK = {
+  label: 'build soak',
+  args: ['node_modules/typescript/bin/tsc', '-p', 'e2e/soak', '--noCheck'],
+};
 /** Folders that tsconfig.build.json compiles, and single files that affect its output. */
 const SOURCE_FOLDERS = ['apps', 'libs', 'sdks/typescript/client', 'bench', 'tools'];
 const SOURCE_FILES = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
@@ -37,6 +41,11 @@ export async function rebuild() {
   rmSync(inRoot('dist'), { recursive: true, force: true });
   await build();
   await run(ADAPTERS);
+}
+
+/** Builds the soak test, which a build of the programs leaves out, and the adapters that it installs. */
+export async function buildSoak() {
+  await Promise.all([SOAK, ADAPTERS].map(run));
 }
 
 async function build() {

@@ -1,4 +1,4 @@
-import { buildIfNeeded, buildProgram, rebuild } from './build.mjs';
+import { buildIfNeeded, buildProgram, buildSoak, rebuild } from './build.mjs';
 import { Failure } from './failure.mjs';
 import { runFuzz } from './fuzz.mjs';
 import { installIfNeeded } from './install.mjs';
@@ -18,6 +18,7 @@ const USAGE = `usage: node tools/run.mjs <task> [arguments]
   bench     run the benchmarks
   cluster   run three nodes in three regions on this machine
   sim       run the deterministic simulator
+  soak      run three nodes under load, kills and floods for an hour
   fuzz      test the parsers with mutated inputs
   keys      add new keys to .env
 `;
@@ -32,6 +33,7 @@ const PROGRAMS = {
   bench: 'dist/bench/run.js',
   cluster: 'dist/tools/cluster/run.js',
   sim: 'dist/libs/testkit/src/simulator/run.js',
+  soak: 'dist/e2e/soak/run.js',
 };
 
 /** Runs a task and resolves to the exit code: 0 for success, 1 for failure, 2 for invalid usage. */
@@ -72,6 +74,10 @@ export async function main([task, ...rest]) {
       case 'cluster':
         await prepare();
         return await runProgram(PROGRAMS.cluster, rest, {}, { readsTerminal: true });
+      case 'soak':
+        await prepare();
+        await buildSoak();
+        return await runProgram(PROGRAMS.soak, rest, {});
       case 'bench':
       case 'sim':
         await prepare();

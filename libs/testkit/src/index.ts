@@ -46,4 +46,5 @@ export { DecidedHistory } from './simulator/decided-history';
 export { type AskedWrite, faultOfDone, faultOfRefusal, objectInput } from './simulator/decided-writes';
 export { FirstResponse } from './simulator/first-response';
 export { leaseInput, leaseOutput, leaseReadOutput, passedOutput } from './simulator/lease-outputs';
+export { SeededStream } from './simulator/random';
 export { SIMULATED_BUGS, type SimulatedBug } from './simulator/planted-bugs';

@@ -1,0 +1,84 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Sdk } from './packages';
+
+/** Reads acknowledged data again, and describes the difference if there is one. */
+export type Check = () => Promise<string | undefined>;
+
+interface Entry {
+  readonly kind: string;
+  /** No write of the entry was sent before this time. */
+  readonly startMs: number;
+  readonly check: Check;
+}
+
+const PAUSE_MS = 250;
+const PRINTED_FAULTS = 20;
+
+/** Collects the faults of a run, and checks acknowledged writes one period later: after a kill and a flood. */
+export class Ledger {
+  /** Time to live of the data. It leaves at least two minutes for a late check. */
+  readonly ttlSeconds: number;
+  readonly checked = new Map<string, number>();
+  faults = 0;
+  /** Calls that failed because the cluster was busy or unavailable for longer than the SDK retries. */
+  failedCalls = 0;
+  /** Checks that came so late that the data was allowed to be gone. */
+  lateChecks = 0;
+  private readonly entries: Entry[] = [];
+
+  constructor(
+    private readonly sdk: Sdk,
+    private readonly periodSeconds: number,
+  ) {
+    this.ttlSeconds = periodSeconds + 120;
+  }
+
+  fault(text: string): void {
+    if (++this.faults <= PRINTED_FAULTS) console.log(`FAULT: ${text}`);
+  }
+
+  /** Counts an error that a slow or unavailable cluster explains, and returns true. Any other error is a fault. */
+  tolerate(kind: string, error: unknown): boolean {
+    const { ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError } =
+      this.sdk;
+    const outages = [ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError];
+    const lostLeases = [this.sdk.LeaseLostError, this.sdk.FenceStaleError];
+    const isTolerated = [...outages, ...lostLeases].some((type) => error instanceof type);
+    if (isTolerated) this.failedCalls++;
+    else this.fault(`${kind}: ${error instanceof Error ? error.stack : String(error)}`);
+    return isTolerated;
+  }
+
+  add(entry: Entry): void {
+    this.entries.push(entry);
+  }
+
+  count(kind: string, checks = 1): void {
+    this.checked.set(kind, (this.checked.get(kind) ?? 0) + checks);
+  }
+
+  /** Checks each entry when it is due. After `end`, checks all remaining ones. */
+  async audit(end: AbortSignal): Promise<void> {
+    while (!end.aborted || this.entries.length > 0) {
+      const isDue =
+        end.aborted || Date.now() > (this.entries[0]?.startMs ?? Infinity) + this.periodSeconds * 1_000;
+      const entry = isDue ? this.entries.shift() : undefined;
+      if (entry === undefined) await delay(PAUSE_MS);
+      else if (!(await this.verify(entry))) this.entries.push(entry);
+    }
+  }
+
+  /** Runs a check. Returns false if it must be repeated. */
+  private async verify({ kind, startMs, check }: Entry): Promise<boolean> {
+    const isLate = (): boolean => Date.now() >= startMs + this.ttlSeconds * 1_000;
+    try {
+      const difference = isLate() ? undefined : await check();
+      if (isLate()) this.lateChecks++;
+      else if (difference === undefined) this.count(kind);
+      else this.fault(`${kind}: ${difference}`);
+      return true;
+    } catch (error) {
+      return !isLate() && !this.tolerate(kind, error);
+    }
+  }
+}

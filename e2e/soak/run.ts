@@ -1,0 +1,135 @@
+// Goal: a cluster loses no acknowledged write and leaks nothing over a long time. Method: a steady load with kills and
+// floods. CONTRIBUTING.md describes the command.
+import { setTimeout as delay } from 'node:timers/promises';
+import { SeededStream } from '#testkit';
+import { Scratch } from '../../tools/launcher/scratch';
+import { Cluster } from '../launcher/cluster';
+import type { CountingWriters } from '../launcher/counting-writers';
+import { atMoment, backedUp, moment, outputOf, parseDump } from '../launcher/restores/backups';
+import { COUNTERS, runCounters } from './counters';
+import { Faults } from './faults';
+import { Figures } from './figures';
+import { prepareScans } from './floods';
+import { Ledger } from './ledger';
+import { installPackages, type Packages } from './packages';
+import { nodeEnvironment, readSettings } from './settings';
+import { runWorkloads } from './workloads';
+
+const SAMPLES_PER_MINUTE = 12;
+/** Each third of the run needs a period for each kind of flood. */
+const LEAST_PERIODS = 12;
+
+const settings = readSettings();
+const leastMinutes = Math.ceil((LEAST_PERIODS * settings.periodSeconds) / 60);
+const scratch = new Scratch();
+const interrupted = new Promise<never>((_, reject) => {
+  for (const signal of ['SIGINT', 'SIGTERM'])
+    process.on(signal, () => reject(new Error(`stopped by ${signal}`)));
+});
+let startMs = performance.now();
+
+function print(line: string): void {
+  console.log(`${new Date(performance.now() - startMs).toISOString().slice(11, 19)} ${line}`);
+}
+
+function totals({ checked, failedCalls, lateChecks }: Ledger): string {
+  const counts = [...checked].map(([kind, count]) => `${count} ${kind}`).join(', ');
+  return `checked ${counts}; ${failedCalls} failed calls, ${lateChecks} late checks`;
+}
+
+/** Takes samples for the whole duration, and returns the lines of all minutes. */
+async function measure(figures: Figures, ledger: Ledger): Promise<readonly string[]> {
+  const lines: string[] = [];
+  for (let sample = 1; sample <= settings.minutes * SAMPLES_PER_MINUTE; sample++) {
+    await delay(Math.max(0, startMs + (sample * 60_000) / SAMPLES_PER_MINUTE - performance.now()));
+    const line = await figures.sample();
+    if (sample % SAMPLES_PER_MINUTE > 0) continue;
+    lines.push(line);
+    print(`${line}; ${totals(ledger)}`);
+  }
+  return lines;
+}
+
+/** Restores the backup into an empty folder, and checks the counters in it. */
+async function checkBackup(
+  cluster: Cluster,
+  backups: string,
+  writers: CountingWriters,
+  ledger: Ledger,
+): Promise<void> {
+  const timeMs = await moment();
+  await backedUp(
+    cluster.nodes.map(({ url }) => url),
+    [0, 1, 2, 3],
+  );
+  // Running nodes would delete old backups during the restore.
+  for (const node of cluster.nodes) node.pause();
+  const dataDir = ['--data-dir', await scratch.folder()];
+  await outputOf(['restore', ...dataDir, ...atMoment(backups, timeMs)]);
+  const objects = parseDump(await outputOf(['admin', 'dump', ...dataDir, '--ns', COUNTERS]));
+  for (const wrong of writers.wrongIn(Object.fromEntries(objects.map(({ id, body }) => [id, body]))))
+    ledger.fault(`backup: ${wrong}`);
+}
+
+async function soak(cluster: Cluster, packages: Packages, ledger: Ledger, backups: string): Promise<void> {
+  const { seed, minutes, periodSeconds, floods } = settings;
+  const random = new SeededStream(seed);
+  const stop = new AbortController();
+  const faults = new Faults(cluster, { random, periodSeconds, floods, print, end: stop.signal });
+  const guarded = <Result>(work: Promise<Result>): Promise<Result> =>
+    Promise.race([work, faults.crash, interrupted]);
+  cluster.atEnd(() => stop.abort());
+  await guarded(Promise.all(cluster.nodes.map((node) => faults.start(node))));
+  process.env['AGENTSTATE_ENDPOINT'] = cluster.nodes.map(({ url }) => url).join();
+  const client = new packages.sdk.Client({ token: null });
+  if (floods.includes('scans')) await guarded(prepareScans(client));
+
+  const figures = new Figures(cluster.nodes, faults.survivor, backups);
+  const load = { packages, client, ledger, random, end: stop.signal };
+  startMs = performance.now();
+  print(
+    `seed ${seed}, ${minutes} minutes; figures are of node-1/node-2/node-3; ${faults.survivor.name} is never killed`,
+  );
+  const [lines, writers] = await guarded(
+    Promise.all([
+      measure(figures, ledger).finally(() => stop.abort()),
+      runCounters(load),
+      runWorkloads(load),
+      faults.run(),
+    ]),
+  );
+  console.log(`first minute: ${lines[0]}\nlast minute:  ${lines.at(-1)}\n${totals(ledger)}`);
+  for (const [kind, count] of ledger.checked) if (count === 0) ledger.fault(`no check of ${kind} has passed`);
+  figures.checkPeaks(ledger);
+  if (minutes >= leastMinutes) figures.checkTrends(ledger);
+  await guarded(checkBackup(cluster, backups, writers, ledger));
+}
+
+async function main(): Promise<{ readonly isPassed: boolean; readonly remark: string }> {
+  try {
+    const packages = await Promise.race([installPackages(scratch), interrupted]);
+    const backups = await scratch.folder();
+    const environment = nodeEnvironment(settings, backups);
+    const ledger = new Ledger(packages.sdk, settings.periodSeconds);
+    await Cluster.with({ nodes: 3, environment, isStartedByTest: true, hasDirectLinks: true }, (cluster) =>
+      soak(cluster, packages, ledger, backups),
+    );
+    const skipped =
+      settings.minutes < leastMinutes
+        ? `; the check for leaks was skipped: it needs ${leastMinutes} minutes`
+        : '';
+    return { isPassed: ledger.faults === 0, remark: `${ledger.faults} faults${skipped}` };
+  } catch (error) {
+    const { message } = error as Error;
+    console.log(message);
+    return { isPassed: false, remark: message.split('\n')[0]! };
+  } finally {
+    await scratch.clear();
+  }
+}
+
+void main().then(({ isPassed, remark }) => {
+  console.log(`${isPassed ? 'PASSED' : 'FAILED'} with seed ${settings.seed}: ${remark}`);
+  // After a failure, the clients would continue their retries.
+  process.exit(isPassed ? 0 : 1);
+});

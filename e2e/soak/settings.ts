@@ -1,0 +1,61 @@
+import { Command, InvalidArgumentError, Option } from 'commander';
+import { MEMORY_LIMIT_MIB } from './figures';
+import { type FloodKind, FLOODS } from './floods';
+
+export interface Settings {
+  readonly minutes: number;
+  readonly seed: number;
+  readonly periodSeconds: number;
+  readonly floods: readonly FloodKind[];
+}
+
+const KINDS = Object.keys(FLOODS);
+
+const atLeast =
+  (least: number) =>
+  (text: string): number => {
+    if (/^\d{1,9}$/.test(text) && Number(text) >= least) return Number(text);
+    throw new InvalidArgumentError(`Use a whole number of at least ${least}.`);
+  };
+
+function floodKinds(text: string): readonly string[] {
+  const kinds = text === 'none' ? [] : text.split(',');
+  if (kinds.every((kind) => KINDS.includes(kind))) return kinds;
+  throw new InvalidArgumentError(`Use none, or some of ${KINDS.join()}.`);
+}
+
+/** Reads the command line. Exits with code 2 if it is invalid. */
+export function readSettings(): Settings {
+  return new Command('npm run soak --')
+    .option('--minutes <number>', 'duration of the load', atLeast(1), 60)
+    .option('--seed <number>', 'decides the load, the kills and the floods', atLeast(0), 1)
+    .option('--period-seconds <number>', 'each period has one kill and one flood', atLeast(10), 180)
+    .addOption(
+      new Option('--floods <kinds>', 'kinds of floods, or none')
+        .argParser(floodKinds)
+        .default(KINDS, KINDS.join()),
+    )
+    .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+    .parse()
+    .opts<Settings>();
+}
+
+/** The nodes keep history, snapshots and backups so briefly that all of them are deleted many times during a run. */
+export function nodeEnvironment({ periodSeconds }: Settings, backups: string): Record<string, string> {
+  const periods = (count: number): string => `${Math.ceil(count * periodSeconds)}`;
+  return {
+    MEMORY_LIMIT_BYTES: `${MEMORY_LIMIT_MIB * 2 ** 20}`,
+    NODE_OPTIONS: `--max-old-space-size=${MEMORY_LIMIT_MIB / 2}`,
+    // The product's defaults, which the launcher changes.
+    RAFT_GROUPS: '3',
+    BALANCER: 'all',
+    HISTORY_RETENTION_SECONDS: periods(2 / 3),
+    WAL_SEGMENT_BYTES: `${16 * 2 ** 20}`,
+    WAL_RETENTION_BYTES: `${128 * 2 ** 20}`,
+    SNAPSHOT_INTERVAL: periods(2 / 3),
+    SNAPSHOT_KEEP: '2',
+    BACKUP_TARGETS: `local=${backups}`,
+    BACKUP_INTERVAL: periods(1 / 18),
+    BACKUP_RETENTION_SECONDS: periods(1),
+  };
+}
