@@ -13,6 +13,7 @@ from . import _calls
 from ._concurrency.per_process import PerProcess
 from ._concurrency.runtimes import result_of
 from ._concurrency.threads import THREADS, Threads
+from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
 from ._input.unicode import well_formed_json
 from ._retries.attempts import is_transient
@@ -22,7 +23,7 @@ from .errors import ApiError, StorageFullError
 from .models import Deletion, Filter
 from .options import Fence
 
-__all__ = ["PerProcess", "Threads", "Turn", "WriteOrder", "Writer"]
+__all__ = ["AsyncWaiter", "PerProcess", "Threads", "Turn", "Waiter", "WriteOrder", "Writer"]
 
 Result = TypeVar("Result")
 # No network or gateway holds a request for this long.

@@ -5,15 +5,13 @@ tasks. The first call therefore waits briefly for the second, as with PostgreSQL
 """
 
 import asyncio
-import concurrent.futures
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
 
 from agentstate import AgentStateError, ApiError
-from agentstate.adapters import PerProcess
+from agentstate.adapters import AsyncWaiter, PerProcess, Waiter
 from pydantic_core import to_json
 
 from ._summaries import Summaries
@@ -58,6 +56,9 @@ class Entry:
 class GroupCommit:
     def __init__(self, summaries: Summaries) -> None:
         self.summaries = summaries
+        self.new_waiter: Callable[[], Waiter | AsyncWaiter] = (
+            AsyncWaiter if summaries.objects.connection.is_async else Waiter
+        )
         self.is_delay_useful = True
         """False after a delay in vain. With a delta channel, for example, the put starts only after the writes end."""
         # A forked child inherits none of the threads that would send the queues or release the lock.
@@ -70,7 +71,7 @@ class GroupCommit:
         lock, queues = self._state.get()
         loop = asyncio.get_running_loop() if self.summaries.objects.connection.is_async else None
         with lock:
-            return queues.get((loop, thread_id)) or queues.setdefault((loop, thread_id), Queue(self, thread_id, loop))
+            return queues.get((loop, thread_id)) or queues.setdefault((loop, thread_id), Queue(self, thread_id))
 
 
 class Queue:
@@ -79,15 +80,14 @@ class Queue:
     Any caller sends the first ones if no other does. If it is cancelled or interrupted, the next one sends them again.
     """
 
-    def __init__(self, owner: GroupCommit, thread_id: str, loop: asyncio.AbstractEventLoop | None) -> None:
+    def __init__(self, owner: GroupCommit, thread_id: str) -> None:
         self._owner = owner
         self._thread_id = thread_id
         self._lock = threading.Lock()
         self._entries: list[Entry] = []
         self._is_sending = False
-        self._new_future = loop.create_future if loop else concurrent.futures.Future
-        self._attempt: Any = self._new_future()
-        """Done when the current or next attempt has ended."""
+        self._waiters: list[Waiter | AsyncWaiter] = []
+        """Woken when the current or next attempt has ended."""
 
     async def advance(self, entry: Entry) -> None:
         """Queues an entry if it is new. Then makes one attempt to commit, or waits for that of another caller."""
@@ -96,15 +96,17 @@ class Queue:
                 return
             is_delayed = entry not in self._entries and self._add(entry)
             group = [] if is_delayed or self._is_sending else self._take()
-            attempt = self._attempt
+            if not group:
+                waiter = self._owner.new_waiter()
+                self._waiters.append(waiter)
         if group:
             await self._send(group)
         elif is_delayed:
-            await _wait(attempt, _DELAY_SECONDS)
-            if not attempt.done() and not self._is_sending:
+            await waiter.wait(_DELAY_SECONDS)
+            if waiter in self._waiters and not self._is_sending:
                 self._owner.is_delay_useful = False
         else:
-            await _wait(attempt, None)
+            await waiter.wait()
 
     def withdraw(self, entry: Entry) -> None:
         """Removes an entry whose caller has left."""
@@ -114,8 +116,8 @@ class Queue:
 
     def _add(self, entry: Entry) -> bool:
         """Returns whether the entry waits for a put."""
-        if entry.task is None and any(other.task and other.task.expects_put for other in self._entries):
-            self._owner.is_delay_useful = True
+        if entry.task is None and not self._owner.is_delay_useful:
+            self._owner.is_delay_useful = any(other.task and other.task.expects_put for other in self._entries)
         self._entries.append(entry)
         return entry.task is not None and entry.task.expects_put and self._owner.is_delay_useful
 
@@ -151,14 +153,6 @@ class Queue:
                 for entry in group:
                     entry.outcome = outcome
                 self._entries = [entry for entry in self._entries if entry.outcome is None]
-                ended, self._attempt, self._is_sending = self._attempt, self._new_future(), False
-            with suppress(RuntimeError):  # The loop is closed.
-                ended.set_result(None)
-
-
-async def _wait(future: Any, seconds: float | None) -> None:
-    if isinstance(future, asyncio.Future):
-        await asyncio.wait([future], timeout=seconds)
-    else:
-        with suppress(concurrent.futures.TimeoutError):
-            future.result(seconds)
+                waiters, self._waiters, self._is_sending = self._waiters, [], False
+            for waiter in waiters:
+                waiter.wake()
