@@ -1,6 +1,5 @@
 """Stores a change of a thread: in one commit if it fits, and otherwise as an upload that its last commit completes."""
 
-from collections import deque
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 from uuid import uuid4
@@ -37,9 +36,9 @@ class Plan:
     Several commits form an upload. It needs a marker, which any deletion of its objects removes first.
     """
 
-    def __init__(self, scope: Scope, *entries: Entry) -> None:
+    def __init__(self, scope: Scope, only: Entry | None = None) -> None:
         self.scope = scope
-        self.commits: deque[tuple[Entry, Streams]] = deque((entry, {}) for entry in entries)
+        self.commits: list[tuple[Entry, Streams]] = [(only, {})] if only else []
         """Each with the streams that are uploaded after it."""
         self.stream_ids: list[str] = []
         self._marker_id: str | None = None
@@ -110,8 +109,9 @@ class Changes:
                         raise entry.outcome
                     if entry.outcome is not None:
                         position = entry.outcome
-                        plan.commits.popleft()
-                        await self.objects.upload(streams, self.summaries.expiry.objects)
+                        del plan.commits[0]
+                        if streams:
+                            await self.objects.upload(streams, self.summaries.expiry.objects)
                 except CONFLICTS:
                     await self._delete_orphans(plan)
                     if rebuild is None or (rebuilds := rebuilds + 1) > _MAX_REBUILDS:
