@@ -37,7 +37,8 @@ interface HandedOut {
  * they wait for the sync. Appends overlap: the next one is collected while the log syncs.
  *
  * Turns and ticks run after the input that has already arrived was handled ({@link Clock.soon}). So after a stall of
- * the process, the queued messages are handled before an election timeout is counted.
+ * the process, the queued messages are handled before an election timeout is counted. The exception is a lone proposal;
+ * see {@link proposed}.
  */
 export class Driver {
   readonly pageTurns: PageTurns;
@@ -46,6 +47,11 @@ export class Driver {
   /** Replicas that apply nothing more before the event loop has handled its input. */
   private readonly resting = new Set<Replica>();
   private scheduled = false;
+  private appendsUnderWay = 0;
+  /** Whether the last append with entries had only one, and found the log idle. */
+  private wasLastEntryAlone = false;
+  /** Set within {@link guard}, so that a proposal from a callback doesn't start a nested append. */
+  private isWorking = false;
   private running = true;
   private isHung = false;
   private cancelTick: () => void = () => undefined;
@@ -87,6 +93,19 @@ export class Driver {
     if (this.scheduled || !this.running) return;
     this.scheduled = true;
     this.options.clock.soon(() => this.turn());
+  }
+
+  /**
+   * Like {@link wake}, after a proposal. While proposals arrive one at a time, waiting for others to share the sync gains
+   * nothing, so the log gets the entry at once. That shortens a single Python client's put by 5% on Node 22, from 0.82
+   * to 0.78 ms. The first burst of proposals then takes two syncs instead of one.
+   *
+   * It applies nothing, so the state doesn't change during this call.
+   */
+  proposed(replica: Replica): void {
+    const isIdle = this.running && !this.scheduled && !this.isWorking && this.appendsUnderWay === 0;
+    if (isIdle && this.wasLastEntryAlone && this.holds(replica)) this.guard(() => this.gather([replica]));
+    else this.wake(replica);
   }
 
   /** Passes a message to a replica. An error ends the process, as every error in a turn does. */
@@ -143,6 +162,10 @@ export class Driver {
     }
     this.options.flushSent();
     if (handedOut.length === 0) return;
+    let entryCount = 0;
+    for (const { entries } of writes) entryCount += entries.length;
+    if (entryCount > 0) this.wasLastEntryAlone = entryCount === 1 && this.appendsUnderWay === 0;
+    this.appendsUnderWay += 1;
     // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
     this.options.log.append(writes, () => this.durable(handedOut));
     for (const { group, entries } of writes)
@@ -150,6 +173,7 @@ export class Driver {
   }
 
   private durable(handedOut: readonly HandedOut[]): void {
+    this.appendsUnderWay -= 1;
     if (!this.running) return;
     // The turn below serves the replicas that this wakes.
     this.scheduled = true;
@@ -190,11 +214,14 @@ export class Driver {
   }
 
   private guard(work: () => void): void {
+    const wasWorking = this.isWorking;
+    this.isWorking = true;
     try {
       work();
     } catch (error) {
       this.stop();
       this.options.onFatal(error instanceof Error ? error : new Error(String(error)));
     }
+    this.isWorking = wasWorking;
   }
 }

@@ -221,6 +221,7 @@ export class ReplicaHost {
       store,
       onChanges: (_, changes) => this.options.onChanges(replica, changes),
       onWork: (busy) => driver.wake(busy),
+      onProposal: (busy) => driver.proposed(busy),
       onLeader: this.options.onLeader,
       onOwnership: this.options.onOwnership,
       onSnapshot: this.options.onSnapshot,

@@ -52,6 +52,8 @@ export interface ReplicaOptions extends ReplicaSettings {
   readonly onChanges: (group: GroupId, changes: readonly ChangeBatch[]) => void;
   /** The replica has work for the next turn. */
   readonly onWork: (replica: Replica) => void;
+  /** The same, if that work is a client's proposal. */
+  readonly onProposal: (replica: Replica) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   /** Namespaces have moved to or from the group, or are about to. */
   readonly onOwnership: (replica: Replica) => void;
@@ -290,7 +292,7 @@ export class Replica {
     if (outcome.kind === 'dropped') return this.refuse(dropped(outcome.reason));
     return new Promise((resolve, reject) => {
       this.pending.add(outcome.index, { term: outcome.term, deadlineMs, resolve, reject });
-      this.options.onWork(this);
+      this.options.onProposal(this);
     });
   }
 

@@ -2,8 +2,8 @@ import type { CommandOutcome } from '#contracts';
 import { LoneNode, type NodeRun } from './lone-node';
 
 /**
- * Goal: a write is acknowledged only after its sync, and concurrent writes share one. Method: a real node on a simulated
- * disk, whose operations the test counts.
+ * Goal: the writes of a single client reach the disk without waiting for the event loop, and concurrent writes still
+ * share a sync. Method: a real node on a simulated disk, whose operations the test counts.
  */
 async function startNode() {
   const host = new LoneNode(1, 1_048_576);
@@ -36,19 +36,22 @@ async function startNode() {
   return { host, put, settle, operationsFor, restart, has };
 }
 
-test('a write is acknowledged only after its sync', async () => {
+test('a lone write starts at once, and is acknowledged only after its sync', async () => {
   const { host, put, settle, restart, has } = await startNode();
   let isAcknowledged = false;
   const written = put('a').then(() => (isAcknowledged = true));
+  expect(host.disk.pendingOperations).toBe(1);
   for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve));
-  expect([isAcknowledged, host.disk.pendingOperations]).toEqual([false, 1]);
+  expect(isAcknowledged).toBe(false);
   await settle(written);
   await restart();
   expect(await has('a')).toBe(true);
 });
 
-test('writes that start together share a sync', async () => {
+test('only the first burst after a lone write takes a second sync', async () => {
   const { operationsFor } = await startNode();
   const oneSync = await operationsFor('a');
-  expect(await operationsFor('bcde')).toBe(oneSync);
+  expect(await operationsFor('bcde')).toBe(2 * oneSync);
+  expect(await operationsFor('fghi')).toBe(oneSync);
+  expect(await operationsFor('jklm')).toBe(oneSync);
 });
