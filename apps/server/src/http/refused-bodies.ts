@@ -8,7 +8,7 @@ const STEP_BYTES = 524_288;
 const STEP_MS = 5;
 const CHUNK_BYTES = 65_536;
 /** Each holds the data that Node has read ahead. Further connections are closed. */
-const PAUSED_BODIES = 256;
+const PAUSED_BODIES = 1_024;
 
 const paused = new Set<IncomingMessage>();
 let stepBytes = 0;
