@@ -142,3 +142,34 @@ it('serves the conventional URLs from the configured namespace', async () => {
   expect(created.headers.location).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/v1\/stream\/a\/b%20c/);
   expect((await open.send('GET', '/v1/agent%3A%2F%2Ffiles/streams/a%2Fb%20c')).text).toBe('x');
 });
+
+it('appends with a fence only while its lease is held', async () => {
+  const acquire = async () => {
+    const json = { key: 'k', owner: 'w', ttl: 600 };
+    const lease = (await send('POST', 'lease/acquire', { token: token('LEASE'), json })).json<{
+      token: number;
+    }>();
+    return { ...TEXT, 'if-resource': 'k', 'if-fence': String(lease.token) };
+  };
+  const append = (headers: Record<string, string>, body: string) =>
+    send('POST', 'streams/s', { headers, body });
+  await send('PUT', 'streams/s', { headers: TEXT });
+  const old = await acquire();
+  await append({ ...old, 'idempotency-key': 'i' }, 'a');
+  const current = await acquire();
+  expect((await append({ ...old, 'stream-closed': 'true' }, 'b')).json()).toMatchObject({
+    code: 'fence_stale',
+  });
+  expect((await append({ ...current, 'idempotency-key': 'i' }, 'a')).status).toBe(204);
+  await append(current, 'c');
+  expect((await send('GET', 'streams/s')).text).toBe('ac');
+  expect((await send('DELETE', 'streams/s', { headers: current })).status).toBe(400);
+});
+
+it('gives a stream the time to live of the append that closes it', async () => {
+  await send('PUT', 'streams/s', { headers: TEXT });
+  await send('POST', 'streams/s', { headers: { ...TEXT, 'stream-ttl': '5' }, body: 'a' });
+  expect((await send('HEAD', 'streams/s')).headers['stream-ttl']).toBeUndefined();
+  await send('POST', 'streams/s', { headers: { 'stream-closed': 'true', 'stream-ttl': '0' } });
+  await until('the stream to expire', async () => (await send('GET', 'streams')).text === '[]');
+});

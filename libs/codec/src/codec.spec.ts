@@ -95,6 +95,8 @@ const streamOperation = fc.oneof(
     idempotency: optional(idempotency),
     seq: optional(wellFormed),
     producer: optional(fc.record({ id: wellFormed, epoch: fc.maxSafeNat(), seq: fc.maxSafeNat() })),
+    fence: optional(fc.record({ key: wellFormed, token: fc.maxSafeNat() })),
+    ttlSeconds: optional(fc.maxSafeNat()),
   }),
 );
 const decided = optional(
@@ -457,6 +459,13 @@ describe('golden files', () => {
       expect(Buffer.from(codec.encodeCommand(made, tsMs)).toString('hex')).toBe(hex);
     },
   );
+});
+
+it('encodes an append with a fence and a time to live', () => {
+  const append = { op: 'append', id: 's', contentType: '', data: Uint8Array.of(9), isLast: true } as const;
+  const operations = [{ ...append, fence: { key: 'k', token: 7 }, ttlSeconds: 60 }];
+  const bytes = codec.encodeCommand({ kind: 'streams', ns: 'a', operations }, 0);
+  expect(Buffer.from(bytes).toString('hex')).toBe('010900000000000000016101020173' + '1900016b073c0109');
 });
 
 /** Normalizes tags to sorted pairs, because neither the order of keys nor the prototype matters. */

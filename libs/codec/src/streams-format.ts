@@ -18,7 +18,7 @@ const CreateFlag = {
   epoch: 64,
 } as const;
 /** Flags of an append. */
-const AppendFlag = { last: 1, seq: 2, producer: 4 } as const;
+const AppendFlag = { last: 1, seq: 2, producer: 4, fence: 8, ttl: 16 } as const;
 
 /** Room for the fields of an operation besides its data. Operations that need more make the writer copy. */
 export const FIELD_BYTES = 160;
@@ -112,11 +112,13 @@ function readCreate(reader: ByteReader, id: string): Operation<'create'> {
 }
 
 export function writeAppend(writer: ByteWriter, operation: Operation<'append'>): void {
-  const { contentType, data, isLast, seq, producer } = operation;
+  const { contentType, data, isLast, seq, producer, fence, ttlSeconds } = operation;
   writer.u8(
     (isLast ? AppendFlag.last : 0) |
       (seq === undefined ? 0 : AppendFlag.seq) |
-      (producer === undefined ? 0 : AppendFlag.producer),
+      (producer === undefined ? 0 : AppendFlag.producer) |
+      (fence === undefined ? 0 : AppendFlag.fence) |
+      (ttlSeconds === undefined ? 0 : AppendFlag.ttl),
   );
   writer.string(contentType);
   if (seq !== undefined) writer.string(seq);
@@ -125,6 +127,11 @@ export function writeAppend(writer: ByteWriter, operation: Operation<'append'>):
     writer.varint(producer.epoch);
     writer.varint(producer.seq);
   }
+  if (fence !== undefined) {
+    writer.string(fence.key);
+    writer.varint(fence.token);
+  }
+  if (ttlSeconds !== undefined) writer.varint(ttlSeconds);
   writer.sized(data);
 }
 
@@ -136,8 +143,10 @@ export function readAppend(reader: ByteReader, id: string): Operation<'append'> 
   let producer: ProducerPosition | undefined;
   if (flags & AppendFlag.producer)
     producer = { id: reader.string(), epoch: reader.varint(), seq: reader.varint() };
+  const fence = flags & AppendFlag.fence ? { key: reader.string(), token: reader.varint() } : undefined;
+  const ttlSeconds = flags & AppendFlag.ttl ? reader.varint() : undefined;
   const isLast = (flags & AppendFlag.last) !== 0;
-  return { op: 'append', id, contentType, data: reader.sized(), isLast, seq, producer };
+  return { op: 'append', id, contentType, data: reader.sized(), isLast, seq, producer, fence, ttlSeconds };
 }
 
 /** Ignoring a flag would make replicas of different releases diverge. */

@@ -1,4 +1,4 @@
-import type { CommitSeq, GroupId, IdempotencyKey } from './identifiers';
+import type { CommitSeq, Fence, GroupId, IdempotencyKey } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { ChangeBatch, Provenance, Tags } from './changes';
 import type { ForkCommand, ForkResult, MergeMark } from './forks';
@@ -100,12 +100,6 @@ export interface CheckOperation extends Preconditions {
 }
 
 export type Operation = PutOperation | PatchOperation | DeleteOperation | CheckOperation;
-
-/** Rejects a write unless the lease is held with this fencing token. */
-export interface Fence {
-  readonly key: string;
-  readonly token: number;
-}
 
 /** Operations on one namespace. Either all take effect, at one commit position, or none does. */
 export interface WriteCommand {

@@ -39,3 +39,9 @@ export interface IdempotencyKey {
   /** A digest of the request, at most 64 characters. The same key with another digest is rejected. */
   readonly fingerprint: string;
 }
+
+/** Rejects a write unless the lease is held with this fencing token. */
+export interface Fence {
+  readonly key: string;
+  readonly token: number;
+}

@@ -1,5 +1,5 @@
 import type { ErrorCode, ErrorExtras } from './errors';
-import type { IdempotencyKey } from './identifiers';
+import type { Fence, IdempotencyKey } from './identifiers';
 
 /**
  * Operations on streams of one namespace. Each has its own result: a refused one doesn't affect the others. Leaders
@@ -21,6 +21,9 @@ export type StreamOperation = (CreateStream | AppendToStream | DeleteStream | To
  * and an erasure replaces idempotency keys with their digests.
  */
 export const RETRIES_LEVEL = 6;
+
+/** The command level from which on an append can have a fence, and give its stream a time to live. */
+export const FENCED_APPENDS_LEVEL = 8;
 
 /** Creates a stream, or confirms that it exists with this configuration. */
 export interface CreateStream {
@@ -64,6 +67,10 @@ export interface AppendToStream {
   /** Must be higher than that of all earlier appends, in bytewise order. */
   readonly seq?: string | undefined;
   readonly producer?: ProducerPosition | undefined;
+  /** The lease that must be held. Needs {@link FENCED_APPENDS_LEVEL}. */
+  readonly fence?: Fence | undefined;
+  /** Replaces the stream's expiry; only with `isLast`. Needs {@link FENCED_APPENDS_LEVEL}. */
+  readonly ttlSeconds?: number | undefined;
 }
 
 /** Identifies an append among those of its producer, so that a retry has no further effect. */

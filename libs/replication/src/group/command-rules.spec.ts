@@ -1,4 +1,4 @@
-import { CALLS_LEVEL, type ClientCommand, type WriteCommand } from '#contracts';
+import { CALLS_LEVEL, type ClientCommand, FENCED_APPENDS_LEVEL, type WriteCommand } from '#contracts';
 import { EXACT_NUMBERS_LEVEL } from '../protocol/levels';
 import { fitCommand } from './command-rules';
 
@@ -38,3 +38,19 @@ test('only a large write with a key gets a short record, once every node support
   expect(isShort({ ...large, idempotency, withShortRecord: true }, CALLS_LEVEL - 1)).toBe(false);
   expect([isShort(large), isShort({ ...write('1'), idempotency })]).toEqual([false, false]);
 });
+
+test.each([{ fence: { key: 'k', token: 1 } }, { ttlSeconds: 0 }])(
+  'an append with %j waits for every node',
+  (more) => {
+    const plain = { op: 'append', id: 's', contentType: '', data: new Uint8Array(), isLast: true } as const;
+    const operation = { ...plain, ...more };
+    const commands: ClientCommand[] = [
+      { kind: 'streams', ns: 'a', operations: [plain, operation] },
+      { kind: 'calls', ns: 'a', calls: [{ kind: 'append', operation }] },
+    ];
+    for (const command of commands) {
+      expect(() => fitCommand(command, FENCED_APPENDS_LEVEL - 1)).toThrow('Finish the upgrade');
+      expect(fitCommand(command, FENCED_APPENDS_LEVEL)).toEqual(command);
+    }
+  },
+);

@@ -1,14 +1,17 @@
 import { encodeCommand } from '#codec';
 import {
   CALLS_LEVEL,
+  type CallsCommand,
   type ClientCommand,
   type Command,
   type CompactCommand,
   COPIES_LEVEL,
   type ErasureCommand,
   type ExpireCommand,
+  FENCED_APPENDS_LEVEL,
   type ForkCommand,
   LIMITS,
+  type StreamOperation,
   type WriteCommand,
 } from '#contracts';
 import { tooLarge, upgradePending } from '../errors';
@@ -69,8 +72,7 @@ const COMMAND_RULES: CommandRules = {
     fit: fitWrite,
   },
   calls: {
-    level: ({ calls }) =>
-      calls.some((call) => call.kind === 'write' && copiesVersions(call)) ? COPIES_LEVEL : CALLS_LEVEL,
+    level: levelOfCalls,
     grows: ({ calls }) => calls.some((call) => call.kind === 'append' || storesObjects(call)),
     needs: 'ownership',
     sender: 'client',
@@ -83,7 +85,7 @@ const COMMAND_RULES: CommandRules = {
     sender: 'client',
   },
   streams: {
-    level: STREAMS_LEVEL,
+    level: ({ operations }) => (operations.some(hasFenceOrTtl) ? FENCED_APPENDS_LEVEL : STREAMS_LEVEL),
     grows: ({ operations }) => operations.some(({ op }) => op === 'create' || op === 'append'),
     needs: 'ownership',
     sender: 'client',
@@ -144,6 +146,16 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
 
 function copiesVersions({ operations }: Pick<WriteCommand, 'operations'>): boolean {
   return operations.some((one) => one.op === 'put' && one.copied !== undefined);
+}
+
+function hasFenceOrTtl(operation: StreamOperation): boolean {
+  return operation.op === 'append' && (operation.fence ?? operation.ttlSeconds) !== undefined;
+}
+
+function levelOfCalls({ calls }: CallsCommand): number {
+  if (calls.some((call) => call.kind === 'append' && hasFenceOrTtl(call.operation)))
+    return FENCED_APPENDS_LEVEL;
+  return calls.some((call) => call.kind === 'write' && copiesVersions(call)) ? COPIES_LEVEL : CALLS_LEVEL;
 }
 
 function levelOfWrite({ operations, merge }: WriteCommand): number {

@@ -7,6 +7,7 @@ import {
   type StreamResult,
 } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
+import { checkFence } from '../objects/apply-write';
 import { producerKey } from '../store/keys';
 import { offsetAt } from './epochs';
 import { refused, resultOf } from './results';
@@ -23,7 +24,9 @@ export function appendToStream(
   operation: AppendToStream,
   stream: StreamRow,
 ): StreamResult {
-  const { id, data, isLast, seq, producer } = operation;
+  const { id, data, isLast, seq, producer, ttlSeconds } = operation;
+  const stale = checkFence(state, operation, ns, tsMs)?.outcome;
+  if (stale?.kind === 'rejected') return refused(stale.code, stale.detail);
   const key = producer && producerKey(ns, stream.key, producer.id);
   const known = key && readProducer(state, key);
   if (producer && known && producer.epoch === known.epoch && producer.seq <= known.seq)
@@ -48,8 +51,9 @@ export function appendToStream(
       `the stream has ${LIMITS.streamProducers} producers; reuse the id of one of them`,
     );
   if (key) storeProducer(state, key, producer);
+  const expiring = ttlSeconds === undefined ? stream : { ...stream, ttlSeconds, expiresAtMs: 0 };
   const changed = {
-    ...extended(withData(state, ns, stream, data), tsMs),
+    ...extended(withData(state, ns, expiring, data), tsMs),
     isClosed: isLast,
     lastSeq: seq ?? stream.lastSeq,
     producers: stream.producers + (isNew ? 1 : 0),

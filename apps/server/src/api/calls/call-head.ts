@@ -27,6 +27,7 @@ const HEADERS: ReadonlySet<string> = new Set([
   'content-type',
   'stream-seq',
   'stream-closed',
+  'stream-ttl',
   'producer-id',
   'producer-epoch',
   'producer-seq',

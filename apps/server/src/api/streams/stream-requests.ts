@@ -16,7 +16,7 @@ import { invalidField } from '../../http/errors';
 import { checkId } from '../../http/identifiers';
 import { invalidJson } from '../../http/json-text';
 import { streamOfPath } from '../../http/stream-urls';
-import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { ALL_CONDITIONS, fenceOf, refuseConditions } from '../requests/conditions';
 
 /** The namespace and id of a stream. */
 export interface StreamName {
@@ -29,8 +29,13 @@ const DEFAULT_TYPE = 'application/octet-stream';
 const VISIBLE = /^[ -~]+$/;
 const WHOLE = /^(?:0|[1-9]\d{0,15})$/;
 
-export function refuseStreamConditions(headers: IncomingHttpHeaders): void {
-  refuseConditions(headers, ALL_CONDITIONS, 'does not apply to streams; use the headers of a producer');
+export function refuseStreamConditions(headers: IncomingHttpHeaders, isAppend: boolean): void {
+  refuseConditions(
+    headers,
+    ['if-match', 'if-none-match'],
+    'does not apply to streams; use the headers of a producer',
+  );
+  if (!isAppend) refuseConditions(headers, ALL_CONDITIONS, 'applies only to appends');
 }
 
 /** Converts a `PUT`. `typeOf` returns the content type of a fork's source. */
@@ -79,7 +84,10 @@ export function readAppend(id: string, headers: IncomingHttpHeaders, body: Buffe
   if (body.length > 0 && data.length === 0)
     throw new StateError('invalid_request', 'The array has no messages. Send at least one.');
   const producer = readProducer(headers);
-  return { op: 'append', id, contentType, data, isLast, seq: text(headers, 'stream-seq'), producer };
+  const ttl = isLast ? headers['stream-ttl'] : undefined;
+  const ttlSeconds = ttl === undefined ? undefined : wholeNumber('stream-ttl', ttl, LIMITS.ttlSeconds);
+  const seq = text(headers, 'stream-seq');
+  return { op: 'append', id, contentType, data, isLast, seq, producer, fence: fenceOf(headers), ttlSeconds };
 }
 
 /** Only the exact value closes a stream; others are ignored, as the protocol requires. */

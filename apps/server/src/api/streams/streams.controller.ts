@@ -3,7 +3,7 @@ import { ApiProperty, ApiQuery, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { type Parameter, Route } from '../openapi';
-import { IDEMPOTENCY_HEADERS } from '../requests/parameters';
+import { FENCE_HEADERS, IDEMPOTENCY_HEADERS } from '../requests/parameters';
 import { StreamsService } from './streams.service';
 
 /** Query parameters of a read. They are not validated, because the protocol requires a server to ignore unknown ones. */
@@ -46,6 +46,11 @@ const CREATE_HEADERS: readonly Parameter[] = [
 ];
 const APPEND_HEADERS: readonly Parameter[] = [
   CLOSED,
+  {
+    name: 'Stream-TTL',
+    description: 'With Stream-Closed: replaces the expiry of the stream',
+    type: 'integer',
+  },
   { name: 'Stream-Seq', description: 'Must be higher than that of the last append' },
   { name: 'Producer-Id', description: 'Makes retries safe, together with epoch and sequence number' },
   { name: 'Producer-Epoch', description: 'Increases when the producer restarts', type: 'integer' },
@@ -89,8 +94,9 @@ export class StreamsController {
     summary: 'Append to a stream, close it, or both',
     status: 204,
     path: PATH,
-    headers: [...APPEND_HEADERS, ...IDEMPOTENCY_HEADERS],
+    headers: [...APPEND_HEADERS, ...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
     errors: [
+      'fence_stale',
       'producer_fenced',
       'not_found',
       'conflict',

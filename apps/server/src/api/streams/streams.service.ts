@@ -261,7 +261,8 @@ export class StreamsService {
 
   private begin(request: ApiRequest, reply: ApiReply): StreamName {
     setHeaders(reply, PROTECTIVE_HEADERS);
-    if (request.method !== 'GET' && request.method !== 'HEAD') refuseStreamConditions(request.headers);
+    if (request.method !== 'GET' && request.method !== 'HEAD')
+      refuseStreamConditions(request.headers, request.method === 'POST');
     return { ns: request.access.ns, id: checkId(pathParameter(request.params, 'id')) };
   }
 
@@ -289,7 +290,9 @@ export class StreamsService {
     request: ApiRequest,
     reply: ApiReply,
   ): Promise<Extract<StreamResult, { kind: 'stream' }>> {
-    const requested = (): Uint8Array => encodeCommand({ kind: 'streams', ns, operations: [operation] }, 0);
+    // As for objects, the next holder of a lease can repeat a request with its own token.
+    const requested = (): Uint8Array =>
+      encodeCommand({ kind: 'streams', ns, operations: [withoutFence(operation)] }, 0);
     const idempotency = idempotencyKeyOf(request.headers, requested);
     const isSupported = this.engine.commandLevel >= RETRIES_LEVEL;
     const outcome = await (request.sharing && operation.op === 'append'
@@ -334,6 +337,10 @@ export class StreamsService {
 
 function withoutEpoch(operation: StreamOperation): StreamOperation {
   return operation.op === 'create' ? { ...operation, sourceEpoch: undefined } : operation;
+}
+
+function withoutFence(operation: StreamOperation): StreamOperation {
+  return operation.op === 'append' ? { ...operation, fence: undefined } : operation;
 }
 
 function isRepeatable(operation: StreamOperation): boolean {
