@@ -114,3 +114,26 @@ it('fences writes with an encoded key, which may have spaces at its ends', async
   expect(await fenced({ 'if-resource-encoded': '%' })).toBe(400);
   expect(await fenced({ 'if-resource-encoded': id, 'if-resource': 'a' })).toBe(400);
 });
+
+it.each([3, 1_100])('lets %i objects take turns in fair claims', async (count) => {
+  const ids = Array.from({ length: count }, (_, at) => String(at).padStart(4, '0'));
+  const write = async (some: readonly string[]): Promise<void> => {
+    for (let at = 0; at < some.length; at += 100) {
+      const ops = some.slice(at, at + 100).map((id) => ({ op: 'put', id }));
+      await test.send('POST', `${base}/batch`, { json: { ops }, token: token() });
+    }
+  };
+  const next = async (limit: number) =>
+    (await claim({ fair: true, limit, ttl: 600 }))
+      .json<{ lease: { key: string; token: number } }[]>()
+      .map(({ lease }) => lease);
+  expect((await claim({ fair: true })).status).toBe(204);
+  await write(ids);
+  const [first] = await next(1);
+  const json = { key: first?.key, token: first?.token, owner: 'w' };
+  await test.send('POST', `${base}/lease/release`, { json, token: token() });
+  const order: string[] = [];
+  while (order.length < count) order.push(...(await next(100)).map(({ key }) => key));
+  expect(order).toEqual([...ids.slice(1), '0000']);
+  expect((await claim({ fair: true })).status).toBe(204);
+});

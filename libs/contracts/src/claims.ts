@@ -14,4 +14,6 @@ export interface ClaimRequest extends Pick<
   readonly limit: number;
   /** Time to wait for an object if none is free. */
   readonly waitMs: number;
+  /** Objects that become free wait behind those that are free. A leader of an earlier release ignores it. */
+  readonly isFair?: boolean | undefined;
 }

@@ -2,7 +2,7 @@ import { PickType } from '@nestjs/swagger';
 import { LIMITS } from '#contracts';
 import { LeaseFields } from '../leases/leases.controller';
 import { LiveFilterDto, strictFilterError } from '../query/live-filter';
-import { OptionalField, wholeNumber } from '../requests/fields';
+import { OptionalField, SWITCH, wholeNumber } from '../requests/fields';
 
 export class ClaimDto extends PickType(LeaseFields, ['owner', 'ttl']) {
   @OptionalField(strictFilterError, {
@@ -23,4 +23,10 @@ export class ClaimDto extends PickType(LeaseFields, ['owner', 'ttl']) {
     description: 'Time to wait for an object if none is free',
   })
   wait_seconds?: number | null;
+
+  @OptionalField(SWITCH, {
+    default: false,
+    description: 'Objects take turns, instead of the lowest id first',
+  })
+  fair?: boolean | null;
 }

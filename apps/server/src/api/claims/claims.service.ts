@@ -32,7 +32,7 @@ export class ClaimsService {
   }
 
   async claim(request: HttpRequest<ClaimDto>, reply: FastifyReply): Promise<void> {
-    const { filter, owner, ttl, limit, wait_seconds: waitSeconds } = request.body;
+    const { filter, owner, ttl, limit, wait_seconds: waitSeconds, fair } = request.body;
     refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to claims');
     if (filter === null) throw invalidField('filter', NULL_CONDITION);
     const { ns, capability } = request.access;
@@ -50,6 +50,7 @@ export class ClaimsService {
       ttlMs: ttl * 1_000,
       limit: limit ?? 1,
       waitMs,
+      isFair: fair || undefined,
     };
     const revoked =
       waitMs > 0 ? this.authorizer.whileAuthorized(reply, { operations: ['LEASE', 'GET'] }) : undefined;

@@ -1,5 +1,5 @@
 import { decodeUtf8 } from '#codec';
-import { StateError, type ClaimFilter, type ClaimRequest } from '#contracts';
+import { StateError, type ClaimRequest } from '#contracts';
 import { claimSignals, type FreeObject, FreeObjects, readNamespace, type WriteSet } from '#state-machine';
 import type { Clock } from '../../ports';
 import type { StateFollower } from '../../group/applied-state';
@@ -79,7 +79,7 @@ export class ClaimDesk implements StateFollower {
   take(request: ClaimRequest, { timeoutMs, signal }: ClaimLimits): Promise<TakenObjects> {
     const { clock } = this.options;
     const claims = this.claimsOf(request.ns);
-    const used = this.queueOf(claims, request.ns, request.filter);
+    const used = this.queueOf(claims, request);
     const { queue } = used;
     return new Promise((resolve, reject) => {
       let cancel = (): void => undefined;
@@ -167,8 +167,8 @@ export class ClaimDesk implements StateFollower {
     claims.number = number;
   }
 
-  private queueOf(claims: NamespaceClaims, ns: string, filter: ClaimFilter): FilterQueue {
-    const text = JSON.stringify([filter.type, filter.prefix, filter.tags, filter.where]);
+  private queueOf(claims: NamespaceClaims, { ns, filter, isFair = false }: ClaimRequest): FilterQueue {
+    const text = JSON.stringify([filter.type, filter.prefix, filter.tags, filter.where, isFair]);
     const known = claims.queues.get(text);
     if (known !== undefined) return known;
     const conditions = filter.where?.length ?? 0;
@@ -183,6 +183,7 @@ export class ClaimDesk implements StateFollower {
       objects: new FreeObjects(ns, filter),
       reader: () => this.replica.reader,
       taken: claims.taken,
+      isFair,
       whenTurn: (read) => this.options.pageTurns.read({ ns }, Infinity, read),
     });
     const used = { queue, conditions, usedMs: this.options.clock.monotonicMs() };

@@ -4,12 +4,15 @@ import type { FreeObject, FreeObjects, StateReader } from '#state-machine';
 
 /** Ids of free objects that a queue keeps in memory. At least as many as one claim can take. */
 const READY_IDS = 128;
+/** Ids that a fair queue keeps for its next round. If there are more, that round searches the state. */
+const NEXT_ROUND_IDS = 1_024;
 
 export interface ClaimQueueOptions {
   readonly objects: FreeObjects;
   readonly reader: () => StateReader;
   /** Ids that are being claimed by any queue of the namespace. */
   readonly taken: Set<string>;
+  readonly isFair: boolean;
   /** Reads from the state when it is the namespace's turn. */
   readonly whenTurn: (read: () => void) => Promise<void>;
 }
@@ -29,9 +32,14 @@ export interface WaitingClaim {
  * Invariant: `ready` contains every free object with an id up to `through`, except those that are being claimed or
  * about to be examined by {@link examine}. The state is therefore searched once, not for each claim, however many
  * objects are leased or not due.
+ *
+ * A fair queue works in rounds: an object that becomes free behind the search waits in `nextRound`, in the order of
+ * arrival, until `ready` is used up. Low ids that become free again and again then can't starve the others.
  */
 export class ClaimQueue {
   private readonly ready: string[] = [];
+  /** `undefined` if it has become too large. */
+  private nextRound: Set<string> | undefined = new Set();
   /** No id is empty, so nothing has been searched yet. */
   private through = '';
   private isComplete = false;
@@ -65,11 +73,13 @@ export class ClaimQueue {
     this.ready.length = 0;
     this.through = '';
     this.isComplete = false;
+    this.nextRound = new Set();
     this.serve();
   }
 
   /** Updates the queue after an object was changed, leased, released or became due. */
   examine(id: string): void {
+    if (this.options.isFair) return this.examineForNextRound(id);
     const { ready } = this;
     const at = placeOf(ready, id);
     const isReady = ready[at] === id;
@@ -87,6 +97,14 @@ export class ClaimQueue {
     this.isComplete = false;
   }
 
+  /** An id that is no longer free may stay in `ready`, because {@link take} checks each one. */
+  private examineForNextRound(id: string): void {
+    const { nextRound } = this;
+    if (nextRound === undefined || (!this.isComplete && compareUtf8(id, this.through) > 0)) return;
+    if (this.find(id) === undefined) nextRound.delete(id);
+    else if (nextRound.add(id).size > NEXT_ROUND_IDS) this.nextRound = undefined;
+  }
+
   /** Gives free objects to waiting clients. Must be called after {@link examine}. */
   serve(): void {
     for (let next = this.waiting[0]; next !== undefined; next = this.waiting[0]) {
@@ -96,6 +114,10 @@ export class ClaimQueue {
         this.waiting.shift();
         next.give(objects);
       } else if (this.isComplete) {
+        if (this.nextRound === undefined) return this.restart();
+        this.ready.push(...this.nextRound);
+        this.nextRound.clear();
+        if (this.ready.length > 0) continue;
         const late = this.waiting.filter(({ isLate }) => isLate);
         for (const claim of late) {
           this.leave(claim);
