@@ -6,10 +6,14 @@ import { removeStream } from '../streams/stored-streams';
 import { readStreamRow } from '../streams/stream-row';
 
 /**
- * An object of this type owns the stream that the last segment of its id names. Such streams have random ids, so nothing
- * leads to them once the object is erased. See the FORMAT.md of the LangGraph adapter.
+ * Returns the id of the stream that an object owns. Such streams have random ids, so nothing leads to them once the
+ * object is erased. See the FORMAT.md of the LangGraph adapter, and that of runs.
  */
-const OWNER_TYPE = 'langgraph.stream';
+function ownedStream(owner: Pick<ChangeRow, 'id' | 'labels'>): string | undefined {
+  const { type, tags } = readLabels(owner.labels);
+  if (type === 'runs.run') return tags['events'];
+  return type === 'langgraph.stream' ? decodeUtf8(owner.id).split('/').at(-1) : undefined;
+}
 
 /** Deletes the stream that an object owns, like an expiry. Returns whether there was one. */
 export function removeOwnedStream(
@@ -18,8 +22,8 @@ export function removeOwnedStream(
   owner: Pick<ChangeRow, 'id' | 'labels'>,
   tsMs: number,
 ): boolean {
-  if (readLabels(owner.labels).type !== OWNER_TYPE) return false;
-  const id = decodeUtf8(owner.id).split('/').at(-1) ?? '';
+  const id = ownedStream(owner);
+  if (id === undefined) return false;
   const stream = readStreamRow(state.rows, ns, id);
   return stream !== undefined && removeStream(state, ns, { id, stream }, tsMs);
 }

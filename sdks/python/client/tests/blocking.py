@@ -6,7 +6,7 @@ import asyncio
 import inspect
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
-from types import TracebackType
+from types import AsyncGeneratorType, TracebackType
 from typing import Any, cast
 
 import agentstate
@@ -18,9 +18,11 @@ _WRAPPED = (
     agentstate.AsyncMirror,
     agentstate.AsyncNamespace,
     agentstate.AsyncPages,
+    agentstate.AsyncRuns,
     agentstate.AsyncStream,
     agentstate.AsyncStreamReader,
     agentstate.AsyncWatch,
+    AsyncGeneratorType,
 )
 
 

@@ -28,6 +28,7 @@ import type {
   ReadOptions,
   WriteOptions,
 } from './request-options.js';
+import { Runs, type RunsOptions } from './runs/runs.js';
 import {
   Embedder,
   type NamespaceOptions,
@@ -318,6 +319,11 @@ export class Client {
     options?: WorkOptions,
   ): Promise<void> {
     return this.namespace<Body>(ns).work(handler, options);
+  }
+
+  /** Returns the runs of a namespace. Sends no request. */
+  runs<Input = unknown, Output = unknown>(ns: string, options?: RunsOptions): Runs<Input, Output> {
+    return new Runs(this.namespace(ns), this.#parts.order, options);
   }
 
   /** Returns the holder of a lease. Throws `NotFoundError` if no client holds it. */

@@ -111,6 +111,19 @@ export class LeaseHeldError extends ConflictError {
 export class LeaseLostError extends ConflictError {}
 /** 409 `namespace_not_empty`: the target of a fork has objects, streams or leases. */
 export class NamespaceNotEmptyError extends ConflictError {}
+/** The thread has an unfinished run, and `ifBusy` is `reject`; or its queue is full. */
+export class ThreadBusyError extends ConflictError {}
+/** The question has an answer. Only that one counts. */
+export class AlreadyAnsweredError extends ConflictError {
+  /** @internal */
+  constructor(
+    detail: string,
+    /** The author of the first answer. */
+    readonly by: string | null,
+  ) {
+    super({ status: 409, code: 'already_answered', detail });
+  }
+}
 /** 409 `merge_conflict`: both sides changed the same objects. The merge changed nothing. */
 export class MergeConflictError extends ConflictError {
   /** The first conflicts, in order of their ids. */
@@ -153,6 +166,8 @@ export class ServerError extends ApiError {}
 export class ConnectionError extends AgentStateError {}
 /** No response in time, also after retries. A write may or may not have been applied. */
 export class TimeoutError extends ConnectionError {}
+/** A run has neither finished nor begun to wait in time. It continues. */
+export class WaitTimeoutError extends TimeoutError {}
 /** The TLS handshake failed because of a certificate, and the request was not sent. Only other endpoints are tried. */
 export class CertificateError extends ConnectionError {}
 /** A response that no node sends: a redirect, invalid JSON, an endless line. Check the proxies and the endpoint. */
@@ -161,6 +176,23 @@ export class ProtocolError extends AgentStateError {}
 export class IntegrityError extends AgentStateError {}
 /** An invalid option or argument. */
 export class ConfigurationError extends AgentStateError {}
+
+/** A function of `once` with `repeat: false` has started before, but has no result. It may have had an effect. */
+export class OnceInterruptedError extends AgentStateError {
+  /** @internal */
+  constructor(
+    name: string,
+    /** The idempotency key that the function got. */
+    readonly key: string,
+  ) {
+    super(
+      `step ${JSON.stringify(name)} has started before, but has no result; check whether it had an effect`,
+    );
+  }
+}
+
+/** Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it. */
+export class RunInterrupted extends AgentStateError {}
 
 /**
  * A watch was interrupted and cannot resume automatically. After `overflow` (the program reads too slowly), watch again

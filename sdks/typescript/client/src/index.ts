@@ -2,6 +2,7 @@
 export { Client } from './client.js';
 export {
   AgentStateError,
+  AlreadyAnsweredError,
   ApiError,
   AuthenticationError,
   CertificateError,
@@ -19,6 +20,7 @@ export {
   MergeConflictError,
   NamespaceNotEmptyError,
   NotFoundError,
+  OnceInterruptedError,
   OutcomeUnknownError,
   PayloadTooLargeError,
   PermissionDeniedError,
@@ -28,11 +30,14 @@ export {
   RateLimitedError,
   RegionNotAllowedError,
   ResyncRequired,
+  RunInterrupted,
   ServerError,
   StorageFullError,
+  ThreadBusyError,
   TimeoutError,
   UnavailableError,
   UnknownRouteError,
+  WaitTimeoutError,
 } from './errors.js';
 export { JsonNumber, parseJson, stringifyJson } from './json.js';
 export type { Fence } from './lease/fence.js';
@@ -74,6 +79,25 @@ export type {
   ReadOptions,
   WriteOptions,
 } from './request-options.js';
+export { currentRun, type OnceOptions, type RunContext, type RunHandler } from './runs/context.js';
+export {
+  type OutputEvent,
+  type Run,
+  type RunAnswer,
+  type RunEvent,
+  type RunQuestion,
+  type RunStatus,
+  validOutput,
+} from './runs/format.js';
+export type {
+  EventsOptions,
+  ListRunsOptions,
+  Runs,
+  RunsOptions,
+  SendOptions,
+  WaitOptions,
+} from './runs/runs.js';
+export type { ServeOptions } from './runs/turn.js';
 export { getFile, putFile, type PutFileOptions } from './streams/files.js';
 export type { StreamReader, StreamReadOptions } from './streams/reader.js';
 export type {

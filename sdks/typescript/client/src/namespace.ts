@@ -8,7 +8,7 @@ import {
   ProtocolError,
 } from './errors.js';
 import { encodedId, randomId } from './ids.js';
-import type { Fence } from './lease/fence.js';
+import { type Fence, fenceHeaders } from './lease/fence.js';
 import { Lease, type LeaseRecord, RENEWALS_PER_TTL } from './lease/lease.js';
 import type { LeaseOptions } from './lease/options.js';
 import { TASK_VERSIONS } from './lease/task-version.js';
@@ -464,6 +464,7 @@ export class Namespace<Body = unknown> {
       ttl: ttlSeconds,
       ...(filter && { filter }),
       ...(limit !== undefined && { limit }),
+      ...(options.fair && { fair: true }),
       wait_seconds: Math.ceil(waitMs / 1_000),
     };
     const answer = await this.send('POST', '/claim', body, writeHeaders(options), { ...options, waitMs });
@@ -691,19 +692,10 @@ function conditionHeaders(options: WriteOptions | undefined): Record<string, str
   if (key !== undefined) headers['idempotency-key'] = key;
   if (options?.ifMatch !== undefined) headers['if-match'] = `"${options.ifMatch}"`;
   if (options?.ifNoneMatch) headers['if-none-match'] = options.ifNoneMatch;
+  // If the lease is already known to be lost, no request is sent.
+  if (options?.lease instanceof Lease) options.lease.signal.throwIfAborted();
   if (options?.lease !== undefined) Object.assign(headers, fenceHeaders(options.lease));
   return headers;
-}
-
-/** Throws the reason if the lease is already known to be lost, without sending a request. */
-function fenceHeaders(lease: Fence): Record<string, string> {
-  if (lease instanceof Lease) lease.signal.throwIfAborted();
-  // HTTP removes spaces at the ends of a header.
-  if (/^ | $/.test(lease.key))
-    return { 'if-resource-encoded': encodeURIComponent(lease.key), 'if-fence': `${lease.token}` };
-  // `fetch` sends each character of a header as one byte, and the server expects UTF-8.
-  const key = String.fromCharCode(...new TextEncoder().encode(lease.key));
-  return { 'if-resource': key, 'if-fence': `${lease.token}` };
 }
 
 function positionOf({ headers }: JsonAnswer): number | undefined {

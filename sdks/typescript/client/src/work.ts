@@ -17,6 +17,8 @@ export interface ClaimOptions extends CallOptions {
   readonly filter?: Filter;
   /** The maximum number of objects, up to 100. Default 1. */
   readonly limit?: number;
+  /** Objects take turns, so that low ids can't starve the others. Default: the lowest id first. */
+  readonly fair?: boolean;
   /** Milliseconds to wait for an object if none is free, rounded up to seconds. Default 0. */
   readonly waitMs?: number;
   /** Seconds until the leases expire unless they are renewed. The client renews them automatically. Default 30. */
@@ -87,10 +89,10 @@ interface WorkView {
 }
 
 /** Shorter than the idle timeout of most proxies. */
-const CLAIM_WAIT_MS = 50_000;
+export const CLAIM_WAIT_MS = 50_000;
 const CLAIM_GRACE_MS = 500;
-const MAX_RETRY_DELAY_MS = 300_000;
-const OUTAGE_DELAYS = { baseDelayMs: 500, maxDelayMs: 10_000 };
+export const MAX_RETRY_DELAY_MS = 300_000;
+export const OUTAGE_DELAYS = { baseDelayMs: 500, maxDelayMs: 10_000 };
 /** A handler that writes its task without the lease replaces it in every run, which must not be a tight loop. */
 const REPLACED_DELAYS = { baseDelayMs: 2, maxDelayMs: 1_000 };
 const TAG_BYTES = 256;
@@ -156,8 +158,8 @@ async function claimUntil<Body, View extends WorkView>(
 }
 
 /** A young claim may already have a task. If it were aborted, that would use up an attempt and block it for a TTL. */
-async function claimWithGrace<Body>(
-  place: Workplace<Body, WorkView>,
+export async function claimWithGrace<Body>(
+  place: Pick<Workplace<Body, WorkView>, 'claim'>,
   options: ClaimOptions,
   signal: AbortSignal,
 ): Promise<readonly Claimed<Body>[]> {
@@ -328,7 +330,7 @@ function abandoned(error: unknown): MergePatch {
 }
 
 /** A program can throw any value, also one that has no text. */
-function textOf(error: unknown): string {
+export function textOf(error: unknown): string {
   try {
     if (typeof error !== 'object' || error === null) return String(error);
     const { message, name } = error as { readonly message?: unknown; readonly name?: unknown };

@@ -16,6 +16,7 @@ from .client import Client, Namespace
 from .erasure import ErasedNode, Erasure, ErasureReceipt
 from .errors import (
     AgentStateError,
+    AlreadyAnsweredError,
     ApiError,
     AuthenticationError,
     CertificateError,
@@ -32,6 +33,7 @@ from .errors import (
     MergeConflictError,
     NamespaceNotEmptyError,
     NotFoundError,
+    OnceInterruptedError,
     OutcomeUnknownError,
     PayloadTooLargeError,
     PermissionDeniedError,
@@ -40,11 +42,14 @@ from .errors import (
     RateLimitedError,
     RegionNotAllowedError,
     ResyncRequired,
+    RunInterrupted,
     ServerError,
     StorageFullError,
+    ThreadBusyError,
     TimeoutError,
     UnavailableError,
     UnknownRouteError,
+    WaitTimeoutError,
 )
 from .forks import Difference, DiffOptions, Fork, ForkOptions, ForkOrigin, Merge, MergeOptions, TimedPosition, Timeline
 from .lease import AsyncClaimed, AsyncLease, Claimed, Lease
@@ -91,6 +96,7 @@ from .options import (
     QueryOptions,
     ReadOptions,
     Retry,
+    ServeOptions,
     StreamExpiry,
     StreamReadOptions,
     Token,
@@ -99,6 +105,9 @@ from .options import (
     WriteOptions,
 )
 from .pages import AsyncPages, Pages
+from .runs import AsyncRuns, Runs
+from .runs._format import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, valid_output
+from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
 from .tokens import TokenLimits, derive_token
@@ -109,6 +118,7 @@ __version__ = "0.1.0"
 
 __all__ = [
     "AgentStateError",
+    "AlreadyAnsweredError",
     "Answer",
     "ApiError",
     "AsyncClaimed",
@@ -118,6 +128,8 @@ __all__ = [
     "AsyncMirror",
     "AsyncNamespace",
     "AsyncPages",
+    "AsyncRunContext",
+    "AsyncRuns",
     "AsyncStream",
     "AsyncStreamReader",
     "AsyncWatch",
@@ -183,6 +195,7 @@ __all__ = [
     "NamespaceTotals",
     "NamespacesOptions",
     "NotFoundError",
+    "OnceInterruptedError",
     "OutcomeUnknownError",
     "Page",
     "PageOptions",
@@ -203,8 +216,17 @@ __all__ = [
     "ResyncEvent",
     "ResyncRequired",
     "Retry",
+    "Run",
+    "RunAnswer",
+    "RunContext",
+    "RunEvent",
+    "RunInterrupted",
+    "RunQuestion",
+    "RunStatus",
+    "Runs",
     "SearchHit",
     "SearchOptions",
+    "ServeOptions",
     "ServerError",
     "StorageFullError",
     "StoredObject",
@@ -213,6 +235,7 @@ __all__ = [
     "StreamInfo",
     "StreamReadOptions",
     "StreamReader",
+    "ThreadBusyError",
     "TimedPosition",
     "Timeline",
     "TimeoutError",
@@ -223,6 +246,7 @@ __all__ = [
     "VectorField",
     "VectorSettings",
     "Version",
+    "WaitTimeoutError",
     "Watch",
     "WatchEvent",
     "WatchOptions",
@@ -231,5 +255,7 @@ __all__ = [
     "WorkOptions",
     "WorkResult",
     "WriteOptions",
+    "current_run",
     "derive_token",
+    "valid_output",
 ]

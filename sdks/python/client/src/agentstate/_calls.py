@@ -35,7 +35,7 @@ from .models import (
     Version,
     WireModel,
 )
-from .options import BatchOptions, CallOptions, ClaimOptions, GetOptions, LeaseOptions, ReadOptions, WriteOptions
+from .options import BatchOptions, CallOptions, ClaimOptions, Fence, GetOptions, LeaseOptions, ReadOptions, WriteOptions
 from .search import SearchHit, SearchOptions, VectorSettings
 
 Result = TypeVar("Result")
@@ -347,7 +347,7 @@ def claim(ns: str, options: ClaimOptions) -> Call[list[ClaimRecord]]:
     """Claims free objects. The response has no body if there is none."""
     check_filter(options.get("filter", {}))
     content = {"owner": options.get("owner") or random_name(), "ttl": ttl_of(options)}
-    content.update({name: options[name] for name in ("filter", "limit") if name in options})
+    content.update({name: options[name] for name in ("filter", "limit", "fair") if name in options})
     wait = math.ceil(options.get("wait", 0.0))
     parse = _page(_CLAIMS)
     call = _write(
@@ -487,13 +487,18 @@ def _write_headers(options: WriteOptions) -> dict[str, str]:
         check = getattr(lease, "raise_if_lost", None)
         if check is not None:
             check()
-        # HTTP removes spaces at the ends of a header.
-        if lease.key != lease.key.strip(" "):
-            headers["if-resource-encoded"] = quote(lease.key, safe="")
-        else:
-            headers["if-resource"] = lease.key
-        headers["if-fence"] = str(lease.token)
+        headers.update(fence_headers(lease))
     return headers
+
+
+def fence_headers(lease: Fence | None) -> dict[str, str]:
+    """Returns the headers of a write that needs a lease."""
+    if lease is None:
+        return {}
+    # HTTP removes spaces at the ends of a header.
+    if lease.key != lease.key.strip(" "):
+        return {"if-resource-encoded": quote(lease.key, safe=""), "if-fence": str(lease.token)}
+    return {"if-resource": lease.key, "if-fence": str(lease.token)}
 
 
 def _at(options: GetOptions) -> dict[str, str]:

@@ -62,6 +62,7 @@ from .options import (
     settings_of,
 )
 from .pages import AsyncPages
+from .runs import AsyncRuns
 from .search import AsyncEmbed, Embedder, SearchHit, SearchOptions, VectorSettings
 from .streams import AsyncStream
 from .tokens import ParentToken, TokenLimits, derive_token
@@ -252,9 +253,9 @@ class AsyncNamespace:
         """Keeps an up-to-date copy of the namespace, or of the result of a query, in memory."""
         return AsyncMirror(self._transport, self.name, prefix, filter)
 
-    def stream(self, id: str) -> AsyncStream:
-        """Returns an object that writes and reads a stream."""
-        return AsyncStream(self._transport, self.name, id)
+    def stream(self, id: str, *, lease: Fence | None = None) -> AsyncStream:
+        """Returns an object that writes and reads a stream. With a lease, it appends only while that is held."""
+        return AsyncStream(self._transport, self.name, id, lease)
 
     async def lease(self, key: str, **options: Unpack[LeaseOptions]) -> AsyncLease:
         """Acquires a lease and renews it until it is released: ``async with await ns.lease(…) as lease``."""
@@ -520,9 +521,13 @@ class AsyncClient:
         """Keeps an up-to-date copy of a namespace, or of the result of a query, in memory."""
         return AsyncMirror(self._transport, ns, prefix, filter)
 
-    def stream(self, ns: str, id: str) -> AsyncStream:
-        """Returns an object that writes and reads a stream."""
-        return AsyncStream(self._transport, ns, id)
+    def stream(self, ns: str, id: str, *, lease: Fence | None = None) -> AsyncStream:
+        """Returns an object that writes and reads a stream. With a lease, it appends only while that is held."""
+        return AsyncStream(self._transport, ns, id, lease)
+
+    def runs(self, ns: str, *, retention_seconds: int = 7 * 86_400) -> AsyncRuns:
+        """Returns the runs of a namespace. Those that it sends expire ``retention_seconds`` after their end."""
+        return AsyncRuns(self._transport, self.namespace(ns), retention_seconds)
 
     async def lease(self, ns: str, key: str, **options: Unpack[LeaseOptions]) -> AsyncLease:
         """Acquires a lease and renews it until it is released: ``async with await client.lease(…) as lease``."""

@@ -63,6 +63,7 @@ from .options import (
     settings_of,
 )
 from .pages import Pages
+from .runs import Runs
 from .search import Embed, Embedder, SearchHit, SearchOptions, VectorSettings
 from .streams import Stream
 from .tokens import ParentToken, TokenLimits, derive_token
@@ -246,9 +247,9 @@ class Namespace:
         """Keeps an up-to-date copy of the namespace, or of the result of a query, in memory."""
         return Mirror(self._transport, self.name, prefix, filter)
 
-    def stream(self, id: str) -> Stream:
-        """Returns an object that writes and reads a stream."""
-        return Stream(self._transport, self.name, id)
+    def stream(self, id: str, *, lease: Fence | None = None) -> Stream:
+        """Returns an object that writes and reads a stream. With a lease, it appends only while that is held."""
+        return Stream(self._transport, self.name, id, lease)
 
     def lease(self, key: str, **options: Unpack[LeaseOptions]) -> Lease:
         """Acquires a lease and renews it until it is released: ``with ns.lease(…) as lease``."""
@@ -507,9 +508,13 @@ class Client:
         """Keeps an up-to-date copy of a namespace, or of the result of a query, in memory."""
         return Mirror(self._transport, ns, prefix, filter)
 
-    def stream(self, ns: str, id: str) -> Stream:
-        """Returns an object that writes and reads a stream."""
-        return Stream(self._transport, ns, id)
+    def stream(self, ns: str, id: str, *, lease: Fence | None = None) -> Stream:
+        """Returns an object that writes and reads a stream. With a lease, it appends only while that is held."""
+        return Stream(self._transport, ns, id, lease)
+
+    def runs(self, ns: str, *, retention_seconds: int = 7 * 86_400) -> Runs:
+        """Returns the runs of a namespace. Those that it sends expire ``retention_seconds`` after their end."""
+        return Runs(self._transport, self.namespace(ns), retention_seconds)
 
     def lease(self, ns: str, key: str, **options: Unpack[LeaseOptions]) -> Lease:
         """Acquires a lease and renews it until it is released: ``with client.lease(…) as lease``."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 from typing import Any, Literal
 
 
@@ -86,6 +87,19 @@ class MergeConflictError(ConflictError):
         return list(self.problem.get("conflicts", []))
 
 
+class ThreadBusyError(ConflictError):
+    """The thread has an unfinished run, and ``if_busy`` is ``reject``; or its queue is full."""
+
+
+class AlreadyAnsweredError(ConflictError):
+    """The question has an answer. Only that one counts."""
+
+    @property
+    def by(self) -> str | None:
+        """The author of the first answer."""
+        return self.problem.get("by")
+
+
 class CompactedError(ApiError):
     """410: compaction has removed the requested part of the history; or the stream was deleted, but has forks."""
 
@@ -144,6 +158,10 @@ class TimeoutError(ConnectionError):
     """No response in time, also after retries. A write may or may not have been applied."""
 
 
+class WaitTimeoutError(TimeoutError, builtins.TimeoutError):
+    """A run has neither finished nor begun to wait in time. It continues."""
+
+
 class CertificateError(ConnectionError):
     """A certificate failed the TLS handshake, and the request was not sent. Only other endpoints are tried."""
 
@@ -158,6 +176,22 @@ class IntegrityError(AgentStateError):
 
 class ConfigurationError(AgentStateError):
     """An invalid option or argument."""
+
+
+class OnceInterruptedError(AgentStateError):
+    """A function of ``once`` with ``repeat=False`` has started before, but has no result. It may have had an effect."""
+
+    def __init__(self, name: str, key: str) -> None:
+        self.key = key
+        """The idempotency key that the function got."""
+        super().__init__(name, key)
+
+    def __str__(self) -> str:
+        return f"step {self.args[0]!r} has started before, but has no result; check whether it had an effect"
+
+
+class RunInterrupted(BaseException):
+    """Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it."""
 
 
 class ResyncRequired(AgentStateError):

@@ -182,6 +182,8 @@ class ClaimOptions(CallOptions, total=False):
     """The objects to claim. Default: all."""
     limit: int
     """The maximum number of objects, up to 100. Default 1."""
+    fair: bool
+    """Objects take turns, so that low ids can't starve the others. Default: the lowest id first."""
     wait: float
     """Seconds to wait for an object if none is free, up to 240. Default 0."""
     ttl_seconds: float
@@ -205,6 +207,21 @@ class WorkOptions(TypedDict, total=False):
     """The name of the worker, shown as the owner of its leases. Default: a random name."""
     on_error: Callable[[BaseException, Union[StoredObject, None]], None]
     """Receives the errors of handlers and requests, with their tasks. Default: logs those of tasks."""
+
+
+class ServeOptions(TypedDict, total=False):
+    """Options of ``serve``."""
+
+    ttl_seconds: float
+    """Seconds after which another worker continues the runs of a worker that died. Default 15."""
+    max_attempts: int
+    """The number of failed attempts after which a run fails. Default 5."""
+    retry_delay: float
+    """Seconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1."""
+    owner: str
+    """The name of the worker. Default: the name of the host and the process id."""
+    on_error: Callable[[BaseException, Union[str, None]], None]
+    """Receives the errors of handlers and requests, with the ids of their runs. Default: logs those of runs."""
 
 
 class WatchOptions(FilterOptions, total=False):

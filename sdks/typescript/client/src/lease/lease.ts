@@ -34,6 +34,7 @@ export class Lease implements Fence, AsyncDisposable {
   private readonly lostController = new AbortController();
   private readonly releaseController = new AbortController();
   private readonly renewals: Promise<void>;
+  private expiresAtMs = 0;
 
   /** @internal */
   constructor(
@@ -71,6 +72,11 @@ export class Lease implements Fence, AsyncDisposable {
     return !this.lostController.signal.aborted && !this.releaseController.signal.aborted;
   }
 
+  /** After a pause of the process, this is true before the renewals notice the loss. @internal */
+  get isOverdue(): boolean {
+    return performance.now() >= this.expiresAtMs;
+  }
+
   /** Releases the lease, so that other clients can acquire it at once. Also resolves if it was already lost. */
   async release(): Promise<void> {
     if (this.releaseController.signal.aborted) return;
@@ -96,23 +102,23 @@ export class Lease implements Fence, AsyncDisposable {
 
   private async renewUntilStopped(requestedMs: number): Promise<void> {
     const ttlMs = this.ttlSeconds * 1_000;
-    let expiresAtMs = requestedMs + ttlMs;
+    this.expiresAtMs = requestedMs + ttlMs;
     let renewAtMs = requestedMs + ttlMs / RENEWALS_PER_TTL;
     const { signal } = this.releaseController;
     while (!signal.aborted) {
       try {
-        await wait(Math.max(0, Math.min(renewAtMs, expiresAtMs) - performance.now()), signal);
+        await wait(Math.max(0, Math.min(renewAtMs, this.expiresAtMs) - performance.now()), signal);
       } catch {
         return;
       }
       const sentMs = performance.now();
-      if (sentMs >= expiresAtMs) return this.lose(expiredError(this.record.key));
+      if (sentMs >= this.expiresAtMs) return this.lose(expiredError(this.record.key));
       // The renewal is aborted when the lease expires, because its response would come too late.
       const timeout = new AbortController();
-      const timer = setTimeout(() => timeout.abort(expiredError(this.record.key)), expiresAtMs - sentMs);
+      const timer = setTimeout(() => timeout.abort(expiredError(this.record.key)), this.expiresAtMs - sentMs);
       try {
         this.record = await this.requests.renew(this.record, this.ttlSeconds, timeout.signal);
-        expiresAtMs = sentMs + ttlMs;
+        this.expiresAtMs = sentMs + ttlMs;
         renewAtMs = sentMs + ttlMs / RENEWALS_PER_TTL;
       } catch (error) {
         if (error instanceof ApiError && !isTransient(error)) return this.lose(error);

@@ -1,5 +1,6 @@
 import { ApiError, CompactedError, ConfigurationError, NotFoundError } from '../errors.js';
 import { encodedId, randomId } from '../ids.js';
+import { type Fence, fenceHeaders } from '../lease/fence.js';
 import type { RetryOptions } from '../options.js';
 import type { SharedRequests } from '../sharing/shared-requests.js';
 import type { OutgoingRequest } from '../transport/transport.js';
@@ -24,6 +25,8 @@ import {
 export interface StreamOptions {
   /** Aborts all calls and loops of this stream object, which throw the signal's reason. */
   readonly signal?: AbortSignal;
+  /** Appends succeed only while this lease is held; they throw `FenceStaleError` otherwise. */
+  readonly lease?: Fence;
 }
 
 /** When a stream is deleted automatically. Default: never, and for a fork the same as for its source. */
@@ -80,6 +83,7 @@ export interface StreamInfo {
  */
 export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   private readonly path: string;
+  private readonly fence: Readonly<Record<string, string>>;
   private writer: Promise<{ readonly kind: ContentKind; readonly appends: Appends }> | undefined;
 
   /** @internal */
@@ -96,6 +100,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
     private readonly options: StreamOptions = {},
   ) {
     this.path = `/v1/${encodeURIComponent(ns)}/streams/${encodedId(id)}`;
+    this.fence = options.lease ? fenceHeaders(options.lease) : {};
   }
 
   /** Creates the stream, and returns this object. Does nothing if it exists, is open and has the same options. */
@@ -131,11 +136,22 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
   /** Closes the stream, optionally after a last append. Does nothing if it is closed and there is no last append. */
   async close(last?: Chunk): Promise<void> {
     if (last === undefined && this.writer === undefined) {
-      await this.send({ method: 'POST', path: this.path, headers: { 'stream-closed': 'true' } });
+      await this.send({
+        method: 'POST',
+        path: this.path,
+        headers: { 'stream-closed': 'true', ...this.fence },
+      });
       return;
     }
     const { kind, appends } = await this.writing();
     await appends.add(last === undefined ? new Uint8Array() : encoded(last, kind), true);
+  }
+
+  /** Closes the stream if it is open, and gives it a time to live. @internal */
+  async closeFor(ttlSeconds: number): Promise<void> {
+    const headers = { 'stream-closed': 'true', ...headersOf({ ttlSeconds }) };
+    const request = { method: 'POST', path: this.path, headers };
+    await this.client.requests.send(this.ns, { op: 'append', id: this.id }, request, this.options.signal);
   }
 
   /** Returns the state of the stream. Throws `NotFoundError` if there is none. */
@@ -226,6 +242,7 @@ export class Stream<Chunk = unknown> implements AsyncIterable<Chunk> {
       const { signal } = this.options;
       if (signal?.aborted) throw reasonOf(signal);
       const { path } = this;
+      Object.assign(headers, this.fence);
       if (body.length > 0) headers['content-type'] = contentType;
       const request =
         body.length > 0 ? { method: 'POST', path, headers, body } : { method: 'POST', path, headers };

@@ -11,6 +11,7 @@ from typing import Any
 from typing_extensions import Self, Unpack
 
 from .._answers import Answer, Request
+from .._calls import fence_headers
 from .._concurrency.per_loop import PerLoop
 from .._concurrency.per_process import PerProcess
 from .._concurrency.runtimes import complete, result_of
@@ -19,7 +20,7 @@ from .._retries.attempts import is_transient
 from .._transport import AsyncTransport, Transport
 from ..errors import AgentStateError, ApiError, CompactedError, ConflictError, ConnectionError, NotFoundError
 from ..models import StreamInfo
-from ..options import CreateStreamOptions, ForkStreamOptions, StreamReadOptions
+from ..options import CreateStreamOptions, Fence, ForkStreamOptions, StreamReadOptions
 from . import _core
 from ._appends import Appends
 from ._content import Kind
@@ -103,8 +104,9 @@ class Stream:
     ```
     """
 
-    def __init__(self, transport: Transport, ns: str, id: str) -> None:
+    def __init__(self, transport: Transport, ns: str, id: str, lease: Fence | None = None) -> None:
         self._transport = transport
+        self._fence = fence_headers(lease)
         self._ns = ns
         self._path = stream_path(ns, id)
         self._producers = PerProcess(_Producer)
@@ -117,9 +119,10 @@ class Stream:
         Does nothing if it exists, is open and has the same options.
         """
         response = self._transport.send(_core.create(self._path, options))
+        content_type = response.headers.get("content-type", "")
         producer = self._producers.get()
         with producer.preparing:
-            producer.appends = producer.appends or Appends(self._path, response.headers.get("content-type", ""))
+            producer.appends = producer.appends or Appends(self._path, content_type, self._fence)
         return self
 
     def append(self, data: Any) -> None:
@@ -149,7 +152,7 @@ class Stream:
     def close(self, last: Any = None) -> None:
         """Closes the stream, optionally after a last append. Without one, it does nothing if the stream is closed."""
         if last is None and self._producers.get().appends is None:
-            self._transport.send(Request("POST", self._path, {"stream-closed": "true"}))
+            self._transport.send(Request("POST", self._path, {**self._fence, "stream-closed": "true"}))
             return
         appends = self._writer()
         self._send_until(appends, appends.close() if last is None else appends.add(last, True))
@@ -228,7 +231,7 @@ class Stream:
         producer = self._producers.get()
         with producer.preparing:
             if producer.appends is None:
-                producer.appends = Appends(self._path, self.head().content_type)
+                producer.appends = Appends(self._path, self.head().content_type, self._fence)
             return producer.appends
 
     def _send_until(self, appends: Appends, done: Future[None]) -> None:
@@ -268,8 +271,9 @@ class AsyncStream:
     A loop over it yields all content, then new content as it arrives, and ends when the stream is closed.
     """
 
-    def __init__(self, transport: AsyncTransport, ns: str, id: str) -> None:
+    def __init__(self, transport: AsyncTransport, ns: str, id: str, lease: Fence | None = None) -> None:
         self._transport = transport
+        self._fence = fence_headers(lease)
         self._ns = ns
         self._path = stream_path(ns, id)
         self._producers = PerLoop(_AsyncProducer)
@@ -282,8 +286,9 @@ class AsyncStream:
         Does nothing if it exists, is open and has the same options.
         """
         response = await self._transport.send(_core.create(self._path, options))
+        content_type = response.headers.get("content-type", "")
         producer = self._producers.get()
-        producer.appends = producer.appends or Appends(self._path, response.headers.get("content-type", ""))
+        producer.appends = producer.appends or Appends(self._path, content_type, self._fence)
         return self
 
     async def append(self, data: Any) -> None:
@@ -316,7 +321,7 @@ class AsyncStream:
     async def close(self, last: Any = None) -> None:
         """Closes the stream, optionally after a last append. Without one, it does nothing if the stream is closed."""
         if last is None and self._producers.get().appends is None:
-            await self._transport.send(Request("POST", self._path, {"stream-closed": "true"}))
+            await self._transport.send(Request("POST", self._path, {**self._fence, "stream-closed": "true"}))
             return
         appends = await self._writer()
         await self._sent(appends, appends.close() if last is None else appends.add(last, True))
@@ -398,7 +403,7 @@ class AsyncStream:
         producer = self._producers.get()
         async with producer.preparing:
             if producer.appends is None:
-                producer.appends = Appends(self._path, (await self.head()).content_type)
+                producer.appends = Appends(self._path, (await self.head()).content_type, self._fence)
             return producer.appends
 
     async def _sent(self, appends: Appends, done: Future[None]) -> None:

@@ -36,7 +36,8 @@ class Appends:
     The server recognizes a repeated request by its epoch and sequence number.
     """
 
-    def __init__(self, path: str, content_type: str) -> None:
+    def __init__(self, path: str, content_type: str, fence: dict[str, str]) -> None:
+        self._fence = fence
         self._path = path
         self._content_type = content_type
         self._kind = content_kind(content_type)
@@ -122,7 +123,7 @@ class Appends:
             return self._request(self._queue[: self._sent]) if self._sent > 0 else None
 
     def _request(self, batch: list[_Append]) -> Request:
-        headers = {"stream-closed": "true"} if batch[-1].is_last else {}
+        headers = {**self._fence, "stream-closed": "true"} if batch[-1].is_last else {**self._fence}
         parts = [append.data for append in batch if append.data]
         if not parts:
             # The request only closes the stream, which can be repeated.

@@ -1,0 +1,60 @@
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import path from 'node:path';
+import { createInterface } from 'node:readline';
+
+const SDKS = path.join(__dirname, '../../sdks');
+const PYTHON = path.join(SDKS, 'python/client/.venv/bin/python');
+
+/** A call of a function of `once`. */
+export interface Effect {
+  readonly run: string;
+  readonly name: string;
+  readonly key: string;
+}
+
+interface Options {
+  readonly endpoints: readonly string[];
+  readonly ns: string;
+  readonly ttlSeconds: number;
+  readonly maxAttempts: number;
+}
+
+/** A process with the scripted worker of sdks/runs. `async` and `sync` are the two clients of Python. */
+export class RunWorker {
+  readonly effects: Effect[] = [];
+  process: ChildProcess;
+
+  constructor(
+    readonly name: 'typescript' | 'async' | 'sync',
+    private readonly options: Options,
+  ) {
+    if (name !== 'typescript') execFileSync('bash', [path.join(SDKS, 'python/client/check.sh'), 'install']);
+    this.process = this.spawn();
+  }
+
+  /** Ends the process, and starts a new one. Returns the exit code. */
+  async replace(signal: 'SIGTERM' | 'SIGKILL'): Promise<unknown> {
+    this.process.kill(signal);
+    const [code] = (await once(this.process, 'exit')) as unknown[];
+    this.process = this.spawn();
+    return code;
+  }
+
+  private spawn(): ChildProcess {
+    const { endpoints, ns, ttlSeconds, maxAttempts } = this.options;
+    const [program, file] =
+      this.name === 'typescript' ? [process.execPath, 'worker.mjs'] : [PYTHON, 'worker.py'];
+    const args = [
+      path.join(SDKS, 'runs', file),
+      endpoints.join(),
+      ns,
+      this.name,
+      `${ttlSeconds}`,
+      `${maxAttempts}`,
+    ];
+    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    createInterface(child.stdout).on('line', (line) => this.effects.push(JSON.parse(line) as Effect));
+    return child;
+  }
+}

@@ -1,0 +1,206 @@
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import { parse } from 'yaml';
+import {
+  Client,
+  type Run,
+  type RunEvent,
+  type RunHandler,
+  type Runs,
+  type RunStatus,
+  type SendOptions,
+} from '../../sdks/typescript/client/src';
+import { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
+import { RunWorker } from '../launcher/run-workers';
+
+interface Call {
+  readonly thread?: string;
+  readonly input?: unknown;
+  readonly if_busy?: SendOptions['ifBusy'];
+  readonly after?: number;
+  readonly take?: number;
+  readonly timeout_seconds?: number;
+  readonly question?: string;
+  readonly value?: unknown;
+  readonly actor?: string;
+  readonly result?: object;
+  readonly error?: string;
+  readonly message?: string;
+}
+const CASES = parse(readFileSync(path.join(__dirname, '../../sdks/runs/cases.yaml'), 'utf8')) as readonly {
+  readonly name: string;
+  readonly calls: readonly Call[];
+}[];
+
+const scratch = new Scratch();
+let url: string;
+let client: Client;
+beforeAll(async () => {
+  ({ url } = await scratch.start({ dataDir: await scratch.folder() }));
+  client = new Client(url, { token: null });
+});
+afterAll(() => scratch.clear());
+
+async function eventsOf(runs: Runs, id: string, { after, take }: Call = {}): Promise<RunEvent[]> {
+  const events: RunEvent[] = [];
+  for await (const event of runs.events(id, { after })) if (events.push(event) === take) break;
+  return events;
+}
+
+/** Goal: runs behave as in every other SDK. Method: the shared cases on a real node, with workers of both languages. */
+describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
+  let worker: RunWorker;
+  beforeAll(() => {
+    worker = new RunWorker(ns, { endpoints: [url], ns, ttlSeconds: 600, maxAttempts: 5 });
+  });
+  afterAll(() => worker.process.kill('SIGKILL'));
+
+  async function perform(thread: string, call: Call): Promise<unknown> {
+    const runs = new Client(url, { token: null, ...(call.actor && { actor: call.actor }) }).runs(ns);
+    const [name, first] = Object.entries(call)[0] as [string, string];
+    const hasObjects = async (): Promise<boolean> => {
+      const objects = await client.query(ns, { tags: { thread } }).all();
+      return Promise.resolve()
+        .then(() => expect(objects).toMatchObject(first as never))
+        .then(
+          () => true,
+          () => false,
+        );
+    };
+    const calls: Record<string, () => Promise<unknown>> = {
+      send: () => runs.send(call.thread ?? thread, call.input, { id: first, ifBusy: call.if_busy }),
+      wait: () => runs.wait(first, { timeoutSeconds: call.timeout_seconds ?? 120 }),
+      events: () => eventsOf(runs, first, call),
+      answer: () => runs.answer(first, call.question ?? '', call.value),
+      stop: () => runs.stop(first),
+      list: () => runs.list({ thread, status: (first as RunStatus | null) ?? undefined }),
+      objects: () => until(`the objects ${JSON.stringify(first)}`, hasObjects),
+      replace_worker: async () => expect(await worker.replace('SIGTERM')).toBe(0),
+    };
+    return calls[name]?.();
+  }
+
+  test.each(CASES)('$name', async ({ name, calls }) => {
+    for (const call of calls) {
+      const { result, error, message = '' } = call;
+      const mentions: unknown = expect.stringContaining(message);
+      if (error) {
+        await expect(perform(name, call)).rejects.toMatchObject({ name: error, message: mentions });
+        continue;
+      }
+      const actual = await perform(name, call);
+      if (result) expect({ call, actual }).toMatchObject({ call, actual: result });
+      if (message) expect((actual as Run).error).toEqual(mentions);
+    }
+  });
+});
+
+/** Goal: the parts of the stored format work together with the server. Method: workers in this process. */
+describe('a worker', () => {
+  async function serving(runs: Runs, handler: RunHandler, test: () => Promise<unknown>): Promise<void> {
+    const stop = new AbortController();
+    const served = runs.serve(handler, { signal: stop.signal, onError: () => undefined });
+    await test().finally(() => stop.abort());
+    await served;
+  }
+  const streamsOf = async (ns: string): Promise<unknown> =>
+    (await client.request('GET', `/v1/${ns}/streams`)).json;
+  const isEmpty = (ns: string) => async () =>
+    (await client.count(ns)) === 0 && JSON.stringify(await streamsOf(ns)) === '[]';
+
+  it('lets threads take turns, and keeps the order of concurrent calls', async () => {
+    const runs = client.runs('turns');
+    const order: unknown[] = [];
+    const sent = await Promise.all(
+      ['a1', 'a2', 'a3', 'b1', 'b2', 'c1'].map((id) => runs.send(id[0] ?? '', null, { id })),
+    );
+    const handler: RunHandler = ({ id, emit }) => {
+      for (const number of [1, 2, 3]) void emit(number);
+      return Promise.resolve(order.push(id));
+    };
+    await serving(runs, handler, () => Promise.all(sent.map(({ id }) => runs.wait(id))));
+    expect(order).toEqual(['a1', 'b1', 'c1', 'a2', 'b2', 'a3']);
+    expect(await eventsOf(runs, 'a3')).toMatchObject([
+      { data: 1 },
+      { data: 2 },
+      { data: 3 },
+      { type: 'end' },
+    ]);
+  });
+
+  it('leaves nothing of a run that has expired, or whose thread was erased', async () => {
+    const handler: RunHandler = async ({ once, ask, input }) => [
+      await once('a', () => 1),
+      input && (await ask('ok')),
+    ];
+    const expiring = client.runs('expiring', { retentionSeconds: 1 });
+    await expiring.send('t', false);
+    await serving(expiring, handler, () => until('the run to expire', isEmpty('expiring')));
+    const erased = client.runs('erased');
+    const { id } = await erased.send('t', true);
+    await serving(erased, handler, () => erased.wait(id));
+    await client.erase('erased', { prefix: 'runs/', tags: { thread: 't' } });
+    await until('the erasure', isEmpty('erased'));
+  });
+
+  it('completes the writes of a process that died after it had changed the status', async () => {
+    const runs = client.runs('repair');
+    const handler: RunHandler = ({ input, ask }) => (input ? ask('ok') : Promise.resolve());
+    const { id } = await runs.send('t', true);
+    const next = await runs.send('t', false);
+    const change = (body: { readonly status: string; readonly [field: string]: unknown }) =>
+      client.batch('repair', [
+        { op: 'patch', id: `runs/run/${id}`, patch: { body, tags: { status: body.status } } },
+        { op: 'patch', id: 'runs/queue/t', patch: { tags: { state: 'ready' } } },
+      ]);
+    await change({ status: 'waiting', attempts: 0, questions: [{ id: 'ok', data: 1 }] });
+    await serving(runs, handler, async () => {
+      await until(
+        'the queue to wait',
+        async () => (await client.count('repair', { tags: { state: 'waiting' } })) === 1,
+      );
+      await change({ status: 'stopped', attempts: 1 });
+      expect(await runs.wait(next.id)).toMatchObject({ status: 'done' });
+    });
+    expect(await eventsOf(runs, id)).toMatchObject([
+      { type: 'waiting', data: { id: 'ok' } },
+      { type: 'end' },
+    ]);
+    expect(await streamsOf('repair')).not.toContainEqual(expect.objectContaining({ closed: false }));
+  });
+
+  it('stops a run whose handler ignores its signal, and refuses its later writes', async () => {
+    const runs = client.runs('deaf');
+    let late = (): Promise<unknown> => Promise.resolve();
+    const handler: RunHandler = async ({ emit, lease: { key, token } }) => {
+      late = () => client.put('deaf', { id: 'late' }, { lease: { key, token } });
+      await emit('a');
+      await new Promise(() => undefined);
+    };
+    const { id } = await runs.send('t', null);
+    await serving(runs, handler, async () => {
+      await eventsOf(runs, id, { take: 1 });
+      await runs.stop(id);
+      expect(await runs.wait(id)).toMatchObject({ status: 'stopped' });
+    });
+    await expect(late()).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+
+  it('fails a run that has no room for its own state', async () => {
+    const runs = client.runs('full');
+    const { id } = await runs.send('t', '');
+    const { body } = await client.get('full', `runs/run/${id}`);
+    await client.patch('full', `runs/run/${id}`, {
+      body: { input: 'x'.repeat(2 ** 20 - JSON.stringify(body).length) },
+    });
+    await serving(
+      runs,
+      () => Promise.resolve(),
+      async () => {
+        const { status, input } = await runs.wait(id);
+        expect([status, input === null]).toEqual(['failed', true]);
+      },
+    );
+  });
+});

@@ -1,0 +1,148 @@
+"""A worker of runs: one waiting claim for its free slots, and one watch for requests to stop a run."""
+
+from __future__ import annotations
+
+import os
+import socket
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import aclosing
+from typing import Any
+
+from .._concurrency.runtimes import result_of
+from .._retries.attempts import backoff, is_transient
+from ..errors import ConfigurationError
+from ..options import Retry, ServeOptions
+from ._format import READY, RUN
+from ._jobs import Flag, Job, each
+from ._store import Store
+from ._turn import Turn
+
+# Shorter than the idle timeout of most proxies.
+_CLAIM_WAIT = 50.0
+_CLAIM_LIMIT = 100
+# A younger claim may already have a thread. If it were cancelled, that would block the thread for a TTL.
+_CLAIM_GRACE = 0.5
+_SHUTDOWN_SECONDS = 5.0
+_OUTAGE = Retry(base_delay=0.5, max_delay=10.0)
+
+
+class Worker:
+    def __init__(self, store: Store, handler: Callable[[Any], Any], concurrency: int, options: ServeOptions) -> None:
+        for name, value in ("concurrency", concurrency), ("max_attempts", options.get("max_attempts", 1)):
+            if type(value) is not int or value < 1:
+                raise ConfigurationError(f"{name} is {value!r}; use a whole number of 1 or more")
+        if not callable(handler):
+            raise ConfigurationError(f"the handler is {handler!r}; pass a function")
+        self._store = store
+        self._handler = handler
+        self._concurrency = concurrency
+        self._options = options
+        self._turns: dict[Turn, Flag] = {}
+        """Each flag is set when its turn has ended."""
+        self._has_room = Flag(store.is_async)
+        self._ending = Flag(store.is_async)
+        self._claim_started = 0.0
+        self._error: Exception | None = None
+        self._watch: Any = None
+        self._is_watching = False
+
+    async def serve(self, is_stopped: Callable[[], bool] | None = None) -> None:
+        """Serves until it is cancelled, or ``is_stopped`` returns true."""
+        watching = Job(self._store.is_async, self._repeat(self._follow_stops))
+        claiming = Job(self._store.is_async, self._repeat(self._claim))
+        try:
+            while not (is_stopped and is_stopped()) and not await self._ending.wait(0.1 if is_stopped else None):
+                pass
+        finally:
+            await self._shut_down(watching, claiming)
+        if self._error:
+            raise self._error
+
+    async def _shut_down(self, watching: Job, claiming: Job) -> None:
+        self._ending.set()
+        self._has_room.set()
+        had_turns = bool(self._turns)
+        try:
+            await claiming.ended.wait(max(0.0, self._claim_started + _CLAIM_GRACE - time.monotonic()))
+            claiming.cancel()
+            deadline = time.monotonic() + _SHUTDOWN_SECONDS
+            for turn in [*self._turns]:
+                turn.interrupt("shutdown")
+            await self._turns_ended(deadline)
+            # A blocking claim can't be cancelled. It may get a thread that was just released, and must pass it on.
+            await claiming.ended.wait(_CLAIM_GRACE if had_turns or self._store.is_async else 0)
+            await self._turns_ended(deadline)
+        finally:
+            watching.cancel()
+            claiming.cancel()
+        if self._store.is_async:
+            await watching.ended.wait(_CLAIM_GRACE)
+        elif self._watch:
+            self._watch.close()
+
+    async def _turns_ended(self, deadline: float) -> None:
+        for ended in self._turns.copy().values():
+            await ended.wait(max(0.0, deadline - time.monotonic()))
+
+    async def _repeat(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Continues after an outage of the server. Any other error ends the worker."""
+        failures = 0
+        while not self._ending.event.is_set():
+            try:
+                await work()
+                failures = 0
+            except Exception as error:
+                if not is_transient(error):
+                    self._error = None if self._ending.event.is_set() else error
+                    return self._ending.set()
+                if on_error := self._options.get("on_error"):
+                    on_error(error, None)
+                await self._ending.wait(backoff(failures := failures + 1, _OUTAGE))
+
+    async def _claim(self) -> None:
+        self._has_room.event.clear()
+        if self._ending.event.is_set():
+            return
+        if (room := self._concurrency - len(self._turns)) <= 0 or not self._is_watching:
+            await self._has_room.wait()
+            return
+        self._claim_started = time.monotonic()
+        claim = self._store.ns.claim(
+            filter=READY,
+            fair=True,
+            limit=min(room, _CLAIM_LIMIT),
+            wait=_CLAIM_WAIT,
+            ttl_seconds=self._options.get("ttl_seconds", 15),
+            owner=self._options.get("owner") or f"{socket.gethostname()}-{os.getpid()}",
+        )
+        for claimed in await result_of(claim):
+            self._start(Turn(self._store, claimed, self._handler, self._options))
+
+    def _start(self, turn: Turn) -> None:
+        def on_end() -> None:
+            self._turns.pop(turn).set()
+            self._has_room.set()
+
+        self._turns[turn] = Flag(self._store.is_async)
+        if self._ending.event.is_set():
+            turn.interrupt("shutdown")
+        Job(self._store.is_async, turn.take(), on_end)
+
+    async def _follow_stops(self) -> None:
+        """Claims begin after the first event. An earlier request to stop is in the version that a turn reads."""
+        watch = self._store.ns.watch(type=RUN, tags={"stopping": "true"}, bookmarks=True, resync="continue")
+        self._watch = watch
+        try:
+            if self._ending.event.is_set():
+                return
+            async with aclosing(each(watch)) as events:
+                async for event in events:
+                    if not self._is_watching:
+                        self._is_watching = True
+                        self._has_room.set()
+                    for turn in [*self._turns]:
+                        if event.type == "PUT" and turn.run_id == event.body["id"]:
+                            turn.interrupt("stopped")
+        finally:
+            await result_of(watch.aclose() if self._store.is_async else watch.close())

@@ -1,0 +1,156 @@
+# The behavior of runs in every SDK; see FORMAT.md, "Conformance".
+- name: a run has numbered events, and a repeated id returns it
+  calls:
+    - {
+        send: a,
+        input: [emit: one, once: pay, once: pay, emit: { two: [2, null] }],
+        result: { status: queued, attempts: 0 },
+      }
+    - events: a
+      result:
+        - { offset: 1, type: output, data: one }
+        - { offset: 2, type: output, data: { two: [2, null] } }
+        - { offset: 3, type: end, data: { status: done, output: [1, 1], error: null } }
+    - { send: a, input: [], if_busy: reject, result: { status: done, output: [1, 1], attempts: 1 } }
+    - { events: a, after: 1, result: [{ offset: 2 }, { offset: 3 }] }
+    - { events: a, after: 3, result: [] }
+    - { objects: [{ type: runs.run, ttl_seconds: 604800 }] }
+
+- name: a waiting run blocks only its thread, and one answer counts
+  calls:
+    - { send: b, input: [emit: before, once: look, ask: ok, emit: after] }
+    - { send: b2, input: [] }
+    - { wait: b, result: { status: waiting, questions: [{ id: ok, data: { about: ok } }] } }
+    - { send: b3, input: [], if_busy: reject, error: ThreadBusyError }
+    - { send: b4, input: [], thread: ' other/é ' }
+    - { wait: b4, result: { status: done } }
+    - { wait: b2, timeout_seconds: 0.05, error: WaitTimeoutError }
+    - objects:
+        - { type: runs.queue, tags: { state: waiting }, body: { runs: [b, b2] } }
+        - { type: runs.result, body: { name: look, value: 1 } }
+        - id: runs/run/b
+          tags: { status: waiting }
+          body:
+            {
+              format: 1,
+              id: b,
+              attempts: 1,
+              failures: 0,
+              interrupted: false,
+              answers: [],
+              retention_seconds: 604800,
+            }
+        - { id: runs/run/b2, tags: { status: queued } }
+    - { list: waiting, result: [{ id: b }] }
+    - { answer: b, question: other, value: 1, error: NotFoundError }
+    - { answer: b, question: ok, value: false, actor: ann, result: { status: queued, questions: [] } }
+    - events: b
+      result:
+        - { type: output, data: before }
+        - { type: waiting, data: { id: ok, data: { about: ok } } }
+        - { type: output, data: after }
+        - { type: end }
+    - { answer: b, question: ok, value: true, actor: bob, error: AlreadyAnsweredError, message: ann }
+    - { wait: b2, result: { status: done } }
+    - list: null
+      result:
+        [{ id: b, attempts: 1, output: [1, false], answers: [{ id: ok, value: false, by: ann }] }, { id: b2 }]
+
+- name: a run waits for all its questions
+  calls:
+    - { send: c, input: [asks: [x, z], emit: between, ask: last] }
+    - { wait: c, result: { questions: [{ id: x }, { id: z }] } }
+    - { answer: c, question: z, value: 2, actor: ann, result: { status: waiting, questions: [{ id: x }] } }
+    - { answer: c, question: x, value: 1, actor: bob, result: { status: queued } }
+    - { wait: c, result: { questions: [{ id: last }] } }
+    - { answer: c, question: last, value: 3 }
+    - { wait: c, result: { output: [[1, 2], 3], answers: [{ by: ann }, { by: bob }, { by: null }] } }
+    - { events: c, result: [type: waiting, type: waiting, data: between, type: waiting, type: end] }
+
+- name: a restart voids the output from the start, or from the last answer
+  calls:
+    - { send: d, input: [emit: a, once: pay, fail: 1, ask: ok, emit: b, lose: 2, once: ship] }
+    - { wait: d, result: { status: waiting, attempts: 2 } }
+    - { answer: d, question: ok, value: true }
+    - events: d
+      result:
+        - { offset: 1, data: a }
+        - { offset: 2, type: restart, data: { offset: 0 } }
+        - { offset: 3, data: a }
+        - { offset: 4, type: waiting }
+        - { offset: 5, data: b }
+        - { offset: 6, type: restart, data: { offset: 4 } }
+        - { offset: 7, data: b }
+        - { offset: 8, type: end, data: { output: [1, true, 3], error: null } }
+
+- name: a framework selects the output that still counts
+  calls:
+    - { send: e, input: [keep: [a, c], emit: a, emit: b, emit: c, fail: 1] }
+    - {
+        events: e,
+        after: 3,
+        take: 2,
+        result: [{ type: restart, data: { offset: 1 } }, { type: output, data: c }],
+      }
+
+- name: once can refuse to repeat a function
+  calls:
+    - { send: f, input: [strict: mail] }
+    - { wait: f, result: { output: [not repeated], attempts: 2 } }
+
+- name: a run fails after its attempts, and its thread continues
+  calls:
+    - { send: g, input: [once: pay, fail: 9] }
+    - { send: g2, input: [lose: 9] }
+    - { send: g3, input: [large: 2000000] }
+    - { send: g4, input: [] }
+    - { wait: g, result: { status: failed, attempts: 5 }, message: 'scripted failure 5' }
+    - { wait: g2, result: { status: failed, attempts: 5 }, message: lost its lease }
+    - { wait: g3, result: { status: failed, attempts: 5 }, message: payload_too_large }
+    - { wait: g4, result: { status: done } }
+    - { objects: [type: runs.run, type: runs.run, type: runs.run, type: runs.run] }
+
+- name: queued, running and waiting runs stop, and keep their output
+  calls:
+    - { send: h, input: [emit: so far, sleep: 600000] }
+    - { send: h2, input: [emit: never] }
+    - { send: h3, input: [once: look, ask: ok] }
+    - { events: h, take: 1 }
+    - { stop: h2, result: { status: stopped } }
+    - { events: h2, result: [{ offset: 1, type: end, data: { status: stopped } }] }
+    - { stop: h }
+    - { events: h, result: [data: so far, { type: end, data: { status: stopped } }] }
+    - { wait: h3, result: { status: waiting } }
+    - { stop: h3, result: { status: stopped, questions: [] } }
+    - { answer: h3, question: ok, value: true, error: NotFoundError }
+    - { send: h4, input: [], if_busy: reject }
+    - { wait: h4, result: { status: done } }
+    - { stop: h4, result: { status: done } }
+    - { objects: [type: runs.run, type: runs.run, type: runs.run, type: runs.run] }
+
+- name: a run can interrupt the others of its thread
+  calls:
+    - { send: i, input: [emit: so far, sleep: 600000] }
+    - { send: i2, input: [] }
+    - { events: i, take: 1 }
+    - { send: i3, input: [], if_busy: interrupt }
+    - { wait: i3, result: { status: done } }
+    - { list: null, result: [{ status: stopped }, { status: stopped, attempts: 0 }, { status: done }] }
+
+- name: bad input is refused
+  calls:
+    - { send: '', input: [], error: ConfigurationError }
+    - { send: j, input: [], thread: "a\nb", error: ConfigurationError }
+    - { send: j, input: [], if_busy: later, error: ConfigurationError }
+    - { list: finished, error: ConfigurationError }
+    - { events: j, after: -1, error: ConfigurationError }
+    - { events: j, error: NotFoundError }
+    - { stop: j, error: NotFoundError }
+
+- name: a new worker continues at once after a shutdown, in the same attempt
+  calls:
+    - { send: k, input: [once: pay, emit: a, sleep: 600000] }
+    - { events: k, take: 1 }
+    - { replace_worker: true }
+    - { events: k, after: 1, take: 2, result: [{ type: restart, data: { offset: 0 } }, { data: a }] }
+    - { stop: k, result: { attempts: 1 } }

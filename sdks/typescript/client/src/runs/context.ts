@@ -1,0 +1,85 @@
+// The context that a handler gets for its run.
+import type { Lease } from '../lease/lease.js';
+import type { OutputEvent } from './format.js';
+
+/** Options of `once`. */
+export interface OnceOptions {
+  /** With `false`, an attempt throws `OnceInterruptedError` instead of calling the function again. Default true. */
+  readonly repeat?: boolean;
+}
+
+/** One attempt of a run. */
+export interface RunContext<Input = unknown> {
+  /** The id of the run. */
+  readonly id: string;
+  /** A random name of the run. Unlike its id, it is never used again. */
+  readonly key: string;
+  /** Its thread. */
+  readonly thread: string;
+  /** The JSON value that was sent. */
+  readonly input: Input;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /** The answers so far, by the ids of their questions. */
+  readonly answers: ReadonlyMap<string, unknown>;
+  /** The namespace of the runs. */
+  readonly namespace: string;
+  /** The lease of the thread. Pass it to other writes in the namespace, to fence them. */
+  readonly lease: Lease;
+  /** Aborted if the run is stopped, the worker stops, or the lease is lost. Pass it on, for example to `fetch`. */
+  readonly signal: AbortSignal;
+  /** Whether a client has stopped the run. The handler then has 3 seconds to save its work. */
+  readonly isStopped: boolean;
+  /** The `output` events so far that no `restart` has voided, including those of earlier attempts. */
+  readonly output: readonly OutputEvent[];
+
+  /** Appends an `output` event, and resolves once it is durable. Concurrent calls share a request, in order. */
+  readonly emit: (data: unknown, options?: Pick<OutputEvent, 'step'>) => Promise<void>;
+  /**
+   * Calls a function with an idempotency key, and stores its JSON result. A repeated name returns that result. If an
+   * attempt ends before the result is stored, the next one calls the function again with the same key.
+   */
+  readonly once: <Result>(
+    name: string,
+    call: (key: string) => Result | Promise<Result>,
+    options?: OnceOptions,
+  ) => Promise<Result>;
+  /**
+   * Returns the answer to a question. Until there is one, it ends the attempt with `RunInterrupted`. After the answer,
+   * the handler starts again, and its output before this call is dropped.
+   */
+  readonly ask: <Answer = unknown>(questionId: string, data?: unknown) => Promise<Answer>;
+  /**
+   * For frameworks that continue from a stored step: keeps these events of `output`, and voids the others. Call it before
+   * `emit` and `once`. `stepOf` returns the `step` of later events that have none.
+   */
+  readonly resume: (kept: readonly OutputEvent[], stepOf?: () => string | undefined) => Promise<void>;
+}
+
+/** Processes one attempt of a run. Its JSON result becomes the run's `output`. If it throws, the run is retried. */
+export type RunHandler<Input = unknown, Output = unknown> = (run: RunContext<Input>) => Promise<Output>;
+
+interface Storage {
+  run<Result>(context: RunContext, work: () => Result): Result;
+  getStore(): RunContext | undefined;
+}
+
+/** A program can load this package with both `import` and `require`. */
+const STORAGE = Symbol.for('agentstate.currentRun');
+const host = globalThis as {
+  [STORAGE]?: Storage | undefined;
+  readonly process?: {
+    getBuiltinModule?(name: string): { readonly AsyncLocalStorage: new () => Storage } | undefined;
+  };
+};
+
+/** Returns the context anywhere below a handler, and `undefined` elsewhere. The runtime needs `AsyncLocalStorage`. */
+export function currentRun<Input = unknown>(): RunContext<Input> | undefined {
+  return host[STORAGE]?.getStore() as RunContext<Input> | undefined;
+}
+
+export function withRun<Result>(context: RunContext, work: () => Result): Result {
+  const hooks = host.process?.getBuiltinModule?.('node:async_hooks');
+  const storage = (host[STORAGE] ??= hooks && new hooks.AsyncLocalStorage());
+  return storage ? storage.run(context, work) : work();
+}
