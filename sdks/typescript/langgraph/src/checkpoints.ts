@@ -16,7 +16,7 @@ import { checkFormat, CHECKPOINT, FORMAT, type Heads, THREAD } from './heads.js'
 import { checkpointObjectId, checkpointPrefix, digest, type Scope, valuePrefix } from './ids.js';
 import { firstRankOf, rankOf } from './ranks.js';
 import { ignoreChanged, LATEST } from './responses.js';
-import { type News, newsOfWrites, type Said } from './summaries.js';
+import type { News, Said } from './summaries.js';
 import { type Content, pack, type Streams, type ThreadObjects } from './thread-objects.js';
 import { isSettled, join, type Layout, split, tailOf, type Value } from './values.js';
 
@@ -236,13 +236,12 @@ export class Checkpoints {
   }
 
   /** Stores the writes of one call as one object. Its checkpoint need not exist yet. */
-  putWrites(address: Address, task: Task, list: readonly Write[]): Promise<void> {
+  putWrites(address: Address, task: Task, list: readonly Write[], ofWrites: News): Promise<void> {
     const writes = list.map(({ channel, index, value }) => [channel, index, value[0], value[1].length]);
     const bytes = Buffer.concat(list.map(({ value }) => value[1]));
     const prefix = checkpointObjectId(address, address.checkpoint_id);
     const id = prefix + digest(JSON.stringify([task, writes]), bytes);
-    const channels = list.map(({ channel }) => channel);
-    const news = address.checkpoint_ns ? {} : newsOfWrites(address.checkpoint_id, task.task_id, channels);
+    const news = address.checkpoint_ns ? {} : ofWrites;
     return repeated(() => {
       const streams: Streams = new Map();
       const body = { ...task, writes, ...pack(bytes, streams) };

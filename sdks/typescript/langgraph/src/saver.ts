@@ -36,7 +36,16 @@ import { keepingNumbers } from './numbers.js';
 import { Ownership } from './ownership.js';
 import { Pruning } from './pruning.js';
 import { ignoreChanged } from './responses.js';
-import { joined, readableNews, replayed, searchable, textsOf, WrittenMessages } from './summaries.js';
+import {
+  hasNextNodes,
+  joined,
+  newsOfWrites,
+  readableNews,
+  replayed,
+  searchable,
+  textsOf,
+  WrittenMessages,
+} from './summaries.js';
 import {
   checkCount,
   listThreads,
@@ -83,6 +92,11 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const objects = new ThreadObjects(this.client, this.client.namespace(namespace));
     const ownType = async (): Promise<string> => (await this.serde.dumpsTyped({}))[0];
     this.checkpoints = new Checkpoints(new Heads(objects, new Expiry(ttlMinutes), ownType));
+  }
+
+  /** The AgentState namespace of all threads. */
+  get namespace(): string {
+    return this.checkpoints.objects.namespace.name;
   }
 
   /** Creates a checkpointer from the URL of a node. */
@@ -206,7 +220,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const messages = !opaque && !address.checkpoint_ns ? list : undefined;
     const fields = { ...config.metadata, ...metadata };
     const steps = Number.isInteger(fields.step) ? Math.max(fields.step, 0) : 0;
-    const news = { steps, opaque, ...(!opaque && readableNews(messages, fields)) };
+    const unfinished = hasNextNodes(values) ? checkpoint.id : null;
+    const news = { steps, opaque, unfinished, ...(!opaque && readableNews(messages, fields)) };
     const texts = textsOf(messages);
     const fieldsForSearches = (base: Base | undefined): ReturnType<typeof searchable> =>
       searchable(texts, base?.said, async () => textsOf(await this.messagesOf(base)), this.options.keepLast);
@@ -238,9 +253,10 @@ export class AgentStateSaver extends BaseCheckpointSaver {
       value: await this.serde.dumpsTyped(value),
     }));
     const [task, ready] = [{ task_id: taskId, task_path: taskPath }, Promise.all(serialized)];
+    const news = newsOfWrites(address.checkpoint_id, taskId, writes);
     await Promise.all([
       ready,
-      this.afterDeletions(config, async () => this.checkpoints.putWrites(address, task, await ready)),
+      this.afterDeletions(config, async () => this.checkpoints.putWrites(address, task, await ready, news)),
     ]);
   }
 

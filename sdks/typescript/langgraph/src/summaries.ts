@@ -19,8 +19,11 @@ const ROLES = new Map([
 const REMOVE_ALL = '__remove_all__';
 const NULL_TASK = '00000000-0000-0000-0000-000000000000';
 
-/** `waiting`: a node has called `interrupt`. `failed`: a node has thrown an error. `idle`: all other threads. */
-export type ThreadStatus = 'idle' | 'waiting' | 'failed';
+/**
+ * `waiting`: a node has called `interrupt`. `failed`: a node has thrown an error. `unfinished`: nodes are running, or their
+ * run was aborted or has died. `idle`: all other threads.
+ */
+export type ThreadStatus = 'idle' | 'unfinished' | 'waiting' | 'failed';
 export type ThreadMetadata = Readonly<Record<string, string | number | boolean>>;
 
 /** The role of a message, such as `human`, `ai` or `tool`, and the first 200 characters of its text. */
@@ -37,6 +40,7 @@ export interface News {
   readonly opaque?: boolean;
   readonly message?: MessagePreview | null;
   readonly metadata?: ThreadMetadata;
+  readonly unfinished?: string | null;
   readonly pause?: readonly [checkpointId: string, status: ThreadStatus];
 }
 
@@ -57,8 +61,23 @@ export function updated(summary: News, news: readonly News[]): News {
   return body;
 }
 
-export const statusOf = ({ pause, checkpoint_id = '' }: News): ThreadStatus =>
-  pause && pause[0] >= checkpoint_id ? pause[1] : 'idle';
+export function statusOf({ pause, unfinished, checkpoint_id = '' }: News): ThreadStatus {
+  if (pause && pause[1] !== 'idle' && pause[0] >= checkpoint_id) return pause[1];
+  return unfinished === checkpoint_id ? 'unfinished' : 'idle';
+}
+
+/** Whether a channel of a checkpoint triggers a node. The saver lacks the graph, and relies on their names. */
+export function hasNextNodes(values: Readonly<Record<string, unknown>>): boolean {
+  return Object.entries(values).some(([name, value]) => {
+    if (name === '__start__' || name.startsWith('branch:to:')) return true;
+    if (!Array.isArray(value)) return false;
+    if (name === '__pregel_tasks') return value.flat().length > 0;
+    return (
+      name.startsWith('join:') &&
+      value.filter((one) => typeof one === 'string').length >= name.split('+').length
+    );
+  });
+}
 
 /** Returns a tag for each short string and each integer. Unlike fields of the body, tags are always indexed. */
 export function metadataTags(metadata: ThreadMetadata = {}): Record<string, string> {
@@ -71,8 +90,14 @@ export function metadataTags(metadata: ThreadMetadata = {}): Record<string, stri
   return Object.fromEntries(tags.filter((tag) => tag.every((part) => Buffer.byteLength(part) <= TAG_BYTES)));
 }
 
-export function newsOfWrites(checkpointId: string, taskId: string, channels: readonly string[]): News {
-  if (channels.includes('__error__')) return { pause: [checkpointId, 'failed'] };
+export function newsOfWrites(checkpointId: string, taskId: string, writes: readonly PendingWrite[]): News {
+  const channels = writes.map(([channel]) => channel);
+  if (channels.includes('__error__')) {
+    const { name, message } = fieldsOf(writes[channels.indexOf('__error__')]?.[1]);
+    const isAborted =
+      name === 'AbortError' || name === 'RunInterrupted' || message === 'Abort' || message === 'Aborted';
+    return isAborted ? {} : { pause: [checkpointId, 'failed'] };
+  }
   if (channels.includes('__interrupt__')) return { pause: [checkpointId, 'waiting'] };
   return channels.includes('__resume__') && taskId === NULL_TASK ? { pause: [checkpointId, 'idle'] } : {};
 }

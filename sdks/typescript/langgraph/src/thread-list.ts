@@ -115,8 +115,8 @@ async function firstThreads(
 }
 
 function queryFor({ status, metadata = {} }: ListThreadsOptions): Query {
-  if (![undefined, 'idle', 'waiting', 'failed'].includes(status))
-    throw new RangeError(`unknown status ${status}; use 'idle', 'waiting' or 'failed'`);
+  if (![undefined, 'idle', 'unfinished', 'waiting', 'failed'].includes(status))
+    throw new RangeError(`unknown status ${status}; use 'idle', 'unfinished', 'waiting' or 'failed'`);
   const where = Object.entries(metadata).map(([name, value]) => {
     if (!['string', 'number', 'boolean'].includes(typeof value))
       throw new TypeError(`metadata.${name} must be a string, number or boolean, but is ${String(value)}`);

@@ -15,7 +15,6 @@ from ._deletion import DELETION
 from ._group_commit import Entry, Task
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
-from ._readable_fields import summary_fields_of_writes
 from ._summaries import CHECKPOINT, FORMAT, THREAD, check_format
 from ._thread_objects import Operation, Streams, pack
 from ._values import Serialized, Value, join, split
@@ -204,13 +203,18 @@ class Checkpoints:
         return values, puts
 
     async def put_writes(
-        self, scope: Scope, checkpoint_id: str, task: Mapping[str, str], writes: Sequence[tuple[str, int, Serialized]]
+        self,
+        scope: Scope,
+        checkpoint_id: str,
+        task: Mapping[str, str],
+        writes: Sequence[tuple[str, int, Serialized]],
+        summary_fields: Mapping[str, Any],
     ) -> None:
         """Stores the writes of one call as one object. Its checkpoint need not exist yet."""
         content = b"".join([value[1] for _, _, value in writes])
         body = {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
         prefix, channels = scope.checkpoints(checkpoint_id), [channel for channel, _, _ in writes]
-        fields = {} if scope.checkpoint_ns else summary_fields_of_writes(checkpoint_id, task["task_id"], channels)
+        fields = {} if scope.checkpoint_ns else summary_fields
         # No checkpoint follows an error or an interrupt.
         expects_put = "__error__" not in channels and "__interrupt__" not in channels
         described, writer = to_json(body), Task(f"{prefix} {task['task_id']}", expects_put)

@@ -19,7 +19,7 @@ _OWN_METADATA = frozenset(("source", "step", "thread_id", "checkpoint_id", "chec
 _ROLES = {"user": "human", "assistant": "ai"}
 _NULL_TASK = "00000000-0000-0000-0000-000000000000"
 _REMOVE_ALL = "__remove_all__"
-SUMMARY_FIELDS = ("checkpoint_id", "steps", "size", "opaque", "message", "metadata", "pause")
+SUMMARY_FIELDS = ("checkpoint_id", "steps", "size", "opaque", "message", "metadata", "pause", "unfinished")
 
 
 def updated(body: dict[str, Any], updates: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
@@ -36,8 +36,21 @@ def updated(body: dict[str, Any], updates: Sequence[Mapping[str, Any]]) -> dict[
 
 
 def status_of(body: Mapping[str, Any]) -> str:
-    checkpoint_id, status = body.get("pause", ("", "idle"))
-    return str(status) if checkpoint_id >= body.get("checkpoint_id", "") else "idle"
+    (checkpoint_id, status), latest = body.get("pause", ("", "idle")), body.get("checkpoint_id", "")
+    if status != "idle" and checkpoint_id >= latest:
+        return str(status)
+    return "unfinished" if body.get("unfinished") == latest else "idle"
+
+
+def has_next_nodes(values: Mapping[str, Any]) -> bool:
+    """Whether a channel of a checkpoint triggers a node. The saver lacks the graph, and relies on their names."""
+    return any(
+        name == "__start__"
+        or name.startswith("branch:to:")
+        or (name == "__pregel_tasks" and bool(value))
+        or (name.startswith("join:") and isinstance(value, set) and len(value) > name.count("+"))
+        for name, value in values.items()
+    )
 
 
 def tags_of(body: Mapping[str, Any]) -> dict[str, str]:
@@ -56,9 +69,12 @@ def metadata_tags(metadata: Mapping[str, object]) -> dict[str, str]:
     return tags
 
 
-def summary_fields_of_writes(checkpoint_id: str, task_id: str, channels: Sequence[str]) -> dict[str, Any]:
+def summary_fields_of_writes(checkpoint_id: str, task_id: str, writes: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+    channels = dict(writes)
     if "__error__" in channels:
-        return {"pause": [checkpoint_id, "failed"]}
+        # A cancellation is no failure of the node.
+        is_cancelled = isinstance(error := channels["__error__"], BaseException) and not isinstance(error, Exception)
+        return {} if is_cancelled else {"pause": [checkpoint_id, "failed"]}
     if "__interrupt__" in channels:
         return {"pause": [checkpoint_id, "waiting"]}
     return {"pause": [checkpoint_id, "idle"]} if "__resume__" in channels and task_id == _NULL_TASK else {}

@@ -6,7 +6,7 @@ import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timezone
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, cast, get_args
 
 from agentstate import CompactedError, StoredObject
 
@@ -17,7 +17,7 @@ from ._json import well_formed
 from ._readable_fields import metadata_tags
 from ._summaries import CHECKPOINT, THREAD, check_format
 
-ThreadStatus = Literal["idle", "waiting", "failed"]
+ThreadStatus = Literal["idle", "unfinished", "waiting", "failed"]
 Scalar = str | int | float | bool
 _FIRST_PAGE_THREADS = 100
 # The most results that the server returns. One thread can have many of them.
@@ -38,7 +38,8 @@ class ThreadSummary(NamedTuple):
 
     thread_id: str
     status: ThreadStatus
-    """``waiting``: a node has called ``interrupt``. ``failed``: a node has raised an error. ``idle``: all others."""
+    """``waiting``: a node has called ``interrupt``. ``failed``: a node has raised an error. ``unfinished``: nodes
+    are running, or their run was cancelled or has died. ``idle``: all others."""
     updated_at: datetime
     expires_at: datetime | None
     steps: int
@@ -96,8 +97,8 @@ async def list_threads(
 
 
 def _query_for(status: ThreadStatus | None, metadata: Mapping[str, Scalar]) -> dict[str, Any]:
-    if status not in (None, "idle", "waiting", "failed"):
-        raise ValueError(f"unknown status {status!r}; use 'idle', 'waiting' or 'failed'")
+    if status not in (None, *get_args(ThreadStatus)):
+        raise ValueError(f"unknown status {status!r}; use 'idle', 'unfinished', 'waiting' or 'failed'")
     for name, value in metadata.items():
         if not isinstance(value, (str, int, float)):
             raise ValueError(f"metadata[{name!r}] must be a string, number or boolean, but is {value!r}")
@@ -158,7 +159,7 @@ def _summary_of(summary: StoredObject) -> ThreadSummary:
     body, status = summary.body, summary.tags.get("status")
     return ThreadSummary(
         thread_id=body["thread_id"],
-        status="waiting" if status == "waiting" else "failed" if status == "failed" else "idle",
+        status=cast(ThreadStatus, status) if status in get_args(ThreadStatus) else "idle",
         updated_at=time_of(summary.ts),
         expires_at=time_of(summary.expires_at) if summary.expires_at else None,
         steps=body.get("steps", 0),

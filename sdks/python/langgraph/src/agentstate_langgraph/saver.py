@@ -38,7 +38,16 @@ from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._messages import dumps, is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
-from ._readable_fields import WrittenMessages, joined, readable_summary_fields, replayed, searchable, texts_of
+from ._readable_fields import (
+    WrittenMessages,
+    has_next_nodes,
+    joined,
+    readable_summary_fields,
+    replayed,
+    searchable,
+    summary_fields_of_writes,
+    texts_of,
+)
 from ._summaries import Summaries
 from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list_threads, search_threads
 from ._thread_objects import CONFLICTS, ThreadObjects
@@ -76,6 +85,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         summaries = Summaries(objects, Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
         self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
         self._written = WrittenMessages()
+        self._before_put: Work[None] = _nothing
 
     @property
     def _is_opaque(self) -> bool:
@@ -271,6 +281,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """Like ``put``."""
+        await self._before_put()
         put = partial(self._put, config, checkpoint, metadata, new_versions)
         return await self._connection.awrite(_prefix(config), put, is_put=True)
 
@@ -296,7 +307,11 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         scope, parent, step = _scope(config), get_checkpoint_id(config), metadata.get("step")
         is_readable = not self._is_opaque and not scope.checkpoint_ns
         messages = self._written.after(scope.thread_id, parent, values.get("messages"))
-        fields = {"steps": max(step, 0) if isinstance(step, int) else 0, "opaque": self._is_opaque}
+        fields = {
+            "steps": max(step, 0) if isinstance(step, int) else 0,
+            "opaque": self._is_opaque,
+            "unfinished": checkpoint["id"] if has_next_nodes(values) else None,
+        }
         texts = texts_of(messages) if is_readable and isinstance(messages, list) else None
 
         def fields_for_searches(base: Base | None) -> Mapping[str, Any]:
@@ -334,6 +349,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
         """Like ``put_writes``."""
+        await self._before_put()
         put = partial(self._put_writes, config, writes, task_id=task_id, task_path=task_path)
         await self._connection.awrite(_prefix(config), put, is_put=True)
 
@@ -346,7 +362,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             for index, (channel, value) in enumerate(writes)
         ]
         self._written.add(scope.thread_id, checkpoint_id, task, writes)
-        await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized)
+        fields = summary_fields_of_writes(checkpoint_id, task["task_id"], writes)
+        await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized, fields)
 
     def delete_thread(self, thread_id: str) -> None:
         """Deletes all checkpoints, values and writes of a thread. After a failure, call it again."""

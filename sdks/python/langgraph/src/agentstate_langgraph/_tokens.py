@@ -1,0 +1,58 @@
+"""Emits the text of a graph's models as the output of a run."""
+
+import asyncio
+from collections.abc import Mapping
+from concurrent.futures import Future
+from typing import Any
+from uuid import UUID
+
+from agentstate import AsyncRunContext, RunContext
+from langchain_core.callbacks import BaseCallbackHandler
+from langchain_core.outputs import LLMResult
+
+
+def step_of(metadata: Mapping[str, Any] | None) -> str | None:
+    """Names the current task by the number of its step, and its path through the subgraphs."""
+    path = metadata and metadata.get("langgraph_checkpoint_ns")
+    return f"{metadata['langgraph_step']} {path}" if metadata and path else None
+
+
+class Tokens(BaseCallbackHandler):
+    """Unlike the stream of a graph, callbacks receive all tokens of a task before it ends."""
+
+    run_inline = True
+    raise_error = True
+
+    def __init__(self, run: RunContext | AsyncRunContext) -> None:
+        self._run = run
+        self._loop = asyncio.get_running_loop() if isinstance(run, AsyncRunContext) else None
+        self._steps: dict[UUID, str | None] = {}
+        self._streamed: set[UUID] = set()
+        self._pending: list[Future[None]] = []
+
+    def on_chat_model_start(self, *_: Any, run_id: UUID, **fields: Any) -> None:
+        if "nostream" not in (fields.get("tags") or ()):
+            self._steps[run_id] = step_of(fields.get("metadata"))
+
+    def on_llm_new_token(self, token: Any, *, run_id: UUID, chunk: Any = None, **_: Any) -> None:
+        self._streamed.add(run_id)
+        self._emit(run_id, token if chunk is None else chunk.text)
+
+    def on_llm_end(self, response: LLMResult, *, run_id: UUID, **_: Any) -> None:
+        if run_id not in self._streamed and response.generations and response.generations[0]:
+            self._emit(run_id, response.generations[0][0].text)
+
+    def _emit(self, call: UUID, text: str) -> None:
+        if not text or call not in self._steps:
+            return
+        emitting: Any = self._run.emit(str(text), step=self._steps[call])
+        # The model doesn't wait for each token. A synchronous node calls this from another thread.
+        if self._loop:
+            self._pending.append(asyncio.run_coroutine_threadsafe(emitting, self._loop))
+
+    async def flush(self) -> None:
+        """Waits until the tokens so far are durable. After a failure, every call raises it."""
+        for emitted in self._pending.copy():
+            await asyncio.shield(asyncio.wrap_future(emitted))
+            if self._pending and self._pending[0] is emitted:
+                del self._pending[0]

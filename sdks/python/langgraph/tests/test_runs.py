@@ -1,0 +1,195 @@
+"""Goal: a graph that serves runs neither loses nor repeats output or answers. Method: real graphs, both clients."""
+
+import asyncio
+import operator
+import threading
+from contextlib import asynccontextmanager
+from typing import Annotated, TypedDict
+
+import agentstate
+import pytest
+from agentstate_langgraph import AgentStateSaver, run_graph
+from langchain_core.language_models.fake_chat_models import GenericFakeChatModel
+from langchain_core.messages import AIMessage
+from langchain_core.runnables import RunnableLambda
+from langgraph.graph import START, MessagesState, StateGraph
+from langgraph.types import Send, interrupt
+
+HELLO = {"messages": [{"role": "user", "content": "hello"}]}
+
+
+def says(text, before=lambda: None, after=lambda: None):
+    """Returns a node whose model streams a text."""
+
+    def model():
+        before()
+        return GenericFakeChatModel(messages=iter([text]))
+
+    def update(message):
+        after()
+        return {"messages": [message]}
+
+    async def asynchronous(state, config):
+        return update(await model().ainvoke("", config))
+
+    return RunnableLambda(lambda state, config: update(model().invoke("", config)), asynchronous)
+
+
+def fails_once():
+    errors = [RuntimeError("scripted")]
+
+    def fail():
+        if errors:
+            raise errors.pop()
+
+    return fail
+
+
+def chain(*nodes):
+    named = [(f"node{at}", node) for at, node in enumerate(nodes)]
+    return StateGraph(MessagesState).add_sequence(named).add_edge(START, "node0")
+
+
+@asynccontextmanager
+async def serving(either, ns, builder):
+    graph, stop = builder.compile(AgentStateSaver(either, ns)), threading.Event()
+    serve, options = either.runs(ns).serve, {"retry_delay": 0.001, "on_error": lambda *_: None}
+    is_async = isinstance(either, agentstate.AsyncClient)
+    handler = run_graph(graph)
+    worker = asyncio.create_task(
+        serve(handler, **options) if is_async else asyncio.to_thread(serve, handler, stop=stop, **options)
+    )
+
+    async def history():
+        return (await graph.aget_state({"configurable": {"thread_id": "t"}})).values["messages"]
+
+    try:
+        async with agentstate.AsyncClient() as client:
+            yield client.runs(ns), history
+    finally:
+        stop.set()
+        if is_async:
+            worker.cancel()
+        await asyncio.wait({worker})
+
+
+async def text_of(runs, run):
+    events = [event async for event in runs.events(run.id)]
+    assert events[-1].data["error"] is None
+    return "".join(event.data for event in agentstate.valid_output(events))
+
+
+@pytest.mark.parametrize("is_nested", [False, True])
+async def test_a_retry_repeats_only_the_unfinished_step(either, ns, is_nested):
+    calls = []
+    builder = chain(says("one two ", lambda: calls.append(1)), says("three four", after=fails_once()))
+    async with serving(either, ns, chain(builder.compile()) if is_nested else builder) as (runs, history):
+        run = await runs.send("t", HELLO)
+        assert await text_of(runs, run) == "one two three four"
+        assert [event.data async for event in runs.events(run.id) if event.type == "restart"] == [{"offset": 4}]
+        assert [message.content for message in await history()] == ["hello", "one two ", "three four"]
+        assert (calls, (await runs.get(run.id)).output) == ([1], "three four")
+
+
+@pytest.mark.parametrize("is_nested", [False, True])
+async def test_each_interrupt_gets_its_own_answer_although_the_node_fails_between_them(either, ns, is_nested):
+    answers, fail = [], fails_once()
+
+    def ask():
+        first = interrupt("sure?")
+        fail()
+        answers.append([first, interrupt("sure?")])
+
+    builder = chain(says("Well. ", after=ask))
+    async with serving(either, ns, chain(builder.compile()) if is_nested else builder) as (runs, _):
+        run = await runs.send("t", HELLO)
+        for answer in (True, False):
+            [question] = (await runs.wait(run.id)).questions
+            assert question.data == "sure?"
+            await runs.answer(run.id, question.id, answer)
+        assert (await text_of(runs, run), answers) == ("Well. ", [[True, False]])
+
+
+async def test_parallel_nodes_ask_together_and_a_finished_one_keeps_its_output(either, ns):
+    builder = StateGraph(MessagesState).add_node("done", says("x"))
+    for name in "ab":
+        builder.add_node(name, says(name, after=lambda name=name: interrupt(name))).add_edge(START, name)
+    async with serving(either, ns, builder.add_edge(START, "done")) as (runs, _):
+        run = await runs.wait((await runs.send("t", HELLO)).id)
+        assert sorted(question.data for question in run.questions) == ["a", "b"]
+        for question in run.questions:
+            await runs.answer(run.id, question.id, None)
+        assert sorted(await text_of(runs, run)) == ["a", "b", "x"]
+
+
+async def test_a_stop_keeps_the_unfinished_answer(either, ns):
+    def endless(state):
+        agentstate.current_run().emit("so far")
+        while True:
+            agentstate.current_run().raise_if_interrupted()
+            threading.Event().wait(0.01)
+
+    async def asynchronous(state):
+        await agentstate.current_run().emit("so far")
+        await asyncio.Event().wait()
+
+    async with serving(either, ns, chain(RunnableLambda(endless, asynchronous))) as (runs, history):
+        run = await runs.send("t", HELLO)
+        async for _ in runs.events(run.id):
+            await runs.stop(run.id)
+        assert [(one.type, one.content) for one in await history()] == [("human", "hello"), ("ai", "so far")]
+        assert [one.status for one in await AgentStateSaver(either, ns).alist_threads()] == ["idle"]
+
+
+async def test_the_next_run_completes_the_tool_calls_of_a_stopped_one(either, ns):
+    def model(state):
+        call = {"id": "call", "name": "refund", "args": {}}
+        return {"messages": [AIMessage("", tool_calls=[call] if len(state["messages"]) == 1 else [])]}
+
+    def tools(state):
+        if state["messages"][-1].tool_calls:
+            interrupt("refund?")
+
+    async with serving(either, ns, chain(model, tools)) as (runs, history):
+        await runs.wait((await runs.send("t", HELLO)).id)
+        assert (await runs.wait((await runs.send("t", HELLO, if_busy="interrupt")).id)).status == "done"
+        assert [message.type for message in await history()] == ["human", "ai", "tool", "human", "ai"]
+
+
+async def test_a_worker_without_the_lease_stores_no_checkpoint(client, ns):
+    def node(state):
+        if (run := agentstate.current_run()).attempt == 1:
+            run.lease.release()
+        return {"messages": [("ai", f"attempt {run.attempt}")]}
+
+    async with serving(client, ns, chain(node)) as (runs, history):
+        await runs.wait((await runs.send("t", HELLO)).id)
+        assert [message.content for message in await history()] == ["hello", "attempt 2"]
+
+
+def test_a_graph_needs_the_checkpointer():
+    with pytest.raises(ValueError, match="no AgentStateSaver"):
+        run_graph(chain(says("")).compile())
+
+
+async def test_a_thread_is_unfinished_until_its_last_node_even_if_it_is_cancelled(saver):
+    class State(TypedDict):
+        seen: Annotated[list, operator.add]
+
+    async def look(state):
+        return {"seen": [one.status for one in await saver.alist_threads()]}
+
+    async def cancelled(state):
+        running.cancel()
+        await asyncio.Event().wait()
+
+    builder = StateGraph(State).add_node("a", look).add_node("b", look).add_node("join", look).add_node("sent", look)
+    builder.add_edge(START, "a").add_edge(START, "b").add_edge(["a", "b"], "join")
+    builder.add_conditional_edges("join", lambda state: Send("sent", state))
+    config = {"configurable": {"thread_id": "t"}}
+    assert await builder.compile(saver).ainvoke({}, config, durability="sync") == {"seen": ["unfinished"] * 4}
+    assert await look(None) == {"seen": ["idle"]}
+    graph = StateGraph(State).add_node(cancelled).add_edge(START, "cancelled").compile(saver)
+    running = asyncio.create_task(graph.ainvoke({}, config, durability="sync"))
+    await asyncio.wait({running})
+    assert [one.thread_id for one in await saver.alist_threads(status="unfinished")] == ["t"]

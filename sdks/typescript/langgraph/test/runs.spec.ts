@@ -1,0 +1,183 @@
+// Goal: a graph that serves runs neither loses nor repeats output or answers. Method: real graphs on a real node.
+import { currentRun, type RunEvent, type Runs, validOutput } from '@agentstate/client';
+import { runGraph } from '@agentstate/langgraph';
+import { AIMessage, type BaseMessage } from '@langchain/core/messages';
+import { FakeListChatModel } from '@langchain/core/utils/testing';
+import { interrupt, MessagesAnnotation, Send, START, StateGraph } from '@langchain/langgraph';
+import { client, emptySaver } from './threads.js';
+
+type State = typeof MessagesAnnotation.State;
+type Node = (state: State) => Promise<Partial<State>> | Partial<State>;
+const HELLO = { messages: [{ role: 'user', content: 'hello' }] };
+const THREAD = { configurable: { thread_id: 't' } };
+
+/** Returns a node whose model streams a text. */
+const says =
+  (text: string, after = (): unknown => undefined): Node =>
+  async () => {
+    const message = await new FakeListChatModel({ responses: [text] }).invoke('');
+    after();
+    return { messages: [message] };
+  };
+
+function failsOnce(): () => void {
+  let calls = 0;
+  return () => {
+    if (++calls === 1) throw new Error('scripted');
+  };
+}
+
+const chain = (...nodes: Node[]) =>
+  new StateGraph(MessagesAnnotation)
+    .addSequence(nodes.map((node, at): [string, Node] => [`node${at}`, node]))
+    .addEdge(START, 'node0');
+type Builder = ReturnType<typeof chain>;
+const nested = (builder: Builder): Builder => chain(builder.compile() as unknown as Node);
+
+function serve(builder: Pick<Builder, 'compile'>) {
+  const { namespace, saver } = emptySaver();
+  const [graph, runs, stop] = [
+    builder.compile({ checkpointer: saver }),
+    client.runs(namespace),
+    new AbortController(),
+  ];
+  const served = runs.serve(runGraph(graph), {
+    retryDelayMs: 1,
+    signal: stop.signal,
+    onError: () => undefined,
+  });
+  onTestFinished(() => {
+    stop.abort();
+    return served;
+  });
+  const history = async () => ((await graph.getState(THREAD)).values as { messages: BaseMessage[] }).messages;
+  return { runs, saver, history };
+}
+
+async function eventsOf(runs: Runs, id: string): Promise<RunEvent[]> {
+  const events: RunEvent[] = [];
+  for await (const event of runs.events(id)) events.push(event);
+  expect(events.at(-1)?.data).toMatchObject({ error: null });
+  return events;
+}
+const textOf = (events: RunEvent[]): string =>
+  validOutput(events)
+    .map(({ data }) => data as string)
+    .join('');
+
+it.each([false, true])('repeats only the unfinished step; in a subgraph: %s', async (isNested) => {
+  let calls = 0;
+  const builder = chain(
+    says('one ', () => calls++),
+    says('two', failsOnce()),
+  );
+  const { runs, history } = serve(isNested ? nested(builder) : builder);
+  const events = await eventsOf(runs, (await runs.send('t', HELLO)).id);
+  expect([textOf(events), calls]).toEqual(['one two', 1]);
+  expect(events.filter(({ type }) => type !== 'output')).toMatchObject([
+    { data: { offset: 4 } },
+    { data: { output: 'two' } },
+  ]);
+  expect((await history()).map(({ text }) => text)).toEqual(['hello', 'one ', 'two']);
+});
+
+it.each([false, true])(
+  'gives each interrupt its own answer after an error; in a subgraph: %s',
+  async (isNested) => {
+    const [answers, fail] = [[] as unknown[], failsOnce()];
+    const builder = chain(
+      says('Well.', () => answers.push([interrupt('sure?'), fail(), interrupt('sure?')])),
+    );
+    const { runs } = serve(isNested ? nested(builder) : builder);
+    const { id } = await runs.send('t', HELLO);
+    for (const answer of [true, false]) {
+      const { questions } = await runs.wait(id);
+      expect(questions).toMatchObject([{ data: 'sure?' }]);
+      await runs.answer(id, questions[0]!.id, answer);
+    }
+    expect([textOf(await eventsOf(runs, id)), answers]).toEqual(['Well.', [[true, undefined, false]]]);
+  },
+);
+
+it('asks the questions of parallel nodes together, and keeps the output of a finished one', async () => {
+  const builder = chain(says('x'));
+  for (const name of ['a', 'b'])
+    builder
+      .addNode(
+        name,
+        says(name, () => interrupt(name)),
+      )
+      .addEdge(START, name);
+  const { runs } = serve(builder);
+  const { id, questions } = await runs.wait((await runs.send('t', HELLO)).id);
+  expect(questions.map(({ data }) => data).sort()).toEqual(['a', 'b']);
+  for (const question of questions) await runs.answer(id, question.id, null);
+  expect([...textOf(await eventsOf(runs, id))].sort()).toEqual(['a', 'b', 'x']);
+});
+
+it('keeps the unfinished answer after a stop', async () => {
+  const { runs, saver, history } = serve(
+    chain(() =>
+      currentRun()!
+        .emit('so far')
+        .then(() => new Promise(() => undefined)),
+    ),
+  );
+  const { id } = await runs.send('t', HELLO);
+  for await (const { type } of runs.events(id)) if (type === 'output') await runs.stop(id);
+  expect(await history()).toMatchObject([{ content: 'hello' }, { type: 'ai', content: 'so far' }]);
+  expect(await saver.listThreads()).toMatchObject([{ status: 'idle' }]);
+});
+
+it('completes the tool calls of a stopped run in the next one', async () => {
+  const call = { id: 'call', name: 'refund', args: {} };
+  const { runs, history } = serve(
+    chain(
+      ({ messages }) => ({
+        messages: [new AIMessage({ content: '', tool_calls: messages.length === 1 ? [call] : [] })],
+      }),
+      ({ messages }) => (messages.length === 2 ? interrupt('refund?') : {}),
+    ),
+  );
+  await runs.wait((await runs.send('t', HELLO)).id);
+  expect(await runs.wait((await runs.send('t', HELLO, { ifBusy: 'interrupt' })).id)).toMatchObject({
+    status: 'done',
+  });
+  expect((await history()).map(({ type }) => type)).toEqual(['human', 'ai', 'tool', 'human', 'ai']);
+});
+
+it('stores no checkpoint without the lease, and needs the checkpointer', async () => {
+  const builder = chain(async () => {
+    const { attempt, lease } = currentRun()!;
+    if (attempt === 1) await lease.release();
+    return { messages: [new AIMessage(`attempt ${attempt}`)] };
+  });
+  const { runs, history } = serve(builder);
+  await runs.wait((await runs.send('t', HELLO)).id);
+  expect((await history()).map(({ text }) => text)).toEqual(['hello', 'attempt 2']);
+  expect(() => runGraph(builder.compile())).toThrow('no AgentStateSaver');
+});
+
+it('lists a thread as unfinished until its last node, even if it is aborted', async () => {
+  const { saver } = emptySaver();
+  const seen: unknown[] = [];
+  const look = async () => ({ messages: [`${seen.push((await saver.listThreads())[0]?.status)}`] });
+  const graph = new StateGraph(MessagesAnnotation)
+    .addNode({ a: look, b: look, join: look, sent: look })
+    .addEdge(START, 'a')
+    .addEdge(START, 'b')
+    .addEdge(['a', 'b'], 'join')
+    .addConditionalEdges('join', (state) => new Send('sent', state));
+  await graph.compile({ checkpointer: saver }).invoke(HELLO, { ...THREAD, durability: 'sync' });
+  await look();
+  expect(seen).toEqual(['unfinished', 'unfinished', 'unfinished', 'unfinished', 'idle']);
+  const stop = new AbortController();
+  const aborted = chain(() => {
+    stop.abort();
+    throw stop.signal.reason;
+  }).compile({ checkpointer: saver });
+  await expect(
+    aborted.invoke(HELLO, { ...THREAD, durability: 'sync', signal: stop.signal }),
+  ).rejects.toThrow();
+  expect(await saver.listThreads({ status: 'unfinished' })).toHaveLength(1);
+});
