@@ -12,6 +12,7 @@ import {
 } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
+import { agentstate } from '../launcher/agentstate';
 import { RunWorker } from '../launcher/run-workers';
 
 interface Call {
@@ -185,6 +186,35 @@ describe('a worker', () => {
       expect(await runs.wait(id)).toMatchObject({ status: 'stopped' });
     });
     await expect(late()).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+
+  it('serves the command line', async () => {
+    const runs = client.runs('cli');
+    const command = (name: string, ...args: string[]) =>
+      agentstate(['runs', name, 'cli', ...args, '--endpoint', url]);
+    await serving(
+      runs,
+      ({ ask, emit }) => emit('Hello').then(() => ask('ok')),
+      async () => {
+        expect(JSON.parse((await command('send', 't', '{"a":1}', '--id', 'm')).out)).toMatchObject({
+          input: { a: 1 },
+        });
+        await runs.wait('m');
+        expect((await command('list', '--status', 'waiting', '--output', 'table')).out).toMatch(
+          /^m +t +waiting +1 .* ok /m,
+        );
+        expect(await command('answer', 'm', 'ok', '7', '--actor', 'ann')).toMatchObject({ code: 0 });
+        expect((await command('answer', 'm', 'ok', '8')).err).toContain('already answered by "ann"');
+        expect((await command('follow', 'm', '--output', 'table')).out).toBe(
+          'Hello\n[waiting for ok: null]\n\n[done]\n',
+        );
+        expect(JSON.parse((await command('show', 'm')).out)).toMatchObject({
+          output: 7,
+          answers: [{ by: 'ann' }],
+        });
+        expect(await command('stop', '')).toMatchObject({ code: 2 });
+      },
+    );
   });
 
   it('fails a run that has no room for its own state', async () => {

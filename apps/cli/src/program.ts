@@ -6,6 +6,7 @@ import { eraseCommand, erasureCommand } from './client/erase-commands';
 import { historyCommand, listCommand, prefixesCommand, queryCommand } from './client/list-commands';
 import { mcpCommand } from './client/mcp-command';
 import { deleteCommand, getCommand, patchCommand, putCommand } from './client/object-commands';
+import { runsCommand } from './client/run-commands';
 import { searchCommand } from './client/search-command';
 import { streamsCommand } from './client/stream-commands';
 import { watchCommand } from './client/watch-command';
@@ -64,6 +65,7 @@ const COMMANDS = [
   watchCommand,
   leaseCommand,
   streamsCommand,
+  runsCommand,
   exportCommand,
   importCommand,
   mcpCommand,
