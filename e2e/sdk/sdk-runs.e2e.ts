@@ -10,6 +10,7 @@ import {
   type RunStatus,
   type SendOptions,
 } from '../../sdks/typescript/client/src';
+import { SessionLogs } from '../../sdks/typescript/client/src/session-log';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
@@ -186,6 +187,18 @@ describe('a worker', () => {
       expect(await runs.wait(id)).toMatchObject({ status: 'stopped' });
     });
     await expect(late()).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+
+  it('fences the sessions of its namespace', async () => {
+    const runs = client.runs('sessions');
+    const logs = new SessionLogs(client, 'sessions', { framework: 'test' });
+    const handler: RunHandler = async ({ attempt, lease }) => {
+      if (attempt === 1) await lease.release();
+      await logs.transact('s/', (log) => log.commit({ text: `[${attempt}]` }));
+    };
+    const { id } = await runs.send('t', null);
+    await serving(runs, handler, () => runs.wait(id));
+    expect(await logs.transact('s/', (log) => log.read(), { load: true })).toEqual(['[2]']);
   });
 
   it('serves the command line', async () => {

@@ -14,7 +14,11 @@ export async function withScriptedModel(
     const api = APIS[request.url?.split('?')[0]?.replace(/models\/.+:/, 'models/*:') ?? ''];
     if (api === undefined) return void response.writeHead(404).end();
     readText(request).then(
-      (prompt) => response.writeHead(200, { 'content-type': api.type }).end(api.body(replyTo(prompt))),
+      (prompt) => {
+        const { type, body } =
+          api.body === openAiResponse && /"stream": ?true/.test(prompt) ? OPENAI_STREAM : api;
+        response.writeHead(200, { 'content-type': type }).end(body(replyTo(prompt)));
+      },
       () => response.destroy(),
     );
   });
@@ -65,6 +69,19 @@ const APIS: Readonly<Record<string, { readonly type: string; readonly body: (rep
   '/v1beta/models/*:generateContent': { type: 'application/json', body: geminiResponse },
 };
 
+const OPENAI_STREAM = { type: 'text/event-stream', body: openAiEvents };
+
+const eventStream = (
+  events: readonly { readonly type: string; readonly [field: string]: unknown }[],
+): string => events.map((event) => `event: ${event.type}\ndata: ${JSON.stringify(event)}\n\n`).join('');
+
+function openAiEvents(reply: Reply): string {
+  return eventStream([
+    { type: 'response.output_text.delta', delta: reply.text },
+    { type: 'response.completed', response: JSON.parse(openAiResponse(reply)) as unknown },
+  ]);
+}
+
 function anthropicEvents({ text, call }: Reply): string {
   const message = {
     id: crypto.randomUUID(),
@@ -79,15 +96,13 @@ function anthropicEvents({ text, call }: Reply): string {
     { type: 'content_block_stop', index },
   ];
   const use = { type: 'tool_use', id: `toolu_${message.id}`, name: call?.name, input: {} };
-  return [
+  return eventStream([
     { type: 'message_start', message: { usage: USAGE, ...message } },
     ...block(0, { type: 'text', text: '' }, { type: 'text_delta', text }),
     ...(call ? block(1, use, { type: 'input_json_delta', partial_json: call.json }) : []),
     { type: 'message_delta', delta: { stop_reason: call ? 'tool_use' : 'end_turn' }, usage: USAGE },
     { type: 'message_stop' },
-  ]
-    .map((event) => `event: ${event.type}\ndata: ${JSON.stringify(event)}\n\n`)
-    .join('');
+  ]);
 }
 
 function openAiResponse({ text, call }: Reply): string {

@@ -15,6 +15,7 @@ from blocking import either
 from nodes import ROOT, until
 
 import agentstate
+from agentstate.session_log import SessionLogs
 
 RUNS = ROOT / "sdks/runs"
 CASES = yaml.safe_load((RUNS / "cases.yaml").read_text("utf-8"))
@@ -121,3 +122,22 @@ def test_a_worker_reports_bad_options(url):
             client.runs("options").serve(print, concurrency=0)
         with pytest.raises(agentstate.InvalidRequestError, match="ttl"):
             client.runs("options").serve(print, ttl_seconds=0)
+
+
+def test_a_run_fences_the_sessions_of_its_namespace(url):
+    async def main():
+        async with agentstate.AsyncClient(url) as client:
+            runs, logs = client.runs("sessions"), SessionLogs(client, "sessions", framework="test")
+
+            async def handle(run):
+                if run.attempt == 1:
+                    await run.lease.release()
+                await logs.transact("s/", lambda log: log.commit(text=f"[{run.attempt}]"))
+
+            serving = asyncio.create_task(runs.serve(handle, on_error=lambda *_: None))
+            await runs.wait((await runs.send("thread", None)).id)
+            serving.cancel()
+            await asyncio.wait({serving})
+            return await logs.transact("s/", lambda log: log.read(), load=True)
+
+    assert asyncio.run(main()) == ["[2]"]

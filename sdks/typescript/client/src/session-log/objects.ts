@@ -1,9 +1,11 @@
 // The requests of a session log.
 import type { Client } from '../client.js';
 import { AgentStateError } from '../errors.js';
+import { fenceHeaders } from '../lease/fence.js';
 import type { Namespace } from '../namespace.js';
 import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
 import type { ReadOptions } from '../request-options.js';
+import { currentRun } from '../runs/context.js';
 import { UnsettledWrites } from './unsettled-writes.js';
 
 /** Reads must include the writes of other workers, even if the client prefers the nearest replica. */
@@ -40,7 +42,7 @@ export class Objects {
     while ((await this.write<Deletion>('delete', prefix, { prefix })).more);
   }
 
-  /** A plain request, because the calls of a namespace cannot name a default author. */
+  /** A plain request, because the calls of a namespace cannot name a default author. A run of the namespace fences it. */
   private async write<Result extends { readonly commit_seq: number }>(
     route: string,
     id: string,
@@ -48,7 +50,9 @@ export class Objects {
   ): Promise<Result> {
     const { client } = this;
     const { name } = this.namespace;
-    const result = await this.unsettled.send<Result>(route, id, body, { 'x-actor': this.author });
+    const run = currentRun();
+    const fence = run?.namespace === name && fenceHeaders(run.lease);
+    const result = await this.unsettled.send<Result>(route, id, body, { 'x-actor': this.author, ...fence });
     if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
     return result;
   }

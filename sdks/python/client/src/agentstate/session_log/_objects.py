@@ -12,6 +12,7 @@ from ..adapters import Writer
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
 from ..models import Filter, Query, StoredObject
+from ..runs.context import current_run
 
 Result = TypeVar("Result")
 Operation = Mapping[str, Any]
@@ -58,8 +59,10 @@ class Objects:
         return await self.call(lambda ns: ns.prefixes(prefix=prefix, consistency="linearizable").all())
 
     async def batch(self, *operations: Operation) -> int:
-        """Applies operations atomically, and returns their commit position."""
-        return await self._writer.batch(operations[0].get("id", "") if operations else "", operations)
+        """Applies operations atomically, and returns their commit position. A run of the namespace fences them."""
+        run = current_run()
+        lease = run.lease if run and run.namespace == self.name else None
+        return await self._writer.batch(operations[0].get("id", "") if operations else "", operations, lease)
 
     async def delete_matching(self, filter: Filter) -> None:
         """Deletes all matching objects, in several commits if they are many."""
