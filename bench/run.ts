@@ -5,8 +5,8 @@ import { moveBench } from './cluster/move-bench';
 import { consoleBench } from './console';
 import { conversationsBench } from './conversations';
 import { forksBench } from './forks';
-import { langgraphBench } from './langgraph';
 import { nodeBench } from './many-objects';
+import { langgraphBench, runsBench } from './python';
 import { queriesBench } from './queries/queries-bench';
 import { scaleBench } from './scale/scale-bench';
 import { sdkBench } from './sdk/sdk-bench';
@@ -93,6 +93,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',
     run: langgraphBench,
+  },
+  runs: {
+    about: 'the first event, throughput and takeover of runs, compared with DBOS on PostgreSQL',
+    run: (settings) => runsBench({ ...settings, objects: settings.objects ?? 100_000 }),
   },
   search: {
     about: 'searches among 100000 memories during writes, compared with pgvector and Redis',

@@ -1,0 +1,175 @@
+"""Compares runs with the queued workflows of DBOS on PostgreSQL. Started by ``npm run bench -- runs``.
+
+Arguments: the URL of a node, and the number of old runs. The workers are processes of runs_workers.py.
+"""
+
+import asyncio
+import os
+import re
+import sys
+import time
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from functools import cached_property
+from pathlib import Path
+from random import Random
+from statistics import median
+from typing import Any
+
+from agentstate import AsyncClient
+from dbos import DBOSClient
+from postgres import postgres
+
+WORKERS = str(Path(__file__).with_name("runs_workers.py"))
+SAMPLES = 15
+RUNS = 1_000
+SENDERS = 16
+TAKEOVER_SECONDS = 20
+IDLE_SECONDS = 5
+
+
+class Ours:
+    def __init__(self, url: str) -> None:
+        self.arguments = ["agentstate", url]
+        self.client = AsyncClient(url)
+        self.runs = self.client.runs("bench")
+
+    async def send(self, kind: str) -> str:
+        return (await self.runs.send(uuid.uuid4().hex, kind)).id
+
+    async def outputs(self, id: str) -> AsyncIterator[Any]:
+        async for event in self.runs.events(id):
+            if event.type == "output":
+                yield event.data
+
+    async def is_busy(self) -> bool:
+        return await self.client.count("bench", {"tags": {"state": "ready"}}) > 0
+
+
+class Dbos:
+    def __init__(self, url: str, *polling_seconds: str) -> None:
+        self.arguments = ["dbos", url, *polling_seconds]
+
+    @cached_property
+    def client(self) -> DBOSClient:
+        """Connects on first use, because a worker must create the tables first."""
+        return DBOSClient(system_database_url=self.arguments[1], use_listen_notify=True)
+
+    async def send(self, kind: str) -> str:
+        handle = await self.client.enqueue_async({"workflow_name": "handle", "queue_name": "bench"}, kind)
+        return handle.get_workflow_id()
+
+    def outputs(self, id: str) -> AsyncIterator[Any]:
+        return self.client.read_stream_async(id, "output")
+
+    async def is_busy(self) -> bool:
+        return bool(await self.client.list_queued_workflows_async(limit=1, load_input=False))
+
+
+System = Ours | Dbos
+
+
+@asynccontextmanager
+async def worker(system: System) -> AsyncIterator[None]:
+    process = await asyncio.create_subprocess_exec(sys.executable, WORKERS, *system.arguments, stdout=-1)
+    try:
+        assert process.stdout and await process.stdout.readline(), "the worker has not started"
+        yield
+    finally:
+        if process.returncode is None:
+            process.kill()
+        await process.wait()
+
+
+async def first_event_ms(system: System) -> float:
+    times, random = [], Random(1)
+    for _ in range(SAMPLES):
+        # Without a random pause, each run would meet the same phase of a polling loop.
+        await asyncio.sleep(0.1 + random.random() * 0.4)
+        start = time.perf_counter()
+        await anext(system.outputs(await system.send("emit")))
+        times.append((time.perf_counter() - start) * 1_000)
+    return median(times)
+
+
+async def runs_per_second(system: System) -> float:
+    remaining, start = iter(range(RUNS)), time.perf_counter()
+
+    async def send() -> None:
+        for _ in remaining:
+            await system.send("steps")
+
+    await asyncio.gather(*(send() for _ in range(SENDERS)))
+    while await system.is_busy():  # noqa: ASYNC110
+        await asyncio.sleep(0.05)
+    return RUNS / (time.perf_counter() - start)
+
+
+async def takeover_seconds(system: System) -> float:
+    """Kills the worker of a run while a second one is idle. Returns NaN if that doesn't continue in time."""
+    async with worker(system):
+        outputs = system.outputs(await system.send("hang"))
+        os.kill(await anext(outputs), 9)
+        start = time.perf_counter()
+        try:
+            await asyncio.wait_for(anext(outputs), TAKEOVER_SECONDS)
+        except asyncio.TimeoutError:
+            return float("nan")
+        return time.perf_counter() - start
+
+
+async def idle_requests(system: Ours) -> float:
+    async def total() -> int:
+        metrics = (await system.client.request("GET", "/metrics")).content.decode()
+        return sum(map(int, re.findall(r"(?m)^agentstate_ops_total\{.*\} (\d+)$", metrics)))
+
+    await asyncio.sleep(1)
+    before = await total()
+    await asyncio.sleep(IDLE_SECONDS)
+    return await total() - before
+
+
+async def add_old_runs(system: Ours, count: int) -> None:
+    """Stores copies of a finished run, and as many of a waiting run with its queue."""
+    sent = [await system.runs.wait(await system.send(kind)) for kind in ("emit", "ask")]
+    await asyncio.sleep(1)
+    ids = [*(f"runs/run/{run.id}" for run in sent), f"runs/queue/{sent[1].thread}"]
+    stored = await system.client.get_many("bench", ids)
+    originals = [one.model_dump(include={"id", "type", "body", "tags"}) for one in stored]
+    for start in range(0, count, 40):
+        numbers = range(start, min(start + 40, count))
+        copies = [{**one, "op": "put", "id": f"{one['id']}-{number}"} for number in numbers for one in originals]
+        await system.client.batch("bench", copies)
+
+
+async def row(label: str, measure: Callable[[Any], Awaitable[float]], system: System) -> None:
+    print(f"  {label:44}{await measure(system):10.1f}", flush=True)
+
+
+async def compare(name: str, system: System, old_runs: int = 0) -> None:
+    print(name, flush=True)
+    async with worker(system):
+        await row("send to first event, median ms", first_event_ms, system)
+        await row("runs with three steps, per second", runs_per_second, system)
+        if isinstance(system, Ours):
+            await row(f"requests of an idle worker in {IDLE_SECONDS} s", idle_requests, system)
+            await add_old_runs(system, old_runs)
+            print(f"  after {old_runs} finished and {old_runs} waiting runs:")
+            await row("send to first event, median ms", first_event_ms, system)
+            await row("runs with three steps, per second", runs_per_second, system)
+        if len(system.arguments) == 2:
+            await row(f"kill to next worker, s (nan: over {TAKEOVER_SECONDS})", takeover_seconds, system)
+
+
+def main() -> None:
+    asyncio.run(compare("AgentState", Ours(sys.argv[1]), int(sys.argv[2])))
+    for name, *polling in (("DBOS",), ("DBOS, polling its queue every 10 ms", "0.01")):
+        with postgres(tcp=True) as settings:
+            port = dict(part.split("=") for part in settings.split())["port"]
+            system = Dbos(f"postgresql://postgres@127.0.0.1:{port}/postgres", *polling)
+            asyncio.run(compare(name, system))
+            system.client.destroy()
+
+
+main()
