@@ -49,6 +49,16 @@ test.each(['quiet', 'flood0/quiet'])(
   },
 );
 
+test('a small item also passes large ones that have all waited for long', () => {
+  const queue = fairQueue();
+  for (let at = 0; at < 30; at++) queue.add(work(`flood${at}`, 90));
+  for (let left = 30; left > 0; left--) {
+    queue.add(work('quiet', 0.05));
+    expect(nameOf(take(queue))).toBe('quiet');
+    take(queue);
+  }
+});
+
 test('the items of one caller keep their order, and nothing remains of it', () => {
   const queue = fairQueue();
   const items = [work('a', 9), work('a', 1), work('a', 5)];

@@ -42,6 +42,10 @@ interface Flow<Item extends Work> {
   finish: number;
 }
 
+/** An item is small beside one with ten times its cost. After each large item, small ones of this total cost may pass. */
+const SMALL = 0.1;
+const PASSING_MS = 1;
+
 /**
  * Weighted fair queueing (Demers, Keshav and Shenker, 1989) with equal weights: the next item is the one that would finish
  * first if all flows were served at once. So a small item of a new flow passes the large items of any number of others.
@@ -52,6 +56,8 @@ class Flows<Item extends Work> implements Queue<Item> {
   private readonly order: Flow<Item>[] = [];
   /** The virtual time: the processing time that a flow has deserved if it has always had items. */
   private now = 0;
+  /** The work that may still pass overdue items. */
+  private passingMs = PASSING_MS;
 
   constructor(
     private readonly keyOf: (caller: Caller) => string | undefined,
@@ -64,7 +70,12 @@ class Flows<Item extends Work> implements Queue<Item> {
 
   add(item: Item): void {
     const key = this.keyOf(item.caller);
-    const flow = this.flows.get(key) ?? { key, queue: this.newQueue(), start: this.now, finish: NaN };
+    const flow = this.flows.get(key) ?? {
+      key,
+      queue: this.newQueue(),
+      start: this.startOf(item),
+      finish: NaN,
+    };
     this.flows.set(key, flow);
     flow.queue.add(item);
     this.place(flow);
@@ -78,6 +89,7 @@ class Flows<Item extends Work> implements Queue<Item> {
 
   charge(caller: Caller, costMs: number): void {
     const flow = this.flows.get(this.keyOf(caller));
+    this.passingMs = Math.min(PASSING_MS, this.passingMs + costMs * SMALL);
     this.now += costMs / (this.flows.size + (flow ? 0 : 1));
     if (flow === undefined) return;
     flow.start += costMs;
@@ -87,6 +99,15 @@ class Flows<Item extends Work> implements Queue<Item> {
 
   oldestOf(caller: Caller): Item | undefined {
     return this.flows.get(this.keyOf(caller))?.queue.oldestOf(caller);
+  }
+
+  /** Many large items can become overdue together. A small one passes them too, but a stream of small ones can't starve them. */
+  private startOf({ costMs }: Item): number {
+    const first = this.order.at(-1);
+    if (first === undefined || this.now + costMs < first.finish) return this.now;
+    if (costMs > this.passingMs || costMs > (this.next as Item).costMs * SMALL) return this.now;
+    this.passingMs -= costMs;
+    return first.finish - 2 * costMs;
   }
 
   /** Moves a flow to its place in the order, after the flows that are due at the same time. Drops an empty one. */
