@@ -61,17 +61,31 @@ export class MemoryShares {
     return { caller, share, heldBytes: 0, hasBody: false };
   }
 
-  /** Waits, with the body unread, until the share has room for it. Rejects with `overloaded`. */
-  reserve(seat: Seat, bodyBytes: number, costMs: number): Promise<void> | void {
+  /**
+   * Waits, with the body unread, until the share has room for it. A body that Node has not read ahead then waits for
+   * `turnToRead`, so that those of many callers don't all arrive in one round of the event loop. Rejects with `overloaded`.
+   */
+  reserve(
+    seat: Seat,
+    bodyBytes: number,
+    costMs: number,
+    turnToRead: (work: Work) => Promise<void>,
+  ): Promise<void> | void {
     const { caller, share } = seat;
     const bytes = this.memoryOf(bodyBytes, 0);
-    if (share.room?.next === undefined && this.fits(share, bytes)) return this.hold(seat, bytes);
+    const fits = share.room?.next === undefined && this.fits(share, bytes);
+    const isLarge = bodyBytes > READ_AHEAD_BYTES;
+    if (fits && !isLarge) return this.hold(seat, bytes);
     const work: WaitingBody = { caller, costMs, bytes };
     const unreadBytes = Math.min(bodyBytes, READ_AHEAD_BYTES);
     const room = this.roomOf(share);
     if (share.unreadBytes + unreadBytes > this.capacityBytes / 4 - this.unreadBytes) throw room.refuse(work);
     this.addUnread(share, unreadBytes);
-    return room.wait(work, () => this.hold(seat, bytes)).finally(() => this.addUnread(share, -unreadBytes));
+    const start = (): Promise<void> => {
+      this.hold(seat, bytes);
+      return isLarge ? turnToRead(work) : Promise.resolve();
+    };
+    return (fits ? start() : room.wait(work, start)).finally(() => this.addUnread(share, -unreadBytes));
   }
 
   /** Counts a body that has arrived, with the values that parsing it will create. Throws `overloaded`. */

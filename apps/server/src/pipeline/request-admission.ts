@@ -1,4 +1,4 @@
-import { type QueueOptions, Turns } from '#replication';
+import { type QueueOptions, Turns, type Work } from '#replication';
 import { MemoryShares } from './memory-shares';
 import type { ApiRequest } from './request';
 import type { RouteRules } from './route';
@@ -37,8 +37,11 @@ export class RequestAdmission {
     // An MCP request waits for the requests of its tool.
     const kind = route.isMcp ? 'mcp' : isUrgent(route, bodyBytes) ? 'urgent' : undefined;
     const seat = (request.seat = this.memory.enter(request.access, kind));
-    if (bodyBytes > 0) return this.memory.reserve(seat, bodyBytes, REQUEST_MS + bodyBytes * BYTE_MS);
+    if (bodyBytes > 0)
+      return this.memory.reserve(seat, bodyBytes, REQUEST_MS + bodyBytes * BYTE_MS, this.turnToRead);
   }
+
+  private readonly turnToRead = (work: Work): Promise<void> => this.turns.run(work, () => undefined);
 
   /** Calls `handle` in the turn of a request whose body is still bytes. */
   inTurn(request: ApiRequest, route: RouteRules, handle: () => Promise<void> | void): Promise<void> | void {
