@@ -2,7 +2,7 @@
 import type { Client, Namespace, Page } from '#client';
 import type { Transcript } from './transcript';
 
-export const STATUSES = ['waiting', 'failed', 'idle'] as const;
+export const STATUSES = ['waiting', 'failed', 'unfinished', 'idle'] as const;
 export type Status = (typeof STATUSES)[number];
 
 /** A row of the list. */

@@ -3,6 +3,7 @@ import type { Status } from './decoder';
 const BADGES = {
   waiting: ['Waiting for input', 'badge dot warn'],
   failed: ['Failed', 'badge dot bad'],
+  unfinished: ['Unfinished', 'badge dot'],
   idle: ['Idle', 'badge'],
 } as const;
 
