@@ -36,8 +36,7 @@ export class Faults {
 
   async start(node: ClusterNode): Promise<void> {
     void node.spawn().exit.then((exit) => {
-      if (this.killed !== node)
-        this.onCrash(new Error(`${node.name} crashed: ${JSON.stringify(exit)}`));
+      if (this.killed !== node) this.onCrash(new Error(`${node.name} crashed: ${JSON.stringify(exit)}`));
     });
     const isReady = (): Promise<boolean> =>
       delay(250)
