@@ -90,7 +90,11 @@ export async function startTestServer(variables: NodeJS.ProcessEnv = {}): Promis
   const open = Node.open.bind(Node);
   const opening = jest.spyOn(Node, 'open').mockImplementation(async (options) => {
     const clock = { ...options.clock, wallMs: () => Date.now() + skippedMs };
-    return (node = await open({ ...options, clock, tuning: { housekeepingMs: HOUSEKEEPING_MS } }));
+    return (node = await open({
+      ...options,
+      clock,
+      tuning: { ...options.tuning, housekeepingMs: HOUSEKEEPING_MS },
+    }));
   });
   const server = await serve(testEnvironment(variables)).finally(() => opening.mockRestore());
   servers.push(server);

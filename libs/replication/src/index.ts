@@ -16,7 +16,7 @@ export type { BalancerMode } from './protocol/balance-reports';
 export { cannotBegin, hasEnded } from './cluster/groups-in-use';
 export { Node } from './node/node';
 export { parseEntryName, withoutSkipped, type EntryName } from './group/entry-name';
-export type { NodeObserver, NodeOptions, NodeTuning } from './node/node-options';
+export { NODE_TUNING, type NodeObserver, type NodeOptions, type NodeTuning } from './node/node-options';
 export type { BackupPort } from './features/snapshots/backup-port';
 export type { SnapshotPolicy } from './features/snapshots/node-snapshots';
 export type { ReplicaStatus } from './protocol/node-status';

@@ -5,6 +5,7 @@ import {
   type DefaultSettings,
   hasOtherNodes,
   Node,
+  NODE_TUNING,
   type Engine,
   type NodeObserver,
   type NodeOptions,
@@ -223,10 +224,13 @@ type Settings = Pick<
   | 'erasureRoundsPerDay'
   | 'snapshotPolicy'
   | 'skippedEntries'
+  | 'tuning'
 >;
 
 function engineSettings(config: ServerConfig, groups: number): Settings {
   const { uncommittedBytes, rowCacheBytes } = memoryBudget(config.memoryLimitBytes, groups);
+  // A trimmed log keeps its newest segments. With a limit below their size, every tick would flush the states.
+  const wantedLogBytes = Math.max(config.walRetentionBytes, 3 * config.walSegmentBytes);
   return {
     tickMs: config.raftHeartbeatMs,
     raft: {
@@ -260,6 +264,7 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
       keepRequested: config.requestedSnapshotKeep,
       logBytes: config.walRetentionBytes,
     },
+    tuning: { logBytes: Math.min(NODE_TUNING.logBytes, wantedLogBytes) },
     maxClockOffsetMs: config.maxClockOffsetMs,
     skippedEntries: config.raftSkipEntries,
     erasureRoundsPerDay: config.erasureRoundsPerDay,

@@ -72,7 +72,7 @@ export interface NodeOptions {
   readonly erasureRoundsPerDay: number;
   /** An optional fast transport for watch events between nodes; closed with the node. */
   readonly bus?: WatchBus;
-  /** Limits that operators can't set. Tests lower them, so that short runs reach them. */
+  /** Replaces parts of {@link NODE_TUNING}. Tests lower its limits, so that short runs reach them. */
   readonly tuning?: Partial<NodeTuning>;
   readonly observer: NodeObserver;
   readonly tracer?: WriteTracer | undefined;
