@@ -49,14 +49,14 @@ describe('request bodies', () => {
     const put = async (token?: string) => (await test.send('PUT', '/v1/a/objects/x', { body, token })).status;
     const url = `http://127.0.0.1:${test.server.httpPort}/v1/a/watch`;
     const headers = { authorization: `Bearer ${hostile}`, 'content-type': 'application/json' };
-    const watches = await Promise.all([1, 2].map(() => fetch(url, { method: 'POST', headers, body })));
+    const watch = await fetch(url, { method: 'POST', headers, body });
     expect([await put(hostile), await put(other)]).toEqual([503, 200]);
-    for (const watch of watches) await watch.body?.cancel();
+    await watch.body?.cancel();
     await until('free memory', async () => (await put(hostile)) === 200);
   });
 
   it('in progress may only take a share of the memory', async () => {
-    // 1/32 of this limit is 4 MiB.
+    // A quarter of this limit is for requests, and a caller's share of that has room for one large body.
     const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
     const { server, engine } = test;
     const send = test.send.bind(test);
@@ -72,9 +72,9 @@ describe('request bodies', () => {
     const large = { json: { body: 'x'.repeat(1_000_000) } };
     const json = JSON.stringify(large.json);
     const head = `PUT ${PATH} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`;
-    const open = await Promise.all([1, 2, 3, 4].map(() => connected(server.httpPort)));
+    const open = await Promise.all([1, 2].map(() => connected(server.httpPort)));
     for (const socket of open) socket.write(`${head}content-length: ${json.length}\r\n\r\n${json}`);
-    await until('the writes', () => waiting === open.length);
+    await until('the writes', () => waiting === 1);
     const refused = await send('PUT', PATH, large);
     expect([refused.status, refused.headers['retry-after'], refused.json()]).toEqual([
       503,
@@ -93,12 +93,12 @@ describe('connections', () => {
     const test = await startTestServer({ MEMORY_LIMIT_BYTES: `${128 * 1_048_576}` });
     const json = { body: 'x'.repeat(1_000_000) };
     const socket = await connected(test.server.httpPort);
-    // The responses to the puts wait behind that of the watch.
+    // The response to the put waits behind that of the watch.
     socket.write('GET /v1/a/watch HTTP/1.1\r\nhost: localhost\r\n\r\n');
     const put = `PUT ${PATH} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`;
     const padded = '{}'.padEnd(1_000_000);
-    socket.write(`${put}content-length: ${padded.length}\r\n\r\n${padded}`.repeat(4));
-    await until('the puts', async () => (await test.send('GET', PATH)).headers['etag'] === '"4"');
+    socket.write(`${put}content-length: ${padded.length}\r\n\r\n${padded}`);
+    await until('the put', async () => (await test.send('GET', PATH)).headers['etag'] === '"1"');
     expect((await test.send('PUT', PATH, { json })).status).toBe(503);
     socket.destroy();
     await until('free memory', async () => (await test.send('PUT', PATH, { json })).status === 200);

@@ -46,6 +46,11 @@ export class HttpBody implements BodySource {
     return writableOf(this.reply.raw).destroyed;
   }
 
+  whenDropped(callback: () => void): void {
+    if (this.isDisconnected) callback();
+    else this.reply.raw.once('close', callback);
+  }
+
   read(limit: BodyLimit): Promise<Buffer> {
     const { announcedBytes } = this;
     const message = this.reply.request.raw;

@@ -30,6 +30,10 @@ export abstract class DecodedRequest implements ApiRequest, ApiReply, BodySource
     return this.bytes.length;
   }
 
+  whenDropped(callback: () => void): void {
+    callback();
+  }
+
   read(limit: BodyLimit): Buffer {
     if (this.bytes.length > limit.bytes) throw limit.error();
     return this.bytes;

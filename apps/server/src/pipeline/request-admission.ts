@@ -58,10 +58,12 @@ export class RequestAdmission {
     return turns.pass(costMs) ? handle() : turns.run({ caller: seat.caller, costMs }, handle);
   }
 
-  leave({ seat, responseBytes = 0, errorCode }: ApiRequest): void {
+  leave({ seat, responseBytes = 0, errorCode, bodySource }: ApiRequest): void {
     if (seat === undefined) return;
     seat.share.responseBytes = responseBytes;
-    this.memory.leave(seat, errorCode === 'overloaded');
+    const leave = (): void => this.memory.leave(seat, errorCode === 'overloaded');
+    if (seat.hasBody) bodySource.whenDropped(leave);
+    else leave();
   }
 }
 

@@ -64,6 +64,8 @@ export interface BodySource {
   /** The size of the body; `undefined` if the client sends it without a length. */
   readonly announcedBytes: number | undefined;
   readonly isDisconnected: boolean;
+  /** Calls `callback` once the carrier has dropped the request. An open or unread response keeps it, with its body. */
+  whenDropped(callback: () => void): void;
   /** Stops with the error of the limit as soon as the body exceeds it. */
   read(limit: BodyLimit): Buffer | Promise<Buffer>;
 }
