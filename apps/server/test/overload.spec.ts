@@ -1,5 +1,6 @@
 /** Goal: a caller that floods a node waits or is refused, and no other caller is. Method: hold the writes of one namespace in the engine. */
 import { connect } from 'node:net';
+import { StateError } from '#contracts';
 import { until } from '../../../tools/launcher/until';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
@@ -76,4 +77,15 @@ test('a client that reads no responses loses its connection, before it fills the
   // A socket that doesn't read notices the end of its connection only when it writes.
   await until('the end of the connection', () => socket.destroyed || !(socket.write('\r\n'), true));
   expect((await api.send('GET', '/v1/a/objects/x')).status).toBe(200);
+});
+
+test('a refusal by the engine does not block a caller that has a request open', async () => {
+  const api = await startTestServer();
+  const headers = { 'content-type': 'application/json' };
+  const url = `http://127.0.0.1:${api.server.httpPort}/v1/a/watch`;
+  const watch = await fetch(url, { method: 'POST', headers, body: '{}' });
+  jest.spyOn(api.engine, 'write').mockRejectedValueOnce(new StateError('overloaded', 'Full.'));
+  const send = async () => (await api.send('PUT', '/v1/a/objects/x', { json: TEXT })).status;
+  expect([await send(), await send()]).toEqual([503, 200]);
+  await watch.body?.cancel();
 });

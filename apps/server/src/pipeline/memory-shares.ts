@@ -4,8 +4,10 @@ import { type Caller, type QueueOptions, WaitingRoom, type Work } from '#replica
 const MEMORY_PER_BYTE = 10;
 /** Node reads up to this much of a body before a handler asks for it. */
 const READ_AHEAD_BYTES = 131_072;
-/** After a refusal, a caller regains room for one more request with every 16 that succeed. */
-const RECOVERY = 1 / 16;
+/** For this long after the engine has refused one of its requests, a caller's share doesn't grow. */
+const THROTTLE_MS = 2_000;
+/** A caller that holds less than this part of the memory never waits. Its watches and claims may hold it indefinitely. */
+const SMALL_SHARE = 1 / 64;
 
 /** The requests in progress of one caller. */
 class Share {
@@ -14,6 +16,7 @@ class Share {
   heldBytes = 0;
   /** Falls when the engine refuses its requests, so that further ones are refused before their bodies are read. */
   limitBytes = Infinity;
+  limitEndMs = 0;
   /** The data that Node has read ahead for its waiting requests. */
   unreadBytes = 0;
   /** The size of its latest response, as an estimate of the next one. */
@@ -105,9 +108,10 @@ export class MemoryShares {
   leave(seat: Seat, wasOverloaded: boolean): void {
     const { share, heldBytes, hasBody } = seat;
     this.hold(seat, 0);
-    if (hasBody) {
-      this.usedBytes -= heldBytes;
-      share.limitBytes = wasOverloaded ? share.heldBytes : share.limitBytes + heldBytes * RECOVERY;
+    if (hasBody) this.usedBytes -= heldBytes;
+    if (hasBody && wasOverloaded) {
+      share.limitBytes = share.heldBytes;
+      share.limitEndMs = this.queues.clock.monotonicMs() + THROTTLE_MS;
     }
     if (--share.seats === 0) this.shares.delete(share.key);
     const { room } = share;
@@ -120,10 +124,10 @@ export class MemoryShares {
   }
 
   /** Leaves half of the threshold for values and for other callers, because a wait is cheaper than a refusal after the upload. */
-  private fits({ heldBytes, limitBytes }: Share, bytes: number): boolean {
-    return (
-      heldBytes === 0 || heldBytes + bytes <= Math.min(limitBytes, (this.capacityBytes - this.usedBytes) / 2)
-    );
+  private fits({ heldBytes, limitBytes, limitEndMs }: Share, bytes: number): boolean {
+    if (heldBytes < this.capacityBytes * SMALL_SHARE) return true;
+    if (heldBytes + bytes > (this.capacityBytes - this.usedBytes) / 2) return false;
+    return heldBytes + bytes <= limitBytes || this.queues.clock.monotonicMs() >= limitEndMs;
   }
 
   private hold(seat: Seat, bytes: number): void {
