@@ -399,15 +399,23 @@ describe('a scan', () => {
     scan.close();
   });
 
+  it('reads only the smallest index of its type and tags, as of its opening', () => {
+    const run = (id: string, status: string): Operation => put(id, 'null', { status });
+    for (const id of ['a', 'c', 'd', 'f']) write(run(id, 'done'));
+    write(run('b', 'waiting'), run('e', 'waiting'));
+    const scan = openScan(store, NS, { type: 'object', tags: { status: 'waiting' } });
+    write({ op: 'delete', id: 'b' }, run('c', 'waiting'), run('e', 'done'));
+    const pages = [1, 2, 3].map(() => scan.next(1).map(({ id, commitSeq }) => [id, commitSeq]));
+    expect([pages, scan.exhausted]).toEqual([[[['b', 5]], [['e', 5]], []], true]);
+    scan.close();
+  });
+
   it('pauses if few objects match, and reports when it has read all', () => {
     for (const id of ['a', 'b', 'c', 'd']) write(put(id));
-    const scan = openScan(store, NS, { type: 'other' });
-    const pages = [1, 2, 3].map(() => [scan.next(100).length, scan.exhausted]);
-    expect(pages).toEqual([
-      [0, false],
-      [0, false],
-      [0, true],
-    ]);
+    const where = [{ text: '$.status', path: ['status'], operator: 'eq', value: 'open' }] as const;
+    const scan = openScan(store, NS, { where });
+    const pages = [1, 2, 3, 4, 5].map(() => [scan.next(1).length, scan.exhausted]);
+    expect(pages).toEqual([...Array<unknown>(4).fill([0, false]), [0, true]]);
     scan.close();
   });
 });

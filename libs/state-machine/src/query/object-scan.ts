@@ -4,9 +4,10 @@ import { ChangeRow } from '../rows/change-row';
 import { readApplied } from '../rows/counters';
 import { Table } from '../store/format';
 import { HeadRow } from '../rows/head-row';
-import { changeKey, namespacePrefix, prefixRange } from '../store/keys';
+import { changeKey, headKey, namespacePrefix, prefixRange } from '../store/keys';
 import { readNamespace } from '../rows/namespaces';
-import { type ObjectConditions, ObjectFilter } from '../planner/object-filter';
+import type { ObjectConditions } from '../planner/object-filter';
+import { chooseAccessPath, searchFor } from '../planner/query-planner';
 import { ComparedObject } from '../where/compared-object';
 import type { StateReader } from '../store/state-reader';
 
@@ -37,36 +38,45 @@ export function openScan(reader: StateReader, ns: string, conditions: ScanCondit
   const namespace = readNamespace(reader, ns);
   if (!namespace) return { position, exhausted: true, next: () => [], close: () => undefined };
   const { number } = namespace;
-  const filter = new ObjectFilter(conditions);
+  // Without conditions on bodies, the planner selects the heads or the index of one label. Both have a single prefix.
+  const search = searchFor(namespace, conditions, {});
+  const { filter } = search;
+  const { rows } = chooseAccessPath(reader, search).source;
   const where = conditions.where ?? [];
-  const prefix = namespacePrefix(Table.heads, number);
-  const heads = reader.scan(filter.keys(prefix))[Symbol.iterator]();
-  // Pinned at the same moment as the heads, so that the versions exist even if they are compacted meanwhile.
+  const allHeads = namespacePrefix(Table.heads, number);
+  const index = rows.kind === 'values' ? rows.prefixes[0] : undefined;
+  const prefix = index ?? allHeads;
+  const ids = reader.scan(filter.keys(prefix))[Symbol.iterator]();
+  // Pinned at the same moment as the ids, so that the rows exist even if they are replaced or compacted during the scan.
+  const heads = index && reader.pin(filter.keys(allHeads));
   const versions = reader.pin(prefixRange(namespacePrefix(Table.changes, number)));
   let exhausted = false;
   const next = (maxBytes: number): ScannedObject[] => {
     const found: ScannedObject[] = [];
     for (let bytes = 0; bytes < maxBytes; bytes += OBJECT_BYTES) {
-      const row = heads.next();
+      const row = ids.next();
       if (row.done) {
         exhausted = true;
         break;
       }
-      const head = new HeadRow(row.value[1]);
+      const id = row.value[0].subarray(prefix.length);
+      const stored = heads ? heads.get(headKey(number, id, 0, id.length)) : row.value[1];
+      if (!stored) throw new Error(`an index of the namespace ${ns} has a row without an object`);
+      const head = new HeadRow(stored);
       if (!head.isLive(lastTsMs) || !filter.matchesLabels(head.labels)) continue;
       const { commitSeq } = head;
       const version = versions.get(changeKey(number, commitSeq, head.operation));
       if (!version) throw new Error(`missing version at commit position ${commitSeq}`);
       const { tsMs, json, body } = new ChangeRow(version);
       const object = new ComparedObject(json, where, body.start);
-      if (object.meets(where))
-        found.push({ id: decodeUtf8(row.value[0], prefix.length), commitSeq, tsMs, json });
+      if (object.meets(where)) found.push({ id: decodeUtf8(id), commitSeq, tsMs, json });
       bytes += Math.max(json.length, object.workBytes);
     }
     return found;
   };
   const close = (): void => {
-    heads.return?.();
+    ids.return?.();
+    heads?.close();
     versions.close();
   };
   return {
