@@ -1,32 +1,34 @@
-import { AlertIcon, ArrowDownIcon, CommentDiscussionIcon, QuestionIcon } from '@primer/octicons-react';
+import { ArrowDownIcon, CommentDiscussionIcon } from '@primer/octicons-react';
 import { type KeyboardEvent, useEffect, useEffectEvent, useMemo, useRef, useState } from 'react';
 import { Virtualizer, type VirtualizerHandle } from 'virtua';
-import { clipped, isRecord } from '../values/json';
-import { JsonTree } from '../values/json-tree';
+import { useRoute } from '../shell/route';
 import { Empty } from '../widgets/notices';
-import type { Conversation } from './decoder';
-import { textAt } from './fields';
-import { Markdown } from './markdown';
+import { Outcome } from './outcome';
+import { useLiveOutput } from './runs/live-output';
+import type { ConversationWithRuns } from './runs/reader';
+import { RunView } from './runs/run-view';
+import { timelineOf } from './runs/timeline';
 import { TurnView } from './turn';
 import { turnsOf } from './turns';
 
 /** Within this distance of the end, the chat follows new messages. */
 const FOLLOW_PIXELS = 80;
-const QUESTIONS = 20;
 
 /** Draws only the visible messages. */
-export function Chat({ conversation }: { conversation: Conversation }) {
-  const { messages, questions = [], error } = conversation;
+export function Chat({ conversation }: { conversation: ConversationWithRuns }) {
+  const { messages, questions = [], error, runs } = conversation;
   const turns = useMemo(() => turnsOf(messages), [messages]);
-  const rows = useMemo(() => [...turns, undefined], [turns]);
+  const active = runs?.find(({ run }) => !run.isFinished)?.run;
+  const live = useLiveOutput(useRoute().ns, active);
+  const rows = useMemo(() => [...timelineOf(turns, runs ?? [], live), undefined], [turns, runs, live]);
   const list = useRef<VirtualizerHandle>(null);
   const lastOffset = useRef(0);
   const [follows, setFollows] = useState(true);
   /** The parts that the user has opened. A message loses its own state when it leaves the screen. */
   const [opened] = useState(() => new Map<string, boolean>());
-  const toEnd = () => list.current?.scrollToIndex(turns.length, { align: 'end' });
+  const toEnd = () => list.current?.scrollToIndex(rows.length - 1, { align: 'end' });
   const follow = useEffectEvent(() => follows && toEnd());
-  useEffect(() => void follow(), [turns, questions.length, error]);
+  useEffect(() => void follow(), [rows, questions.length, error]);
   const onScroll = (offset: number) => {
     const { scrollSize, viewportSize } = list.current!;
     if (scrollSize - offset - viewportSize < FOLLOW_PIXELS) setFollows(true);
@@ -40,26 +42,36 @@ export function Chat({ conversation }: { conversation: Conversation }) {
     else return;
     event.preventDefault();
   };
-  if (turns.length === 0 && questions.length === 0 && error === undefined)
+  if (rows.length === 1 && questions.length === 0 && error === undefined)
     return <Empty icon={CommentDiscussionIcon} title="No messages" />;
-  const awaited = questions.map(({ callId }) => callId);
+  const awaited = questions.length > 0 ? questions.map(({ callId }) => callId) : undefined;
+  // The framework's own record of a question or an error would repeat that of the run.
+  const endsWithRun =
+    active !== undefined || (runs && runs.at(-1)!.run.body.status !== 'done' && 'shown' in rows.at(-2)!);
   return (
     <div className="chat-frame">
       <div className="chat" role="region" aria-label="Messages" tabIndex={0} onKeyDown={onKeyDown}>
         <Virtualizer ref={list} data={rows} onScroll={onScroll} bufferSize={400}>
-          {(turn, index) =>
-            turn ? (
-              <TurnView
-                key={index}
-                turn={turn}
-                index={index}
-                opened={opened}
-                awaited={awaited.length > 0 ? awaited : undefined}
-              />
-            ) : (
-              <Outcome key="outcome" conversation={conversation} />
-            )
-          }
+          {(row, index) => {
+            if (!row) return <Outcome key="outcome" {...(!endsWithRun && { questions, error })} />;
+            if (!('shown' in row))
+              return <TurnView key={index} turn={row} place={`${index}`} opened={opened} awaited={awaited} />;
+            const { key } = row.shown.run.body;
+            return (
+              <div key={key}>
+                {row.turns.map((turn) => (
+                  <TurnView
+                    key={turn.role}
+                    turn={turn}
+                    place={key + turn.role}
+                    opened={opened}
+                    awaited={awaited}
+                  />
+                ))}
+                <RunView shown={row.shown} all={runs!} />
+              </div>
+            );
+          }}
         </Virtualizer>
       </div>
       {!follows && (
@@ -68,45 +80,5 @@ export function Chat({ conversation }: { conversation: Conversation }) {
         </button>
       )}
     </div>
-  );
-}
-
-function Outcome({ conversation: { questions = [], error } }: { conversation: Conversation }) {
-  return (
-    <div className="turn outcome stack">
-      {questions.slice(0, QUESTIONS).map(({ value }, index) => (
-        <section key={index} className="callout question" aria-label="Question">
-          <h3 className="row">
-            <QuestionIcon /> Waiting for input
-          </h3>
-          <Question value={value} />
-        </section>
-      ))}
-      {questions.length > QUESTIONS && (
-        <small>The download has {questions.length - QUESTIONS} more questions.</small>
-      )}
-      {error !== undefined && (
-        <section className="callout failure" aria-label="Error">
-          <h3 className="row">
-            <AlertIcon /> Failed
-          </h3>
-          <pre>{clipped(error, 5_000)}</pre>
-        </section>
-      )}
-    </div>
-  );
-}
-
-/** Applications often put the wording of a question into a field of an object. */
-function Question({ value }: { value: unknown }) {
-  if (typeof value === 'string') return <Markdown text={value} />;
-  const key = ['question', 'message', 'prompt', 'description'].find((name) => textAt(value, name));
-  if (!key || !isRecord(value)) return <JsonTree value={value} />;
-  const { [key]: text, ...rest } = value;
-  return (
-    <>
-      <Markdown text={text as string} />
-      {Object.keys(rest).length > 0 && <JsonTree value={rest} />}
-    </>
   );
 }

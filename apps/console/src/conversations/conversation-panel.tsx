@@ -16,10 +16,11 @@ import { Author, Relative } from '../values/labels';
 import { IconButton, Panel } from '../widgets/controls';
 import { Empty, ReadState } from '../widgets/notices';
 import { Chat } from './chat';
-import type { Conversation, Decoder } from './decoder';
-import { decoderOf } from './decoders';
+import type { Conversation } from './decoder';
 import { download } from './download';
 import { RemoveDialog } from './remove-dialog';
+import { openConversation } from './runs/reader';
+import { threadOfKey } from './runs/threads';
 import { StatusBadge } from './status';
 import { Details } from './steps';
 
@@ -27,17 +28,16 @@ const STEPS = 50;
 
 export function ConversationPanel({ id: key }: { id: string }) {
   const { ns, step } = useRoute();
-  const { may } = useSession();
+  const session = useSession();
   const [steps, setSteps] = useState(STEPS);
-  const [removed, setRemoved] = useState<string>();
+  const [removed, setRemoved] = useState<{ key: string; title: string; hasRuns: boolean }>();
   const [hasDetails, setHasDetails] = useState(false);
-  const reader = useRef<ReturnType<Decoder['open']>>(undefined);
-  const read = useRead([LIVE, 'conversation', ns, key, step, steps], async (client) => {
-    reader.current ??= (await decoderOf(key))?.open(client, ns, key);
-    return (await reader.current?.({ step, steps })) ?? null;
-  });
+  const reader = useRef<ReturnType<typeof openConversation>>(undefined);
+  const read = useRead([LIVE, 'conversation', ns, key, step, steps], () =>
+    (reader.current ??= openConversation(session, ns, key))({ step, steps }),
+  );
   const conversation = read.data;
-  const title = clipped(conversation?.summary.id ?? removed ?? key, 200);
+  const title = clipped(conversation?.summary.id ?? removed?.title ?? key, 200);
   const canToggle = conversation?.history ?? conversation?.state;
   const actions = conversation && (
     <>
@@ -53,8 +53,14 @@ export function ConversationPanel({ id: key }: { id: string }) {
       {conversation.stored !== null && (
         <IconButton icon={DownloadIcon} label="Download as JSON" onClick={() => save(conversation)} />
       )}
-      {may('DELETE', ns) && (
-        <IconButton icon={TrashIcon} label="Delete or erase" onClick={() => setRemoved(title)} />
+      {session.may('DELETE', ns) && threadOfKey(conversation.summary.key) === undefined && (
+        <IconButton
+          icon={TrashIcon}
+          label="Delete or erase"
+          onClick={() =>
+            setRemoved({ key: conversation.summary.key, title, hasRuns: 'runs' in conversation })
+          }
+        />
       )}
     </>
   );
@@ -71,7 +77,8 @@ export function ConversationPanel({ id: key }: { id: string }) {
           <div className="reading">
             <Facts conversation={conversation} />
             <Moment conversation={conversation} />
-            {conversation.notice ? (
+            {conversation.notice && conversation.runs && <p className="moment">{conversation.notice}</p>}
+            {conversation.notice && !conversation.runs ? (
               <Empty icon={LockIcon} title="No content to show">
                 <p>{conversation.notice}</p>
               </Empty>
@@ -83,7 +90,12 @@ export function ConversationPanel({ id: key }: { id: string }) {
         </div>
       )}
       {removed !== undefined && (
-        <RemoveDialog id={key} title={removed} onClose={() => setRemoved(undefined)} />
+        <RemoveDialog
+          id={removed.key}
+          title={removed.title}
+          hasRuns={removed.hasRuns}
+          onClose={() => setRemoved(undefined)}
+        />
       )}
     </Panel>
   );

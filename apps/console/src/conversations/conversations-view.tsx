@@ -11,6 +11,7 @@ import { Empty, ReadState } from '../widgets/notices';
 import { type Status, STATUSES, type Summary } from './decoder';
 import { formatsIn } from './decoders';
 import { listConversations, searchConversations } from './listing';
+import { threadOfKey } from './runs/threads';
 import { StatusBadge } from './status';
 
 export { ConversationPanel } from './conversation-panel';
@@ -100,7 +101,7 @@ function ConversationTable({ rows }: { rows: readonly Summary[] }) {
               key={row.key}
               row={row}
               href={hrefOf({ ...route, id: row.key, step: undefined })}
-              isOpen={row.key === route.id}
+              isOpen={row.key === route.id || row.id === threadOfKey(route.id ?? '')}
               hasOwner={hasOwner}
               hasFramework={hasFramework}
             />
@@ -170,7 +171,7 @@ function NoConversations({ isFiltered }: { isFiltered: boolean }) {
   if (isFiltered) return <Empty icon={SearchIcon} title="No conversation matches" />;
   return (
     <Empty icon={CommentDiscussionIcon} title="No conversations">
-      <p>Run an agent with an AgentState saver or session, and its conversations appear here.</p>
+      <p>Run an agent with an AgentState saver, session or run, and its conversations appear here.</p>
     </Empty>
   );
 }

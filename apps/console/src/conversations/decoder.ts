@@ -3,7 +3,8 @@ import type { Client, Namespace, Page } from '#client';
 import type { Transcript } from './transcript';
 
 export const STATUSES = ['waiting', 'failed', 'unfinished', 'idle'] as const;
-export type Status = (typeof STATUSES)[number];
+/** Only a thread with runs has the last three. */
+export type Status = (typeof STATUSES)[number] | 'queued' | 'running' | 'stopped';
 
 /** A row of the list. */
 export interface Summary {
@@ -90,12 +91,16 @@ export interface ListOptions {
   readonly signal: AbortSignal;
 }
 
-/** Reads the conversations of one stored format. It must run no code from the data. */
-export interface Decoder {
+/** Finds the conversations of one stored format. */
+export interface Listing {
   /** Returns one page, the latest activity first. */
   readonly list: (objects: Namespace, options: ListOptions) => Promise<Page<Summary>>;
   /** Returns the conversations with one of the words in their id or messages, the best match first. */
   readonly search: (objects: Namespace, words: string, options: ListOptions) => Promise<readonly Summary[]>;
+}
+
+/** Reads the conversations of one stored format. It must run no code from the data. */
+export interface Decoder extends Listing {
   /**
    * Returns a function that reads a conversation, or `null` if it doesn't exist. The view calls it after every change in
    * the namespace, so it should return its previous result if the conversation is unchanged.

@@ -2,6 +2,7 @@
 import type { Namespace, Page } from '#client';
 import type { ListOptions, Summary } from './decoder';
 import { type FormatName, FORMATS } from './decoders';
+import { withRuns } from './runs/rows';
 
 /** Pages of a scan can be empty. After this many, the user decides whether to continue. */
 const ROUNDS = 10;
@@ -37,13 +38,14 @@ export async function listConversations(
       0,
       ...pages.map(({ items, nextCursor }) => (nextCursor && items.at(-1)?.seq) || 0),
     );
-    for (const row of pages.flatMap(({ items }) => items)) if (row.seq >= below) rows.set(row.key, row);
+    for (const row of pages.flatMap(({ items }) => items))
+      if (row.seq >= below && !rows.has(row.key)) rows.set(row.key, row);
     positions = pages.flatMap(({ name, cursor, nextCursor, items }) => {
       if (items.some(({ seq }) => seq < below)) return { name, cursor, below };
       return nextCursor ? { name, cursor: nextCursor } : [];
     });
   }
-  const items = [...rows.values()].sort((a, b) => b.seq - a.seq);
+  const items = (await joined(objects, formats, [...rows.values()], options)).sort((a, b) => b.seq - a.seq);
   return { items, nextCursor: positions.length > 0 ? JSON.stringify(positions) : undefined };
 }
 
@@ -56,5 +58,19 @@ export async function searchConversations(
   const found = await Promise.all(
     formats.map(async (name) => (await FORMATS[name].load()).search(objects, words, options)),
   );
-  return { items: found.flat().slice(0, options.pageSize), nextCursor: undefined };
+  const items = await joined(objects, formats, found.flat().slice(0, options.pageSize), options);
+  return { items, nextCursor: undefined };
+}
+
+async function joined(
+  objects: Namespace,
+  formats: readonly FormatName[],
+  rows: Summary[],
+  { status, cursor }: ListOptions,
+): Promise<Summary[]> {
+  if (!formats.includes('runs')) return rows;
+  // A thread has a position for each run and for its messages. An earlier page has listed it at the newest one.
+  return (await withRuns(objects, rows)).flatMap(({ row, seen }) =>
+    (status ? row.status === status : !cursor || row.seq === seen) ? row : [],
+  );
 }

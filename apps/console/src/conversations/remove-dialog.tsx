@@ -17,8 +17,15 @@ const STATES = {
   done: 'Erased from the files of every node.',
 };
 
+interface Props {
+  readonly id: string;
+  readonly title: string;
+  readonly hasRuns: boolean;
+  readonly onClose: () => void;
+}
+
 /** Deletes a conversation, and optionally erases its history. */
-export function RemoveDialog({ id, title, onClose }: { id: string; title: string; onClose: () => void }) {
+export function RemoveDialog({ id, title, hasRuns, onClose }: Props) {
   const { ns } = useRoute();
   const [erases, setErases] = useState(false);
   const [erasure, setErasure] = useState<Erasure>();
@@ -42,6 +49,11 @@ export function RemoveDialog({ id, title, onClose }: { id: string; title: string
         This deletes the conversation with all its steps. Stop its agent first, or it starts a new one with
         this id.
       </p>
+      {hasRuns && (
+        <p className="notice warn">
+          Its runs keep their input and output until they expire, also after an erasure.
+        </p>
+      )}
       <label className="choice">
         <input type="checkbox" checked={erases} onChange={({ target }) => setErases(target.checked)} />
         <span>

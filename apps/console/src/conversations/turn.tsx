@@ -18,13 +18,14 @@ const JSON_CHARACTERS = 1_000_000;
 
 interface TurnProps {
   readonly turn: Turn;
-  readonly index: number;
+  /** Identifies the turn in `opened`. */
+  readonly place: string;
   readonly opened: Map<string, boolean>;
   /** The ids of the calls that wait for an approval. */
   readonly awaited: readonly (string | undefined)[] | undefined;
 }
 
-export const TurnView = memo(function TurnView({ turn, index, opened, awaited }: TurnProps) {
+export const TurnView = memo(function TurnView({ turn, place, opened, awaited }: TurnProps) {
   const { role, name, parts, results, model, usage, ts, continues } = turn;
   const [limit, setLimit] = useState(PARTS);
   const speaker = name ? clipped(name, 60) : SPEAKERS[role];
@@ -45,7 +46,7 @@ export const TurnView = memo(function TurnView({ turn, index, opened, awaited }:
             isVerbatim={role !== 'assistant'}
             result={results[at]}
             isAwaited={part.kind === 'call' && awaited?.includes(part.id) === true}
-            memory={[opened, `${index} ${at}`]}
+            memory={[opened, `${place} ${at}`]}
           />
         ))}
         {parts.length > limit && (

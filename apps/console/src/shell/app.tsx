@@ -4,6 +4,7 @@ import {
   DatabaseIcon,
   HistoryIcon,
   type Icon,
+  InboxIcon,
   LightBulbIcon,
   MoonIcon,
   PulseIcon,
@@ -43,6 +44,11 @@ const conversations = () => import('../conversations/conversations-view');
 
 const VIEWS: Readonly<Record<View, ViewParts>> = {
   namespaces: { title: 'Namespaces', Icon: DatabaseIcon, Content: NamespacesView },
+  approvals: {
+    title: 'Approvals',
+    Icon: InboxIcon,
+    Content: lazy(async () => ({ default: (await import('../approvals/approvals-view')).ApprovalsView })),
+  },
   cluster: { title: 'Cluster', Icon: ServerIcon, Content: ClusterView },
   namespace: { title: 'Namespace', Icon: DatabaseIcon, Content: FirstTab },
   conversations: {

@@ -1,7 +1,7 @@
 import { useSyncExternalStore } from 'react';
 
 export const NAMESPACE_VIEWS = ['objects', 'time', 'activity', 'streams'] as const;
-export const GLOBAL_VIEWS = ['namespaces', 'cluster'] as const;
+export const GLOBAL_VIEWS = ['namespaces', 'approvals', 'cluster'] as const;
 /** These have a tab only in namespaces with their kind of content; see contents.ts. */
 export const CONTENT_VIEWS = ['conversations', 'memory'] as const;
 /** `namespace` redirects to the first tab of a namespace. */
@@ -45,7 +45,8 @@ function parse(hash: string): Route {
     from,
   } = Object.fromEntries(new URLSearchParams(search));
   const view = VIEWS_OF_NAMESPACE.find((one) => one === name);
-  if (!view || !NAMESPACE_NAME.test(ns)) return { view: name === 'cluster' ? name : 'namespaces', ns: '', q };
+  if (!view || !NAMESPACE_NAME.test(ns))
+    return { view: GLOBAL_VIEWS.find((one) => one === name) ?? 'namespaces', ns: '', q };
   const position = (text = '') => (view === 'time' && /^\d{1,16}$/.test(text) ? Number(text) : undefined);
   return { view, ns, id, q, order, group, status, step, at: position(at), from: position(from) };
 }

@@ -1,5 +1,5 @@
 import * as Dialog from '@radix-ui/react-dialog';
-import { useMutation, useQueryClient } from '@tanstack/react-query';
+import { useMutation, type UseMutationResult, useQueryClient } from '@tanstack/react-query';
 import { type ReactNode, useState } from 'react';
 import type { Client } from '#client';
 import { LIVE } from '../api/reads';
@@ -42,15 +42,23 @@ interface WriteProps extends ModalProps {
   readonly onWritten?: () => void;
 }
 
-/** Confirms a write. After an error, the dialog stays open with the user's input. */
-export function WriteDialog({ verb, isDestructive, write, onWritten, children, ...modal }: WriteProps) {
+/** Sends a write, and then repeats the {@link LIVE} reads. */
+export function useWrite<Value = void>(
+  write: (client: Client, value: Value) => Promise<unknown>,
+  onSuccess?: () => void,
+): UseMutationResult<unknown, Error, Value> {
   const { client } = useSession();
   const queries = useQueryClient();
-  const { mutate, error, isPending } = useMutation({
-    mutationFn: () => write(client),
-    onSuccess: onWritten ?? modal.onClose,
+  return useMutation({
+    mutationFn: (value: Value) => write(client, value),
+    onSuccess,
     onSettled: () => void queries.invalidateQueries({ queryKey: [LIVE] }),
   });
+}
+
+/** Confirms a write. After an error, the dialog stays open with the user's input. */
+export function WriteDialog({ verb, isDestructive, write, onWritten, children, ...modal }: WriteProps) {
+  const { mutate, error, isPending } = useWrite(write, onWritten ?? modal.onClose);
   return (
     <Modal hasDraft {...modal}>
       <form

@@ -28,7 +28,7 @@ const hasAtEitherEnd =
 const THREAD_KEYS = /^thread\/[^/]+\/$/;
 const SESSION_KEYS = /\/head$/;
 
-export const FORMATS = {
+const DECODED = {
   threads: {
     keys: THREAD_KEYS,
     isIn: hasType('langgraph.thread'),
@@ -54,6 +54,11 @@ export const FORMATS = {
   },
 } satisfies Record<string, Format>;
 
+export const FORMATS = {
+  ...DECODED,
+  runs: { isIn: hasType('runs.run'), load: async () => (await import('../runs/rows')).runs },
+};
+
 export type FormatName = keyof typeof FORMATS;
 
 export async function formatsIn(objects: Namespace): Promise<FormatName[]> {
@@ -63,7 +68,7 @@ export async function formatsIn(objects: Namespace): Promise<FormatName[]> {
 }
 
 export async function decoderOf(key: string): Promise<Decoder | undefined> {
-  return Object.values(FORMATS)
+  return Object.values(DECODED)
     .find(({ keys }) => keys.test(key))
     ?.load();
 }

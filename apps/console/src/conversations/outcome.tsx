@@ -1,0 +1,54 @@
+// The questions and the error that follow the messages of a chat.
+import { AlertIcon, QuestionIcon } from '@primer/octicons-react';
+import type { ReactNode } from 'react';
+import { clipped, isRecord } from '../values/json';
+import { JsonTree } from '../values/json-tree';
+import { textAt } from './fields';
+import { Markdown } from './markdown';
+import type { Transcript } from './transcript';
+
+const QUESTIONS = 20;
+
+export function Outcome({ questions = [], error }: Pick<Transcript, 'questions' | 'error'>): ReactNode {
+  return (
+    <div className="turn outcome stack">
+      {questions.slice(0, QUESTIONS).map(({ value }, index) => (
+        <section key={index} className="callout question" aria-label="Question">
+          <h3 className="row">
+            <QuestionIcon /> Waiting for input
+          </h3>
+          <Question value={value} />
+        </section>
+      ))}
+      {questions.length > QUESTIONS && (
+        <small>The download has {questions.length - QUESTIONS} more questions.</small>
+      )}
+      {error !== undefined && <Failure error={error} />}
+    </div>
+  );
+}
+
+export function Failure({ error }: { error: string }): ReactNode {
+  return (
+    <section className="callout failure" aria-label="Error">
+      <h3 className="row">
+        <AlertIcon /> Failed
+      </h3>
+      <pre>{clipped(error, 5_000)}</pre>
+    </section>
+  );
+}
+
+/** Applications often put the wording of a question into a field of an object. */
+export function Question({ value }: { value: unknown }): ReactNode {
+  if (typeof value === 'string') return <Markdown text={value} />;
+  const key = ['question', 'message', 'prompt', 'description'].find((name) => textAt(value, name));
+  if (!key || !isRecord(value)) return <JsonTree value={value} />;
+  const { [key]: text, ...rest } = value;
+  return (
+    <>
+      <Markdown text={text as string} />
+      {Object.keys(rest).length > 0 && <JsonTree value={rest} />}
+    </>
+  );
+}

@@ -1,0 +1,148 @@
+import { SquareFillIcon, SyncIcon } from '@primer/octicons-react';
+import { type ReactNode, useState } from 'react';
+import type { Client } from '#client';
+import { useSession } from '../../api/session';
+import { hrefOf, useRoute } from '../../shell/route';
+import { duration } from '../../values/format';
+import { clipped } from '../../values/json';
+import { Author, useNow } from '../../values/labels';
+import { useWrite, WriteDialog } from '../../widgets/dialogs';
+import { Problem } from '../../widgets/notices';
+import { textAt } from '../fields';
+import { Failure } from '../outcome';
+import { StatusBadge } from '../status';
+import type { ShownRun } from './reader';
+import { QuestionCard } from './question-card';
+import type { StoredRun } from './threads';
+
+/** An idle worker claims a run within milliseconds. */
+const UNCLAIMED_MS = 5_000;
+const QUESTIONS = 20;
+
+/** The id is the same for every operator and every click, so the input is sent only once. */
+const repetitionId = ({ body }: StoredRun): string => `again-${body.key}`;
+
+/** The questions, the state and the controls of a run. `all` are the shown runs of its thread. */
+export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRun[] }): ReactNode {
+  const { ns } = useRoute();
+  const { run, sentBy, stoppedBy, isBehind, dueMs } = shown;
+  const { id, status, attempts, questions } = run.body;
+  const [worker, error] = [textAt(run.body, 'worker'), textAt(run.body, 'error')];
+  const isLive = useSession().may('WATCH', ns);
+  const isRepeated = all.some((one) => one.run.body.id === repetitionId(run));
+  return (
+    <section className="turn run stack" aria-label={`Run ${id}`}>
+      {[...run.answers.slice(-QUESTIONS), ...questions.slice(0, QUESTIONS)].map((question) => (
+        <QuestionCard key={question.id} ns={ns} run={run} question={question} />
+      ))}
+      {error !== undefined && status === 'failed' && <Failure error={error} />}
+      <div className="row wrap muted state">
+        <StatusBadge status={run.isStopping ? 'stopping' : status} />
+        <a className="link muted clip" href={hrefOf({ view: 'objects', ns, id: run.stored.id })}>
+          Run {clipped(id, 14)}
+        </a>
+        {attempts > 0 && <span>Attempt {attempts}</span>}
+        <Name label="Worker" name={worker} />
+        <Name label="Sent by" name={sentBy} />
+        <Name label="Stopped by" name={status === 'done' ? undefined : stoppedBy} />
+        {isBehind && <span>Waits for an earlier run</span>}
+        {!isLive && status === 'running' && <span>Live output needs a token with WATCH</span>}
+        <Stop ns={ns} run={run} />
+        {status === 'failed' && (isRepeated ? <span>Sent again</span> : <Repeat ns={ns} run={run} />)}
+      </div>
+      {error !== undefined && !run.isFinished && (
+        <small className="clip" title={clipped(error, 2_000)}>
+          Last failure:{' '}
+          {clipped(error.trim(), 2_000)
+            .split('\n')
+            .at(error.startsWith('Traceback') ? -1 : 0)}
+        </small>
+      )}
+      {dueMs !== undefined && <Unclaimed dueMs={dueMs} hasLostWorker={status === 'running'} />}
+    </section>
+  );
+}
+
+function Name({ label, name }: { label: string; name: string | undefined }): ReactNode {
+  return (
+    name !== undefined && (
+      <span className="clip">
+        {label} <Author name={name} />
+      </span>
+    )
+  );
+}
+
+function Unclaimed({ dueMs, hasLostWorker }: { dueMs: number; hasLostWorker: boolean }): ReactNode {
+  const ms = useNow() - dueMs;
+  if (ms < -1_000) return <small>The next attempt starts in {duration(-ms)}.</small>;
+  if (ms < UNCLAIMED_MS) return null;
+  return (
+    <p className="notice warn">
+      {hasLostWorker
+        ? 'The worker has lost its lease, and no other has taken this run.'
+        : `No worker has taken this run for ${duration(ms)}.`}{' '}
+      Start a worker for this namespace, or raise the concurrency of the busy ones.
+    </p>
+  );
+}
+
+/** Stays mounted after the run has ended, so that an open dialog can report that. */
+function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
+  const { may } = useSession();
+  const [isAsking, setIsAsking] = useState(false);
+  const mayStop = may('PUT', ns) && may('DELETE', ns);
+  const write = async (client: Client): Promise<void> => {
+    const { status } = await client.runs(ns).stop(run.body.id);
+    if (status === 'done' || status === 'failed')
+      throw new Error('The run has already ended, so nothing was changed.');
+  };
+  return (
+    <>
+      {!run.isFinished && !run.isStopping && (
+        <button
+          className="small"
+          disabled={!mayStop}
+          title={mayStop ? undefined : 'Stopping needs a token with PUT and DELETE'}
+          onClick={() => setIsAsking(true)}
+        >
+          <SquareFillIcon size={12} /> Stop
+        </button>
+      )}
+      {isAsking && (
+        <WriteDialog
+          title={`Stop run ${run.body.id}`}
+          verb="Stop the run"
+          isDestructive
+          write={write}
+          onClose={() => setIsAsking(false)}
+        >
+          <p>The run keeps its output, and can’t be continued. The next run of its thread starts.</p>
+        </WriteDialog>
+      )}
+    </>
+  );
+}
+
+function Repeat({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
+  const maySend = useSession().may('PUT', ns);
+  const { thread, input, retention_seconds } = run.body;
+  const { mutate, error, isPending } = useWrite((client) =>
+    client
+      .runs(ns, { retentionSeconds: Number(retention_seconds) })
+      .send(thread, input, { id: repetitionId(run) }),
+  );
+  return (
+    <>
+      <button
+        className="small"
+        disabled={!maySend || isPending}
+        title={maySend ? 'Send the input as a new run' : 'Sending needs a token with PUT'}
+        onClick={() => mutate()}
+      >
+        <SyncIcon size={12} /> Send again
+      </button>
+      <Problem error={error} />
+    </>
+  );
+}

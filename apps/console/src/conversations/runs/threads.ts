@@ -1,0 +1,100 @@
+// Reads the runs of threads; see sdks/runs/FORMAT.md.
+import type { Namespace, StoredObject } from '#client';
+import {
+  checkedName,
+  type Queue,
+  queueId,
+  RUN,
+  runId,
+  STATUSES,
+  StoredRun,
+} from '../../../../../sdks/typescript/client/src/runs/format.js';
+import type { Summary } from '../decoder';
+import { textAt } from '../fields';
+import { inputText } from './content';
+
+export { queueId, RUN, runId, type StoredRun };
+
+export interface ThreadRuns {
+  /** Those that changed last and the first of the queue, in the order of sending. */
+  readonly runs: readonly StoredRun[];
+  readonly queue: Queue | undefined;
+  /** The run that changed last. */
+  readonly latest: StoredRun;
+  /** The first unfinished run. */
+  readonly active: StoredRun | undefined;
+}
+
+const KEY_END = '/runs';
+
+/** The key of a thread's conversation, whether or not a framework has stored one. */
+export const keyOfThread = (thread: string): string => thread + KEY_END;
+export const threadOfKey = (key: string): string | undefined =>
+  key.endsWith(KEY_END) ? key.slice(0, -KEY_END.length) : undefined;
+
+function isName(name: unknown): name is string {
+  try {
+    return checkedName('name', name) === name;
+  } catch {
+    return false;
+  }
+}
+
+/** Omits objects that are not runs, so that one of them can't hide the others. */
+export function runsIn(objects: readonly (StoredObject | null)[]): StoredRun[] {
+  return objects.flatMap((object) => {
+    try {
+      const run = new StoredRun(object!);
+      const { id, thread, status, questions } = run.body;
+      const names = [id, thread, ...[...questions, ...run.answers].map((question) => question.id)];
+      return names.every(isName) && STATUSES.includes(status) ? run : [];
+    } catch {
+      return [];
+    }
+  });
+}
+
+/** Returns up to `limit` runs of each thread that has any, and its active run. */
+export async function runsOfThreads(
+  objects: Namespace,
+  names: readonly string[],
+  limit: number,
+): Promise<Map<string, ThreadRuns>> {
+  const threads = [...new Set(names)].filter(isName);
+  const found = new Map<string, ThreadRuns>();
+  if (threads.length === 0) return found;
+  const [queues, ...newest] = await Promise.all([
+    objects.getMany(threads.map(queueId)),
+    ...threads.map((thread) =>
+      objects.query({ type: RUN, tags: { thread }, order: '-commit_seq' }, { limit }).all(),
+    ),
+  ]);
+  const ids = queues.map((queue) => textAt(queue?.body, 'runs', 0)).filter(isName);
+  const firsts = runsIn(ids.length > 0 ? await objects.getMany(ids.map(runId)) : []);
+  for (const [index, thread] of threads.entries()) {
+    const all = [...runsIn(newest[index]!), ...firsts.filter(({ body }) => body.thread === thread)];
+    const runs = [...new Map(all.map((run) => [run.body.id, run])).values()].sort(
+      (a, b) => a.stored.created_seq - b.stored.created_seq,
+    );
+    const queue = (queues[index] ?? undefined) as Queue | undefined;
+    if (all[0])
+      found.set(thread, { runs, queue, latest: all[0], active: runs.find((run) => !run.isFinished) });
+  }
+  return found;
+}
+
+/** Returns the row of a thread with runs. `stored` is the row of its framework. */
+export function summaryOf({ latest, active }: ThreadRuns, stored: Summary | undefined): Summary {
+  const { thread, status, input, output } = (active ?? latest).body;
+  const { commit_seq: seq, ts } = latest.stored;
+  if (stored && stored.seq > seq) return { ...stored, status: active ? statusOf(active) : stored.status };
+  if (stored)
+    return { ...stored, seq, ts, status: status === 'done' ? stored.status : statusOf(active ?? latest) };
+  const [role, text] = typeof output === 'string' ? ['assistant', output] : ['user', inputText(input)];
+  const message = text ? { role, text } : undefined;
+  const row = { key: keyOfThread(thread), id: thread, framework: 'Runs', seq, ts, message };
+  return { ...row, status: statusOf(active ?? latest) };
+}
+
+const statusOf = ({ body: { status } }: StoredRun): Summary['status'] =>
+  status === 'done' ? 'idle' : status;
