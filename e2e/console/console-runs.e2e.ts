@@ -135,9 +135,22 @@ function runTests(): void {
     expect((await runs.list()).map((one) => one.input)).toEqual([input, input]);
   });
 
+  it('reports a run whose worker is gone', async () => {
+    await runs.send('t', 'Hi', { id: 'one' });
+    const running = { body: { status: 'running', attempts: 1 }, tags: { status: 'running' } };
+    await as('worker')
+      .namespace(ns)
+      .batch([{ op: 'patch', id: 'runs/run/one', patch: running }]);
+    await ui.page.clock.setFixedTime(Date.now() + 60_000);
+    await signIn(`conversations?ns=${ns}&id=t/runs`);
+    await ui.shows(/Running.*The worker has lost its lease/, run('one'));
+  });
+
   it('lists each thread once across pages', async () => {
     const names = Array.from({ length: 60 }, (_, n) => `t${n + 100}`);
     const objects = as('worker').namespace(ns);
+    const body = { format: 1, generation: 'g', length: 0, name: '"t159"' };
+    await objects.put({ id: 'chat/t159/head', type: 'session.head', tags: { framework: 'a2a' }, body });
     await objects.batch(names.slice(0, 30).flatMap((name) => threadPuts(name, [user('Hi')])));
     for (const name of names) await runs.send(name, 'Hi');
     await runs.send('t100', 'Hello?');
@@ -145,8 +158,10 @@ function runTests(): void {
     await ui.lists('t100', ...names.slice(11).reverse());
     await ui.click('button', 'Next page');
     await ui.lists(...names.slice(1, 11).reverse());
-    await ui.enter('Filter', 't159');
-    await ui.lists('t159');
+    await ui.enter('Filter', 't157');
+    await ui.lists('t157');
+    await ui.go(`conversations?ns=${ns}&id=t159/runs`);
+    await ui.shows('QueuedA2A', ui.named('Details'));
   });
 
   it('lists the approvals of all namespaces, and records one answer for each', async () => {

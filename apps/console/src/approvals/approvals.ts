@@ -34,14 +34,21 @@ export interface ApprovalList {
 export class Approvals {
   private readonly approvals = new Map<string, Approval>();
   private readonly namespaces = new Map<string, { readonly version: string; readonly isFull: boolean }>();
+  private reading: Promise<unknown> = Promise.resolve();
 
   constructor(
     private readonly client: Client,
     private readonly prefix: string | undefined,
   ) {}
 
+  /** Reads follow each other, so that an older result never replaces a newer one. */
+  read(): Promise<ApprovalList> {
+    const update = (): Promise<ApprovalList> => this.update();
+    return (this.reading = this.reading.then(update, update));
+  }
+
   /** Every write changes the totals of its namespace, so one request finds the namespaces that need a query. */
-  async read(): Promise<ApprovalList> {
+  private async update(): Promise<ApprovalList> {
     const { client, prefix, namespaces } = this;
     const listed = await client.namespaces({ prefix, pageSize: NAMESPACES, limit: NAMESPACES }).all();
     const versions = new Map(listed.map((totals) => [totals.ns, JSON.stringify(totals)]));
@@ -75,7 +82,9 @@ export class Approvals {
     const ns = objects.name;
     // In the order of ids, the query reads the index of the tag, however many runs have finished.
     const query = { type: RUN, tags: { status: 'waiting' } };
-    const waiting = runsIn(await objects.query(query, { limit: RUNS, pageSize: RUNS }).all());
+    // A replica that is behind the totals would hide a question until the next write.
+    const options = { limit: RUNS, pageSize: RUNS, consistency: 'linearizable' } as const;
+    const waiting = runsIn(await objects.query(query, options).all());
     const open = waiting.flatMap((run) =>
       run.body.questions.map((question): Approval => {
         const key = JSON.stringify([ns, run.body.key, question.id]);

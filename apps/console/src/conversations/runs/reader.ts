@@ -109,7 +109,7 @@ async function authorsOf(
 async function dueMsOf(
   { client, may }: Session,
   ns: string,
-  { active, queue }: ThreadRuns,
+  { runs, active, queue }: ThreadRuns,
 ): Promise<number | undefined> {
   if (!active || active.body.status === 'waiting') return undefined;
   if (active.body.status === 'running') {
@@ -121,5 +121,7 @@ async function dueMsOf(
     const [current] = await client.namespace(ns).getMany([active.stored.id]);
     if (current?.commit_seq !== active.stored.commit_seq) return undefined;
   }
-  return Math.max(...[active.stored.ts, queue?.not_before].map((ts) => (ts ? Date.parse(ts) : 0)));
+  // The run was not due before the earlier ones had ended.
+  const times = [active, ...runs.filter(({ isFinished }) => isFinished)].map(({ stored }) => stored.ts);
+  return Math.max(...[...times, queue?.not_before].map((ts) => (ts ? Date.parse(ts) : 0)));
 }

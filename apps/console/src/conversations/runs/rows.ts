@@ -36,13 +36,19 @@ export const runs: Listing = {
 /** Finds the LangGraph threads and the sessions that have the names of these threads. */
 export async function storedRows(objects: Namespace, threads: readonly string[]): Promise<Summary[]> {
   const prefixOf = (thread: string): string => `thread/${escaped(thread)}/`;
-  const ids = threads.flatMap((thread) => [headId(prefixOf(thread)), `${segment(thread)}/head`]);
+  // The second prefix of a session is that of the AI SDK.
+  const idsOf = (thread: string): string[] => [
+    headId(prefixOf(thread)),
+    ...['', 'chat/'].map((start) => `${start}${segment(thread)}/head`),
+  ];
+  const ids = threads.flatMap(idsOf);
   const heads = ids.length > 0 ? await objects.getMany(ids) : [];
   return threads.flatMap((id, index): Summary | [] => {
-    const [graph, session] = heads.slice(2 * index);
+    const [graph, ...sessions] = heads.slice(3 * index, 3 * index + 3);
     if (graph?.type === THREAD && at(graph.body, 'checkpoint_id') !== undefined)
       return { ...headSummary(graph), id, key: prefixOf(id), framework: 'LangGraph' };
-    if (session?.type !== 'session.head') return [];
+    const session = sessions.find((head) => head?.type === 'session.head');
+    if (!session) return [];
     const framework = session.tags['framework'] ?? '';
     return {
       ...headSummary(session),

@@ -39,7 +39,7 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
       <div className="row wrap muted state">
         <StatusBadge status={run.isStopping ? 'stopping' : status} />
         <a className="link muted clip" href={hrefOf({ view: 'objects', ns, id: run.stored.id })}>
-          Run {clipped(id, 14)}
+          Run {clipped(id, 10)}
         </a>
         {attempts > 0 && <span>Attempt {attempts}</span>}
         <Name label="Worker" name={worker} />
