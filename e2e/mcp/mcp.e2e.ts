@@ -168,6 +168,23 @@ test('search finds entities by words, and objects by vectors', async () => {
   await expect(mcp.call('search')).rejects.toThrow('invalid_request');
 });
 
+test.each([undefined, {}, { prefix: '', tags: {} }, { where: { '$.status': { ne: 'done' } } }])(
+  'claim with the filter %j leases all tasks in order, and no memory',
+  async (filter) => {
+    const mcp = await McpClient.connect(url, { ns });
+    const claim = async (args: Record<string, unknown>): Promise<string | undefined> =>
+      (await mcp.call<{ object: { id: string } | null }>('claim', args)).object?.id;
+    await mcp.call('create_entities', { entities: [entity('Ada')] });
+    await mcp.call('create_relations', { relations: [{ from: 'Ada', to: 'Ada', relationType: 'is' }] });
+    await mcp.call('put', { id: 'memory/food', type: 'note', body: 'Ada avoids peanuts' });
+    const tasks = ['a', 'mail', 'memo', 'memory-leak', 'memory2', 't1', 't2', 't\u{10ffff}x', '😀'];
+    // A task may have the fields of an entity.
+    await new Client(url).namespace(ns).batch(tasks.map((id) => ({ op: 'put', id, body: entity(id) })));
+    for (const id of [...tasks, undefined]) expect(await claim({ filter })).toBe(id);
+    expect(await claim({ filter: { type: 'entity' } })).toBe('memory/entities/Ada');
+  },
+);
+
 test('concurrent servers lose no write, and report each addition once', async () => {
   const servers = await Promise.all(
     MCP_VARIANTS.map((variant) => McpClient.connect(url, { ns, ...variant })),

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import {
+  type Filter,
   type PutObject,
   type Query,
   type SearchQuery,
@@ -9,6 +10,7 @@ import {
 } from '#client';
 import { LIMITS } from '#contracts';
 import type { Call } from './call';
+import { claimTask } from './claim';
 import { beginningOf, fittingCount, FRAME_BYTES, objectWithin, pageWithin } from './results';
 import { CURSOR, listOf, type Tool, tool } from './tool';
 
@@ -92,7 +94,9 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       'too, get it and pass its commit_seq as if_match.',
     effect: 'replaces',
     input: z.strictObject({
-      id: ID.optional().describe('Id of the object; generated if omitted'),
+      id: ID.optional().describe(
+        'Id of the object; generated if omitted. Begin the id of a fact or a note with memory/',
+      ),
       body: ANY_JSON.describe('Any JSON value, usually an object. Do not encode it as a string'),
       type: z.string().optional(),
       tags: TAGS.optional().describe('Pairs of strings for queries'),
@@ -173,16 +177,16 @@ export const OBJECT_TOOLS: readonly Tool[] = [
     name: 'claim',
     description:
       'Lease one matching object, such as an open task, so that no other agent claims it. Finish with put or ' +
-      'delete, and pass the lease. After the lease expires, the object can be claimed again if it still matches.',
+      'delete, and pass the lease. After the lease expires, the object can be claimed again if it still matches. ' +
+      'Ids that begin with memory/ are skipped, unless the filter has a type, a prefix or tags.',
     effect: 'adds',
     input: z.strictObject({
       filter: z.strictObject(FILTER).optional(),
       owner: z.string().default('mcp').describe('Name of the agent'),
       ttl: z.int().min(1).default(300).describe('Duration of the lease in seconds'),
     }),
-    run: async (claim, call) => {
-      type Claims = readonly { readonly object: StoredObject; readonly lease: object }[] | undefined;
-      const [claimed] = (await call.post<Claims>('claim', claim)) ?? [];
+    run: async ({ filter, ...lease }, call) => {
+      const claimed = await claimTask(call, { filter: filter as Filter | undefined, ...lease });
       if (claimed === undefined) return { object: null, lease: null };
       return {
         object: objectWithin(claimed.object, call.resultBytes - 2 * FRAME_BYTES),

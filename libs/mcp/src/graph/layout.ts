@@ -22,8 +22,9 @@ export const RELATION = z.object({
 });
 export type Relation = z.infer<typeof RELATION>;
 
-export const ENTITIES = 'memory/entities/';
-export const RELATIONS = 'memory/relations/';
+export const MEMORIES = 'memory/';
+export const ENTITIES = `${MEMORIES}entities/`;
+export const RELATIONS = `${MEMORIES}relations/`;
 
 /** Three such names fit into an id. Unicode classes would make ids depend on the version of Node. */
 const PLAIN_NAME = /^[\w .@-]{1,128}$/;
