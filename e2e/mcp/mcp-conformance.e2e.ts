@@ -6,7 +6,7 @@ import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import * as fc from 'fast-check';
 import { Scratch } from '../../tools/launcher/scratch';
 import { agentstate } from '../launcher/agentstate';
-import { entity, McpClient } from '../launcher/mcp-clients';
+import { entity, type Graph, McpClient } from '../launcher/mcp-clients';
 
 // Goal: /mcp follows the protocol, and the graph tools can replace server-memory.
 // Method: the official conformance suite, and the same random calls to both servers.
@@ -96,7 +96,16 @@ describe('compared with server-memory', () => {
       const [actual, expected] = await Promise.all(
         [ours, theirs].map(({ official }) => official.callTool(call)),
       );
-      expect({ step, call, ...actual }).toEqual({ step, call, ...expected });
+      if (call.name === 'search_nodes') {
+        // Further matches follow those of server-memory.
+        const [all, exact] = [actual!.structuredContent as Graph, expected!.structuredContent as Graph];
+        expect({ step, call, ...all, entities: all.entities.slice(0, exact.entities.length) }).toEqual({
+          step,
+          call,
+          entities: exact.entities,
+          relations: expect.arrayContaining([...exact.relations]) as unknown,
+        });
+      } else expect({ step, call, ...actual }).toEqual({ step, call, ...expected });
     }
     const resource = { uri: 'memory://knowledge-graph' };
     expect(await ours.official.readResource(resource)).toEqual(await theirs.official.readResource(resource));

@@ -185,6 +185,29 @@ test.each([undefined, {}, { prefix: '', tags: {} }, { where: { '$.status': { ne:
   },
 );
 
+test('search_nodes finds substrings, and then the best matches for the words', async () => {
+  const mcp = await McpClient.connect(url, { ns });
+  const found = async (query: string): Promise<string[]> =>
+    (await mcp.call<Graph>('search_nodes', { query })).entities.map(({ name }) => name);
+  const entities = [entity('Bob', 'sells peanuts'), entity('Zoe', 'has allergies to peanuts'), entity('Eve')];
+  const relations = [{ from: 'Eve', to: 'Zoe', relationType: 'knows' }];
+  await mcp.call('create_entities', { entities });
+  await mcp.call('create_relations', { relations });
+  expect(await mcp.call('search_nodes', { query: 'peanut allergy' })).toEqual({
+    entities: [entities[1], entities[0]],
+    relations,
+  });
+  await mcp.call('create_entities', { entities: [entity('Leaflet', 'explains a peanut allergy')] });
+  expect(await found('peanut allergy')).toEqual(['Leaflet', 'Zoe', 'Bob']);
+  expect(await found('LLERG')).toEqual(['Zoe', 'Leaflet']);
+
+  await new Client(url).configureSearch(ns, { text: [] });
+  expect(await mcp.call('search_nodes', { query: 'peanut allergy' })).toMatchObject({
+    entities: [{ name: 'Leaflet' }],
+    warning: expect.stringContaining('text search is off') as unknown,
+  });
+});
+
 test('concurrent servers lose no write, and report each addition once', async () => {
   const servers = await Promise.all(
     MCP_VARIANTS.map((variant) => McpClient.connect(url, { ns, ...variant })),

@@ -13,6 +13,8 @@ export interface Target {
 export class Call {
   readonly objects: Namespace;
   readonly resultBytes: number;
+  /** A problem that didn't fail the call. The result of a tool includes it. */
+  warning: string | undefined;
 
   constructor(
     private readonly target: Target,

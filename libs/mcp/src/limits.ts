@@ -22,6 +22,10 @@ export const MCP_LIMITS = {
   notificationMs: 100,
   /** Entities that one `search_nodes` or `open_nodes` may select, over all its pages. */
   selectedEntities: 50_000,
+  /** Entities that `search_nodes` takes from a ranked search, and the time that it waits for them. */
+  rankedEntities: 10,
+  rankingSeconds: 25,
+  warningBytes: 500,
   errorCharacters: 1_000,
 } as const;
 

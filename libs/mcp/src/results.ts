@@ -1,6 +1,6 @@
 import { type Page, type PageOptions, type Pages, stringifyJson } from '#client';
 
-/** Room in a result for its field names and its cursor, which contains an id. */
+/** Room in a result for its field names, a warning and its cursor, which contains an id. */
 export const FRAME_BYTES = 1_600;
 
 export const jsonBytes = (value: unknown): number => Buffer.byteLength(stringifyJson(value));

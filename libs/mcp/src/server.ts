@@ -1,5 +1,6 @@
 import { INVALID_PARAMS, ProtocolError, Server, type ServerContext } from '@modelcontextprotocol/server';
 import { Call, messageOf, type Target } from './call';
+import { withDeadline } from './deadline';
 import { GRAPH_TOOLS } from './graph/tools';
 import { MCP_LIMITS } from './limits';
 import { OBJECT_TOOLS } from './object-tools';
@@ -12,6 +13,10 @@ const INSTRUCTIONS =
   'Durable state that is shared with other agents. Keep facts in the knowledge graph (create_entities, ' +
   'add_observations, search_nodes). Keep tasks and other JSON documents as objects (put, get, query, search, claim).';
 const TOOLS = [...GRAPH_TOOLS, ...OBJECT_TOOLS];
+const DEADLINE = {
+  ms: MCP_LIMITS.callSeconds * 1_000,
+  message: `timeout: The call took more than ${MCP_LIMITS.callSeconds} s, and may have changed data. Read it, then retry.`,
+};
 
 /** The parts that differ between the transports. */
 export interface ServerHost {
@@ -29,7 +34,10 @@ export function createServer(target: Target, host: ServerHost): Server {
     { mcpReq: { signal } }: ServerContext,
     work: (call: Call) => Promise<Result>,
   ): Promise<Result> =>
-    host.turns.run(() => withDeadline(signal, (limited) => work(new Call(target, limited))), signal);
+    host.turns.run(
+      () => withDeadline(signal, DEADLINE, (limited) => work(new Call(target, limited))),
+      signal,
+    );
 
   server.setRequestHandler('tools/list', () => ({ tools: TOOLS.map(({ listing }) => listing) }));
   server.setRequestHandler('tools/call', async ({ params }, context) => {
@@ -56,22 +64,4 @@ export function createServer(target: Target, host: ServerHost): Server {
     });
   }
   return server;
-}
-
-/** Doesn't use `AbortSignal.any`: Node 20 can collect its timeout signal before that fires. */
-async function withDeadline<Result>(
-  cancelled: AbortSignal,
-  work: (signal: AbortSignal) => Promise<Result>,
-): Promise<Result> {
-  cancelled.throwIfAborted();
-  const { callSeconds } = MCP_LIMITS;
-  const end = new AbortController();
-  const message = `timeout: The call took more than ${callSeconds} s, and may have changed data. Read it, then retry.`;
-  const timer = setTimeout(() => end.abort(new Error(message)), callSeconds * 1_000);
-  cancelled.addEventListener('abort', () => end.abort());
-  try {
-    return await work(end.signal);
-  } finally {
-    clearTimeout(timer);
-  }
 }

@@ -3,6 +3,8 @@ import { z } from 'zod';
 import { stringifyJson } from '#client';
 import type { Call } from './call';
 import { withMarks } from './exact-numbers';
+import { MCP_LIMITS } from './limits';
+import { beginningOf } from './results';
 
 /** A tool. It is defined once, whereas the HTTP transport creates a server for each request. */
 export interface Tool {
@@ -44,9 +46,11 @@ export function tool<Input, Output extends object>(definition: Definition<Input,
       if (!parsed.success)
         throw new Error(`Invalid arguments for ${name}:\n${z.prettifyError(parsed.error)}`);
       const result = await run(parsed.data, call);
+      const warning = call.warning && beginningOf(call.warning, MCP_LIMITS.warningBytes);
+      const texts = [text?.(result, call) ?? stringifyJson(result), ...(warning ? [warning] : [])];
       return {
-        content: [{ type: 'text', text: text?.(result, call) ?? stringifyJson(result) }],
-        structuredContent: withMarks(result),
+        content: texts.map((one) => ({ type: 'text', text: one })),
+        structuredContent: withMarks({ warning, ...result }),
       };
     },
   };

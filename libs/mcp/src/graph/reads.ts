@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Filter } from '#client';
-import type { Call } from '../call';
+import { type Call, messageOf } from '../call';
+import { withDeadline } from '../deadline';
 import { MCP_LIMITS } from '../limits';
 import { beginningOf, FRAME_BYTES, jsonBytes } from '../results';
 import {
@@ -35,24 +36,46 @@ export async function readGraph(call: Call, cursor?: string): Promise<Graph> {
   return page.finish([{ prefix: RELATIONS }], () => true);
 }
 
-/** Finds entities by a substring, which no index supports, so each page reads all entities. */
+/**
+ * Finds the entities that contain a substring, and then the best matches of a ranked search. No index supports
+ * substrings, so each page reads all entities.
+ */
 export async function searchNodes(call: Call, query: string, cursor?: string): Promise<Graph> {
   const selection = new Selection(new GraphPage(call, cursor));
   const wanted = query.toLowerCase();
   const matches = ({ name, entityType, observations }: Entity): boolean =>
     [name, entityType, ...observations].some((text) => text.toLowerCase().includes(wanted));
+  const best = query.trim() === '' ? [] : await bestEntityIds(call, query);
   for await (const object of scan(call, { prefix: ENTITIES })) {
-    selection.add(object, matches);
+    const rank = best.indexOf(object.id) + 1;
+    if (object.entity && matches(object.entity)) selection.add(object);
+    else if (rank > 0) selection.add(object, rank);
     if (selection.page.isFull) break;
   }
   return selection.finish([{ prefix: RELATIONS }]);
+}
+
+/** Returns no ids if the search fails, because substrings can be found without its index. */
+async function bestEntityIds(call: Call, text: string): Promise<readonly string[]> {
+  const { rankedEntities: limit, rankingSeconds } = MCP_LIMITS;
+  const deadline = { ms: rankingSeconds * 1_000, message: `it took more than ${rankingSeconds} s` };
+  const query = { text, filter: { prefix: ENTITIES }, fields: [], limit };
+  try {
+    const hits = await withDeadline(call.signal, deadline, (signal) =>
+      call.objects.search(query, { signal }),
+    );
+    return hits.map(({ object }) => object.id);
+  } catch (error) {
+    call.warning = `Only exact substrings were found, because the ranked search failed: ${messageOf(error)}`;
+    return [];
+  }
 }
 
 export async function openNodes(call: Call, names: readonly string[], cursor?: string): Promise<Graph> {
   const selection = new Selection(new GraphPage(call, cursor));
   await inGroups([...new Set(names.map(entityId))].sort(), async (ids) => {
     if (selection.page.isFull) return;
-    for (const object of await getObjects(call, ids)) if (object) selection.add(object, () => true);
+    for (const object of await getObjects(call, ids)) if (object) selection.add(object);
   });
   return selection.finish(relationFilters(names));
 }
@@ -63,14 +86,14 @@ class Selection {
 
   constructor(readonly page: GraphPage) {}
 
-  add(object: GraphObject, matches: (entity: Entity) => boolean): void {
+  add(object: GraphObject, rank = 0): void {
     const { entity } = object;
-    if (!entity || !matches(entity)) return;
+    if (!entity) return;
     if (this.keys.add(keyOf(entity.name)).size > MCP_LIMITS.selectedEntities)
       throw new Error(
         `More than ${MCP_LIMITS.selectedEntities} entities match. Select fewer, or use read_graph.`,
       );
-    this.page.addEntity(object, entity);
+    this.page.addEntity(object, entity, rank);
   }
 
   finish(filters: readonly Filter[]): Promise<Graph> {
@@ -103,18 +126,23 @@ const cursorOf = ({ section, observations, id }: Position): string =>
 
 interface Ranked<Item> {
   readonly item: Item;
+  /** The position in a ranked search, from 1; otherwise 0. */
+  readonly rank: number;
   readonly createdSeq: number;
   readonly order: number;
 }
 
-const ranked = <Item>(item: Item, { createdSeq, order }: GraphObject): Ranked<Item> => ({
+const ranked = <Item>(item: Item, { createdSeq, order }: GraphObject, rank = 0): Ranked<Item> => ({
   item,
+  rank,
   createdSeq,
   order,
 });
 
-const oldestFirst = <Item>(items: Ranked<Item>[]): Item[] =>
-  items.sort((a, b) => a.createdSeq - b.createdSeq || a.order - b.order).map(({ item }) => item);
+const inOrder = <Item>(items: Ranked<Item>[]): Item[] =>
+  items
+    .sort((a, b) => a.rank - b.rank || a.createdSeq - b.createdSeq || a.order - b.order)
+    .map(({ item }) => item);
 
 const TRUNCATED = '… [truncated]';
 
@@ -125,7 +153,7 @@ function shortened(text: string, maxBytes: number): string {
 
 /**
  * One result. It is filled in id order, which concurrent writes don't disturb, and returned in the order of creation,
- * as server-memory does.
+ * as server-memory does. The entities of a ranked search come last, the best first.
  */
 class GraphPage {
   private readonly entities: Ranked<Entity>[] = [];
@@ -159,7 +187,7 @@ class GraphPage {
   }
 
   /** Ignores entities of other pages. Only an entity that is larger than a page continues on the next one. */
-  addEntity(object: GraphObject, entity: Entity): void {
+  addEntity(object: GraphObject, entity: Entity, rank = 0): void {
     const { start } = this;
     const { id } = object;
     if (this.isFull || start.section > 0 || Buffer.from(id).compare(Buffer.from(start.id)) < 0) return;
@@ -178,7 +206,7 @@ class GraphPage {
       part.observations.push(text);
     }
     const isIncluded = bytes <= this.maxBytes || this.entities.length === 0;
-    if (isIncluded) this.entities.push(ranked(part, object));
+    if (isIncluded) this.entities.push(ranked(part, object, rank));
     if (bytes > this.maxBytes)
       this.next = { section: 0, id, observations: isIncluded ? skipped + part.observations.length : 0 };
     this.bytes = bytes;
@@ -196,8 +224,8 @@ class GraphPage {
       }
     }
     return {
-      entities: oldestFirst(this.entities),
-      relations: oldestFirst(this.relations),
+      entities: inOrder(this.entities),
+      relations: inOrder(this.relations),
       ...(this.next && { next_cursor: cursorOf(this.next) }),
     };
   }

@@ -90,9 +90,11 @@ export const GRAPH_TOOLS: readonly Tool[] = [
   }),
   tool({
     name: 'search_nodes',
-    description: `Find entities of the knowledge graph, with their relations. ${PAGED}`,
+    description:
+      'Find entities of the knowledge graph, with their relations: all that contain the query, and then the ' +
+      `closest other matches, which may be irrelevant. ${PAGED}`,
     input: z.object({
-      query: z.string().describe('Text that the name, the type or an observation contains; case is ignored'),
+      query: z.string().describe('Words to find in names, types and observations; case is ignored'),
       cursor: CURSOR,
     }),
     run: ({ query, cursor }, call) => searchNodes(call, query, cursor),
