@@ -15,6 +15,8 @@ export interface McpOptions {
   readonly token?: string;
   readonly maxTokens?: number;
   readonly fetch?: typeof fetch;
+  /** Further variables of a stdio server. */
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 /** Both transports with both kinds of protocol. */
@@ -61,7 +63,7 @@ export class McpClient {
 
   static connect(
     url: string,
-    { transport, protocol, ns, token, maxTokens, fetch }: McpOptions,
+    { transport, protocol, ns, token, maxTokens, fetch, environment }: McpOptions,
   ): Promise<McpClient> {
     if (transport === 'stdio') {
       const args = [
@@ -72,7 +74,7 @@ export class McpClient {
         ns ?? '',
         ...(maxTokens ? ['--max-tokens', `${maxTokens}`] : []),
       ];
-      const env = { AGENTSTATE_TOKEN: token ?? '' };
+      const env = { AGENTSTATE_TOKEN: token ?? '', ...environment };
       return McpClient.over(new StdioClientTransport({ command: PROGRAM, args, env }), protocol);
     }
     const address = new URL('/mcp', url);

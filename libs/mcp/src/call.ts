@@ -1,5 +1,14 @@
 import { randomUUID } from 'node:crypto';
-import { ApiError, type Client, ConnectionError, type Namespace } from '#client';
+import {
+  ApiError,
+  type Client,
+  ConnectionError,
+  type Namespace,
+  type SearchHit,
+  type SearchQuery,
+} from '#client';
+import { Embedder, type EmbeddingsService } from './embeddings/embedder';
+import { searchByMeaning } from './embeddings/search';
 import { MCP_LIMITS } from './limits';
 
 /** The namespace that an MCP client uses. `client` has that client's token. */
@@ -7,12 +16,14 @@ export interface Target {
   readonly client: Client;
   readonly ns: string;
   readonly resultBytes: number;
+  readonly embeddings?: EmbeddingsService;
 }
 
 /** One running request of an MCP client. */
 export class Call {
   readonly objects: Namespace;
   readonly resultBytes: number;
+  readonly embedder: Embedder | undefined;
   /** A problem that didn't fail the call. The result of a tool includes it. */
   warning: string | undefined;
 
@@ -22,6 +33,16 @@ export class Call {
   ) {
     this.objects = target.client.namespace(target.ns);
     this.resultBytes = target.resultBytes;
+    this.embedder = target.embeddings && new Embedder(target.embeddings, signal);
+  }
+
+  /** Searches by words and, with an embeddings service, by meaning. */
+  search(query: SearchQuery, signal = this.signal): Promise<readonly SearchHit[]> {
+    return searchByMeaning(query, {
+      embedder: this.embedder,
+      search: (one) => this.objects.search(one, { signal }),
+      warn: (message) => (this.warning = message),
+    });
   }
 
   /** Sends a single request. The SDK's own `getMany` collects any amount of data, and its `claim` renews leases. */

@@ -25,6 +25,12 @@ export const MCP_LIMITS = {
   /** Entities that `search_nodes` takes from a ranked search, and the time that it waits for them. */
   rankedEntities: 10,
   rankingSeconds: 25,
+  /** Time that a call waits for the embeddings service in total, and that `--add-vectors` waits for one request. */
+  embeddingSeconds: 15,
+  addVectorsSeconds: 120,
+  /** Texts in one request to that service, and the beginning of each that is sent. OpenAI accepts 8,192 tokens. */
+  embeddedTexts: 32,
+  embeddedBytes: 8_000,
   warningBytes: 500,
   errorCharacters: 1_000,
 } as const;

@@ -11,6 +11,7 @@ import {
 import { LIMITS } from '#contracts';
 import type { Call } from './call';
 import { claimTask } from './claim';
+import { withoutVector, withVector } from './embeddings/stored-vectors';
 import { beginningOf, fittingCount, FRAME_BYTES, objectWithin, pageWithin } from './results';
 import { CURSOR, listOf, type Tool, tool } from './tool';
 
@@ -58,7 +59,8 @@ function writeOptions(version: number | undefined, lease: WriteOptions['lease'],
 }
 
 /** Returns an object or, if it doesn't fit into a result, the part of its JSON that starts at `offset`. */
-export function objectOrPart(object: StoredObject, offset: number, resultBytes: number): object {
+export function objectOrPart(stored: StoredObject, offset: number, { embedder, resultBytes }: Call): object {
+  const object = withoutVector(stored, embedder !== undefined);
   const json = stringifyJson(object);
   if (offset === 0 && Buffer.byteLength(json) <= resultBytes) return object;
   const part = beginningOf(json.slice(offset), resultBytes - FRAME_BYTES);
@@ -70,6 +72,13 @@ export function objectOrPart(object: StoredObject, offset: number, resultBytes: 
     ...(end < json.length && { next_offset: end }),
   };
 }
+
+/** Returns an object for a result that has other fields too. */
+const listed = (
+  object: Pick<StoredObject, 'id' | 'commit_seq'>,
+  call: Call,
+  frameBytes = FRAME_BYTES,
+): object => objectWithin(withoutVector(object, call.embedder !== undefined), call.resultBytes - frameBytes);
 
 /** Tools for all objects of the namespace. */
 export const OBJECT_TOOLS: readonly Tool[] = [
@@ -84,8 +93,8 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       at_seq: z.int().min(1).optional().describe('Read the object as it was at this commit_seq'),
       offset: z.int().min(0).default(0),
     }),
-    run: async ({ id, at_seq: atSeq, offset }, { objects, signal, resultBytes }) =>
-      objectOrPart(await objects.get(id, { atSeq, signal }), offset, resultBytes),
+    run: async ({ id, at_seq: atSeq, offset }, call) =>
+      objectOrPart(await call.objects.get(id, { atSeq, signal: call.signal }), offset, call),
   }),
   tool({
     name: 'put',
@@ -103,9 +112,9 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       ttl_seconds: z.int().min(1).optional().describe('Delete the object after this time'),
       ...CONDITIONS,
     }),
-    run: async ({ if_match: version, lease, ...object }, call) => {
+    run: async ({ if_match: version, lease, body, ...object }, call) => {
       const { id, commit_seq } = await call.objects.put(
-        object as PutObject,
+        { body: await withVector(call, body), ...object } as PutObject,
         writeOptions(version, lease, call),
       );
       return { id, commit_seq };
@@ -133,10 +142,11 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       limit: LIMIT,
       cursor: CURSOR,
     }),
-    run: async ({ limit, cursor, ...query }, { objects, signal, resultBytes }) => {
+    run: async ({ limit, cursor, ...query }, call) => {
+      const { objects, signal, resultBytes } = call;
       const { items, nextCursor } = await pageWithin(
         (page) => objects.query(query as Query, { signal, ...page }),
-        (object) => objectWithin(object, resultBytes - FRAME_BYTES),
+        (object) => listed(object, call),
         { limit, cursor, resultBytes },
       );
       return { objects: items, next_cursor: nextCursor };
@@ -149,7 +159,10 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       'More follow if the result has next_cursor.',
     effect: 'reads',
     input: z.strictObject({
-      text: z.string().optional().describe('Words to find; an object must contain one of them'),
+      text: z
+        .string()
+        .optional()
+        .describe('Words to find; a search by words needs one of them in the object'),
       vector: listOf(z.number())
         .optional()
         .describe('Embedding of the query, if the namespace has a vector index'),
@@ -158,15 +171,15 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       limit: LIMIT,
       cursor: CURSOR.refine((cursor) => /^\d{0,3}$/.test(cursor ?? ''), 'Pass next_cursor unchanged'),
     }),
-    run: async ({ limit, cursor, ...query }, { objects, signal, resultBytes }) => {
+    run: async ({ limit, cursor, ...query }, call) => {
       // The HTTP API has no pages of search results, so the cursor is a rank. One further result shows if more follow.
       const start = Number(cursor ?? 0);
       const wanted = Math.min(start + limit + 1, LIMITS.pageRows);
-      const hits = await objects.search({ limit: wanted, ...query } as SearchQuery, { signal });
+      const hits = await call.search({ limit: wanted, ...query } as SearchQuery);
       const results = hits
         .slice(start, start + limit)
-        .map(({ score, object }) => ({ score, object: objectWithin(object, resultBytes - FRAME_BYTES) }));
-      const count = fittingCount(results, resultBytes);
+        .map(({ score, object }) => ({ score, object: listed(object, call) }));
+      const count = fittingCount(results, call.resultBytes);
       return {
         results: results.slice(0, count),
         ...(start + count < hits.length && { next_cursor: `${start + count}` }),
@@ -188,10 +201,7 @@ export const OBJECT_TOOLS: readonly Tool[] = [
     run: async ({ filter, ...lease }, call) => {
       const claimed = await claimTask(call, { filter: filter as Filter | undefined, ...lease });
       if (claimed === undefined) return { object: null, lease: null };
-      return {
-        object: objectWithin(claimed.object, call.resultBytes - 2 * FRAME_BYTES),
-        lease: claimed.lease,
-      };
+      return { object: listed(claimed.object, call, 2 * FRAME_BYTES), lease: claimed.lease };
     },
   }),
   tool({
@@ -200,10 +210,11 @@ export const OBJECT_TOOLS: readonly Tool[] = [
       'List the versions of an object, newest first. More may follow if the result has next_cursor.',
     effect: 'reads',
     input: z.strictObject({ id: ID, limit: LIMIT, cursor: CURSOR }),
-    run: async ({ id, limit, cursor }, { objects, signal, resultBytes }) => {
+    run: async ({ id, limit, cursor }, call) => {
+      const { objects, signal, resultBytes } = call;
       const { items, nextCursor } = await pageWithin(
         (page) => objects.history(id, { signal, ...page }),
-        (version) => objectWithin(version, resultBytes - FRAME_BYTES),
+        (version) => listed(version, call),
         { limit, cursor, resultBytes },
       );
       return { versions: items, next_cursor: nextCursor };

@@ -68,10 +68,11 @@ export async function readResource(call: Call, uri: string): Promise<ReadResourc
   return { contents: [{ uri, mimeType, text }] };
 }
 
-async function objectText({ objects, signal, resultBytes }: Call, uri: string): Promise<string> {
+async function objectText(call: Call, uri: string): Promise<string> {
+  const { objects, signal } = call;
   const id = idOf(uri);
   try {
-    if (id) return stringifyJson(objectOrPart(await objects.get(id, { signal }), 0, resultBytes));
+    if (id) return stringifyJson(objectOrPart(await objects.get(id, { signal }), 0, call));
   } catch (error) {
     if (!(error instanceof NotFoundError || error instanceof InvalidRequestError)) throw error;
   }

@@ -12,6 +12,7 @@ const IDENTITY = { name: 'agentstate', title: 'AgentState', version: '1' };
 const INSTRUCTIONS =
   'Durable state that is shared with other agents. Keep facts in the knowledge graph (create_entities, ' +
   'add_observations, search_nodes). Keep tasks and other JSON documents as objects (put, get, query, search, claim).';
+const BY_MEANING = ' search_nodes and search also match by meaning, so you can pass them a question.';
 const TOOLS = [...GRAPH_TOOLS, ...OBJECT_TOOLS];
 const DEADLINE = {
   ms: MCP_LIMITS.callSeconds * 1_000,
@@ -29,7 +30,8 @@ export interface ServerHost {
 /** Creates the server for one stdio connection or one HTTP request. */
 export function createServer(target: Target, host: ServerHost): Server {
   const capabilities = { tools: {}, resources: { subscribe: true } };
-  const server = new Server(IDENTITY, { capabilities, instructions: INSTRUCTIONS });
+  const instructions = INSTRUCTIONS + (target.embeddings ? BY_MEANING : '');
+  const server = new Server(IDENTITY, { capabilities, instructions });
   const run = <Result>(
     { mcpReq: { signal } }: ServerContext,
     work: (call: Call) => Promise<Result>,

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { type Filter, Pages, PayloadTooLargeError, type StoredObject } from '#client';
 import { LIMITS } from '#contracts';
 import type { Call } from '../call';
+import { type VectorOwner, vectorOwnerOf } from '../embeddings/stored-vectors';
 import { firstPage } from '../results';
 import { listOf } from '../tool';
 
@@ -57,6 +58,7 @@ export interface GraphObject {
   readonly order: number;
   readonly entity: Entity | undefined;
   readonly relation: Relation | undefined;
+  readonly vectorOwner: VectorOwner;
 }
 
 /** Drops all other data before the call waits again: parsed JSON can need twenty times the memory of its text. */
@@ -67,6 +69,7 @@ const graphObjectOf = ({ id, body, tags, commit_seq, created_seq }: StoredObject
   order: Number(tags['order']) || 0,
   entity: id.startsWith(ENTITIES) ? ENTITY.safeParse(body).data : undefined,
   relation: id.startsWith(RELATIONS) ? RELATION.safeParse(body).data : undefined,
+  vectorOwner: vectorOwnerOf(body),
 });
 
 export function scan({ objects, signal }: Call, filter: Filter): AsyncIterable<GraphObject> {

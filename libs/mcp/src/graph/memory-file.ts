@@ -19,7 +19,8 @@ export async function importMemoryFile(
     .flatMap((line, index) => (line.trim() === '' ? [] : [readItem(line, index + 1)]));
   const entities = items.filter((item) => 'name' in item);
   const relations = items.filter((item) => 'from' in item);
-  const call = new Call(target, new AbortController().signal);
+  // A file can take longer to embed than a call may wait; `addVectors` has no such limit.
+  const call = new Call({ ...target, embeddings: undefined }, new AbortController().signal);
   const created = new Set(await createEntities(call, entities));
   const additions = entities
     .filter((entity) => !created.has(entity))

@@ -61,9 +61,7 @@ async function bestEntityIds(call: Call, text: string): Promise<readonly string[
   const deadline = { ms: rankingSeconds * 1_000, message: `it took more than ${rankingSeconds} s` };
   const query = { text, filter: { prefix: ENTITIES }, fields: [], limit };
   try {
-    const hits = await withDeadline(call.signal, deadline, (signal) =>
-      call.objects.search(query, { signal }),
-    );
+    const hits = await withDeadline(call.signal, deadline, (signal) => call.search(query, signal));
     return hits.map(({ object }) => object.id);
   } catch (error) {
     call.warning = `Only exact substrings were found, because the ranked search failed: ${messageOf(error)}`;

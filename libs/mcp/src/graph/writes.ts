@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type BatchOperation, NotFoundError, PayloadTooLargeError, PreconditionFailedError } from '#client';
 import { LIMITS } from '#contracts';
 import type { Call } from '../call';
+import { NO_VECTOR, vectorFields } from '../embeddings/stored-vectors';
 import { jsonBytes } from '../results';
 import {
   type Entity,
@@ -18,16 +19,28 @@ import {
 
 const MAX_BACKOFF_MS = 250;
 
+interface Write {
+  /** The new state of an entity, if it needs a vector. */
+  readonly embedded?: Entity | undefined;
+  /** `vector` has the fields to add to the body. */
+  readonly operation: (vector: object | undefined) => BatchOperation;
+}
+
 /** Returns the conditional write for the current version of an object, if it needs one. Runs again after a conflict. */
-type Decide = (id: string, current: GraphObject | null) => BatchOperation | undefined;
+type Decide = (id: string, current: GraphObject | null) => Write | undefined;
 
 /** Reads objects and writes them in conditional batches, so that no concurrent change is lost. */
 function change(call: Call, ids: Iterable<string>, decide: Decide): Promise<void> {
   return inGroups([...new Set(ids)], async (group) => {
     for (let conflicts = 0; ; conflicts++) {
       const current = await getObjects(call, group);
-      const operations = group.flatMap((id, index) => decide(id, current[index] ?? null) ?? []);
-      if (operations.length === 0) return;
+      const writes = group.flatMap((id, index) => decide(id, current[index] ?? null) ?? []);
+      if (writes.length === 0) return;
+      const vectors = await vectorFields(
+        call,
+        writes.map(({ embedded }) => embedded),
+      );
+      const operations = writes.map(({ operation }, index) => operation(vectors[index]));
       // Splits the group without sending it in vain.
       if (operations.length > 1 && jsonBytes(operations) > LIMITS.bodyBytes)
         throw new PayloadTooLargeError({ status: 413 });
@@ -54,7 +67,7 @@ function byId<Item>(items: readonly Item[], idOf: (item: Item) => string): Map<s
 }
 
 /** Stores the first body of each id unless its object exists, and returns the stored bodies. */
-async function create<Body>(
+async function create<Body extends Entity | Relation>(
   call: Call,
   type: string,
   bodies: ReadonlyMap<string, readonly Body[]>,
@@ -68,13 +81,17 @@ async function create<Body>(
     if (current !== null) return undefined;
     const body = bodies.get(id)![0]!;
     created.set(id, body);
+    const tags = { order: `${order++}`, ...tagsOf?.(body) };
     return {
-      op: 'put',
-      id,
-      type,
-      body,
-      tags: { order: `${order++}`, ...tagsOf?.(body) },
-      if_none_match: '*',
+      embedded: 'name' in body ? body : undefined,
+      operation: (vector) => ({
+        op: 'put',
+        id,
+        type,
+        body: { ...body, ...vector },
+        tags,
+        if_none_match: '*',
+      }),
     };
   });
   return [...created.values()];
@@ -132,17 +149,27 @@ export function deleteObservations(
 
 /** `edit` either adds or removes observations. A patch keeps the fields and tags that other programs have set. */
 function editObservations(
-  { id, entity, version }: GraphObject,
+  { id, entity, version, vectorOwner }: GraphObject,
   edit: (observations: readonly string[]) => readonly string[],
-): BatchOperation | undefined {
+): Write | undefined {
   if (!entity) throw new Error(`The object ${id} is not an entity. Delete the entity and create it again.`);
   const observations = edit(entity.observations);
   if (observations.length === entity.observations.length) return undefined;
-  return { op: 'patch', id, patch: { body: { observations } }, if_match: version };
+  // A server without an embeddings service also removes the vector of the old text.
+  const outdated = vectorOwner === 'mcp' ? NO_VECTOR : undefined;
+  return {
+    embedded: vectorOwner === 'other' ? undefined : { ...entity, observations: [...observations] },
+    operation: (vector = outdated) => ({
+      op: 'patch',
+      id,
+      patch: { body: { observations, ...vector } },
+      if_match: version,
+    }),
+  };
 }
 
 const remove = (call: Call, ids: Iterable<string>): Promise<void> =>
-  change(call, ids, (id, current) => (current ? { op: 'delete', id } : undefined));
+  change(call, ids, (id, current) => (current ? { operation: () => ({ op: 'delete', id }) } : undefined));
 
 export const deleteRelations = (call: Call, relations: readonly Relation[]): Promise<void> =>
   remove(call, relations.map(relationId));
