@@ -76,6 +76,8 @@ const programs = [
       indexOf('[^/]+'),
       indexOf('client'),
       '^sdks/typescript/client/src/session-log/index\\.ts$',
+      // The console shows parts of stored runs that the SDK doesn't return, such as a request to stop.
+      '^sdks/typescript/client/src/runs/format\\.ts$',
       '^apps/server/src/run\\.ts$',
       '^package\\.json$',
     ),
