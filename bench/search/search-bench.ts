@@ -75,7 +75,7 @@ export async function searchBench({ objects, rounds, seconds, print }: SearchOpt
       text: ['$.text'],
       vector: { path: '$.embedding', dimensions: DIMENSIONS },
     });
-    await client.search(NS, 'the search waits for the index');
+    await client.search(NS, { text: 'the search waits for both indexes', vector: queries[0]!.embedding });
     print(`index built in ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
     const indexMib = (await metric('search_index_bytes')) / 2 ** 20;
     print(

@@ -12,10 +12,11 @@ import { admin, listSnapshots, takeSnapshot } from '../launcher/restores/snapsho
 const NS = 'agent://people';
 const TEST_TIMEOUT_MS = 300_000;
 const ENVIRONMENT = { WAL_SEGMENT_BYTES: '1048576', RAFT_GROUPS: '3' };
+const SEARCH = { text: ['$'], vector: { path: '$.v', dimensions: 1 } };
 
 const clientOf = (...nodes: readonly ClusterNode[]): Client =>
   new Client({ endpoints: nodes.map(({ url }) => url), token: null, retry: { maxRetries: 30 } });
-const newMarker = (): string => randomBytes(27).toString('base64url');
+const newMarker = (): string => Array.from(randomBytes(36), (byte) => (byte % 36).toString(36)).join('');
 
 /**
  * Returns the kinds of files that contain a third of a marker. LZ4 stores the first occurrence of random text literally,
@@ -31,7 +32,7 @@ async function kindsWith({ dataDir }: ClusterNode, marker: string): Promise<read
 /** Stores a marker in ids, tags, bodies, old versions, deleted objects, leases and idempotency keys. */
 async function store(client: Client, marker: string): Promise<void> {
   const people = client.namespace(NS);
-  const object = { type: marker, body: { note: marker }, tags: { user: marker } };
+  const object = { type: marker, body: { note: marker, v: [1] }, tags: { user: marker } };
   await people.put({ id: `${marker}/live`, body: { note: marker } });
   await people.put({ id: `${marker}/live`, ...object }, { idempotencyKey: marker });
   await client.request('POST', `/v1/${encodeURIComponent(NS)}/claim`, {
@@ -58,7 +59,7 @@ test(
       const [erased, kept] = [newMarker(), newMarker()];
       const client = clientOf(...cluster.nodes);
       const people = client.namespace(NS);
-      const { group_id: group } = await place(cluster.nodes[0]!, NS, { indexes: ['$.note'] });
+      const { group_id: group } = await place(cluster.nodes[0]!, NS, { indexes: ['$.note'], search: SEARCH });
       const snapshot = async (): Promise<string> => {
         const { snapshot_id: id } = await takeSnapshot((await cluster.leader()).url);
         for (const { url } of cluster.nodes)
@@ -71,14 +72,18 @@ test(
       const earlier = await snapshot();
       await store(client, erased);
       await store(client, kept);
+      // Only a search index that has read a megabyte gets files.
+      for (const node of cluster.nodes) await clientOf(node).search(NS, { text: erased, vector: [1] });
+      for (const body of [' ', '.']) await people.put({ id: 'first', body: body.repeat(600_000) });
       const rewritten = await snapshot();
       const follower = cluster.others(await cluster.leader(group))[0]!;
-      // A restart writes the rows into table files.
+      for (const node of cluster.nodes) await clientOf(node).search(NS, { text: erased, vector: [1] });
+      // A restart writes the rows into table files, and saves the search indexes.
       await follower.terminate();
       await follower.start();
       await follower.kill();
       expect(await kindsWith(follower, erased)).toEqual(
-        expect.arrayContaining(['.wal', '.sst', `.group-${group}`]),
+        expect.arrayContaining(['.wal', '.sst', '.segment', `.group-${group}`]),
       );
 
       const leader = await cluster.leader(group);
@@ -106,6 +111,7 @@ test(
           expect.arrayContaining([earlier, rewritten]),
         );
         expect(await clientOf(node).count(NS, { where: { '$.note': kept } })).toBe(301);
+        expect(await clientOf(node).search(NS, { text: kept, vector: [1], limit: 400 })).toHaveLength(301);
         expect(node.output).not.toContain(erased);
       }
       expect(await people.history('reassigned').all()).toHaveLength(3);

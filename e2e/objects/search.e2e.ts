@@ -1,3 +1,5 @@
+import { readdir } from 'node:fs/promises';
+import path from 'node:path';
 import { Client } from '../../sdks/typescript/client/src';
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
@@ -45,6 +47,11 @@ test('every node finds a write at once, through crashes and moves', async () => 
       }
     };
     await check(cluster.nodes);
+    // Only an index that has read a megabyte gets files.
+    for (const body of [' ', '.']) await client.put(NS, { id: 'large', body: body.repeat(600_000) });
+    const savedIndexes = ({ dataDir }: ClusterNode) =>
+      readdir(path.join(dataDir, 'groups', 'search')).catch(() => []);
+    await until('the indexes to be saved', async () => (await savedIndexes(outside)).length === 2);
     const leader = await cluster.leader();
     await leader.kill();
     await check(cluster.others(leader));
@@ -58,6 +65,7 @@ test('every node finds a write at once, through crashes and moves', async () => 
     await until('the index to leave the other region', async () =>
       /^search_index_bytes\S* 0$/m.test(await (await fetch(`${outside.url}/metrics`)).text()),
     );
+    expect(await savedIndexes(outside)).toEqual([]);
     await expect(clientOf(outside).search(NS, 'peanut')).rejects.toMatchObject({
       code: 'region_not_allowed',
     });

@@ -1,6 +1,3 @@
-import { StateError } from '#contracts';
-import { Search } from '#search';
-import { readOptions } from '../src/api/requests/parameters';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 let test: TestServer;
@@ -42,6 +39,19 @@ describe('a search', () => {
         expect(await objects({ filter, ...query })).toMatchObject([{ id: 'n-299' }]);
     },
   );
+
+  it('accepts vectors as base64, in objects and queries, once all nodes do', async () => {
+    const vector = Buffer.from(Float32Array.of(-1, -2).buffer).toString('base64');
+    await store('notes', 'encoded', { v: vector });
+    for (const filter of [{}, { prefix: 'enc' }])
+      expect(await objects({ vector, filter, limit: 1, exact: true })).toMatchObject([
+        { id: 'encoded', body: {} },
+      ]);
+    expect(await objects({ vector, limit: 1, fields: ['v'] })).toMatchObject([{ body: { v: vector } }]);
+    const level = jest.spyOn(test.engine, 'commandLevel', 'get').mockReturnValue(7);
+    expect((await search({ vector })).text).toContain('until all nodes of the cluster are upgraded');
+    level.mockRestore();
+  });
 
   it('covers the configured paths, or all strings without settings', async () => {
     expect(await objects({ text: 'kiwi' }, 'plain')).toEqual([]);
@@ -117,6 +127,9 @@ describe('a search', () => {
     ['vector', { vector: [1] }],
     ['vector', { vector: [0, 0] }],
     ['vector', { vector: [1, null] }],
+    ['vector', { vector: 'AACAPwAAgD8A' }],
+    ['vector', { vector: 'not base64!' }],
+    ['exact', { vector: [1, 0], exact: 'yes' }],
     ['filter', { text: 'a', filter: { where: { n: 1 } } }],
     ['limit', { text: 'a', limit: 1_001 }],
   ])('rejects an invalid %s', async (field, json) => {
@@ -133,89 +146,5 @@ describe('a search', () => {
     { vector: { path: '$.v', dimensions: 2, metric: 'near' } },
   ])('rejects the settings %j', async (json) => {
     expect((await configure(json)).json()).toMatchObject({ status: 400, errors: [{ field: 'search' }] });
-  });
-});
-
-/** Goal: an index is complete or reports that it isn't. Method: without patience, each search applies one page. */
-describe('an index', () => {
-  let indexes: Search;
-  let warnings: string[];
-  beforeEach(async () => {
-    test = await startTestServer();
-    warnings = [];
-    indexes = new Search({
-      engine: test.engine,
-      memoryBytes: 3_000_000,
-      patienceMs: 0,
-      onWarning: (what) => warnings.push(what),
-    });
-  });
-  afterEach(() => indexes.stop());
-
-  const search = (ns: string, text: string) => indexes.search(ns, { text, limit: 100 }, readOptions({}));
-  async function count(ns: string, text: string): Promise<number> {
-    try {
-      return (await search(ns, text)).hits.length;
-    } catch (error) {
-      if ((error as StateError).extras.state === 'building') return count(ns, text);
-      throw error;
-    }
-  }
-  async function fill(ns: string, objects: number, text: string): Promise<void> {
-    for (let n = 0; n < objects; n++) await store(ns, `${n}`, { text: text.padEnd(100_000) });
-  }
-
-  it('reports its progress, and includes the changes during its build', async () => {
-    await fill('a', 20, 'old');
-    const extras = { state: 'building', indexed_objects: 3 };
-    await expect(search('a', 'old')).rejects.toMatchObject({ code: 'not_ready', extras });
-    await fill('a', 15, 'new');
-    expect([await count('a', 'new'), await count('a', 'old')]).toEqual([15, 5]);
-  });
-
-  it('starts again if the history no longer has its next changes', async () => {
-    await fill('a', 10, 'nut');
-    expect(await count('a', 'nut')).toBe(10);
-    await test.send('DELETE', '/v1/a/objects/0');
-    await test.forgetHistory();
-    await expect(search('a', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
-    expect(await count('a', 'nut')).toBe(9);
-  });
-
-  it('follows the settings without a search, and leaves a node outside the region pin', async () => {
-    await fill('a', 5, 'nut');
-    await test.engine.namespaces.setSearch('a', { text: ['$.title'] });
-    await indexes.maintain();
-    expect((await search('a', 'nut')).hits).toEqual([]);
-    await test.engine.namespaces.setSearch('a', { text: ['$.text'] });
-    expect(await count('a', 'nut')).toBe(5);
-    jest.spyOn(test.engine, 'read').mockRejectedValue(new StateError('region_not_allowed', ''));
-    await indexes.maintain();
-    expect(indexes.stats()).toEqual({ ready: 0, building: 0, bytes: 0 });
-  });
-
-  it("that exceeds the memory doesn't displace a smaller one", async () => {
-    await fill('small', 5, 'nut');
-    await fill('large', 40, 'nut');
-    await count('small', 'nut');
-    await expect(count('large', 'nut')).rejects.toMatchObject({ code: 'storage_full' });
-    expect((await search('small', 'nut')).hits).toHaveLength(5);
-  });
-
-  it('that exhausts the heap of the thread is refused, and the others are rebuilt', async () => {
-    await fill('a', 5, 'nut');
-    await count('a', 'nut');
-    await store('hostile', 'words', Array.from({ length: 1_000_000 }, (_, n) => n.toString(36)).join(' '));
-    await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
-    await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'storage_full' });
-    expect(await count('a', 'nut')).toBe(5);
-  });
-
-  it('is rebuilt after its thread has failed', async () => {
-    await fill('a', 5, 'nut');
-    await count('a', 'nut');
-    await expect(search('a', 7 as never)).rejects.toMatchObject({ code: 'not_ready' });
-    expect(warnings).toEqual(['search thread failed; rebuilding its indexes']);
-    expect(await count('a', 'nut')).toBe(5);
   });
 });

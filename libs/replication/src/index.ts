@@ -17,6 +17,7 @@ export { cannotBegin, hasEnded } from './cluster/groups-in-use';
 export { Node } from './node/node';
 export { parseEntryName, withoutSkipped, type EntryName } from './group/entry-name';
 export { NODE_TUNING, type NodeObserver, type NodeOptions, type NodeTuning } from './node/node-options';
+export type { DerivedData } from './features/erasure/derived-data';
 export type { BackupPort } from './features/snapshots/backup-port';
 export type { SnapshotPolicy } from './features/snapshots/node-snapshots';
 export type { ReplicaStatus } from './protocol/node-status';
@@ -49,7 +50,7 @@ export { OUTVOTED_KEY, readConfiguration } from './group/replica-rows';
 export { StateCorruption, Unreadable } from './group/state-corruption';
 export { UncertainInstall } from './group/uncertain-install';
 export { readRaftFrame } from './peers/raft-frame';
-export { COMMAND_LEVEL, SCALING_LEVEL } from './protocol/levels';
+export { COMMAND_LEVEL, ENCODED_VECTORS_LEVEL, SCALING_LEVEL } from './protocol/levels';
 export { NO_SETTINGS, type NamespaceSettings, type NodeDocument } from './cluster/documents';
 export type { PartWriter, SnapshotArchive, SnapshotPart, SnapshotRecord } from './features/snapshots/archive';
 export type {

@@ -13,11 +13,21 @@ export function building(objects: number, position: CommitSeq | undefined): Stat
   );
 }
 
-export function outOfMemory(limitBytes: number): StateError {
+/** The index or the history that a search was using is gone. Another attempt can succeed at once. */
+export function indexLost(): StateError {
+  const detail = 'The search index of this namespace is being replaced; try again shortly.';
+  return new StateError('not_ready', detail, { retry_after: 1, state: 'building' });
+}
+
+export function isIndexLost(error: unknown): boolean {
+  return error instanceof StateError && error.message === indexLost().message;
+}
+
+export function indexTooLarge(limitBytes: number): StateError {
   return new StateError(
     'storage_full',
-    `The search index of this namespace does not fit into memory (SEARCH_MEMORY_BYTES=${limitBytes}). ` +
-      'Raise the limit, or keep the searchable objects in a smaller namespace.',
+    `The search index of this namespace fits neither the disk nor memory (SEARCH_MEMORY_BYTES=${limitBytes}). ` +
+      'Free disk space, or raise the limit.',
     { limit_bytes: limitBytes },
   );
 }

@@ -1,3 +1,3 @@
-export { resultsTooLarge } from './errors';
+export { readVector } from './bodies';
+export type { SearchQuery } from './query';
 export { Search } from './search';
-export type { SearchQuery } from './search-index';

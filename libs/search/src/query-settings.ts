@@ -1,9 +1,65 @@
 // Checks a search against the settings of its namespace. A search can add a vector field, but not override the operator.
 import type { SearchSettings, VectorSettings } from '#contracts';
 import { invalid } from './errors';
-import type { SearchQuery } from './search-index';
+import type { SearchQuery } from './query';
+import type { SearchPlan } from './ranking/run-search';
+import type { IndexSpec } from './search-index';
 
-export function checkQuery({ text, vector, vectorField }: SearchQuery, settings: SearchSettings = {}): void {
+/** Returns the fields that a search compares, and the indexes that it needs unless it is narrow. Throws if it is invalid. */
+export function planOf(
+  ns: string,
+  query: SearchQuery,
+  settings: SearchSettings = {},
+): { readonly plan: SearchPlan; readonly specs: readonly IndexSpec[] } {
+  checkQuery(query, settings);
+  const { text, vector } = specsOf(ns, settings, query.vectorField);
+  const byVector = query.vector && vector;
+  return {
+    plan: { query, text: text.fields, vector: byVector?.fields, nowMs: Date.now() },
+    specs: [...(query.text === undefined ? [] : [text]), ...(byVector ? [byVector] : [])],
+  };
+}
+
+/** Returns the indexes that are built before any search: those whose fields the settings name. */
+export function configuredSpecs(ns: string, settings: SearchSettings = {}): readonly IndexSpec[] {
+  const { text, vector } = specsOf(ns, settings, undefined);
+  const hasText = settings.text === undefined ? vector === undefined : settings.text.length > 0;
+  return [...(hasText ? [text] : []), ...(vector ? [vector] : [])];
+}
+
+/** Whether a search can still need this index. */
+export function isCurrent(spec: IndexSpec, settings: SearchSettings = {}): boolean {
+  if (spec.hasOwnField && (settings.vector !== undefined || settings.text?.length === 0)) return false;
+  if (spec.kind === 'text' && spec.hasOwnField) return isSame(spec.fields.paths, settings.text ?? ['$']);
+  return spec.hasOwnField || isSame(spec, specsOf(spec.ns, settings, undefined)[spec.kind]);
+}
+
+export function isSame(left: object, right: object | undefined): boolean {
+  return JSON.stringify(left) === JSON.stringify(right);
+}
+
+function specsOf(
+  ns: string,
+  settings: SearchSettings,
+  named: VectorSettings | undefined,
+): {
+  text: Extract<IndexSpec, { kind: 'text' }>;
+  vector: Extract<IndexSpec, { kind: 'vector' }> | undefined;
+} {
+  const field = settings.vector ?? named;
+  const hasOwnField = field !== settings.vector;
+  return {
+    text: {
+      ns,
+      hasOwnField,
+      kind: 'text',
+      fields: { paths: [...(settings.text ?? ['$'])], hidden: field?.path },
+    },
+    vector: field && { ns, hasOwnField, kind: 'vector', fields: field },
+  };
+}
+
+function checkQuery({ text, vector, vectorField }: SearchQuery, settings: SearchSettings): void {
   const isTextOff = settings.text?.length === 0;
   if (text !== undefined && isTextOff)
     throw invalid('text', 'text search is off in this namespace; add paths to its setting search.text');
@@ -26,12 +82,4 @@ export function checkQuery({ text, vector, vectorField }: SearchQuery, settings:
     throw invalid('vector', `must have ${dimensions} dimensions in this namespace, not ${vector.length}`);
   if (metric === 'cosine' && vector.every((value) => value === 0))
     throw invalid('vector', 'must not be all zeros, because the cosine metric needs a direction');
-}
-
-/** Returns the vector field of a search, unless the index of the settings has it. */
-export function ownVectorField(
-  query: SearchQuery,
-  settings: SearchSettings = {},
-): VectorSettings | undefined {
-  return settings.vector === undefined ? query.vectorField : undefined;
 }

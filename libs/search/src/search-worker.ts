@@ -1,18 +1,27 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { StateError } from '#contracts';
+import type { IndexStoreOptions, Problem } from './index-store';
 import { Indexes } from './indexes';
 import type { ThreadCall, ThreadResponse } from './search-thread';
 
-const indexes = new Indexes(workerData as number);
+const problems: Problem[] = [];
+const indexes = new Indexes(workerData as IndexStoreOptions, (problem) => problems.push(problem));
 
-function respond({ method, args }: ThreadCall): ThreadResponse {
+function respond({ method, args }: ThreadCall): Pick<ThreadResponse, 'result' | 'rejection'> {
   try {
     return { result: (indexes[method] as (...args: readonly unknown[]) => unknown)(...args) };
   } catch (error) {
-    // Any other error ends the thread, because an index may be corrupt now. The node builds them again.
+    // Any other error ends the thread, because an index may be corrupt now.
     if (!(error instanceof StateError)) throw error;
     return { rejection: [error.code, error.message, error.extras] };
   }
 }
 
-parentPort?.on('message', (call: ThreadCall) => parentPort?.postMessage(respond(call)));
+parentPort?.on('message', (call: ThreadCall) => {
+  const response: ThreadResponse = {
+    ...respond(call),
+    problems: problems.splice(0),
+    bytes: indexes.store.bytes,
+  };
+  parentPort?.postMessage(response);
+});

@@ -1,2 +1,3 @@
 export { ENGINE, ReplicationModule } from './replication.module';
 export { BackupLink } from './backup-link';
+export { DerivedLink } from './derived-link';

@@ -17,6 +17,7 @@ import {
   type Node,
   type NodeIdentity,
   type BackupPort,
+  type DerivedData,
 } from '#replication';
 import {
   openTransport,
@@ -46,6 +47,7 @@ export interface PeerNetwork extends SharedPeerPort {
 export interface NodeContext extends StorageContext {
   readonly storage: Storage;
   readonly backups?: BackupPort | undefined;
+  readonly derived?: DerivedData | undefined;
   readonly tracing?: Tracing | undefined;
 }
 

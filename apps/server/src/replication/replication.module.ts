@@ -3,6 +3,7 @@ import type { Engine } from '#replication';
 import { Storage, StorageModule, whenDiskHasSpace } from '../storage';
 import { Tracing } from '../telemetry/tracing';
 import { BackupLink } from './backup-link';
+import { DerivedLink } from './derived-link';
 import { startNode } from './start-node';
 
 /** Injection token of the running `Engine`. */
@@ -14,13 +15,14 @@ export const ENGINE = Symbol('Engine');
   imports: [StorageModule],
   providers: [
     BackupLink,
+    DerivedLink,
     {
       provide: ENGINE,
-      inject: [Storage, BackupLink, { token: Tracing, optional: true }],
-      useFactory: async (storage: Storage, link: BackupLink, tracing?: Tracing) => {
+      inject: [Storage, BackupLink, DerivedLink, { token: Tracing, optional: true }],
+      useFactory: async (storage: Storage, link: BackupLink, derived: DerivedLink, tracing?: Tracing) => {
         const { backupTargets, region } = storage.context.config;
         const backups = backupTargets.has(region) ? link : undefined;
-        const context = { ...storage.context, storage, tracing, backups };
+        const context = { ...storage.context, storage, tracing, backups, derived };
         try {
           return await whenDiskHasSpace(context, () => startNode(context));
         } catch (error) {
@@ -31,7 +33,7 @@ export const ENGINE = Symbol('Engine');
       },
     },
   ],
-  exports: [ENGINE, BackupLink],
+  exports: [ENGINE, BackupLink, DerivedLink],
 })
 export class ReplicationModule implements OnModuleDestroy {
   constructor(@Inject(ENGINE) private readonly engine: Engine) {}

@@ -69,6 +69,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       clock: SYSTEM_CLOCK,
       random: SYSTEM_RANDOM,
       backups: context.backups,
+      derived: context.derived,
       digest: (bytes) => hash('sha256', bytes, 'hex'),
       watchObserver: watchObserver(context),
       tracer: context.tracing,

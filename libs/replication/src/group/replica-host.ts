@@ -44,7 +44,6 @@ export interface ReplicaHostOptions {
 
 /** Opens the replicas of this node, creates new ones, and deletes those that it should no longer hold. */
 export class ReplicaHost {
-  outvotedStates = 0;
   private readonly opening = new Map<GroupId, Promise<Replica>>();
   /** Replicas that are being deleted. Their groups are not opened again before that is done. */
   private readonly closing = new Map<GroupId, Promise<void>>();
@@ -111,10 +110,7 @@ export class ReplicaHost {
     driver.remove(group);
     const gone = onGone(group);
     replica.rejectWaiting(moved);
-    if (isOutvoted) {
-      this.outvotedStates++;
-      replica.store.write({ puts: [[OUTVOTED_KEY, Uint8Array.of(1)]], deletes: [] });
-    }
+    if (isOutvoted) replica.store.write({ puts: [[OUTVOTED_KEY, Uint8Array.of(1)]], deletes: [] });
     // The next replica takes all of the log for durable.
     await Promise.all([gone, replica.store.close(), new Promise<void>((resolve) => log.append([], resolve))]);
   }

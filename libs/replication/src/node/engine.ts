@@ -40,8 +40,6 @@ export interface LeaderHint {
 export interface Engine {
   /** The highest level of commands that every node of the cluster supports. */
   readonly commandLevel: number;
-  /** Counts the states that were outvoted on this node. Anything derived from earlier reads may be wrong. */
-  readonly outvotedStates?: number;
   /**
    * Resolves after the command is committed by a quorum, synced to its disks and applied here. Rejects with a
    * `StateError`: `no_leader`, `overloaded`, `storage_full` or `draining` if nothing was written, `timeout` if the

@@ -14,6 +14,7 @@ import type { RegionTuning } from '../features/regions/regions-part';
 import type { RepairEvents } from '../features/repair/repair-part';
 import type { LogTuning } from '../features/retention/log-trimming';
 import type { SnapshotArchive } from '../features/snapshots/archive';
+import type { DerivedData } from '../features/erasure/derived-data';
 import type { BackupPort } from '../features/snapshots/backup-port';
 import type { SnapshotPolicy } from '../features/snapshots/node-snapshots';
 import type { SnapshotPrefix } from '../features/snapshots/snapshot-operations';
@@ -45,6 +46,7 @@ export interface NodeOptions {
   /** Entries that no replica can apply and that the operator has configured every node to skip. */
   readonly skippedEntries?: readonly EntryName[];
   readonly backups?: BackupPort | undefined;
+  readonly derived?: DerivedData | undefined;
   /** The address of this node for the others; the cluster is updated when it changes. */
   readonly address: NodeAddress;
   /** Peer addresses by node name from this node's configuration. They override the addresses in the documents. */

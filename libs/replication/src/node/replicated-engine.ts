@@ -15,9 +15,6 @@ export function replicatedEngine(
   const { router, routing, admin, identity } = context;
   const { access, namespaces, forks, snapshots, claims, watches } = operations;
   return {
-    get outvotedStates(): number {
-      return context.host.outvotedStates;
-    },
     get commandLevel() {
       return router.commandLevel;
     },

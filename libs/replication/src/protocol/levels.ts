@@ -45,3 +45,5 @@ export const REGIONS_LEVEL = 7;
 
 /** Forwarded writes and reads name the subject of their client. */
 export const SUBJECTS_LEVEL = 8;
+/** Searches find vectors that are stored as base64. */
+export const ENCODED_VECTORS_LEVEL = 8;

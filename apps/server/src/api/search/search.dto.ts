@@ -1,5 +1,6 @@
 import { ApiProperty, PickType } from '@nestjs/swagger';
-import { isVector, LIMITS } from '#contracts';
+import { LIMITS } from '#contracts';
+import { readVector } from '#search';
 import { ObjectView } from '../objects/object.view';
 import { LiveFilterDto, strictFilterError } from '../query/live-filter';
 import { QueryDto } from '../query/query.dto';
@@ -11,11 +12,19 @@ export class SearchDto extends PickType(QueryDto, ['fields']) {
   @OptionalField(textError, { type: String, description: 'Words to find', example: 'peanut allergy' })
   text?: string | null;
 
-  @OptionalField(
-    (value) => (isVector(value) ? undefined : 'must be a list of numbers that fit 32-bit floats'),
-    { type: [Number], description: 'The embedding of the query' },
-  )
-  vector?: readonly number[] | null;
+  @OptionalField(vectorError, {
+    oneOf: [
+      { type: 'array', items: { type: 'number' } },
+      { type: 'string', format: 'byte' },
+    ],
+    description: 'The embedding of the query: numbers, or base64 of little-endian 32-bit floats',
+  })
+  vector?: readonly number[] | string | null;
+
+  @OptionalField(SWITCH, {
+    description: 'Find the nearest vectors for certain; default: if they fit into memory',
+  })
+  exact?: boolean | null;
 
   @OptionalField(nested(VectorFieldDto), {
     description: 'For a namespace without a vector field in its settings',
@@ -36,6 +45,12 @@ export class SearchDto extends PickType(QueryDto, ['fields']) {
 
   @OptionalField(SWITCH, { description: 'Add the parts of each score' })
   explain?: boolean | null;
+}
+
+function vectorError(value: unknown): string | undefined {
+  return readVector(value)
+    ? undefined
+    : 'must be a list of numbers that fit 32-bit floats, or base64 of such floats';
 }
 
 function textError(value: unknown): string | undefined {

@@ -1,18 +1,19 @@
+import { join } from 'node:path';
 import { Inject, Injectable, type OnModuleDestroy } from '@nestjs/common';
 import { Gauge } from 'prom-client';
-import { type CommitSeq, LIMITS, type VectorSettings } from '#contracts';
-import type { Caller, Engine, ReadResponse } from '#replication';
-import { resultsTooLarge, Search, type SearchQuery } from '#search';
+import { LIMITS, type VectorSettings } from '#contracts';
+import { type Caller, ENCODED_VECTORS_LEVEL, type Engine, type ReadResponse } from '#replication';
+import { readVector, Search, type SearchQuery } from '#search';
 import { memoryBudget, SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { LOGGER, type Logger } from '../../logging';
 import { ServerMetrics } from '../../metrics';
-import { ENGINE } from '../../replication';
+import { DerivedLink, ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
 import { readOptions, type ReadParameters } from '../requests/parameters';
 import type { SearchDto } from './search.dto';
 
-const MAINTENANCE_MS = 1_000;
+const MAINTENANCE_MS = 500;
 /** Well below the timeouts of clients, so that they receive the progress of a long build. */
 const PATIENCE_MS = 5_000;
 const CLOSE = Buffer.from('}');
@@ -20,7 +21,7 @@ const CLOSE = Buffer.from('}');
 /** Owns the search indexes of this node. */
 @Injectable()
 export class SearchService implements OnModuleDestroy {
-  private readonly indexes: Search;
+  private readonly searches: Search;
   private readonly timer: NodeJS.Timeout;
 
   constructor(
@@ -28,65 +29,56 @@ export class SearchService implements OnModuleDestroy {
     @Inject(SERVER_CONFIG) config: ServerConfig,
     @Inject(LOGGER) logger: Logger,
     metrics: ServerMetrics,
+    link: DerivedLink,
   ) {
-    this.indexes = new Search({
+    this.searches = new Search({
       engine,
+      // A restore and a quarantine replace this folder together with the states.
+      folder: join(config.dataDir, 'groups', 'search'),
       memoryBytes: config.searchMemoryBytes ?? memoryBudget(config.memoryLimitBytes).searchBytes,
       patienceMs: PATIENCE_MS,
       onWarning: (what, error) => logger.warn({ err: error }, what),
     });
-    this.timer = setInterval(() => void this.indexes.maintain(), MAINTENANCE_MS).unref();
-    registerMetrics(metrics, this.indexes);
+    const { indexes } = this.searches;
+    link.indexes = indexes;
+    this.timer = setInterval(() => void indexes.maintain(), MAINTENANCE_MS).unref();
+    registerMetrics(metrics, indexes);
   }
 
   onModuleDestroy(): Promise<void> {
     clearInterval(this.timer);
-    return this.indexes.stop();
+    return this.searches.indexes.stop();
   }
 
   /** Returns a page with the JSON of each result. */
   async search(caller: Caller, search: SearchDto, parameters: ReadParameters): Promise<ReadResponse> {
     const { ns } = caller;
-    const query = queryOf(ns, search);
-    const { hits, commitSeq } = await this.indexes.search(ns, query, readOptions(caller, parameters));
-    const objects: Uint8Array[] = [];
-    let bytes = 0;
-    for (const { id, json, ...scored } of hits) {
-      const object = json ?? (await this.readStored(caller, id, query, commitSeq));
-      if (object === undefined) continue;
-      if (bytes > LIMITS.searchResultBytes) throw resultsTooLarge();
-      bytes += object.length;
-      const head = Buffer.from(`${JSON.stringify(scored).slice(0, -1)},"object":`);
-      objects.push(Buffer.concat([head, object, CLOSE]));
-    }
-    return { outcome: { kind: 'page', objects }, commitSeq };
-  }
-
-  /** Reads an object with its vector as the client wrote it; `undefined` if the object no longer matches. */
-  private async readStored(
-    caller: Caller,
-    id: string,
-    { filter, fields }: SearchQuery,
-    minSeq: CommitSeq,
-  ): Promise<Uint8Array | undefined> {
-    const { outcome } = await this.engine.read(
-      { kind: 'query', ns: caller.ns, ids: { gte: id, lte: id }, fields, order: 'id', limit: 1, ...filter },
-      readOptions(caller, { consistency: 'stale', min_seq: minSeq }),
+    // Adapters store vectors as base64 once this is accepted. An older node would not find them.
+    if (typeof search.vector === 'string' && this.engine.commandLevel < ENCODED_VECTORS_LEVEL)
+      throw invalidField('vector', 'must be a list of numbers until all nodes of the cluster are upgraded');
+    const { hits, commitSeq } = await this.searches.search(
+      ns,
+      queryOf(ns, search),
+      readOptions(caller, parameters),
     );
-    if (outcome.kind !== 'page') throw new Error(`expected a page from the engine, got ${outcome.kind}`);
-    return outcome.objects[0];
+    const objects = hits.map(({ score, highlights, explanation, json }) => {
+      const head = `${JSON.stringify({ score, highlights, explanation }).slice(0, -1)},"object":`;
+      return Buffer.concat([Buffer.from(head), json, CLOSE]);
+    });
+    return { outcome: { kind: 'page', objects }, commitSeq };
   }
 }
 
 function queryOf(ns: string, search: SearchDto): SearchQuery {
   const text = search.text ?? undefined;
-  const vector = search.vector ?? undefined;
+  const vector = readVector(search.vector);
   if (text === undefined && vector === undefined)
     throw invalidField('text', 'is missing; send text, vector or both');
   return {
     text,
     vector,
-    vectorField: vectorFieldOf(search),
+    vectorField: vectorFieldOf(search, vector),
+    exact: search.exact ?? undefined,
     filter: liveFilter(ns, search.filter ?? {}),
     limit: search.limit ?? LIMITS.searchHitsDefault,
     fields: search.fields ?? undefined,
@@ -95,14 +87,17 @@ function queryOf(ns: string, search: SearchDto): SearchQuery {
   };
 }
 
-function vectorFieldOf({ vector, vector_field: field }: SearchDto): VectorSettings | undefined {
+function vectorFieldOf(
+  { vector_field: field }: SearchDto,
+  vector: Float32Array | undefined,
+): VectorSettings | undefined {
   if (!field || !vector) return undefined;
   if (vector.length === 0 || vector.length > LIMITS.vectorDimensions)
     throw invalidField('vector', `must have 1 to ${LIMITS.vectorDimensions} dimensions`);
   return { path: field.path, dimensions: vector.length, metric: field.metric ?? 'cosine' };
 }
 
-function registerMetrics({ registry }: ServerMetrics, indexes: Search): void {
+function registerMetrics({ registry }: ServerMetrics, indexes: Search['indexes']): void {
   new Gauge({
     name: 'search_indexes',
     help: 'Search indexes on this node, by state',

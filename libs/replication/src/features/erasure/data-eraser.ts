@@ -15,6 +15,7 @@ import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-s
 import type { LogStore } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { isScrubbedIn, scrubbingKey } from '../../cluster/earlier-groups';
+import type { DerivedData } from './derived-data';
 import { StateRewriter, type StateRewriterOptions } from './state-rewriter';
 
 export interface DataEraserOptions extends StateRewriterOptions {
@@ -23,6 +24,7 @@ export interface DataEraserOptions extends StateRewriterOptions {
   readonly log: LogStore;
   readonly snapshots: Pick<NodeSnapshots, 'remove' | 'lostByCut' | 'trimmableTo'>;
   readonly backups: BackupPort | undefined;
+  readonly derived: DerivedData | undefined;
   /** Whether a replica is being deleted. Its leftovers in the log are purged only after that. */
   readonly isGivingUp: () => boolean;
   readonly onGivenUp: (givenUp: GivenUp) => void;
@@ -168,7 +170,7 @@ export class DataEraser {
     replica: Replica | undefined,
     due: readonly NamedScrubbing[],
   ): Promise<void> {
-    const { snapshots, backups } = this.options;
+    const { backups } = this.options;
     const progress = this.scrubbings.get(due[0]?.key ?? '') ?? { step: 'snapshots', givenUp: [] };
     for (const { key } of due) this.scrubbings.set(key, progress);
     if (progress.step === 'snapshots') {
@@ -177,7 +179,7 @@ export class DataEraser {
         of: keepsObjects ? 'filters' : 'namespace',
         mayBeIn: (part) => part.group === group && part.index < index,
       }));
-      progress.givenUp.push(...(await snapshots.remove(removals)));
+      if (!(await this.removeCopies(removals, progress))) return;
       progress.step = 'files';
     }
     if (replica !== undefined && !(await this.replaceFiles(replica, lastIndexOf(due), progress))) return;
@@ -201,7 +203,7 @@ export class DataEraser {
     // The log then only has filters, which are not worth the restore points of other namespaces.
     const isEmpty = since === NOTHING_ERASED;
     if (progress.step === 'snapshots') {
-      if (!isEmpty) progress.givenUp.push(...(await snapshots.remove(removalsOf(replica, round))));
+      if (!isEmpty && !(await this.removeCopies(removalsOf(replica, round), progress))) return;
       progress.step = 'files';
     }
     const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
@@ -213,6 +215,14 @@ export class DataEraser {
     const { givenUp } = progress;
     if (givenUp.length > 0)
       this.losses = [...this.losses, { group, round: number, givenUp }].slice(-REPORTED_ROUNDS);
+  }
+
+  /** Returns whether the derived files and the named snapshots are free of the data. */
+  private async removeCopies(removals: readonly Removal[], progress: Progress): Promise<boolean> {
+    const { derived, snapshots } = this.options;
+    if (derived !== undefined && !(await derived.purge(removals.map(({ ns }) => ns)))) return false;
+    progress.givenUp.push(...(await snapshots.remove(removals)));
+    return true;
   }
 
   /** Returns whether the state and the log no longer contain anything that was removed by this entry. */

@@ -5,12 +5,14 @@ import { PeerKind } from '../../protocol/peer-kinds';
 import type { BackupPort } from '../snapshots/backup-port';
 import type { SnapshotEvents, SnapshotsPart } from '../snapshots/snapshots-part';
 import { DataEraser } from './data-eraser';
+import type { DerivedData } from './derived-data';
 import { Erasures } from './erasures';
 import { SnapshotErasures } from './snapshot-erasures';
 
 export interface ErasureSettings {
   readonly erasureRoundsPerDay: number;
   readonly backups?: BackupPort | undefined;
+  readonly derived?: DerivedData | undefined;
   readonly observer: Pick<SnapshotEvents, 'restorePointsChanged'>;
 }
 
@@ -28,7 +30,7 @@ const GIVEN_UP: Readonly<Record<GivenUp['kind'], string>> = {
 /** Erases deleted objects and moved namespaces from the files of this node, and leads the erasures of its groups. */
 export function erasurePart(
   context: NodeContext,
-  { erasureRoundsPerDay, backups, observer }: ErasureSettings,
+  { erasureRoundsPerDay, backups, derived, observer }: ErasureSettings,
   { stored, operations }: SnapshotsPart,
 ): NodePart {
   const { host, log, admin } = context;
@@ -36,6 +38,7 @@ export function erasurePart(
     ...context,
     snapshots: stored,
     backups,
+    derived,
     isGivingUp: () => host.isGivingUp,
     onGivenUp: (givenUp) => observer.restorePointsChanged?.(GIVEN_UP[givenUp.kind], givenUp),
   });
@@ -57,6 +60,7 @@ export function erasurePart(
       // Until then, a replica that has data to erase may not be open yet.
       if (context.isOpened()) eraser.tick();
     },
+    replicaGone: async () => void (await derived?.purge([])),
     stop: () => {
       erasures.stop();
       return eraser.stop();

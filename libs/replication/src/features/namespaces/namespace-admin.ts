@@ -22,6 +22,7 @@ import { cannotBegin } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
+import type { Routing } from '../../cluster/routing';
 import { onePerNode } from '../../cluster/shards';
 import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
@@ -36,6 +37,7 @@ export interface NamespaceAdminOptions {
   readonly member: MemberId;
   readonly driver: Driver;
   readonly directory: Directory;
+  readonly routing: Pick<Routing, 'groupOf'>;
   readonly writer: MetaWriter;
   readonly network: Pick<Network, 'connected'>;
   readonly clock: Clock;
@@ -69,6 +71,11 @@ export class NamespaceAdmin implements NamespaceOperations {
         driver.get(group) !== undefined
       )
         yield ns;
+  }
+
+  hasReplica(ns: string): boolean {
+    const { driver, routing } = this.options;
+    return driver.get(routing.groupOf(ns)) !== undefined;
   }
 
   async list(): Promise<readonly NamespaceView[]> {

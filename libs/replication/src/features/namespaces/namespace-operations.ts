@@ -22,6 +22,8 @@ export interface NamespaceOperations {
   settings(ns: string): NamespaceSettings | undefined;
   /** Returns the namespaces with search settings of which this node holds a replica, from memory. */
   searchable(): Iterable<string>;
+  /** Whether this node holds an intact replica of the namespace. */
+  hasReplica(ns: string): boolean;
   /** Lists all configured namespaces, sorted by name. Rejects with `no_leader` or `timeout`. */
   list(): Promise<readonly NamespaceView[]>;
   get(ns: string): Promise<NamespaceView | undefined>;

@@ -1,28 +1,18 @@
+import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
-import { type SearchSettings, VECTOR_METRICS, type VectorMetric } from '#contracts';
+import { type SearchSettings, VECTOR_METRICS, type VectorMetric, type WhereCondition } from '#contracts';
+import { parseWhere } from '#state-machine';
 import { sharedFolder } from '#testkit';
-import { type FeedMessage, SearchIndex, type SearchQuery } from './search-index';
+import { IndexedObjects, type TestQuery } from '../testing/indexed-objects';
 
 /** Goal: an index ranks the right objects first. Method: examples, judged queries, and comparisons with full scans. */
-function put(id: string, body: unknown, more: object = {}): FeedMessage {
-  return {
-    key: id,
-    value: { id, type: 'note', body: structuredClone(body), tags: {}, ...more },
-    headers: {},
-  };
-}
-
-function indexOf(bodies: Readonly<Record<string, unknown>>, settings: SearchSettings = {}): SearchIndex {
-  const index = new SearchIndex(settings);
-  for (const [id, body] of Object.entries(bodies)) index.apply(put(id, body));
-  return index;
-}
-
-const find = (index: SearchIndex, query: Partial<SearchQuery>) =>
-  index.search({ limit: 10, ...query }, 1_000);
-const ids = (index: SearchIndex, query: Partial<SearchQuery>) => find(index, query).map(({ id }) => id);
+const indexOf = (bodies: Readonly<Record<string, unknown>>, settings: SearchSettings = {}) =>
+  new IndexedObjects(settings).change(Object.entries(bodies));
+const find = (index: IndexedObjects, query: TestQuery) => index.find(query);
+const ids = (index: IndexedObjects, query: TestQuery) => find(index, query).map(({ id }) => id);
+const base64 = (vector: number[]) => Buffer.from(new Float32Array(vector).buffer).toString('base64');
 const vectors = (dimensions: number, metric: VectorMetric = 'cosine') => ({
   vector: { path: '$.v', dimensions, metric },
 });
@@ -179,8 +169,10 @@ describe('vectors', () => {
       const [query = [], ...all] = tails.map((tail) => [outlier, ...tail]);
       const index = indexOf(Object.fromEntries(all.map((v, id) => [id, { v }])), vectors(21, metric));
       const expected = all.map((one) => SCORES[metric](query, one)).sort((left, right) => right - left);
-      const found = find(index, { vector: query, limit: 5 }).map(({ score }) => score);
-      expect(found).toEqual(expected.slice(0, 5).map((score): unknown => expect.closeTo(score, 6)));
+      for (const isNarrow of [false, true]) {
+        const found = index.find({ vector: query, limit: 5 }, isNarrow).map(({ score }) => score);
+        expect(found).toEqual(expected.slice(0, 5).map((score): unknown => expect.closeTo(score, 6)));
+      }
     };
     fc.assert(fc.property(many, fc.constantFrom(1, 1_000), check), {
       seed: 1,
@@ -192,7 +184,50 @@ describe('vectors', () => {
   it("don't overflow with the most dimensions", () => {
     const all = (value: number) => Array<number>(4_096).fill(value);
     const index = indexOf({ a: { v: all(0) }, b: { v: all(-1) }, c: { v: all(3e38) } }, vectors(4_096));
-    expect(find(index, { vector: all(1), limit: 1 })).toMatchObject([{ id: 'c', score: 1 }]);
+    for (const exact of [true, false])
+      expect(find(index, { vector: all(1), limit: 1, exact })).toMatchObject([{ id: 'c', score: 1 }]);
+  });
+
+  it.each(VECTOR_METRICS)(
+    'that exceed the memory are found by their signs, with exact scores by %s',
+    (metric) => {
+      let seed = 1;
+      const normal = () =>
+        [1, 2, 3].reduce((sum) => sum + (seed = (seed * 48_271) % 0x7fff_ffff) / 2 ** 30 - 1, 0);
+      // Like embeddings, they share a direction, and a few dimensions are much larger than the others.
+      const next = () => Array.from({ length: 200 }, (_, at) => 2 + normal() * (at % 50 === 0 ? 5 : 1));
+      const bodies = Array.from({ length: 1_500 }, (_, id) => [`${id}`, { v: base64(next()) }] as const);
+      const index = new IndexedObjects(vectors(200, metric), 500_000).change(bodies);
+      let shared = 0;
+      for (const vector of Array.from({ length: 10 }, next)) {
+        const best = index.find({ vector }, true).map(({ id, score }) => `${id} ${score}`);
+        expect(find(index, { vector, exact: true }).map(({ id, score }) => `${id} ${score}`)).toEqual(best);
+        shared += find(index, { vector }).filter(({ id, score }) => best.includes(`${id} ${score}`)).length;
+        expect(index.reads).toBeLessThan(500);
+      }
+      expect(shared).toBeGreaterThanOrEqual(97);
+      expect(index.indexes.store.bytes).toBeLessThanOrEqual(500_000);
+    },
+  );
+
+  it('can be base64, which is never text', () => {
+    const [short, long] = [base64([1, 0.5]), base64(Array.from({ length: 16 }, (_, at) => Math.sin(at + 1)))];
+    const digest = createHash('sha512').update('a').digest('hex');
+    const index = indexOf({ a: { v: short, other: long }, b: { v: [0, 1], digest } }, vectors(2));
+    expect(ids(index, { vector: [1, 0] })).toEqual(['a', 'b']);
+    expect(ids(index, { text: `${short} ${long} ${digest}` })).toEqual(['b']);
+  });
+
+  it('that are equal, and equal texts, are not all read', () => {
+    const bodies = Array.from(
+      { length: 900 },
+      (_, id) => [`${1_899 - id}`, { t: 'nut', v: [1, 2] }] as const,
+    );
+    const index = new IndexedObjects(vectors(2), 300_000).change(bodies);
+    for (const query of [{ vector: [2, 1] }, { text: 'nut' }]) {
+      expect(ids(index, { ...query, limit: 2 })).toEqual(['1000', '1001']);
+      expect(index.reads).toBeLessThan(10);
+    }
   });
 
   it('of the wrong form leave an object to text search', () => {
@@ -202,6 +237,8 @@ describe('vectors', () => {
       c: null,
       d: { v: [1e300, 1] },
       e: { v: [0, 1] },
+      f: { v: base64([NaN, 1]) },
+      g: { v: `!${base64([1, 1]).slice(1)}` },
     };
     expect(ids(indexOf(bodies, vectors(2)), { vector: [1, 0] })).toEqual(['e']);
     expect(ids(indexOf(bodies, vectors(2)), { text: 'x' })).toEqual(['a']);
@@ -227,40 +264,50 @@ it('raises a result that resembles the best one', () => {
   expect(ids(index, { text: 'nut', vector: [1, 0], limit: 2 })).toEqual(['best', 'similar']);
 });
 
-it('hides objects that have expired but are not deleted yet', () => {
+it.each([false, true])('hides objects that have expired but are not deleted yet; narrow: %s', (isNarrow) => {
   const index = indexOf({});
   for (const ms of [1_000, 1_001])
-    index.apply(put(`${ms}`, 'nut', { expires_at: new Date(ms).toISOString() }));
-  expect(ids(index, { text: 'nut' })).toEqual(['1001']);
+    index.change([[`${ms}`, 'nut', { expires_at: new Date(ms).toISOString() }]]);
+  expect(index.find({ text: 'nut', limit: 1 }, isNarrow)).toMatchObject([{ id: '1001' }]);
 });
 
-it('filters by the current values of objects', () => {
+it('filters by the current values of objects, and reads only those that match', () => {
   const index = indexOf({});
   for (let round = 0; round < 4; round++) {
     const users = Array.from({ length: 60 }, (_, id) => `${(id + round) % 6}`);
-    users.forEach((user, id) => index.apply(put(`${id}`, { text: 'nut', user }, { tags: { user } })));
+    index.change(users.map((user, id) => [`${id}`, { text: 'nut', user }, { tags: { user }, type: user }]));
     for (const user of new Set(users)) {
       const expected = users.flatMap((one, id) => (one === user ? `${id}` : [])).sort();
       const where = [{ text: '$.user', path: ['user'], operator: 'eq', value: user }] as const;
-      for (const filter of [{ tags: { user } }, { where }])
-        expect(ids(index, { text: 'nut', filter })).toEqual(expected);
+      for (const filter of [{ tags: { user } }, { type: user }, { where }])
+        expect([ids(index, { text: 'nut', filter }), index.reads]).toEqual([expected, 10]);
     }
   }
+  expect(ids(index, { text: 'nut', filter: { prefix: '5', type: '2' } })).toEqual(['5', '53', '59']);
 });
 
-it('equals a new index after any changes, and releases the memory of deleted objects', () => {
-  const t = fc.array(fc.constantFrom('ant', 'bee', 'beetle', 'cat')).map((words) => words.join(' '));
-  const body = fc.record({ t, v: fc.array(fc.integer({ min: -3, max: 3 }), { maxLength: 2 }) });
-  const changes = fc.array(fc.tuple(fc.nat(90).map(String), fc.option(body)), { minLength: 200 });
-  const property = fc.property(changes, t, (all, text) => {
-    const index = indexOf({}, vectors(2));
-    for (const [id, one] of all) index.apply(one ? put(id, one) : { key: id, headers: {} });
-    const fresh = indexOf(Object.fromEntries([...new Map(all)].filter(([, one]) => one)), vectors(2));
-    const scores = (of: SearchIndex, query: object) => find(of, query).map(({ id, score }) => [id, score]);
-    for (const query of [{ text }, { vector: [1, 2] }, { text, vector: [1, 2] }])
-      expect(scores(index, query)).toEqual(scores(fresh, query));
-    for (const [id] of all) index.apply({ key: id, headers: {} });
-    expect(index.bytes).toBe(indexOf({}).bytes);
+it('applies any where as a comparison of all objects does', () => {
+  const leaf = fc.constantFrom<unknown>(1, 2, 'x', 'y'.repeat(70), null, [1], ['x', { a: 1 }], {});
+  const record = (value: fc.Arbitrary<unknown>) => fc.record({ a: value, b: leaf }, { requiredKeys: [] });
+  const nested = [1, 2, 3, 4].reduce((inner) => fc.oneof(leaf, record(inner), record(inner)), leaf);
+  const wide = Object.fromEntries(Array.from({ length: 40 }, (_, at) => [`f${at}`, at]));
+  const body = fc
+    .tuple(fc.constantFrom({}, {}, wide), record(nested))
+    .map(([one, other]) => ({ t: 'nut', ...one, ...other }));
+  const path = fc.array(fc.constantFrom('.a', '.a', '.b', '[0]'), { minLength: 1, maxLength: 5 });
+  const test = fc.oneof(
+    fc.record({ eq: leaf }),
+    fc.record({ ne: leaf }),
+    fc.record({ exists: fc.boolean() }),
+    fc.constant({ gt: 1 }),
+  );
+  const index = indexOf(Object.fromEntries(fc.sample(body, { seed: 1, numRuns: 80 }).entries()));
+  const property = fc.property(path, test, (steps, operators) => {
+    const { conditions: where } = parseWhere({ [`$${steps.join('')}`]: operators }) as {
+      conditions: readonly WhereCondition[];
+    };
+    const query = { text: 'nut', filter: { where }, limit: 100 };
+    expect(index.find(query)).toEqual(index.find(query, true));
   });
-  fc.assert(property, { seed: 1, numRuns: 30, endOnFailure: true });
+  fc.assert(property, { seed: 1, numRuns: 100, endOnFailure: true });
 });

@@ -1,0 +1,176 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { StateError } from '#contracts';
+import { Search, type SearchQuery } from '#search';
+import { readOptions } from '../src/api/requests/parameters';
+import { startTestServer, type TestServer } from './test-server';
+
+/** Goal: an index is complete or reports that it isn't. Method: without patience, each search applies one page. */
+let test: TestServer;
+let searches: Search;
+let folder: string;
+let warnings: string[];
+
+function start(memoryBytes = 3_000_000): void {
+  const onWarning = (what: string) => warnings.push(what);
+  searches = new Search({ engine: test.engine, folder, memoryBytes, patienceMs: 0, onWarning });
+}
+
+async function restart(memoryBytes?: number): Promise<void> {
+  await searches.indexes.stop();
+  start(memoryBytes);
+}
+
+beforeEach(async () => {
+  test = await startTestServer();
+  folder = mkdtempSync(join(tmpdir(), 'search-'));
+  warnings = [];
+  start();
+});
+
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await searches.indexes.stop();
+  rmSync(folder, { recursive: true });
+});
+
+/** Writes through the engine, which also accepts objects that exceed the limit of a request. */
+async function store(ns: string, id: string, body: unknown): Promise<void> {
+  const put = { op: 'put', id, type: 'note', bodyJson: JSON.stringify(body), tags: {}, parents: [] } as const;
+  await test.engine.write({ kind: 'write', ns, operations: [put] }, { timeoutMs: 60_000 });
+}
+
+async function fill(ns: string, objects: number, text: string): Promise<void> {
+  for (let n = 0; n < objects; n++) await store(ns, `${n}`, { text: text.padEnd(100_000) });
+}
+
+const search = (ns: string, text: string, more: Partial<SearchQuery> = {}) =>
+  searches.search(ns, { text, limit: 50, ...more }, readOptions({}));
+
+async function count(ns: string, text: string, pages = 50): Promise<number> {
+  try {
+    return (await search(ns, text)).hits.length;
+  } catch (error) {
+    if ((error as StateError).extras.state === 'building' && pages > 0) return count(ns, text, pages - 1);
+    throw error;
+  }
+}
+
+const files = () =>
+  readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name));
+
+it('reports its progress, and includes the changes during its build', async () => {
+  await fill('a', 20, 'old');
+  const extras = { state: 'building', indexed_objects: 3 };
+  await expect(search('a', 'old')).rejects.toMatchObject({ code: 'not_ready', extras });
+  await fill('a', 15, 'new');
+  expect([await count('a', 'new'), await count('a', 'old')]).toEqual([15, 5]);
+});
+
+it('is not needed if the filter selects few objects', async () => {
+  await fill('a', 20, 'nut');
+  expect((await search('a', 'nut', { filter: { prefix: '1' } })).hits).toHaveLength(11);
+  expect(searches.indexes.stats()).toMatchObject({ ready: 0, building: 0 });
+});
+
+it.each([{}, { type: 'note' }])(
+  'returns the objects of its position, if they change during a search of %j',
+  async (filter) => {
+    for (const id of ['kept', 'replaced', 'deleted']) await store('a', id, 'nut');
+    const read = test.engine.read.bind(test.engine);
+    jest.spyOn(test.engine, 'read').mockImplementation(async (request, options) => {
+      if (request.kind !== 'objects') return read(request, options);
+      await store('a', 'replaced', 'fig');
+      await test.send('DELETE', '/v1/a/objects/deleted');
+      return read(request, options);
+    });
+    const { hits } = await search('a', 'nut', { filter });
+    expect(
+      hits.map(({ json }) => (JSON.parse(Buffer.from(json).toString()) as { body: string }).body),
+    ).toEqual(['nut', 'nut', 'nut']);
+  },
+);
+
+it('survives a restart, and catches up from the history', async () => {
+  await fill('a', 20, 'old');
+  await count('a', 'old');
+  await restart();
+  await fill('a', 1, 'new');
+  expect((await search('a', 'old')).hits).toHaveLength(19);
+});
+
+it('is rebuilt if a file is corrupt', async () => {
+  await fill('a', 20, 'nut');
+  await count('a', 'nut');
+  await restart();
+  for (const file of files()) if (file.endsWith('.segment')) truncateSync(file, 10);
+  expect(await count('a', 'nut')).toBe(20);
+  expect(warnings).toEqual(['search index is corrupt; rebuilding it']);
+});
+
+it('starts again if the history no longer has its next changes', async () => {
+  await fill('a', 10, 'nut');
+  expect(await count('a', 'nut')).toBe(10);
+  await test.send('DELETE', '/v1/a/objects/0');
+  await test.forgetHistory();
+  await expect(search('a', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
+  expect(await count('a', 'nut')).toBe(9);
+});
+
+it('follows the settings without a search, and leaves a node outside the region pin', async () => {
+  await fill('a', 5, 'nut');
+  await test.engine.namespaces.setSearch('a', { text: ['$.title'] });
+  await searches.indexes.maintain();
+  expect((await search('a', 'nut')).hits).toEqual([]);
+  await test.engine.namespaces.setSearch('a', { text: ['$.text'] });
+  expect(await count('a', 'nut')).toBe(5);
+  jest.spyOn(test.engine, 'read').mockRejectedValue(new StateError('region_not_allowed', ''));
+  while (searches.indexes.stats().ready > 0)
+    await searches.indexes.maintain().then(() => new Promise(setImmediate));
+  await searches.indexes.purge([]);
+  expect(searches.indexes.stats()).toEqual({ ready: 0, building: 0, bytes: 0 });
+});
+
+it('is built in advance only for the fields that the settings name', async () => {
+  await store('a', 'one', { text: 'nut', v: [1] });
+  await test.engine.namespaces.setSearch('a', { vector: { path: '$.v', dimensions: 1, metric: 'dot' } });
+  await searches.indexes.maintain();
+  expect(searches.indexes.stats()).toMatchObject({ ready: 1, building: 0 });
+  expect(await count('a', 'nut')).toBe(1);
+  expect(searches.indexes.stats()).toMatchObject({ ready: 2 });
+});
+
+it('loses erased words without a rebuild, and all its files with the replica', async () => {
+  await fill('a', 20, 'nut');
+  await store('a', 'one', 'secret');
+  await count('a', 'nut');
+  await restart();
+  const hasSecret = () => files().some((file) => readFileSync(file).includes('secret'));
+  await test.send('DELETE', '/v1/a/objects/one');
+  expect([await searches.indexes.purge(['b']), hasSecret()]).toEqual([true, true]);
+  expect([await searches.indexes.purge(['a']), hasSecret()]).toEqual([true, false]);
+  expect((await search('a', 'nut')).hits).toHaveLength(20);
+  jest.spyOn(test.engine.namespaces, 'hasReplica').mockReturnValue(false);
+  expect([await searches.indexes.purge([]), files()]).toEqual([true, []]);
+});
+
+it('that exhausts the heap of the thread is refused, and the saved ones stay', async () => {
+  await fill('a', 20, 'nut');
+  await count('a', 'nut');
+  await restart();
+  await store('hostile', 'words', Array.from({ length: 1_500_000 }, (_, n) => n.toString(36)).join(' '));
+  await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
+  await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'storage_full' });
+  expect((await search('a', 'nut')).hits).toHaveLength(20);
+});
+
+it('is rebuilt after its thread has failed', async () => {
+  await fill('a', 5, 'nut');
+  await count('a', 'nut');
+  await expect(search('a', 7 as never)).rejects.toMatchObject({ code: 'not_ready' });
+  expect(warnings).toEqual(['search thread failed; reopening its indexes']);
+  expect(await count('a', 'nut')).toBe(5);
+});

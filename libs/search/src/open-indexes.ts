@@ -1,0 +1,233 @@
+import { randomUUID } from 'node:crypto';
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { StateError } from '#contracts';
+import type { DerivedData, Engine, NamespaceOperations } from '#replication';
+import { indexTooLarge } from './errors';
+import { FollowedIndex, type FollowerOptions } from './followed-index';
+import type { IndexStoreOptions, Problem } from './index-store';
+import type { Source } from './indexes';
+import { Lanes } from './lanes';
+import { configuredSpecs, isCurrent, isSame } from './query-settings';
+import { type IndexSpec, type IndexStatus, newState } from './search-index';
+import { SearchThread, type ThreadCall } from './search-thread';
+
+export interface OpenIndexesOptions extends IndexStoreOptions {
+  readonly engine: Pick<Engine, 'read' | 'readiness'> & {
+    readonly namespaces: Pick<NamespaceOperations, 'settings' | 'searchable' | 'hasReplica'>;
+  };
+  readonly onWarning: (what: string, error: unknown) => void;
+}
+
+const PAGES_IN_FLIGHT = 4;
+/** Indexes that one call of `maintain` updates. */
+const MAINTAINED_INDEXES = 100;
+/** An index that no setting requires is dropped after this time without a search: a small one, and a saved one. */
+const IDLE_MS = { small: 600_000, saved: 30 * 86_400_000 };
+/** Pause before an index is built again that was too large. */
+const REFUSAL_MS = 30_000;
+/** The node keeps one index for each such part of its memory. */
+const BYTES_PER_INDEX = 65_536;
+const LEAST_INDEXES = 16;
+
+const WARNINGS: Readonly<Record<Problem['kind'], string>> = {
+  corrupt: 'search index is corrupt; rebuilding it',
+  unpurged: 'erased data not removed from a search index; rebuilding it',
+  unsaved: 'search index not saved; keeping it in memory',
+  full: 'search index fits neither the disk nor memory; refusing its searches',
+};
+
+/** Decides which indexes a node has, and keeps them up to date. */
+export class OpenIndexes implements DerivedData {
+  readonly thread: SearchThread;
+  /** Resolves once the saved indexes are open. No other may be opened before. */
+  ready: Promise<void>;
+  private readonly indexes = new Map<string, FollowedIndex>();
+  /** The keys of indexes that were too large, and the time until which their searches are refused. */
+  private readonly refused = new Map<string, number>();
+  private readonly follower: FollowerOptions;
+  private readonly maxIndexes: number;
+  private hasBeenReady = false;
+  private isStopped = false;
+
+  constructor(private readonly options: OpenIndexesOptions) {
+    this.thread = new SearchThread(options, {
+      onProblem: ({ index, kind, error }) => {
+        options.onWarning(WARNINGS[kind], error);
+        if (kind !== 'unsaved') this.forget([index], kind === 'full');
+      },
+      onLost: (error, call) => this.restart(error, call),
+    });
+    this.follower = { engine: options.engine, thread: this.thread, pages: new Lanes(PAGES_IN_FLIGHT) };
+    this.maxIndexes = Math.max(LEAST_INDEXES, options.memoryBytes / BYTES_PER_INDEX);
+    this.ready = this.openSaved([]);
+  }
+
+  /** Returns the index with this content, if there is one. */
+  find(spec: IndexSpec): FollowedIndex | undefined {
+    const known = this.indexes.get(keyOf(spec));
+    return known && isSame(known.status.spec, spec) && !this.hasMoved(known) ? known : undefined;
+  }
+
+  /** Returns the index with this content, which may be new. Throws if it was too large a moment ago. */
+  open(spec: IndexSpec): FollowedIndex {
+    const key = keyOf(spec);
+    const known = this.find(spec);
+    if (known !== undefined) return known;
+    if (performance.now() < (this.refused.get(key) ?? 0)) throw indexTooLarge(this.options.memoryBytes);
+    this.drop(this.indexes.get(key));
+    if (this.indexes.size >= this.maxIndexes) this.drop(this.leastValuable());
+    const isDurable = this.options.engine.namespaces.hasReplica(spec.ns);
+    const index = this.add(
+      randomUUID(),
+      { ...newState(spec), objects: 0, hasUnsavedChanges: false },
+      isDurable,
+    );
+    this.thread.call('create', index.name, spec, isDurable).catch(() => undefined);
+    return index;
+  }
+
+  /** Builds the indexes of this node's replicas, updates indexes and drops obsolete ones. Call it twice a second. */
+  async maintain(): Promise<void> {
+    const { namespaces } = this.options.engine;
+    await this.ready;
+    // Until a started node has applied its log, it may lack the settings and the replicas of its saved indexes.
+    this.hasBeenReady ||= this.options.engine.readiness().every(({ ok }) => ok);
+    if (!this.hasBeenReady || this.isStopped) return;
+    const nowMs = performance.now();
+    for (const [key, untilMs] of this.refused) if (untilMs < nowMs) this.refused.delete(key);
+    const required = new Set<string>();
+    for (const ns of namespaces.searchable())
+      for (const spec of configuredSpecs(ns, namespaces.settings(ns)?.search)) {
+        const key = keyOf(spec);
+        required.add(key);
+        if (!this.indexes.has(key) && !this.refused.has(key) && this.indexes.size < this.maxIndexes)
+          this.open(spec);
+      }
+    const due = [...this.indexes].slice(0, MAINTAINED_INDEXES);
+    for (const [key, index] of due) {
+      // Moves it to the end of the map, so that all indexes get their turn.
+      this.indexes.delete(key);
+      this.indexes.set(key, index);
+      const { spec, isLarge } = index.status;
+      const isIdle = nowMs - index.searchedMs > IDLE_MS[isLarge && index.isDurable ? 'saved' : 'small'];
+      const isOutdated = !isCurrent(spec, namespaces.settings(spec.ns)?.search) || this.hasMoved(index);
+      if (isOutdated || (isIdle && !required.has(key))) this.drop(index);
+    }
+    await Promise.all(due.map(([, index]) => this.follow(index)));
+  }
+
+  /** Brings an index up to date in the background. */
+  async follow(index: FollowedIndex): Promise<void> {
+    try {
+      if (!(await index.follow())) this.drop(index);
+    } catch (error) {
+      if (!(error instanceof StateError)) this.options.onWarning('search index not updated; retrying', error);
+      else if (['region_not_allowed', 'compacted'].includes(error.code)) this.drop(index);
+    }
+  }
+
+  async purge(namespaces: readonly string[]): Promise<boolean> {
+    const { ready } = this;
+    await ready;
+    for (const index of [...this.indexes.values()]) if (this.hasMoved(index)) this.drop(index);
+    try {
+      for (const index of [...this.indexes.values()]) {
+        if (!namespaces.includes(index.status.spec.ns)) continue;
+        await index.purge().catch((error: unknown) => {
+          if (error instanceof StateError && error.code === 'draining') throw error;
+          this.drop(index);
+        });
+      }
+      if (this.thread.isRunning) await this.thread.call('sync');
+    } catch {
+      return false;
+    }
+    // A thread that has failed or stopped in between leaves files behind, which the next one opens.
+    return ready === this.ready && !this.isStopped;
+  }
+
+  stats(): { readonly ready: number; readonly building: number; readonly bytes: number } {
+    const ready = [...this.indexes.values()].filter(({ status }) => status.isComplete).length;
+    return { ready, building: this.indexes.size - ready, bytes: this.thread.bytes };
+  }
+
+  async stop(): Promise<void> {
+    await this.ready;
+    await Promise.allSettled([...this.indexes.values()].map((index) => index.save()));
+    this.isStopped = true;
+    this.forget([...this.indexes.values()].map(({ name }) => name));
+    await this.thread.stop();
+  }
+
+  private async openSaved(suspects: readonly string[]): Promise<void> {
+    const { folder, onWarning } = this.options;
+    try {
+      for (const name of suspects) await rm(join(folder, name), { recursive: true, force: true });
+      if ((await readdir(folder).catch(() => [])).length === 0) return;
+      for (const [name, status] of await this.thread.call('openSaved')) {
+        this.drop(this.indexes.get(keyOf(status.spec)));
+        this.add(name, status, true);
+      }
+    } catch (error) {
+      onWarning('saved search indexes not opened; rebuilding them', error);
+    }
+  }
+
+  /** The next thread opens the saved indexes, except those that may have caused the failure. */
+  private restart(error: NodeJS.ErrnoException, call: ThreadCall | undefined): void {
+    this.options.onWarning('search thread failed; reopening its indexes', error);
+    const [first, , source] = call?.args ?? [];
+    const searched = call?.method === 'search' && 'indexes' in (source as Source) ? source : { indexes: [] };
+    let suspects = typeof first === 'string' ? [first] : (searched as { indexes: readonly string[] }).indexes;
+    if (call?.method === 'openSaved') suspects = ['.'];
+    // Building it again at once would end the next thread, too.
+    this.forget(suspects, error.code === 'ERR_WORKER_OUT_OF_MEMORY');
+    this.forget([...this.indexes.values()].map(({ name }) => name));
+    this.ready = this.openSaved(suspects);
+  }
+
+  private add(name: string, status: IndexStatus, isDurable: boolean): FollowedIndex {
+    const index = new FollowedIndex(name, status, isDurable, this.follower);
+    this.indexes.set(keyOf(status.spec), index);
+    return index;
+  }
+
+  /** Chooses a small index if there is one, because it is quickly built again; among equals the longest unused. */
+  private leastValuable(): FollowedIndex {
+    return [...this.indexes.values()].reduce((left, right) =>
+      (Number(left.status.isLarge) - Number(right.status.isLarge) || left.searchedMs - right.searchedMs) <= 0
+        ? left
+        : right,
+    );
+  }
+
+  /** Whether this node has gained or lost its replica. A lost replica may have been corrupt. */
+  private hasMoved({ status, isDurable }: FollowedIndex): boolean {
+    return isDurable !== this.options.engine.namespaces.hasReplica(status.spec.ns);
+  }
+
+  private drop(index: FollowedIndex | undefined): void {
+    if (index?.isOpen !== true) return;
+    index.isOpen = false;
+    this.indexes.delete(keyOf(index.status.spec));
+    // The call only fails if the thread has ended.
+    this.thread.call('drop', index.name).catch(() => undefined);
+  }
+
+  /** Closes indexes that the thread no longer has. */
+  private forget(names: readonly string[], isRefused = false): void {
+    const forgotten = new Set(names);
+    for (const [key, index] of this.indexes) {
+      if (!forgotten.has(index.name)) continue;
+      index.isOpen = false;
+      this.indexes.delete(key);
+      if (isRefused) this.refused.set(key, performance.now() + REFUSAL_MS);
+    }
+  }
+}
+
+/** A namespace has one index of each kind for a field that searches name, or it could displace the others with many. */
+function keyOf({ ns, kind, hasOwnField }: IndexSpec): string {
+  return `${ns} ${kind} ${hasOwnField}`;
+}
