@@ -289,7 +289,8 @@ export class Namespace<Body = unknown> {
   ): Promise<readonly SearchHit<Body>[]> {
     const given = typeof query === 'string' ? { text: query } : query;
     if (given.filter) checkFilter(given.filter);
-    const vector = given.vector ? Array.from(given.vector) : await this.embedder?.vectorOf(given.text ?? '');
+    const own = given.vector && typeof given.vector !== 'string' ? Array.from(given.vector) : given.vector;
+    const vector = own ?? (await this.embedder?.vectorOf(given.text ?? ''));
     return pageOf<SearchHit<Body>>(await this.read('POST', '/search', {}, options, { ...given, vector }))
       .items;
   }

@@ -20,8 +20,10 @@ export interface SearchSettings {
 export interface SearchQuery<Body = unknown> {
   /** Words to find. The last one may be incomplete. */
   readonly text?: string;
-  /** The embedding of the query. A namespace with `embed` computes it from `text`. */
-  readonly vector?: ArrayLike<number>;
+  /** The embedding of the query: numbers, or base64 of 32-bit floats. With `embed`, it is computed from `text`. */
+  readonly vector?: ArrayLike<number> | string;
+  /** Whether the nearest vectors are found for certain. Default: if they fit into the node's memory. */
+  readonly exact?: boolean;
   /** The vector field of the objects, for a namespace whose settings have none. Needs no admin token. */
   readonly vector_field?: {
     /** The JSON path of the vector in a body, such as `$.embedding`. */

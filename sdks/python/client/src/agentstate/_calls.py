@@ -284,12 +284,11 @@ def search_objects(ns: str, text: str | None, options: SearchOptions, session: P
     vector = options.get("vector")
     content = {
         "text": text,
-        "vector": None if vector is None else [float(value) for value in vector],
+        "vector": vector if vector is None or isinstance(vector, str) else [float(value) for value in vector],
         **{name: options.get(name) for name in ("filter", "limit", "fields", "highlight", "explain")},
     }
-    # Earlier servers reject the field, even if it is null.
-    if options.get("vector_field") is not None:
-        content["vector_field"] = options["vector_field"]
+    # Earlier servers reject these fields, even if they are null.
+    content.update({name: options.get(name) for name in ("vector_field", "exact") if options.get(name) is not None})
     hits = _page(_HITS)
     return _read(ns, "POST", "/search", {}, options, session, lambda response: hits(response).items, content)
 

@@ -47,8 +47,10 @@ class VectorField(TypedDict):
 class SearchOptions(ReadOptions, total=False):
     """Options of a search."""
 
-    vector: Iterable[float] | None
-    """The embedding of the query. A namespace with ``embed`` computes it from the text."""
+    vector: Iterable[float] | str | None
+    """The embedding of the query: numbers, or base64 of 32-bit floats. With ``embed``, it is computed from the text."""
+    exact: bool | None
+    """Whether the nearest vectors are found for certain. Default: if they fit into the node's memory."""
     vector_field: VectorField | None
     """The vector field of the objects, for a namespace whose settings have none. Needs no admin token."""
     filter: Filter | None
