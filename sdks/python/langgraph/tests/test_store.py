@@ -1,5 +1,7 @@
 """Goal: the store returns the same results as LangGraph's ``InMemoryStore``, and its items expire."""
 
+import base64
+import struct
 from collections.abc import Sequence
 from typing import Any
 
@@ -79,6 +81,24 @@ async def test_semantic_search_scores_the_best_text(either: Client | AsyncClient
         return [[(one.key, one.value, round(one.score or 0, 3)) for one in hits] for hits in found]
 
     assert await results(AgentStateStore(either, ns, index=INDEX)) == await results(InMemoryStore(index=INDEX))
+
+
+def test_vectors_are_stored_as_base64_beside_lists(client: Client, ns: str) -> None:
+    store = AgentStateStore(client, ns, index=INDEX)
+    store.put(("a",), "new", {"texts": ["x"]})
+    [stored] = client.list(ns).all()
+    assert struct.unpack("<3f", base64.b64decode(stored.body["embedding"])) == pytest.approx([1.1, 0.1, 0.1])
+    # The put has stored the settings, so the index is built before any search.
+    assert len(client.search(ns, vector=[1, 0, 0], exact=True)) == 1
+    body = {**stored.body, "key": "old", "embedding": [1, 1, 0]}
+    client.put(ns, {"id": stored.id.replace("new", "old"), "type": stored.type, "body": body})
+    assert [one.key for one in store.search(("a",), query="y")] == ["old", "new"]
+
+
+def test_vectors_stay_lists_while_a_search_refuses_base64(client: Client, ns: str) -> None:
+    client.configure_search(ns, vector={"path": "$.other", "dimensions": 1})
+    AgentStateStore(client, ns, index=INDEX).put(("a",), "k", {"texts": ["x"]})
+    assert client.list(ns).all()[0].body["embedding"] == [1.1, 0.1, 0.1]
 
 
 def test_semantic_search_forgets_replaced_texts(client: Client, ns: str) -> None:

@@ -8,6 +8,7 @@ import { asJson } from './json.js';
 import { LATEST } from './responses.js';
 import { AgentStateStore } from './store.js';
 import { textsToEmbed } from './texts.js';
+import { decodeVector } from './vector-index.js';
 
 const PAGE_ITEMS = 32;
 
@@ -184,7 +185,7 @@ function agentState(store: AgentStateStore): Entries {
           yield {
             item: itemOf(loaded),
             vectors: orUndefined(
-              all.flatMap((one) => (one?.body.embedding ? [one.body.embedding] : [])),
+              all.flatMap((one) => (one?.body.embedding ? [decodeVector(one.body.embedding)] : [])),
               index,
             ),
             expiresAt: stored.expires_at ? new Date(stored.expires_at) : undefined,
@@ -217,7 +218,7 @@ function agentState(store: AgentStateStore): Entries {
       };
       await items.put(
         { ...draft, body },
-        vectors,
+        await Promise.all(vectors.map((vector) => store['vectors'].encode(vector))),
         expiresAt ? (expiresAt.getTime() - Date.now()) / 60_000 : null,
       );
     },

@@ -32,7 +32,7 @@ export type Stored = StoredObject<
     readonly upload?: string;
     readonly parts?: number;
     readonly objects: number;
-    readonly embedding?: number[];
+    readonly embedding?: number[] | string;
     readonly ttl_seconds?: number;
     readonly created_at?: string;
     readonly updated_at?: string;
@@ -57,7 +57,7 @@ type Expiry = { readonly ttl_seconds?: number };
 export class Items {
   constructor(readonly objects: Namespace) {}
 
-  async put(draft: Draft, vectors: readonly number[][], minutes: number | null): Promise<void> {
+  async put(draft: Draft, vectors: readonly (number[] | string)[], minutes: number | null): Promise<void> {
     const expiry: Expiry = minutes === null ? {} : { ttl_seconds: Math.max(1, Math.ceil(minutes * 60)) };
     const startedMs = performance.now();
     const upload = draft.isPacked ? await this.upload(draft.fields, expiry) : undefined;

@@ -1,17 +1,17 @@
 // Finds the items of the store that match a namespace prefix and a filter: in an order, or nearest to a vector.
 import { inspect } from 'node:util';
-import type { ApiError, Client, SearchQuery } from '@agentstate/client';
+import type { SearchQuery } from '@agentstate/client';
 import { alternatives, type Condition, conditionsOf, covers, holds } from './filters.js';
 import { leadingLabels, namespacePrefix } from './ids.js';
 import { FIELDS, ITEM, itemId, type Items, outlineOf, PACKED_TAGS, type Stored, versionOf } from './items.js';
 import { hasCode, LATEST } from './responses.js';
+import type { VectorIndex } from './vector-index.js';
 
 /** The most results of one query or search. */
 export const PAGE_OBJECTS = 1_000;
 /** A page with fewer objects is hardly faster. */
 const MIN_PAGE_OBJECTS = 16;
 const MAX_PAGE_ENDS = 1_000;
-const VECTOR_FIELD = { path: '$.embedding', metric: 'cosine' } as const;
 
 export interface Hit {
   readonly object: Stored;
@@ -26,42 +26,6 @@ export interface Slice {
 
 /** The last id of recent pages, by the offset of the next page and their search. They are only hints. */
 export type PageEnds = Map<string, string>;
-
-/** The server's index of the embeddings. */
-export class VectorIndex {
-  private namesField = false;
-
-  constructor(
-    private readonly client: Client,
-    private readonly namespace: string,
-    private readonly dimensions: number,
-  ) {}
-
-  /** Stores the vector field in the settings of the namespace. Without that right, each search names it. */
-  async setup(): Promise<void> {
-    try {
-      await this.client.configureSearch(this.namespace, {
-        vector: { dimensions: this.dimensions, ...VECTOR_FIELD },
-      });
-    } catch (error) {
-      // 404 means that only another port serves the requests of operators.
-      if (![403, 404].includes((error as ApiError).status)) throw error;
-      this.namesField = true;
-    }
-  }
-
-  async search(query: SearchQuery): Promise<readonly Hit[]> {
-    const send = (): Promise<readonly Hit[]> => {
-      const request = this.namesField ? { vector_field: VECTOR_FIELD, ...query } : query;
-      return this.client.search(this.namespace, request, LATEST);
-    };
-    return send().catch(async (error: unknown) => {
-      if (!hasCode(error, 'invalid_request') || !(error as Error).message.includes('no vector')) throw error;
-      await this.setup();
-      return send();
-    });
-  }
-}
 
 /** The items that match a namespace prefix and a filter. */
 export class Search {
@@ -178,14 +142,20 @@ export class Search {
 
   /** Returns each item once, with the score of its best vector. */
   async nearest(index: VectorIndex, vector: number[], { offset, limit }: Slice): Promise<Hit[]> {
+    const encoded = await index.encode(vector);
     const found = await Promise.all(
-      this.filters.map((filter) => this.rank(index, vector, filter, offset + limit)),
+      this.filters.map((filter) => this.rank(index, encoded, filter, offset + limit)),
     );
     const hits = distinct(found.flat()).sort((a, b) => (b.score ?? 0) - (a.score ?? 0) || byId(a, b));
     return hits.slice(offset, offset + limit);
   }
 
-  private async rank(index: VectorIndex, vector: number[], filter: object, wanted: number): Promise<Hit[]> {
+  private async rank(
+    index: VectorIndex,
+    vector: number[] | string,
+    filter: object,
+    wanted: number,
+  ): Promise<Hit[]> {
     const seen = new Set<string>();
     const accepted: Hit[] = [];
     for (let limit = wanted; ; limit *= 4) {

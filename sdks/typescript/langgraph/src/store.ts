@@ -18,8 +18,9 @@ import { type ItemName, itemPrefix, leadingLabels, namespacePrefix } from './ids
 import { ITEM, itemOf, Items, type Loaded, outlineOf, type Stored } from './items.js';
 import { asJson, wellFormed } from './json.js';
 import { LATEST } from './responses.js';
-import { type Hit, PAGE_OBJECTS, type PageEnds, Search, type Slice, VectorIndex } from './search.js';
+import { type Hit, PAGE_OBJECTS, type PageEnds, Search, type Slice } from './search.js';
 import { joinTexts, textsToEmbed } from './texts.js';
+import { VectorIndex } from './vector-index.js';
 
 /** The expiry of items. */
 export interface TtlOptions {
@@ -67,7 +68,7 @@ export class AgentStateStore extends BaseStore {
   }
 
   /**
-   * Prepares semantic search. The first such search calls it if necessary. With an admin token, nodes keep the vector
+   * Prepares semantic search. The first put or search with a vector calls it if necessary. With an admin token, nodes keep the vector
    * index ready. With any other, they build it for a search.
    */
   async setup(): Promise<void> {
@@ -117,9 +118,10 @@ export class AgentStateStore extends BaseStore {
       );
     const value = asJson(operation.value, true) as Fields['value'];
     await this.order.start(prefix, async (turn) => {
-      const embedded = await this.embed({ namespace, key, value }, paths);
+      const [draft, vectors] = await this.embed({ namespace, key, value }, paths);
+      const encoded = await Promise.all(vectors.map((vector) => this.vectors.encode(vector)));
       await turn;
-      await this.items.put(...embedded, minutes);
+      await this.items.put(draft, encoded, minutes);
     });
   }
 

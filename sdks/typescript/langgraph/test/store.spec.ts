@@ -100,3 +100,17 @@ describe('semantic search', () => {
     expect([await store.search([], { query: 'x' }), await client.count(namespace)]).toEqual([[], 1]);
   });
 });
+
+it('stores vectors as base64, unless a search refuses that', async () => {
+  const embeddingOf = async (ns: string) => {
+    await new AgentStateStore(client, { namespace: ns, index }).put(['a'], 'k', { texts: ['xy'] });
+    const [stored] = await client.namespace<{ embedding: unknown }>(ns).list().all();
+    return stored?.body.embedding;
+  };
+  const vector = await index.embeddings.embedQuery('xy');
+  expect(await embeddingOf(namespace)).toBe(Buffer.from(new Float32Array(vector).buffer).toString('base64'));
+  // The put has stored the settings, so the index is built before any search.
+  expect(await client.search(namespace, { vector })).toHaveLength(1);
+  await client.configureSearch(`${namespace}-2`, { vector: { path: '$.other', dimensions: 1 } });
+  expect(await embeddingOf(`${namespace}-2`)).toEqual(vector);
+});

@@ -17,13 +17,14 @@ from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
 from ._input.unicode import well_formed_json
 from ._retries.attempts import is_transient
+from ._vectors import VectorEncoder
 from .async_client import AsyncClient
 from .client import Client
 from .errors import ApiError, StorageFullError
 from .models import Deletion, Filter
 from .options import Fence
 
-__all__ = ["AsyncWaiter", "PerProcess", "Threads", "Turn", "Waiter", "WriteOrder", "Writer"]
+__all__ = ["AsyncWaiter", "PerProcess", "Threads", "Turn", "VectorEncoder", "Waiter", "WriteOrder", "Writer"]
 
 Result = TypeVar("Result")
 # No network or gateway holds a request for this long.

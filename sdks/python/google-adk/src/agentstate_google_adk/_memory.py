@@ -11,8 +11,8 @@ from datetime import datetime
 from typing import Any
 
 from agentstate import AsyncClient, Client, NotFoundError, PreconditionFailedError, SearchHit
-from agentstate.adapters import Threads
-from agentstate.search import AsyncEmbed, Embedder, SearchOptions
+from agentstate.adapters import Threads, VectorEncoder
+from agentstate.search import AsyncEmbed, Embedder, SearchOptions, VectorField
 from agentstate.session_log import Objects, json_text, segment
 from google.adk.events import Event, get_active_events
 from google.adk.memory import BaseMemoryService
@@ -33,6 +33,7 @@ _BYTES_PER_BATCH = 900_000
 # No name has one of these segments.
 _NO_SESSION, _EXPLICIT, _DELETED = "~events", "~explicit", "~deleted"
 # A slow model must not occupy the threads that send requests.
+_VECTOR_FIELD: VectorField = {"path": "$.embedding"}
 _EMBEDDING = Threads()
 
 
@@ -56,6 +57,7 @@ class AgentStateMemoryService(BaseMemoryService):
             raise ValueError(f"max_results is {max_results!r}; pass a number from 1 to 1,000")
         self._objects = Objects(Client(client) if isinstance(client, str) else client, namespace, "google-adk")
         self._embedder = Embedder(embed and _off_loop(embed))
+        self._encoder = VectorEncoder(self._probe)
         self._max_results = max_results
 
     async def add_session_to_memory(self, session: Session) -> None:
@@ -114,7 +116,7 @@ class AgentStateMemoryService(BaseMemoryService):
         if not (text := query.strip()[:_QUERY_CHARACTERS]):
             return SearchMemoryResponse()
         if vector := await self._embedder.vector_of_async(text):
-            options |= {"vector": vector, "vector_field": {"path": "$.embedding"}}
+            options |= {"vector": vector, "vector_field": _VECTOR_FIELD}
         # Without the space, the last word would also match as a prefix.
         hits: list[SearchHit] = await self._objects.call(lambda ns: ns.search(f"{text} ", **options))
         return SearchMemoryResponse(memories=[_entry_of(hit.object.body) for hit in hits])
@@ -149,10 +151,18 @@ class AgentStateMemoryService(BaseMemoryService):
             if name not in stored and _memory_of(name) not in deleted
         ]
         for start in range(0, len(puts), _PUTS_PER_BATCH):
-            await self._put(await self._embedder.complete_async(puts[start : start + _PUTS_PER_BATCH]), deletions)
+            embedded = await self._embedder.complete_async(puts[start : start + _PUTS_PER_BATCH])
+            for body in (put["body"] for put in embedded if put["body"].get("embedding")):
+                body["embedding"] = await self._encoder.encode(body["embedding"])
+            await self._put(embedded, deletions)
         for name in stored - wanted.keys():
             with suppress(NotFoundError):
                 await self._objects.batch({"op": "delete", "id": prefix + name})
+
+    async def _probe(self, vector: str) -> None:
+        """No id has this prefix, so the search needs no index."""
+        options: SearchOptions = {"vector": vector, "vector_field": _VECTOR_FIELD, "filter": {"prefix": "/"}}
+        await self._objects.call(lambda ns: ns.search(**options))
 
     async def _put(self, puts: list[Json], deletions: str | None) -> None:
         """Writes passages, except those of memories that are deleted at the same time."""

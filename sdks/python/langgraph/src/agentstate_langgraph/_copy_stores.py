@@ -7,6 +7,7 @@ from datetime import datetime, timezone
 from itertools import chain, count
 from typing import Any, NamedTuple
 
+from agentstate.adapters import VectorEncoder
 from langgraph.store.base import BaseStore, Item, PutOp, get_text_at_path
 
 from ._copy_report import CopyError
@@ -156,7 +157,8 @@ class _AgentStateRecords(Records):
                     continue
                 stored = loaded[0]
                 copies = run(self._connection.get([item_id(stored, at) for at in range(1, stored.body["objects"])]))
-                vectors = [one.body["embedding"] for one in (stored, *copies) if one and "embedding" in one.body]
+                bodies = [one.body for one in (stored, *copies) if one and "embedding" in one.body]
+                vectors = [VectorEncoder.decode(body["embedding"]) for body in bodies]
                 seconds = stored.body.get("ttl_seconds", stored.ttl_seconds)
                 item = Item(**run(self.store._use(*loaded, refresh_ttl=False)))
                 expires_at = utc(stored.expires_at) if stored.expires_at else None
@@ -177,7 +179,8 @@ class _AgentStateRecords(Records):
             draft.body[name] = utc(getattr(item, name)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         if record.expires_at and record.ttl_minutes:
             draft.body["ttl_seconds"] = max(1, round(record.ttl_minutes * 60))
-        self._connection.run(self.store._items.put(draft, vectors, record.minutes_left))
+        encoded = self._connection.run(self.store._vectors.encode(vectors))
+        self._connection.run(self.store._items.put(draft, encoded, record.minutes_left))
 
 
 def records_of(store: BaseStore) -> Records:

@@ -76,7 +76,7 @@ class Items:
         self._connection = connection
         self._objects = connection.namespace
 
-    async def put(self, draft: Draft, vectors: Sequence[list[float]], minutes: float | None) -> None:
+    async def put(self, draft: Draft, vectors: Sequence[list[float] | str], minutes: float | None) -> None:
         expiry = {} if minutes is None else {"ttl_seconds": max(1, math.ceil(minutes * 60))}
         body = {**draft.body, "objects": max(1, len(vectors))}
         parts = part_prefix(draft.labels, draft.key)

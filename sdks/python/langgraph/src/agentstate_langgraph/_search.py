@@ -1,6 +1,7 @@
 """Finds the items of the store that match a namespace prefix and a filter: in an order, or nearest to a vector."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Literal, NamedTuple
 
 from agentstate import (
@@ -10,6 +11,7 @@ from agentstate import (
     SearchHit,
     StoredObject,
 )
+from agentstate.adapters import VectorEncoder
 
 from ._connection import PAGE_OBJECTS, Connection, result
 from ._filters import Condition, alternatives, conditions_of, covers
@@ -39,6 +41,22 @@ class VectorIndex:
         self._connection = connection
         self._dimensions = dimensions
         self._options: dict[str, Any] = {"consistency": "linearizable"}
+        self._encoder = VectorEncoder(self._probe)
+
+    async def encode(self, vectors: Sequence[list[float]]) -> list[list[float] | str]:
+        """Returns the vectors in the smallest form that the cluster can search."""
+        return [await self._encoder.encode(one) if self._dimensions else one for one in vectors]
+
+    async def _probe(self, vector: str) -> None:
+        """Also prepares the index, so that it grows with the items instead of delaying the first search."""
+        try:
+            # No id has this prefix, so the search needs no index.
+            await result(self._connection.namespace.search(vector=vector, filter={"prefix": "-"}, **self._options))
+        except InvalidRequestError as error:
+            if "no vector" not in str(error):
+                raise
+            with suppress(ApiError):
+                await self.setup()
 
     async def setup(self) -> None:
         """Stores the vector field in the settings of the namespace. Without that right, each search names it."""
@@ -51,7 +69,8 @@ class VectorIndex:
                 raise
             self._options = {**self._options, "vector_field": _VECTOR_FIELD}
 
-    async def search(self, **query: Any) -> Sequence[SearchHit]:
+    async def search(self, vector: list[float], **query: Any) -> Sequence[SearchHit]:
+        [query["vector"]] = await self.encode([vector])
         try:
             return await result(self._connection.namespace.search(**query, **self._options))
         except InvalidRequestError as error:
@@ -159,12 +178,12 @@ class Search:
         limit = wanted
         best: dict[str, Hit | None] = {}
         while True:
-            query = {"vector": vector, "filter": filter, "limit": min(limit, PAGE_OBJECTS)}
+            query = {"filter": filter, "limit": min(limit, PAGE_OBJECTS)}
             try:
-                hits = await index.search(**query)
+                hits = await index.search(vector, **query)
                 known = {hit.object.id: hit.object for hit in hits if hit.object.type == ITEM}
             except PayloadTooLargeError:
-                hits, known = await index.search(**query, fields=["updated_at"]), {}
+                hits, known = await index.search(vector, **query, fields=["updated_at"]), {}
             ids = list({item_id(hit.object) for hit in hits} - known.keys() - best.keys())
             originals = {**known, **dict(zip(ids, await self._connection.get(ids), strict=True))}
             for hit in hits:

@@ -72,7 +72,7 @@ class AgentStateStore(Openable, BaseStore):
         self.ttl_config = ttl
 
     def setup(self) -> Done:
-        """Prepares semantic search. The first such search calls it if needed.
+        """Prepares semantic search. The first put or search with a vector calls it if needed.
 
         With an admin token, nodes keep the vector index ready. With any other, they build it for a search.
         """
@@ -158,7 +158,10 @@ class AgentStateStore(Openable, BaseStore):
             return await self._search(op, vectors)
         if isinstance(op, ListNamespacesOp):
             return await self._namespaces(op)
-        await (self._items.put(draft, vectors, op.ttl) if draft else self._items.delete(op.namespace, op.key))
+        if draft:
+            await self._items.put(draft, await self._vectors.encode(vectors), op.ttl)
+        else:
+            await self._items.delete(op.namespace, op.key)
         return None
 
     async def _search(self, op: SearchOp, vectors: Sequence[list[float]]) -> list[SearchItem]:
