@@ -79,11 +79,11 @@ export class Indexes {
       this.searches.set(number, { steps: new SearchRun(plan, position).among(ids), position, segments: [] });
       return this.resume(number, []);
     }
-    // A quarter covers every search whose vectors would fit into memory as floats.
+    // Searches are exact as long as their vectors would fit into memory as floats and byte codes.
     const indexed = {
       text: [] as Segment[],
       vector: [] as Segment[],
-      cacheBytes: this.options.memoryBytes / 4,
+      cacheBytes: this.options.memoryBytes / 5,
     };
     const segments: Segment[] = [];
     try {
