@@ -14,7 +14,7 @@ from statistics import median
 from agentstate import Client
 from agentstate_langgraph import AgentStateSaver
 from langgraph.graph import START, MessagesState, StateGraph
-from nodes import cluster_of
+from nodes import Node, cluster_of
 
 NAMESPACE = "langgraph"
 WORDS = (Path(__file__).parents[1] / "LICENSE").read_text().split()
@@ -38,7 +38,8 @@ def fill(client: Client, numbers: range, users: int) -> None:
         user = f"user-{number % users}"
         for original, fields, tags in (
             (checkpoint, {"text": " ".join([f"ticket{number}", *random.choices(WORDS, k=20)])}, {}),
-            (head, {"metadata": {"user": user}}, {"status": status, "metadata.user": user}),
+            # A search would otherwise compare its hits with the messages, which are those of the original.
+            (head, {"metadata": {"user": user}, "opaque": True}, {"status": status, "metadata.user": user}),
         ):
             id = f"thread/{number}/{original.id.removeprefix(prefix)}"
             body = {**original.body, **fields, "thread_id": str(number)}
@@ -57,7 +58,7 @@ def report(label: str, call: Callable[[], Sized], repeats: int = 3) -> None:
     print(f"{label:36}{median(times):10,.0f} ms{found:6} threads", flush=True)
 
 
-def main(client: Client, threads: int) -> None:
+def main(node: Node, client: Client, threads: int) -> None:
     users, saver = max(1, threads // THREADS_PER_USER), AgentStateSaver(client)
     fill(client, range(threads // 2), users)
     middle = datetime.now(timezone.utc)
@@ -72,8 +73,12 @@ def main(client: Client, threads: int) -> None:
     report("first search, which builds the index", lambda: saver.search_threads("ticket7 "), repeats=1)
     report("search for a rare word", lambda: saver.search_threads("ticket7 "))
     report("search for a frequent word", lambda: saver.search_threads("license"))
+    node.kill()
+    node.start()
+    node.wait_ready()
+    report("first search after a crash", lambda: saver.search_threads("license"), repeats=1)
 
 
 if __name__ == "__main__":
     with cluster_of(1) as cluster, Client(cluster.nodes[0].url) as connected:
-        main(connected, int(sys.argv[1]) if len(sys.argv) > 1 else 100_000)
+        main(cluster.nodes[0], connected, int(sys.argv[1]) if len(sys.argv) > 1 else 100_000)
