@@ -233,6 +233,7 @@ describe('protect', () => {
       'langgraph-store',
       'openai-agents',
       'claude-agent-sdk',
+      'ai-sdk',
       'a2a',
       'google-adk',
       'google-adk-memory',

@@ -65,6 +65,8 @@ function shopReply(prompt: string): Reply {
 const USAGE = { input_tokens: 1, output_tokens: 1 };
 const APIS: Readonly<Record<string, { readonly type: string; readonly body: (reply: Reply) => string }>> = {
   '/v1/messages': { type: 'text/event-stream', body: anthropicEvents },
+  // The AI SDK expects the version in the base URL.
+  '/messages': { type: 'text/event-stream', body: anthropicEvents },
   '/v1/responses': { type: 'application/json', body: openAiResponse },
   '/v1beta/models/*:generateContent': { type: 'application/json', body: geminiResponse },
 };

@@ -21,7 +21,7 @@ function packagesOf(root: string, language: keyof typeof FIRST_FOLDERS): [name: 
 export function typescriptNames(root: string): Name[] {
   const entries = packagesOf(root, 'typescript')
     .flatMap(([name, source]) =>
-      ['index', 'node'].map((entry) => ({
+      ['index', 'node', 'browser'].map((entry) => ({
         name: `${name}/${entry}`,
         file: path.join(source, `${entry}.ts`),
       })),

@@ -13,7 +13,7 @@ import { localCertificate } from './local-certificate';
 /** Those of the documents' examples, of the adapters, and of MCP and Durable Streams clients. */
 const DEFAULT_NAMESPACES = [
   'agent://*',
-  ...['langgraph', 'langgraph-store', 'openai-agents', 'claude-agent-sdk'],
+  ...['langgraph', 'langgraph-store', 'openai-agents', 'claude-agent-sdk', 'ai-sdk'],
   ...['a2a', 'google-adk', 'google-adk-memory', 'pydantic-ai'],
   ...['mcp', 'streams'],
 ];

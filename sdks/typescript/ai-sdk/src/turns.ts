@@ -1,0 +1,55 @@
+// A turn is a message of the user with its answer. One run produces it, and one chunk of the session log stores it.
+import type { Run } from '@agentstate/client';
+import type { UIMessage } from 'ai';
+
+/** The input of a chat's run. */
+export interface ChatInput<Context = unknown> {
+  /** The message of the user. */
+  readonly message: UIMessage;
+  /** Whether it replaces the stored message with its id, and removes all later ones. */
+  readonly replaces?: boolean;
+  /** The result of the route's option `context`. */
+  readonly context?: Context;
+  /** The route's option `ttlMinutes`. */
+  readonly ttlMinutes?: number | undefined;
+}
+
+/** The output of a chat's run. */
+export interface ChatOutput {
+  /** If the model has failed, the text for the user. */
+  readonly error?: string | undefined;
+}
+
+/** Marks the response to a message that waits for an earlier answer. */
+export const QUEUED_HEADER = 'x-chat-queued';
+
+export type ChatRun = Run<ChatInput, ChatOutput>;
+export type Turn = readonly [question: UIMessage, answer?: UIMessage];
+
+/** Ids of runs are unique in a namespace. Without the chat's id, a browser could name the run of another chat. */
+export const runIdOf = (chatId: string, name: string): string => `${chatId}/${name}`;
+
+/** The id of a user's message can't contain `~`. */
+export const answerIdOf = (runId: string): string => `answer~${runId.slice(runId.indexOf('/') + 1)}`;
+
+export const isFinished = ({ status }: ChatRun): boolean =>
+  status === 'done' || status === 'stopped' || status === 'failed';
+
+/** Other clients, such as the command line, can send any input. */
+export function isChatInput(input: unknown): input is ChatInput {
+  const message = (input as Partial<ChatInput> | null)?.message;
+  return message?.role === 'user' && typeof message.id === 'string' && Array.isArray(message.parts);
+}
+
+/** Returns the turns with that of a new run at their end. */
+export function withQuestion(turns: readonly Turn[], { message, replaces }: ChatInput): Turn[] {
+  const at = turns.findIndex(([question]) => question.id === message.id);
+  if (at < 0) return [...turns, [message]];
+  // An operator can send the input of a failed run again. That must not remove any answer.
+  const isUnanswered = at === turns.length - 1 && !turns[at]?.[1];
+  if (replaces || isUnanswered) return [...turns.slice(0, at), [message]];
+  return [...turns, [{ ...message, id: `${message.id}.${turns.length}` }]];
+}
+
+export const messagesOf = (turns: readonly Turn[]): UIMessage[] =>
+  turns.flatMap(([question, answer]) => (answer ? [question, answer] : [question]));
