@@ -5,6 +5,7 @@ type Framework = readonly [title: string, load: () => Promise<{ readonly decode:
 
 export const FRAMEWORKS = new Map<string, Framework>([
   ['a2a', ['A2A', () => import('./a2a')]],
+  ['ai-sdk', ['AI SDK', () => import('./ai-sdk')]],
   ['claude-agent-sdk', ['Claude Agent SDK', () => import('./claude-agent-sdk')]],
   ['google-adk', ['Google ADK', () => import('./google-adk')]],
   ['openai-agents', ['OpenAI Agents', () => import('./openai-agents')]],
