@@ -28,6 +28,12 @@ export default tseslint.config(
     rules: { eqeqeq: 'error', 'prefer-const': 'error' },
   },
   {
+    files: ['**/*.jsx'],
+    extends: [js.configs.recommended],
+    languageOptions: { globals: globals.browser, parserOptions: { ecmaFeatures: { jsx: true } } },
+    rules: { eqeqeq: 'error', 'prefer-const': 'error' },
+  },
+  {
     files: ['**/*.{ts,tsx}'],
     extends: [tseslint.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { project: './tsconfig.json', tsconfigRootDir: import.meta.dirname } },

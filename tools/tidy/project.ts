@@ -34,7 +34,7 @@ export class Project {
 
 /** Folders with generated or downloaded files. */
 const IGNORED = /^(\.git|\.venv|node_modules|dist|data|coverage|__pycache__|\.mypy_cache|\.pytest_cache)$/;
-const TEXT = /(\.(tsx?|mjs|cjs|js|json|md|ya?ml|sh|py|toml|css|html|tpl|txt)|(^|\/)[^./]+|(^|\/)\.[^/]+)$/;
+const TEXT = /(\.([jt]sx?|mjs|cjs|json|md|ya?ml|sh|py|toml|css|html|tpl|txt)|(^|\/)[^./]+|(^|\/)\.[^/]+)$/;
 
 /** Pictures are listed without their content, to check links to them. */
 const PICTURE = /\.(png|svg)$/;
