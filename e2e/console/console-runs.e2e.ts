@@ -135,6 +135,27 @@ function runTests(): void {
     expect((await runs.list()).map((one) => one.input)).toEqual([input, input]);
   });
 
+  it('erases a conversation together with its runs, once they are finished', async () => {
+    const objects = as('web').namespace(ns);
+    await objects.batch(threadPuts('t', [user('Refund?')]));
+    await Promise.all([runs.send('t', 'Refund?', { id: 'one' }), runs.send('other', 'Hi', { id: 'kept' })]);
+    await signIn(`conversations?ns=${ns}&id=t/runs`);
+    await ui.click('button', 'Delete or erase');
+    await ui.page.getByRole('checkbox').check();
+    await ui.click('button', 'Erase');
+    await ui.shows('has an unfinished run');
+    await runs.stop('one');
+    await ui.click('button', 'Erase');
+    await ui.shows('Erased from the files of every node');
+    expect((await objects.list().all()).map(({ id }) => id)).toEqual(['runs/queue/other', 'runs/run/kept']);
+    expect(
+      await objects
+        .history('runs/run/one')
+        .all()
+        .catch(() => []),
+    ).toEqual([]);
+  });
+
   it('reports a run whose worker is gone', async () => {
     await runs.send('t', 'Hi', { id: 'one' });
     const running = { body: { status: 'running', attempts: 1 }, tags: { status: 'running' } };

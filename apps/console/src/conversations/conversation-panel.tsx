@@ -30,7 +30,7 @@ export function ConversationPanel({ id: key }: { id: string }) {
   const { ns, step } = useRoute();
   const session = useSession();
   const [steps, setSteps] = useState(STEPS);
-  const [removed, setRemoved] = useState<{ key: string; title: string; hasRuns: boolean }>();
+  const [removed, setRemoved] = useState<{ key: string; title: string; thread: string | undefined }>();
   const [hasDetails, setHasDetails] = useState(false);
   const reader = useRef<ReturnType<typeof openConversation>>(undefined);
   const read = useRead([LIVE, 'conversation', ns, key, step, steps], () =>
@@ -58,7 +58,11 @@ export function ConversationPanel({ id: key }: { id: string }) {
           icon={TrashIcon}
           label="Delete or erase"
           onClick={() =>
-            setRemoved({ key: conversation.summary.key, title, hasRuns: 'runs' in conversation })
+            setRemoved({
+              key: conversation.summary.key,
+              title,
+              thread: conversation.runs && conversation.summary.id,
+            })
           }
         />
       )}
@@ -93,7 +97,7 @@ export function ConversationPanel({ id: key }: { id: string }) {
         <RemoveDialog
           id={removed.key}
           title={removed.title}
-          hasRuns={removed.hasRuns}
+          thread={removed.thread}
           onClose={() => setRemoved(undefined)}
         />
       )}

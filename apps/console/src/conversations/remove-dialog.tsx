@@ -1,5 +1,5 @@
 import { useState } from 'react';
-import { type Client, type Erasure, stringifyJson } from '#client';
+import { type Client, type Erasure, type Filter, stringifyJson } from '#client';
 import { SessionLogs } from '../../../../sdks/typescript/client/src/session-log/index.js';
 import { useRead } from '../api/reads';
 import { navigate, useRoute } from '../shell/route';
@@ -20,22 +20,25 @@ const STATES = {
 interface Props {
   readonly id: string;
   readonly title: string;
-  readonly hasRuns: boolean;
+  /** The thread of its runs, if it has any. */
+  readonly thread: string | undefined;
   readonly onClose: () => void;
 }
 
-/** Deletes a conversation, and optionally erases its history. */
-export function RemoveDialog({ id, title, hasRuns, onClose }: Props) {
+/** Deletes a conversation with its runs, and optionally erases their history. */
+export function RemoveDialog({ id, title, thread, onClose }: Props) {
   const { ns } = useRoute();
   const [erases, setErases] = useState(false);
-  const [erasure, setErasure] = useState<Erasure>();
+  const [erasures, setErasures] = useState<readonly Erasure[]>();
   const leave = () => navigate({ id: undefined, step: undefined });
   const write = async (client: Client) => {
+    const runs = thread === undefined ? undefined : await deleteRuns(client, ns, thread);
     const prefix = await (await decoderOf(id))!.delete(client, ns, id);
     if (!erases) return leave();
-    setErasure(await new SessionLogs(client, ns, { framework: 'console' }).erase(prefix));
+    const ofRuns = runs ? [await client.erase(ns, runs)] : [];
+    setErasures([await new SessionLogs(client, ns, { framework: 'console' }).erase(prefix), ...ofRuns]);
   };
-  if (erasure) return <Receipt started={erasure} title={title} onClose={leave} />;
+  if (erasures) return <Receipt started={erasures} title={title} onClose={leave} />;
   return (
     <WriteDialog
       title={`Delete ${title}`}
@@ -46,14 +49,9 @@ export function RemoveDialog({ id, title, hasRuns, onClose }: Props) {
       onWritten={() => undefined}
     >
       <p>
-        This deletes the conversation with all its steps. Stop its agent first, or it starts a new one with
-        this id.
+        This deletes the conversation with all its steps and runs. Stop its agent first, or it starts a new
+        one with this id.
       </p>
-      {hasRuns && (
-        <p className="notice warn">
-          Its runs keep their input and output until they expire, also after an erasure.
-        </p>
-      )}
       <label className="choice">
         <input type="checkbox" checked={erases} onChange={({ target }) => setErases(target.checked)} />
         <span>
@@ -66,30 +64,47 @@ export function RemoveDialog({ id, title, hasRuns, onClose }: Props) {
   );
 }
 
-function Receipt({ started, title, onClose }: { started: Erasure; title: string; onClose: () => void }) {
-  const { ns, id } = started;
+/** Returns the filter of the deleted objects. Refuses unfinished runs, whose workers would write the conversation again. */
+async function deleteRuns(client: Client, ns: string, thread: string): Promise<Filter> {
+  const runs = await client.runs(ns).list({ thread });
+  if (runs.some(({ status }) => ['queued', 'running', 'waiting'].includes(status)))
+    throw new Error('This conversation has an unfinished run. Stop it first.');
+  const filter = { prefix: 'runs/', tags: { thread } };
+  while ((await client.namespace(ns).deleteMatching(filter)).more);
+  return filter;
+}
+
+interface ReceiptProps extends Pick<Props, 'title' | 'onClose'> {
+  /** The erasure of the conversation, and that of its runs if it had any. */
+  readonly started: readonly Erasure[];
+}
+
+function Receipt({ started, title, onClose }: ReceiptProps) {
+  const ids = started.map(({ id }) => id);
   const [isDone, setIsDone] = useState(false);
-  const { data: erasure = started, error } = useRead(
-    ['erasure', id],
-    (client) => client.namespace(ns).erasure(id),
+  const { data: erasures = started, error } = useRead(
+    ['erasure', ...ids],
+    (client) => Promise.all(started.map(({ ns, id }) => client.namespace(ns).erasure(id))),
     {
       everyMs: isDone ? undefined : PROGRESS_MS,
     },
   );
-  const { receipt } = erasure;
+  const { receipt, state } = erasures.find((one) => !one.receipt) ?? erasures[0]!;
+  const versions = erasures.reduce((sum, one) => sum + one.versions, 0);
+  const file = { ...erasures[0], runs: erasures[1] };
   if (receipt && !isDone) setIsDone(true);
   return (
     <Modal title={`Erasure of ${title}`} onClose={onClose} hasDraft>
       <p className={receipt ? 'notice good' : 'notice warn'} role="status">
-        {STATES[erasure.state]}
+        {STATES[state]}
       </p>
       <dl className="facts">
         <dt>Erasure</dt>
         <dd>
-          <code>{id}</code>
+          <code>{ids.join(', ')}</code>
         </dd>
         <dt>Erased</dt>
-        <dd>{count(erasure.versions, 'version')} of objects, with the streams that they own</dd>
+        <dd>{count(versions, 'version')} of objects, with the streams that they own</dd>
         {receipt && (
           <>
             <dt>Confirmed by</dt>
@@ -107,7 +122,7 @@ function Receipt({ started, title, onClose }: { started: Erasure; title: string;
         <button
           className="primary"
           disabled={!receipt}
-          onClick={() => download(`erasure-${id}`, stringifyJson(erasure, 2))}
+          onClick={() => download(`erasure-${ids[0]}`, stringifyJson(file, 2))}
         >
           Download the receipt
         </button>
