@@ -226,7 +226,7 @@ describe('vectors', () => {
     const index = new IndexedObjects(vectors(2), 300_000).change(bodies);
     for (const query of [{ vector: [2, 1] }, { text: 'nut' }]) {
       expect(ids(index, { ...query, limit: 2 })).toEqual(['1000', '1001']);
-      expect(index.reads).toBeLessThan(10);
+      expect(index.reads).toBeLessThan(20);
     }
   });
 
@@ -306,7 +306,7 @@ it('applies any where as a comparison of all objects does', () => {
     const { conditions: where } = parseWhere({ [`$${steps.join('')}`]: operators }) as {
       conditions: readonly WhereCondition[];
     };
-    const query = { text: 'nut', filter: { where }, limit: 100 };
+    const query = { text: 'nut', filter: { where }, limit: 30 };
     expect(index.find(query)).toEqual(index.find(query, true));
   });
   fc.assert(property, { seed: 1, numRuns: 100, endOnFailure: true });

@@ -11,13 +11,15 @@ export interface Ranked {
 
 /** The most candidates that are read together, unless the ranking is longer. */
 const BATCH = 256;
+/** Further candidates in the first batch, which usually save a second one. */
+const SPARE = 10;
 
 /** Sorts the best first. Ids order equal scores, so that all nodes return the same results. */
 export function sorted<One extends Ranked>(ranked: One[]): One[] {
   return ranked.sort((left, right) => right.score - left.score || compareUtf8(left.id, right.id));
 }
 
-/** Returns the first `depth` candidates that meet the `where`, if there is one. Their scores and order must be final. */
+/** Returns the first `depth` candidates that meet the `where`; without `objects`, all do. Their scores and order must be final. */
 export function* firstMatching(
   candidates: Iterator<Candidate>,
   depth: number,
@@ -48,7 +50,7 @@ export function* bestScoring(
   const copies = new Map<string, number>();
   const keyOf = ({ score, fingerprint, id }: Candidate): string => `${score} ${fingerprint ?? id}`;
   const isUseful = (candidate: Candidate): boolean => (copies.get(keyOf(candidate)) ?? 0) < depth;
-  for (let size = 2 * depth; ; size = Math.max(size, Math.min(4 * size, BATCH))) {
+  for (let size = depth + SPARE; ; size = Math.max(size, Math.min(4 * size, BATCH))) {
     const batch = take(candidates, size, ranked[depth - 1]?.score ?? -Infinity, isUseful);
     yield* objects.each([...batch.keys()], (found) => {
       const score = objects.matches(found) ? scoreOf(found) : undefined;

@@ -35,6 +35,8 @@ export interface Indexed {
 /** One search, on the objects of one commit position. */
 export class SearchRun {
   private readonly objects: FoundObjects;
+  /** The length of the rankings by text and by vector. */
+  private readonly depth: number;
   private readonly target: { readonly space: VectorSpace; readonly vector: Float32Array } | undefined;
 
   constructor(
@@ -42,6 +44,7 @@ export class SearchRun {
     position: number,
   ) {
     const { query, vector, nowMs } = plan;
+    this.depth = query.text !== undefined && vector ? Math.max(query.limit, FUSION_DEPTH) : query.limit;
     const space = vector && new VectorSpace(vector);
     this.target = space && query.vector && { space, vector: space.normalize(query.vector.slice()) };
     this.objects = new FoundObjects({ position, nowMs, where: query.filter?.where ?? [], space });
@@ -57,7 +60,7 @@ export class SearchRun {
       () => objects.isFull,
     );
     if (objects.isFull) return undefined;
-    const byText = draft && this.byText(new Selection([draft.finish()], {}, plan.nowMs));
+    const byText = draft && this.byText(new Selection([draft.finish()], {}, plan.nowMs), false);
     return yield* this.rank(byText, ids.map((id) => ({ id, score: Infinity })).values());
   }
 
@@ -78,20 +81,24 @@ export class SearchRun {
     );
   }
 
-  private byText(selection: Selection): Iterator<Candidate> {
+  /** With `isFiltered`, the selection has applied the `where` as far as it can. */
+  private byText(selection: Selection, isFiltered = true): Reading<readonly Ranked[]> {
     const { query, text } = this.plan;
-    return textCandidates(selection, text.paths.length, parseQuery(query.text ?? ''));
+    const candidates = textCandidates(selection, text.paths.length, parseQuery(query.text ?? ''));
+    return firstMatching(
+      candidates,
+      this.depth,
+      isFiltered && selection.isDecided ? undefined : this.objects,
+    );
   }
 
   private *rank(
-    texts: Iterator<Candidate> | undefined,
+    texts: Reading<readonly Ranked[]> | undefined,
     vectors: Iterator<Candidate> | undefined,
   ): Reading<readonly Hit[]> {
-    const { objects, target } = this;
+    const { objects, target, depth } = this;
     const { query, text } = this.plan;
-    const depth = texts && target ? Math.max(query.limit, FUSION_DEPTH) : query.limit;
-    const hasWhere = (query.filter?.where ?? []).length > 0;
-    const byText = texts ? yield* firstMatching(texts, depth, hasWhere ? objects : undefined) : [];
+    const byText = texts ? yield* texts : [];
     let ranked = explained(byText, 'text');
     if (target && vectors) {
       const { space } = target;

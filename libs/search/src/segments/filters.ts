@@ -15,6 +15,8 @@ const PATH_CHARACTERS = 128;
 const VALUE_CHARACTERS = 64;
 /** The key of the rows whose fields are not all recorded. */
 const INCOMPLETE = '';
+/** The result of a condition besides 0 and 1. Its lowest bit keeps the row. */
+const UNKNOWN = 3;
 
 export function labelKeys(type: string | undefined, tags: Tags = {}): readonly string[] {
   const labels = [...(type === undefined ? [] : [[type]]), ...Object.entries(tags)];
@@ -51,8 +53,8 @@ export function mayPass(segment: Segment, { prefix = '', type, tags }: SearchFil
   return start < end && labelKeys(type, tags).every(hasLabel);
 }
 
-/** Clears the rows that fail a filter. Only the objects can confirm that the others meet its `where`. */
-export function applyFilter(segment: Segment, filter: SearchFilter, rows: Uint8Array): void {
+/** Clears the rows that fail a filter. Returns `false` if only their objects can show that the others meet its `where`. */
+export function applyFilter(segment: Segment, filter: SearchFilter, rows: Uint8Array): boolean {
   const keepOnly = (postings: Uint32Array): void => {
     for (let at = 0; at < postings.length; at++) rows[postings[at]!]! <<= 1;
     for (let row = 0; row < rows.length; row++) rows[row]! >>= 1;
@@ -64,25 +66,31 @@ export function applyFilter(segment: Segment, filter: SearchFilter, rows: Uint8A
   }
   for (const key of labelKeys(filter.type, filter.tags))
     keepOnly(new Dictionary(segment, 'labels').postingsOf(encodeUtf8(key)));
-  for (const condition of filter.where ?? []) applyCondition(segment, condition, rows);
+  return (filter.where ?? []).map((condition) => applyCondition(segment, condition, rows)).every(Boolean);
 }
 
 /** Compares each distinct value of the field once. */
-function applyCondition(segment: Segment, condition: WhereCondition, rows: Uint8Array): void {
+function applyCondition(segment: Segment, condition: WhereCondition, rows: Uint8Array): boolean {
   const { path } = condition;
-  if (path.length === 0 || path.length > FIELD_DEPTH || path.some((step) => typeof step === 'number')) return;
+  if (path.length === 0 || path.length > FIELD_DEPTH || path.some((step) => typeof step === 'number'))
+    return false;
   const onValue = [{ ...condition, path: ['v'] }];
   const holds = (json: string): number => Number(meets(encodeUtf8(json), 0, onValue));
   const fields = new Dictionary(segment, 'fields');
   const results = new Uint8Array(rows.length).fill(holds('{}'));
-  for (const row of fields.postingsOf(encodeUtf8(INCOMPLETE))) results[row] = 1;
+  for (const row of fields.postingsOf(encodeUtf8(INCOMPLETE))) results[row] = UNKNOWN;
   const prefix = JSON.stringify(path);
   for (let [at, end] = fields.range(encodeUtf8(prefix)); at < end; at++) {
     const postings = fields.postingsAt(at);
     if (!postings.some((row) => rows[row] === 1)) continue;
     const value = fields.keyAt(at).slice(prefix.length);
-    const result = value === '' ? 1 : holds(`{"v":${value}}`);
+    const result = value === '' ? UNKNOWN : holds(`{"v":${value}}`);
     for (const row of postings) results[row] = result;
   }
-  for (let row = 0; row < rows.length; row++) rows[row]! &= results[row]!;
+  let isDecided = true;
+  for (let row = 0; row < rows.length; row++) {
+    rows[row]! &= results[row]!;
+    if (rows[row] === 1 && results[row] === UNKNOWN) isDecided = false;
+  }
+  return isDecided;
 }

@@ -32,12 +32,14 @@ export class Selection {
   readonly parts: readonly SelectedRows[];
   readonly slots: number;
   readonly count: number;
+  /** Whether all selected rows meet the `where` for certain. */
+  isDecided = true;
 
   constructor(segments: readonly Segment[], filter: SearchFilter, nowMs: number) {
     let slots = 0;
     this.parts = segments.map((segment) => {
       const rows = segment.live.slice();
-      applyFilter(segment, filter, rows);
+      if (!applyFilter(segment, filter, rows)) this.isDecided = false;
       if (segment.has('expiries'))
         segment.column('expiries', Float64Array).forEach((ms, row) => ms > nowMs || (rows[row] = 0));
       let count = 0;
