@@ -1,10 +1,13 @@
 import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Client } from '../../sdks/typescript/client/src';
+import { filesWith } from '../../tools/launcher/folder-search';
 import { until } from '../../tools/launcher/until';
+import { agentstate } from '../launcher/agentstate';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { place } from '../launcher/namespace-admin';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://memory';
 const SEARCH = {
@@ -74,5 +77,25 @@ test('every node finds a write at once, through crashes and moves', async () => 
     expect((await memories.search('8999'))[0]?.object.body).toEqual({ text: '9000 almonds' });
     await memories.deleteAll();
     for (const node of [first, second]) expect(await clientOf(node).search(NS, 'peanut')).toEqual([]);
+  });
+});
+
+test('a restore starts without the saved indexes of the discarded state', async () => {
+  await Cluster.with({ nodes: 1 }, async ({ nodes }) => {
+    const node = nodes[0]!;
+    const notes = clientOf(node).namespace(NS);
+    await notes.put({ id: 'note', body: 'before' });
+    const { snapshot_id: id } = await takeSnapshot(node.url);
+    for (const word of ['between', 'afterwards']) await notes.put({ id: word, body: word.padEnd(600_000) });
+    expect(await notes.search('afterwards')).toHaveLength(1);
+    await node.terminate();
+    const indexed = () => filesWith(path.join(node.dataDir, 'groups'), Buffer.from('afterwards'));
+    expect(await indexed()).toContainEqual(expect.stringMatching(/\.segment$/));
+    expect(
+      await agentstate(['restore', '--data-dir', node.dataDir, '--snapshot-id', id, '--yes']),
+    ).toMatchObject({ code: 0 });
+    expect(await indexed()).toEqual([]);
+    await node.start();
+    expect([await notes.search('afterwards'), await notes.search('before')]).toMatchObject([[], [{}]]);
   });
 });
