@@ -76,6 +76,14 @@ it('is not needed if the filter selects few objects', async () => {
   expect(searches.indexes.stats()).toMatchObject({ ready: 0, building: 0 });
 });
 
+it('is used instead if few objects have too many words for the heap', async () => {
+  const words = (from: number) => Array.from({ length: 30_000 }, (_, n) => (from + n).toString(36)).join(' ');
+  for (const n of [0, 1]) await store('a', `${n}`, words(n * 30_000));
+  await search('a', 'abc ', { filter: { type: 'note' } }).catch(() => undefined);
+  const { ready, building } = searches.indexes.stats();
+  expect([ready + building, await count('a', 'abc ')]).toEqual([1, 1]);
+});
+
 it.each([{}, { type: 'note' }])(
   'returns the objects of its position, if they change during a search of %j',
   async (filter) => {

@@ -32,6 +32,9 @@ export interface Indexed {
   readonly cacheBytes: number;
 }
 
+/** Memory for the words of a search without an index: about 30,000 distinct ones. */
+const DRAFT_BYTES = 8 * 1_048_576;
+
 /** One search, on the objects of one commit position. */
 export class SearchRun {
   private readonly objects: FoundObjects;
@@ -54,12 +57,13 @@ export class SearchRun {
   *among(ids: readonly string[]): Reading<readonly Hit[] | undefined> {
     const { objects, plan } = this;
     const draft = plan.query.text === undefined ? undefined : new Draft(new TextContent(plan.text));
+    const isTooLarge = (): boolean => objects.isFull || (draft?.bytes ?? 0) > DRAFT_BYTES;
     yield* objects.each(
       ids,
-      ({ json }) => draft?.add(JSON.parse(decodeUtf8(json)) as StoredObject),
-      () => objects.isFull,
+      ({ json }) => isTooLarge() || draft?.add(JSON.parse(decodeUtf8(json)) as StoredObject),
+      isTooLarge,
     );
-    if (objects.isFull) return undefined;
+    if (isTooLarge()) return undefined;
     const byText = draft && this.byText(new Selection([draft.finish()], {}, plan.nowMs), false);
     return yield* this.rank(byText, ids.map((id) => ({ id, score: Infinity })).values());
   }

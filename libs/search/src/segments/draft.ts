@@ -7,7 +7,7 @@ import { type Columns, Segment } from './segment';
 export interface Content {
   /** Estimated memory. */
   readonly bytes: number;
-  /** Adds the next row, unless the body has nothing to search. May change the body. */
+  /** Adds the next row, unless the body lacks such content. May change the body. */
   add(body: unknown): boolean;
   /** Adds the live rows of a segment. `rows` has their new numbers, and -1 for the others. */
   copy(segment: Segment, rows: Int32Array): void;
