@@ -13,6 +13,7 @@ RUN --mount=type=secret,id=npmrc --mount=type=secret,id=ca npm ci --no-update-no
 # selects the input; /image contains the output with its final paths.
 COPY . .
 RUN node tools/run.mjs program \
+ && node tools/runner/store-code.mjs \
  && mkdir -p /image/app/dist /image/data \
  && mv dist/program /image/app/dist/ \
  && mv LICENSE bin /image/app/

@@ -8,18 +8,13 @@ import { nodeStep, report } from './step.mjs';
 const STAMP = 'dist/.sources';
 /** The programs are compiled into dist/. The TypeScript SDK has its own dist/, which its npm package contains. */
 const SDK = { label: 'build SDK', args: ['sdks/typescript/client/build.mjs'] };
-// `npm test` checks the types.
-const SERVER = {
-  label: 'build',
-  args: ['node_modules/typescript/bin/tsc', '-p', 'tsconfig.build.json', '--noCheck'],
-};
+const SERVER = compilation('build', 'tsconfig.build.json');
+const SERVER_ALONE = compilation('build', 'tsconfig.program.json');
+const SOAK = compilation('build soak', 'e2e/soak');
 const CONSOLE = { label: 'console', args: ['apps/console/build.mjs'] };
 const BUNDLE = { label: 'bundle', args: ['tools/runner/bundle.mjs'] };
+const STORED_CODE = { label: 'stored code', args: ['tools/runner/store-code.mjs'] };
 const ADAPTERS = { label: 'adapters', args: ['sdks/typescript/build-adapters.mjs'] };
-const SOAK = {
-  label: 'build soak',
-  args: ['node_modules/typescript/bin/tsc', '-p', 'e2e/soak', '--noCheck'],
-};
 /** Folders that tsconfig.build.json compiles, and single files that affect its output. */
 const SOURCE_FOLDERS = ['apps', 'libs', 'sdks/typescript/client', 'bench', 'tools'];
 const SOURCE_FILES = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
@@ -32,7 +27,8 @@ export async function buildIfNeeded() {
 /** Builds only dist/program, for the server's packages, unless a complete build is up to date. */
 export async function buildProgram() {
   if (lastBuild() === sourceHash()) return;
-  await Promise.all([SERVER, CONSOLE].map(run));
+  rmSync(inRoot(STAMP), { force: true });
+  await Promise.all([SERVER_ALONE, CONSOLE].map(run));
   await run(BUNDLE);
 }
 
@@ -55,14 +51,26 @@ async function build() {
   rmSync(inRoot(STAMP), { force: true });
   await Promise.all([SERVER, SDK, CONSOLE].map(run));
   await run(BUNDLE);
+  if (process.platform !== 'win32') await run(STORED_CODE);
   for (const folder of SOURCE_FOLDERS) removeOrphans(`dist/${folder}`);
   writeFileSync(inRoot(STAMP), hash);
+}
+
+/**
+ * A step that compiles without checking the types, which `npm test` does.
+ * @param {string} label
+ * @param {string} project
+ * @returns {{label: string, args: string[]}}
+ */
+function compilation(label, project) {
+  return { label, args: ['node_modules/typescript/bin/tsc', '-p', project, '--noCheck'] };
 }
 
 async function run({ label, args }) {
   const { code, output, took } = await nodeStep(label, args);
   report(label, code === 0, took);
   if (code !== 0) throw new Failure(`The step "${label}" failed:\n${output.trim()}`);
+  process.stderr.write(output);
 }
 
 function lastBuild() {

@@ -8,7 +8,6 @@ import { build } from 'esbuild';
 import ts from 'typescript';
 import { bundledPackages, licensesOf } from './licenses.mjs';
 import { inRoot, ROOT } from './root.mjs';
-import { storeCompiledCode } from './store-code.mjs';
 
 const require = createRequire(import.meta.url);
 const inProgram = (...parts) => inRoot('dist/program', ...parts);
@@ -122,5 +121,3 @@ if (!existsSync(copy) || !readFileSync(copy).equals(readFileSync(native))) {
   mkdirSync(path.dirname(copy), { recursive: true });
   cpSync(native, copy);
 }
-
-if (process.platform !== 'win32') process.exitCode = await storeCompiledCode();

@@ -37,7 +37,11 @@ export async function step(label, command, args, env = {}) {
       chunks.push(Buffer.from(`${command}: ${error.message}\n`));
       resolve(127);
     });
-    child.on('close', (exitCode, signal) => resolve(signal === null ? exitCode : 1));
+    child.on('close', (exitCode, signal) => {
+      const cause = signal === 'SIGKILL' ? '. The system may be out of memory' : '';
+      if (signal !== null) chunks.push(Buffer.from(`The process was ended by ${signal}${cause}.\n`));
+      resolve(exitCode ?? 1);
+    });
   });
   process.off('SIGINT', ignore);
   stopProgress();

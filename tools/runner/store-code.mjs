@@ -1,34 +1,23 @@
+// Starts a node once, so that it stores its compiled code. That only shortens later starts, so a failure is a warning.
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
 import { inRoot } from './root.mjs';
 
-/**
- * Starts a node once, so that it stores its compiled code. Resolves to its exit code.
- * @returns {Promise<number>}
- */
-export async function storeCompiledCode() {
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'agentstate-build-'));
-  const node = spawn(inRoot('bin/agentstate'), ['serve'], {
-    env: {
-      AGENTSTATE_NODE: process.execPath,
-      DEV_MODE: 'true',
-      HTTP_PORT: '0',
-      ADMIN_PORT: '0',
-      DATA_DIR: path.join(folder, 'data'),
-    },
-    stdio: ['ignore', 'pipe', 'inherit'],
+const folder = mkdtempSync(path.join(os.tmpdir(), 'agentstate-build-'));
+try {
+  const node = spawn(inRoot('bin/agentstate'), ['dev', '--attached', '--temporary', '--port=0'], {
+    env: { AGENTSTATE_NODE: process.execPath, TMPDIR: folder, SHARDS: '1' },
+    stdio: ['pipe', 'pipe', 'inherit'],
   });
-  const ended = new Promise((resolve) => node.on('close', resolve));
-  const lines = [];
-  for await (const line of createInterface({ input: node.stdout })) {
-    lines.push(line);
-    if (line.includes('agentstate is serving')) node.kill('SIGTERM');
-  }
-  const code = (await ended) ?? 1;
-  if (code !== 0) console.error(lines.join('\n'));
+  // The code is stored when the node prints its address. A clean shutdown could time out on a busy disk.
+  node.stdout.once('data', () => node.kill('SIGKILL'));
+  const [code, signal] = await once(node, 'close');
+  if (!node.killed) throw new Error(`the node ended with ${signal ?? `exit code ${code}`}`);
+} catch (error) {
+  console.error(`The compiled code is not stored, so the first start takes longer: ${error.message}`);
+} finally {
   rmSync(folder, { recursive: true, force: true });
-  return code;
 }
