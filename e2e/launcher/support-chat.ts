@@ -1,7 +1,7 @@
 // Installs and runs examples/support-chat, and stands in for its model's provider.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, symlink } from 'node:fs/promises';
+import { cp, symlink } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
@@ -12,7 +12,7 @@ import { until } from '../../tools/launcher/until';
 
 const ROOT = path.join(__dirname, '../..');
 const EXAMPLE = 'examples/support-chat';
-const SDKS = ['client', 'ai-sdk', 'build-adapters.mjs'].map((name) => `sdks/typescript/${name}`);
+const SDKS = ['client', 'ai-sdk'].map((name) => `sdks/typescript/${name}`);
 const run = promisify(execFile);
 
 export class SupportChat {
@@ -27,19 +27,16 @@ export class SupportChat {
       stream?.on('data', (text: Buffer) => (this.output += text.toString()));
   }
 
-  /** Does the steps of `npm start` in a copy, except the build of the server. Returns the folder of the example. */
+  /** Does the steps of `npm start` in a copy, except the build. Returns the folder of the example. */
   static async install(folder: string): Promise<string> {
     const filter = (file: string): boolean => !file.endsWith('node_modules');
-    for (const part of [EXAMPLE, 'LICENSE', ...SDKS])
+    for (const part of [EXAMPLE, ...SDKS])
       await cp(path.join(ROOT, part), path.join(folder, part), {
         recursive: true,
         verbatimSymlinks: true,
         filter,
       });
-    await mkdir(path.join(folder, 'node_modules'));
-    for (const part of ['bin', 'node_modules/typescript'])
-      await symlink(path.join(ROOT, part), path.join(folder, part));
-    await run(process.execPath, ['sdks/typescript/build-adapters.mjs', 'ai-sdk'], { cwd: folder });
+    await symlink(path.join(ROOT, 'bin'), path.join(folder, 'bin'));
     await run('npm', ['run', 'packages'], { cwd: path.join(folder, EXAMPLE) });
     return path.join(folder, EXAMPLE);
   }

@@ -34,10 +34,10 @@ describe('the npm package', () => {
     await run('npm', ['install', '--ignore-scripts', '--no-bin-links', ...QUIET, ...nodes], { cwd: tools });
   });
 
-  test('contains only the program, in less than 60 MB', () => {
+  test('contains only the program and the SDKs, in less than 60 MB', () => {
     const others = packed.files
       .map((file) => file.path)
-      .filter((file) => !/^(bin|dist\/program)\//.test(file));
+      .filter((file) => !/^(bin|dist\/program|dist\/packages)\//.test(file));
     expect(others.sort()).toEqual(['LICENSE', 'README.md', 'package.json']);
     expect(packed.unpackedSize).toBeLessThan(60_000_000);
   });

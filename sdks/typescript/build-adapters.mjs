@@ -19,10 +19,7 @@ const FORMATS = [
   { folder: 'cjs', type: 'commonjs', module: ts.ModuleKind.CommonJS },
 ];
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: { 'if-missing': { type: 'boolean' } },
-});
+const { positionals } = parseArgs({ allowPositionals: true });
 const isAdapter = (name) => name !== 'client' && existsSync(path.join(HERE, name, 'package.json'));
 for (const name of positionals.length > 0 ? positionals : readdirSync(HERE).filter(isAdapter)) build(name);
 
@@ -30,7 +27,6 @@ function build(name) {
   const [src, dist] = ['src', 'dist'].map((folder) => path.join(HERE, name, folder));
   // Marks a complete build, as in client/build.mjs: without this file, `npm pack` fails instead of packing nothing.
   const mark = path.join(dist, '.npmignore');
-  if (values['if-missing'] && existsSync(mark)) return;
   rmSync(dist, { recursive: true, force: true });
   const files = readdirSync(src, { recursive: true }).filter((file) => file.endsWith('.ts'));
   for (const { folder, type, module } of FORMATS) {

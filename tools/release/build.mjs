@@ -32,7 +32,7 @@ const server = path.join(work, 'server');
 
 try {
   mkdirSync(destination, { recursive: true });
-  for (const part of ['bin', 'dist/program', 'LICENSE', 'README.md'])
+  for (const part of ['bin', 'dist/packages', 'dist/program', 'LICENSE', 'README.md'])
     cpSync(inRoot(part), path.join(server, part), {
       recursive: true,
       filter: (file) => !file.endsWith('.cache'),
@@ -106,11 +106,9 @@ function packWith(folder, itsManifest) {
 }
 
 function packSdks() {
-  const packagesOf = (language, file) =>
-    readdirSync(inRoot('sdks', language)).filter((name) => existsSync(inRoot('sdks', language, name, file)));
-  for (const name of packagesOf('typescript', 'package.json'))
-    pack(inRoot('sdks/typescript', name), destination);
-  for (const name of packagesOf('python', 'pyproject.toml')) if (name !== 'server') buildPython(name, []);
+  cpSync(inRoot('dist/packages'), destination, { recursive: true });
+  for (const name of readdirSync(inRoot('sdks/python')))
+    if (name !== 'server' && existsSync(inRoot('sdks/python', name, 'pyproject.toml'))) buildPython(name, []);
 }
 
 /**

@@ -15,8 +15,9 @@ const CONSOLE = { label: 'console', args: ['apps/console/build.mjs'] };
 const BUNDLE = { label: 'bundle', args: ['tools/runner/bundle.mjs'] };
 const STORED_CODE = { label: 'stored code', args: ['tools/runner/store-code.mjs'] };
 const ADAPTERS = { label: 'adapters', args: ['sdks/typescript/build-adapters.mjs'] };
-/** Folders that tsconfig.build.json compiles, and single files that affect its output. */
-const SOURCE_FOLDERS = ['apps', 'libs', 'sdks/typescript/client', 'bench', 'tools'];
+const TARBALLS = { label: 'pack SDKs', args: ['tools/runner/pack-sdks.mjs'] };
+/** Folders that the build compiles, and single files that affect its output. */
+const SOURCE_FOLDERS = ['apps', 'libs', 'sdks/typescript', 'bench', 'tools'];
 const SOURCE_FILES = ['package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.build.json'];
 
 /** Builds when the sources differ from those of the last complete build. */
@@ -28,20 +29,25 @@ export async function buildIfNeeded() {
 export async function buildProgram() {
   if (lastBuild() === sourceHash()) return;
   rmSync(inRoot(STAMP), { force: true });
-  await Promise.all([SERVER_ALONE, CONSOLE].map(run));
-  await run(BUNDLE);
+  await inTurn(CONSOLE, SERVER_ALONE, BUNDLE);
 }
 
-/** Builds from nothing, including the adapters for frameworks, which the programs don't need. */
+/** Builds only the TypeScript client and the adapters, unless a complete build is up to date. */
+export async function buildSdks() {
+  if (lastBuild() === sourceHash()) return;
+  rmSync(inRoot(STAMP), { force: true });
+  await inTurn(SDK, ADAPTERS, TARBALLS);
+}
+
+/** Builds from nothing. */
 export async function rebuild() {
   rmSync(inRoot('dist'), { recursive: true, force: true });
   await build();
-  await run(ADAPTERS);
 }
 
-/** Builds the soak test, which a build of the programs leaves out, and the adapters that it installs. */
+/** Builds the soak test, which a build of the programs leaves out. */
 export async function buildSoak() {
-  await Promise.all([SOAK, ADAPTERS].map(run));
+  await run(SOAK);
 }
 
 async function build() {
@@ -49,8 +55,7 @@ async function build() {
   if (lastBuild() === undefined) rmSync(inRoot('dist'), { recursive: true, force: true });
   const hash = sourceHash();
   rmSync(inRoot(STAMP), { force: true });
-  await Promise.all([SERVER, SDK, CONSOLE].map(run));
-  await run(BUNDLE);
+  await Promise.all([inTurn(CONSOLE, SERVER, BUNDLE), buildSdks()]);
   if (process.platform !== 'win32') await run(STORED_CODE);
   for (const folder of SOURCE_FOLDERS) removeOrphans(`dist/${folder}`);
   writeFileSync(inRoot(STAMP), hash);
@@ -64,6 +69,11 @@ async function build() {
  */
 function compilation(label, project) {
   return { label, args: ['node_modules/typescript/bin/tsc', '-p', project, '--noCheck'] };
+}
+
+/** @param {...{label: string, args: string[]}} steps */
+async function inTurn(...steps) {
+  for (const one of steps) await run(one);
 }
 
 async function run({ label, args }) {

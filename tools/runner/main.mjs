@@ -1,4 +1,4 @@
-import { buildIfNeeded, buildProgram, buildSoak, rebuild } from './build.mjs';
+import { buildIfNeeded, buildProgram, buildSdks, buildSoak, rebuild } from './build.mjs';
 import { Failure } from './failure.mjs';
 import { runFuzz } from './fuzz.mjs';
 import { installIfNeeded } from './install.mjs';
@@ -13,7 +13,9 @@ const USAGE = `usage: node tools/run.mjs <task> [arguments]
   test-all  also run all tests of whole processes, documented commands and long faults
   prepare   install and build, unless that is up to date
   build     build everything into dist/
-  program   build only the server, as its packages contain it
+  program   build only the server, as the wheel and the image contain it
+  sdks      build only the TypeScript client and the adapters
+  package   build both, as the npm package contains them
   release   build the packages of a release into dist/release
   bench     run the benchmarks
   cluster   run three nodes in three regions on this machine
@@ -36,10 +38,17 @@ const PROGRAMS = {
   soak: 'dist/e2e/soak/run.js',
 };
 
+const BUILDS = {
+  build: rebuild,
+  program: buildProgram,
+  sdks: buildSdks,
+  package: () => Promise.all([buildProgram(), buildSdks()]),
+};
+
 /** Runs a task and resolves to the exit code: 0 for success, 1 for failure, 2 for invalid usage. */
 export async function main([task, ...rest]) {
   try {
-    if (process.platform === 'win32' && !['build', 'program', 'keys'].includes(task))
+    if (process.platform === 'win32' && ![...Object.keys(BUILDS), 'keys'].includes(task))
       throw new Failure(WINDOWS);
     switch (task) {
       case 'start':
@@ -55,12 +64,11 @@ export async function main([task, ...rest]) {
         await prepare();
         return 0;
       case 'build':
-        await installIfNeeded();
-        await rebuild();
-        return 0;
       case 'program':
+      case 'sdks':
+      case 'package':
         await installIfNeeded();
-        await buildProgram();
+        await BUILDS[task]();
         return 0;
       case 'release':
         await installIfNeeded();

@@ -2,8 +2,8 @@ import { createInterface } from 'node:readline';
 import { cleanVariables } from './environment';
 import { runProgram } from './program';
 
-// Data, snapshots and keys must only be readable by the current user.
-process.umask(0o077);
+// Data, snapshots and keys must only be readable by the current user. The packages of a project are not private.
+if (process.argv[2] !== 'add') process.umask(0o077);
 cleanVariables(process.env);
 
 function ask(question: string): Promise<string> {

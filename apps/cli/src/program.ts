@@ -12,6 +12,7 @@ import { streamsCommand } from './client/stream-commands';
 import { watchCommand } from './client/watch-command';
 import { clusterCommand } from './cluster/cluster-command';
 import { completionCommand } from './completion/completion-command';
+import { addCommand } from './dev/add-command';
 import { devCommand } from './dev/dev-command';
 import { protectCommand } from './dev/protect-command';
 import { healthCommand } from './health-command';
@@ -45,6 +46,7 @@ Examples:
 /** Commands in the order of the help text. */
 const COMMANDS = [
   devCommand,
+  addCommand,
   serveCommand,
   protectCommand,
   healthCommand,

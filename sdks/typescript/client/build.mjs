@@ -1,7 +1,7 @@
 // Builds the package twice, for `import` and for `require`, each with its own types. The compilation excludes Node's
 // types, so that the code also runs in browsers and on edge runtimes. Only `node.ts` needs a file system.
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,7 +9,6 @@ import { fileURLToPath } from 'node:url';
 const here = path.dirname(fileURLToPath(import.meta.url));
 const compiler = createRequire(import.meta.url).resolve('typescript/bin/tsc');
 
-if (process.argv.includes('--if-missing') && existsSync(path.join(here, 'dist/.npmignore'))) process.exit();
 rmSync(path.join(here, 'dist'), { recursive: true, force: true });
 for (const [kind, type] of [
   ['esm', 'module'],
