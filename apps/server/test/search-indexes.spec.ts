@@ -1,4 +1,12 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  truncateSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { StateError } from '#contracts';
@@ -163,6 +171,20 @@ it('loses erased words without a rebuild, and all its files with the replica', a
   expect((await search('a', 'nut')).hits).toHaveLength(20);
   jest.spyOn(test.engine.namespaces, 'hasReplica').mockReturnValue(false);
   expect([await searches.indexes.purge([]), files()]).toEqual([true, []]);
+});
+
+it('that was unreadable at the start delays an erasure, and is then deleted', async () => {
+  await fill('a', 20, 'secret');
+  await count('a', 'secret');
+  await searches.indexes.stop();
+  expect(files()).not.toEqual([]);
+  renameSync(folder, `${folder}-away`);
+  symlinkSync(folder, folder);
+  start();
+  const whileUnreadable = await searches.indexes.purge(['a']);
+  rmSync(folder);
+  renameSync(`${folder}-away`, folder);
+  expect([whileUnreadable, await searches.indexes.purge(['a']), files()]).toEqual([false, true, []]);
 });
 
 it('that exhausts the heap of the thread is refused, and the saved ones stay', async () => {

@@ -123,6 +123,11 @@ export class IndexStore {
     known?.index.clear();
   }
 
+  /** Deletes those of these saved indexes that failed to open. They may contain erased data. */
+  deleteUnopened(saved: readonly string[]): void {
+    for (const name of saved) if (!this.indexes.has(name)) this.folderOf(name, true).delete();
+  }
+
   private add(name: string, index: SearchIndex): void {
     this.indexes.set(name, { index, bytes: 0 });
     this.measure(name);

@@ -67,8 +67,9 @@ export class Indexes {
     this.store.drop(name);
   }
 
-  /** Makes the deletion of dropped indexes durable. */
-  sync(): void {
+  /** Deletes the saved indexes that are not open, and makes all deletions durable. */
+  sync(saved: readonly string[]): void {
+    this.store.deleteUnopened(saved);
     syncFolder(this.options.folder);
   }
 

@@ -139,7 +139,9 @@ export class OpenIndexes implements DerivedData {
           this.drop(index);
         });
       }
-      if (this.thread.isRunning) await this.thread.call('sync');
+      const saved = await this.savedNames();
+      if (ready !== this.ready) return false;
+      if (this.thread.isRunning || saved.length > 0) await this.thread.call('sync', saved);
     } catch {
       return false;
     }
@@ -164,7 +166,7 @@ export class OpenIndexes implements DerivedData {
     const { folder, onWarning } = this.options;
     try {
       for (const name of suspects) await rm(join(folder, name), { recursive: true, force: true });
-      if ((await readdir(folder).catch(() => [])).length === 0) return;
+      if ((await this.savedNames()).length === 0) return;
       for (const [name, status] of await this.thread.call('openSaved')) {
         this.drop(this.indexes.get(keyOf(status.spec)));
         this.add(name, status, true);
@@ -172,6 +174,13 @@ export class OpenIndexes implements DerivedData {
     } catch (error) {
       onWarning('saved search indexes not opened; rebuilding them', error);
     }
+  }
+
+  private savedNames(): Promise<string[]> {
+    return readdir(this.options.folder).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
+      throw error;
+    });
   }
 
   /** The next thread opens the saved indexes, except those that may have caused the failure. */
