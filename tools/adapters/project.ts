@@ -54,6 +54,10 @@ export class Project {
     return new Project(scratch, folder);
   }
 
+  static async temporary(scratch: Scratch): Promise<Project> {
+    return new Project(scratch, await scratch.folder());
+  }
+
   path(file: string): string {
     return path.join(this.folder, file);
   }

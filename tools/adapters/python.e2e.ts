@@ -6,6 +6,7 @@ import { Scratch } from '../launcher/scratch';
 import { testConversation } from './conversation';
 import { testCopies } from './copies';
 import { moduleOf, otherPrograms, ownPrograms } from './documents';
+import { Repository } from './repository';
 import { adapters, DEADLINE_MS, Project, ROOT, runningChecks, staticChecks } from './project';
 
 const SDKS = path.join(ROOT, 'sdks/python');
@@ -45,7 +46,7 @@ function describeAdapters(newest: Interpreter): void {
   const scratch = new Scratch();
   let tools: Project;
   let clientWheel: string | undefined;
-  let repository: string;
+  const repository = new Repository(scratch);
 
   const uv = (project: Project, ...args: string[]): Promise<string> =>
     project.run(tools.path('.venv/bin/uv'), args, { VIRTUAL_ENV: project.path('.venv') });
@@ -57,34 +58,25 @@ function describeAdapters(newest: Interpreter): void {
     return path.join(folder, (await readdir(folder)).find((file) => file.endsWith('.whl')) ?? '');
   }
 
-  /** Returns the URL of a new repository with the SDKs, including changes that are not committed. */
-  async function commitSdks(): Promise<string> {
-    const folder = await scratch.folder();
-    const git = (...args: string[]): Promise<string> =>
-      tools.run('git', ['-C', ROOT, `--git-dir=${folder}/.git`, `--work-tree=${ROOT}`, ...args]);
-    await tools.run('git', ['init', folder]);
-    await git('add', 'sdks');
-    await git(
-      '-c',
-      'user.name=test',
-      '-c',
-      'user.email=test@example.com',
-      'commit',
-      '--no-gpg-sign',
-      '--message=SDKs',
-    );
-    return `git+file://${folder}`;
-  }
-
   beforeAll(async () => {
     tools = await Project.create(scratch, 'uv');
     await tools.prepare(async () => {
       if (!existsSync(tools.path('.venv/bin/uv'))) await tools.run(newest.program, ['-m', 'venv', '.venv']);
       await tools.run(PYTHON, ['-m', 'pip', 'install', UV]);
     });
-    repository = await commitSdks();
   });
   afterAll(() => scratch.clear());
+
+  runningChecks(() => {
+    test('README: Python', () => repository.followReadme('Python'));
+
+    test('the client installs from git', async () => {
+      const empty = await Project.temporary(scratch);
+      await uv(empty, 'venv', '--seed', '--python', newest.program);
+      await repository.install(empty, 'how-to/use-the-sdks', 'python', empty.path(PYTHON));
+      await empty.run(PYTHON, ['-c', 'import agentstate']);
+    });
+  });
 
   describe.each(adapters('python'))('python/%s', (adapter) => {
     const source = path.join(SDKS, adapter);
@@ -97,7 +89,7 @@ function describeAdapters(newest: Interpreter): void {
 
     /** Installs the packages with only their declared dependencies. */
     async function install(empty: Project, { program }: Interpreter, packages: string[]): Promise<void> {
-      await uv(empty, 'venv', '--allow-existing', '--python', program);
+      await uv(empty, 'venv', '--allow-existing', '--seed', '--python', program);
       await uv(empty, 'pip', 'install', '--constraints', pinned, ...packages);
     }
 
@@ -128,11 +120,13 @@ function describeAdapters(newest: Interpreter): void {
       });
 
       test(`installation from git and documents on Python ${oldest.version}`, async () => {
-        const urls = ['client', adapter].map((name) => `${repository}#subdirectory=sdks/python/${name}`);
         const target = await Project.create(scratch, `${adapter}-git`);
-        await install(target, oldest, urls);
+        // This leaves the pinned dependencies, for which pip would take a minute.
+        await install(target, oldest, [path.join(SDKS, 'client'), source]);
         await target.run(PYTHON, ['-c', `import ${moduleOf(adapter)}`]);
         await uv(target, 'pip', 'install', '--requirements', pinned);
+        await uv(target, 'pip', 'uninstall', 'agentstate-client', `agentstate-${adapter}`);
+        await repository.install(target, `frameworks/${adapter}`, 'python', target.path(PYTHON));
         await target.runPrograms(await ownPrograms(adapter, 'python'), target.path(PYTHON));
       });
     });

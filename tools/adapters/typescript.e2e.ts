@@ -6,6 +6,7 @@ import { testConversation } from './conversation';
 import { testCopies } from './copies';
 import { ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, NPM_INSTALL, Project, ROOT, runningChecks, staticChecks } from './project';
+import { Repository } from './repository';
 
 const SDKS = path.join(ROOT, 'sdks/typescript');
 const OLDEST_NODE = '20.19.0';
@@ -21,6 +22,7 @@ interface Manifest {
 
 jest.setTimeout(DEADLINE_MS);
 const scratch = new Scratch();
+const repository = new Repository(scratch);
 let tools: Project;
 const node = (version: string): string => tools.path(`node_modules/node-${version}/bin/node`);
 
@@ -32,10 +34,24 @@ beforeAll(async () => {
       (version) => `node-${version}@npm:${NODE_PACKAGE}@${version}`,
     );
     await tools.run('npm', [...NPM_INSTALL, '--no-bin-links', ...nodes]);
-    await tools.run(process.execPath, [path.join(SDKS, 'build-adapters.mjs')]);
   });
 });
 afterAll(() => scratch.clear());
+
+/** Installs a package into an empty folder as its guide says. */
+async function installFromGit(name: string, guide: string): Promise<void> {
+  const empty = await Project.temporary(scratch);
+  await repository.install(empty, guide, 'ts', node(NEWEST_NODE));
+  await load(empty, name, NEWEST_NODE);
+}
+
+const load = (project: Project, name: string, version: string): Promise<string> =>
+  project.run(node(version), ['--eval', `require('${name}'); import('${name}');`]);
+
+runningChecks(() => {
+  test('README: TypeScript', () => repository.followReadme('TypeScript'));
+  test('the client installs from git', () => installFromGit('@agentstate/client', 'how-to/use-the-sdks'));
+});
 
 /**
  * Goal: every adapter works as published. Method: install its tarball into empty projects, and run its checks there.
@@ -44,7 +60,6 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
   const source = path.join(SDKS, adapter);
   const manifest = JSON.parse(readFileSync(path.join(source, 'package.json'), 'utf8')) as Manifest;
   const pinned = Object.entries(manifest.devDependencies);
-  const projectOn = (version: string) => Project.create(scratch, `${adapter}-node-${version}`);
   let project: Project;
 
   /** Installs the adapter with only its peers, and loads it in both module formats. */
@@ -58,11 +73,11 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
     const peers = pinned.filter(([name]) => name in manifest.peerDependencies).map((pin) => pin.join('@'));
     const PATH = `${path.dirname(node(version))}${path.delimiter}${process.env['PATH']}`;
     await empty.run('npm', [...NPM_INSTALL, ...tarballs, ...peers], { PATH });
-    await empty.run(node(version), ['--eval', `require('${manifest.name}'); import('${manifest.name}');`]);
+    await load(empty, manifest.name, version);
   }
 
   beforeAll(async () => {
-    project = await projectOn(OLDEST_NODE);
+    project = await Project.create(scratch, `${adapter}-node-${OLDEST_NODE}`);
     await project.prepare(async () => {
       await install(project, OLDEST_NODE);
       await project.run('npm', [...NPM_INSTALL, ...TEST_TOOLS, ...pinned.map((pin) => pin.join('@'))]);
@@ -107,9 +122,8 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
       await project.runTests(node(OLDEST_NODE), ['node_modules/vitest/vitest.mjs', 'run', ...options]);
     });
 
-    test(`installation on Node ${NEWEST_NODE}`, async () => {
-      await install(await projectOn(NEWEST_NODE), NEWEST_NODE);
-    });
+    test(`installation from git on Node ${NEWEST_NODE}`, () =>
+      installFromGit(manifest.name, `frameworks/${adapter}`));
 
     test.each([OLDEST_NODE, NEWEST_NODE])('documents on Node %s', async (version) =>
       project.runPrograms(await ownPrograms(adapter, 'ts'), node(version)),

@@ -40,7 +40,9 @@ export function addCommand(): Command {
 function add(names: readonly string[]): void {
   const available = new Map(tarballsIn(TARBALLS).map((file) => [nameOf(file), file]));
   if (available.size === 0)
-    throw new CommandFailure('this installation has no TypeScript packages. Use the npm package of the server.');
+    throw new CommandFailure(
+      'this installation has no TypeScript packages. Use the npm package of the server.',
+    );
   const unknown = names.find((name) => !available.has(name));
   if (unknown !== undefined)
     throw new UsageError(`unknown package "${unknown}". Choose from: ${[...available.keys()].join(', ')}.`);
@@ -75,7 +77,9 @@ function install(packages: readonly string[], project: string): void {
   // On Windows, package managers are scripts that need a shell.
   const { status } = spawnSync(command, { cwd: project, shell: true, stdio: 'inherit' });
   if (status !== 0)
-    throw new CommandFailure(`the installation failed. Fix the error above, and run this in ${project}: ${command}`);
+    throw new CommandFailure(
+      `the installation failed. Fix the error above, and run this in ${project}: ${command}`,
+    );
 }
 
 function tarballsIn(folder: string): string[] {
