@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import os from 'node:os';
+import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { failoverBench } from './cluster/failover';
 import { moveBench } from './cluster/move-bench';
@@ -170,6 +172,9 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
     return async () => {
       const cpu = os.cpus()[0]?.model ?? 'unknown processor';
       print(`Node ${process.version}, ${os.cpus().length} x ${cpu}`);
+      const recommended = readFileSync(path.join(__dirname, '../../.nvmrc'), 'utf8').trim();
+      if (!process.version.startsWith(`v${recommended}.`))
+        print(`Use Node ${recommended}, as the image does, to compare with bench/README.md.`);
       const { full, baseline } = values;
       const rows = values.rows?.split(',');
       await bench.run({ rounds, seconds, objects, full, rows, baseline, connections, print });

@@ -24,3 +24,11 @@ test.each([
   expect(flags).not.toEqual([]);
   expect(flagsOf(file, line)).toEqual(flags);
 });
+
+test('the image, the wheel, the benchmarks and the README use the Node of .nvmrc', () => {
+  const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8');
+  const major = Number(read('.nvmrc'));
+  expect(read('Dockerfile')).toContain(`NODE_IMAGE=node:${major}-`);
+  expect(read('sdks/python/server/pyproject.toml')).toContain(`,<${major + 1}"`);
+  for (const file of ['README.md', 'bench/README.md']) expect(read(file)).toContain(`Node ${major}`);
+});
