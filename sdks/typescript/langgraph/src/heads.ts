@@ -10,6 +10,7 @@ import type { ThreadObjects } from './thread-objects.js';
 export const FORMAT = 2;
 export const THREAD = 'langgraph.thread';
 export const CHECKPOINT = 'langgraph.checkpoint';
+export const BACKFILLED = { backfilled: 'true' } as const;
 /** The types of the serializers for Python. An encrypting one appends the name of its cipher. */
 const PYTHON_TYPE = /^(?:msgpack|pickle)/;
 const KNOWN_HEADS = 4_096;
@@ -38,6 +39,25 @@ export function checkFormat({ id, body }: StoredObject): void {
   const { format } = body as { format: number };
   if (format !== 1 && format !== FORMAT)
     throw new Error(`${id} has format ${format}; upgrade @agentstate/langgraph`);
+}
+
+/** Returns the time of an object's last write, apart from backfills. */
+export const activeAt = ({ tags, ts }: StoredObject): string => tags['active_at'] ?? ts;
+
+/** Returns the put of a head, on condition that the stored one has this commit position, or that none exists. */
+export function headPut(
+  threadId: string,
+  seq: number | undefined,
+  body: HeadBody,
+): Extract<BatchOperation, { op: 'put' }> {
+  return {
+    op: 'put',
+    id: headId(threadId),
+    type: THREAD,
+    tags: { status: statusOf(body), ...metadataTags(body.metadata) },
+    body: { ...body, format: FORMAT, thread_id: threadId },
+    ...(seq ? { if_match: seq } : { if_none_match: '*' }),
+  };
 }
 
 export class Heads {
@@ -104,19 +124,12 @@ export class Heads {
     const { renewed = 0 } = head.body;
     const body = {
       ...updated(head.body, news),
-      format: FORMAT,
-      thread_id: threadId,
       owner: objects.ownership?.name ?? null,
       ...(expiry.head && { renewed }),
     };
     const batch = expiry.appliedTo(operations);
     batch.push({
-      op: 'put',
-      id: headId(threadId),
-      type: THREAD,
-      tags: { status: statusOf(body), ...metadataTags(body.metadata) },
-      body,
-      ...(head.seq ? { if_match: head.seq } : { if_none_match: '*' }),
+      ...headPut(threadId, head.seq, body),
       ...(expiry.head && { ttl_seconds: expiry.head }),
     });
     if (expiry.head)

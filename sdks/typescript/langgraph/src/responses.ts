@@ -1,4 +1,4 @@
-import type { ApiError } from '@agentstate/client';
+import { AgentStateError, type ApiError } from '@agentstate/client';
 
 /** A client with a session would otherwise miss the writes of other workers. */
 export const LATEST = { consistency: 'linearizable' } as const;
@@ -11,3 +11,8 @@ export const hasCode = (error: unknown, ...codes: readonly string[]): boolean =>
 export function ignoreChanged(error: unknown): undefined {
   if (!hasCode(error, 'not_found', 'precondition_failed')) throw error;
 }
+
+/** Like `instanceof AgentStateError`, but compares the names of classes, for the same reason as {@link hasCode}. */
+export const isFromClient = (error: unknown): boolean =>
+  error instanceof Error &&
+  (error.constructor.name === AgentStateError.name || isFromClient(Object.getPrototypeOf(error)));

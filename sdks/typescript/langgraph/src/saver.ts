@@ -19,6 +19,7 @@ import {
   TASKS,
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
+import { Backfill, type Description } from './backfill.js';
 import {
   type Address,
   type Base,
@@ -35,10 +36,12 @@ import { checkpointObjectId, type Scope, threadPrefix } from './ids.js';
 import { keepingNumbers } from './numbers.js';
 import { Ownership } from './ownership.js';
 import { Pruning } from './pruning.js';
+import { rankOf } from './ranks.js';
 import { ignoreChanged } from './responses.js';
 import {
   hasNextNodes,
   joined,
+  type News,
   newsOfWrites,
   readableNews,
   replayed,
@@ -75,6 +78,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   private readonly client: Client;
   private readonly options: SaverOptions;
   private checkpoints: Checkpoints;
+  private backfill: Backfill;
   private order = new CallOrder();
   private readonly written = new WrittenMessages();
   /** The default serializer. Any other one may encrypt. */
@@ -92,6 +96,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const objects = new ThreadObjects(this.client, this.client.namespace(namespace));
     const ownType = async (): Promise<string> => (await this.serde.dumpsTyped({}))[0];
     this.checkpoints = new Checkpoints(new Heads(objects, new Expiry(ttlMinutes), ownType));
+    this.backfill = new Backfill(this.checkpoints, (found) => this.describe(found));
   }
 
   /** The AgentState namespace of all threads. */
@@ -167,18 +172,67 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   }
 
   /** Returns the threads that match all conditions, the one with the latest write first. */
-  listThreads(options: ListThreadsOptions = {}): Promise<ThreadSummary[]> {
+  async listThreads(options: ListThreadsOptions = {}): Promise<ThreadSummary[]> {
+    await this.backfill.ensure();
     return listThreads(this.checkpoints.objects, options);
   }
 
   /** Returns the threads with one of the words in their current `messages`, the best match first. Default: 10. */
-  searchThreads(words: string, { limit = 10 }: { readonly limit?: number } = {}): Promise<ThreadMatch[]> {
+  async searchThreads(
+    words: string,
+    { limit = 10 }: { readonly limit?: number } = {},
+  ): Promise<ThreadMatch[]> {
+    await this.backfill.ensure();
     return searchThreads(
       this.checkpoints.objects,
       words,
       limit,
       async (id) => (await this.latestTexts(id))?.texts,
     );
+  }
+
+  /**
+   * Adds the threads of earlier releases to lists and searches, and returns their number. Skips threads that this saver
+   * cannot read. Workers can keep running. After a failure, call it again.
+   */
+  backfillThreads(): Promise<number> {
+    return this.backfill.run();
+  }
+
+  private async describe(found: Found): Promise<Description> {
+    const { checkpoint_id } = found.body;
+    const [state, tails] = await this.checkpoints.open(found);
+    const [, metadata] = (await this.deserialize(state)) as [Checkpoint, CheckpointMetadata];
+    const values: Record<string, unknown> = {};
+    let size = 0;
+    for (const { layout, bytes } of (await this.checkpoints.load(found, tails)).values) {
+      values[layout.channel] = await this.deserialize([layout.type, bytes]);
+      size += bytes.length;
+    }
+    const messages = this.serde === this.plainSerde ? await this.allMessages(found, values['messages']) : [];
+    const news = { checkpoint_id, size, ...this.newsOf(checkpoint_id, values, metadata, messages) };
+    const pauses = found.writes
+      .toSorted((a, b) => rankOf(a) - rankOf(b))
+      .map(({ body }) =>
+        newsOfWrites(
+          checkpoint_id,
+          body.task_id,
+          body.writes.map(([channel]) => [channel, null]),
+        ),
+      );
+    return [[news, ...pauses], joined(textsOf(messages))];
+  }
+
+  private newsOf(
+    checkpointId: string,
+    values: Record<string, unknown>,
+    metadata: CheckpointMetadata,
+    messages: unknown[] | undefined,
+  ): News {
+    const opaque = this.serde !== this.plainSerde;
+    const steps = Number.isInteger(metadata.step) ? Math.max(metadata.step, 0) : 0;
+    const unfinished = hasNextNodes(values) ? checkpointId : null;
+    return { steps, opaque, unfinished, ...(!opaque && readableNews(messages, metadata)) };
   }
 
   /** Stores a checkpoint, and the parts of its values that its parent doesn't have. */
@@ -218,10 +272,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const opaque = this.serde !== this.plainSerde;
     const list = this.written.after(address.thread_id, parent, values['messages']);
     const messages = !opaque && !address.checkpoint_ns ? list : undefined;
-    const fields = { ...config.metadata, ...metadata };
-    const steps = Number.isInteger(fields.step) ? Math.max(fields.step, 0) : 0;
-    const unfinished = hasNextNodes(values) ? checkpoint.id : null;
-    const news = { steps, opaque, unfinished, ...(!opaque && readableNews(messages, fields)) };
+    const news = this.newsOf(checkpoint.id, values, { ...config.metadata, ...metadata }, messages);
     const texts = textsOf(messages);
     const fieldsForSearches = (base: Base | undefined): ReturnType<typeof searchable> =>
       searchable(texts, base?.said, async () => textsOf(await this.messagesOf(base)), this.options.keepLast);
@@ -318,19 +369,19 @@ export class AgentStateSaver extends BaseCheckpointSaver {
       const found = await this.checkpoints.find({ thread_id: threadId, checkpoint_ns: '' });
       if (!found) return { texts: [] };
       if (await this.checkpoints.heads.isForeign(found)) return undefined;
-      const texts = await this.checkpoints.unlessDeleted(found, async () => {
-        const value = await this.messagesOf(await this.checkpoints.load(found));
-        if (value !== undefined) return textsOf(Array.isArray(value) ? value : replayed([value]));
-        const { messages } = await this.getDeltaChannelHistory({
-          config: { configurable: found.body },
-          channels: ['messages'],
-        });
-        return textsOf(
-          replayed([messages?.seed ?? [], ...(messages?.writes ?? []).map((write) => write[2])]),
-        );
-      });
+      const texts = await this.checkpoints.unlessDeleted(found, async () =>
+        textsOf(await this.allMessages(found, await this.messagesOf(await this.checkpoints.load(found)))),
+      );
       if (texts) return { id: found.id, texts };
     }
+  }
+
+  /** `value` is that of the channel `messages`. A delta channel has a snapshot, or no value. */
+  private async allMessages(found: Found, value: unknown): Promise<unknown[]> {
+    if (value !== undefined) return Array.isArray(value) ? (value as unknown[]) : replayed([value]);
+    const config = { configurable: found.body };
+    const { messages } = await this.getDeltaChannelHistory({ config, channels: ['messages'] });
+    return replayed([messages?.seed ?? [], ...(messages?.writes ?? []).map((write) => write[2])]);
   }
 
   private async messagesOf(base: Base | undefined): Promise<unknown> {
@@ -406,6 +457,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const owned = new ThreadObjects(this.client, objects.namespace, ownership);
     saver.checkpoints = new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
     saver.plainSerde = this.plainSerde;
+    saver.backfill = this.backfill;
     saver.order = this.order;
     return saver;
   }

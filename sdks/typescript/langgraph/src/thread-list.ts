@@ -1,6 +1,6 @@
 // Lists and searches the threads of a namespace.
 import type { Query, StoredObject } from '@agentstate/client';
-import { checkFormat, CHECKPOINT, type HeadBody, THREAD } from './heads.js';
+import { activeAt, BACKFILLED, checkFormat, CHECKPOINT, type HeadBody, THREAD } from './heads.js';
 import { headId } from './ids.js';
 import { wellFormed } from './json.js';
 import { hasCode, LATEST } from './responses.js';
@@ -15,8 +15,8 @@ import type { ThreadObjects } from './thread-objects.js';
 
 /** The most results that the server returns. One thread can have many hits. */
 const MAX_RESULTS = 1_000;
-/** Threads with later writes are skipped, so a page of the past has at least this many. */
-const PAST_PAGE_THREADS = 100;
+/** A short list can have to skip many heads: backfilled ones and, in the past, those with later writes. */
+const PAGE_THREADS = 100;
 const HITS_PER_THREAD = 5;
 
 /** The state of a thread after its last write. */
@@ -66,14 +66,16 @@ export async function listThreads(
     if (time !== undefined && !(time instanceof Date && Number.isFinite(time.getTime())))
       throw new TypeError(`activeAfter and activeBefore must be valid dates, but one is ${String(time)}`);
   const query = queryFor(options);
-  const pageSize = Math.min(limit, MAX_RESULTS);
+  const pageSize = Math.min(Math.max(limit, PAGE_THREADS), MAX_RESULTS);
   // A query of the past starts at that time, but has no indexes for the other conditions.
   if (activeBefore && !options.status && !query.where) {
     try {
-      return await firstThreads(
-        unchangedSince(objects, query, { at: activeBefore, pageSize: Math.max(pageSize, PAST_PAGE_THREADS) }),
-        { ...options, limit },
+      const past = unchangedSince(objects, query, { at: activeBefore, pageSize });
+      const backfilled = objects.namespace.query(
+        { ...query, tags: BACKFILLED },
+        { pageSize: MAX_RESULTS, ...LATEST },
       );
+      return await firstThreads([past, backfilled], options, limit);
     } catch (error) {
       if (!hasCode(error, 'compacted')) throw error;
     }
@@ -82,7 +84,7 @@ export async function listThreads(
     pageSize: activeBefore ? MAX_RESULTS : pageSize,
     ...LATEST,
   });
-  return firstThreads(heads, { ...options, limit });
+  return firstThreads([heads], options, limit);
 }
 
 async function* unchangedSince(
@@ -95,22 +97,27 @@ async function* unchangedSince(
     .pages()) {
     const heads = await objects.get(items.map(({ id }) => id));
     for (const [at, head] of heads.entries())
-      if (head && head.commit_seq === items[at]?.commit_seq) yield head;
+      if (head && head.commit_seq === items[at]?.commit_seq && !head.tags['backfilled']) yield head;
   }
 }
 
+/** A backfilled head is newer than its thread's last write, so more recent threads can follow it in a scan. */
 async function firstThreads(
-  heads: AsyncIterable<StoredObject>,
-  { activeAfter, activeBefore, limit }: ListThreadsOptions,
+  scans: readonly AsyncIterable<StoredObject>[],
+  { activeAfter, activeBefore }: ListThreadsOptions,
+  limit: number,
 ): Promise<ThreadSummary[]> {
+  const [after, before] = [activeAfter?.getTime() ?? -Infinity, activeBefore?.getTime() ?? Infinity];
   const threads: ThreadSummary[] = [];
-  for await (const head of heads) {
-    const thread = summaryOf(head);
-    if (activeAfter && thread.updatedAt <= activeAfter) break;
-    if (!(head.body as HeadBody).checkpoint_id || (activeBefore && thread.updatedAt >= activeBefore))
-      continue;
-    if (threads.push(thread) === limit) break;
-  }
+  for (const heads of scans)
+    for await (const head of heads) {
+      const thread = summaryOf(head);
+      const time = thread.updatedAt.getTime();
+      if ((head.body as HeadBody).checkpoint_id && time > after && time < before)
+        threads.splice(threads.findLastIndex((one) => one.updatedAt.getTime() >= time) + 1, 0, thread);
+      threads.splice(limit);
+      if (Date.parse(head.ts) <= (threads[limit - 1]?.updatedAt.getTime() ?? after)) break;
+    }
   return threads;
 }
 
@@ -196,7 +203,7 @@ function summaryOf(head: StoredObject): ThreadSummary {
   return {
     threadId: body.thread_id,
     status: statusOf(body),
-    updatedAt: new Date(head.ts),
+    updatedAt: new Date(activeAt(head)),
     expiresAt: head.expires_at ? new Date(head.expires_at) : undefined,
     steps: body.steps ?? 0,
     size: body.size ?? 0,

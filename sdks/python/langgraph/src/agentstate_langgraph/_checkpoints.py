@@ -15,7 +15,7 @@ from ._deletion import DELETION
 from ._group_commit import Entry, Task
 from ._ids import Scope, digest
 from ._ranks import first_rank_of, rank_of
-from ._summaries import CHECKPOINT, FORMAT, THREAD, check_format
+from ._summaries import CHECKPOINT, FORMAT, THREAD, active_at, check_format
 from ._thread_objects import Operation, Streams, pack
 from ._values import Serialized, Value, join, split
 
@@ -42,6 +42,7 @@ class Found(NamedTuple):
     writes: list[StoredObject]
     bundles: dict[str, dict[str, str]]
     """The ``data`` of the parts in each bundle that the same scan has returned."""
+    active_at: str
 
 
 class Draft(NamedTuple):
@@ -263,7 +264,7 @@ class Checkpoints:
                     if one.expires_at and not (is_live := is_live or await summaries.is_live(scope.thread_id)):
                         return
                     own = [each for each in writes if each.id.startswith(one.id)]
-                    yield Found(one.id, one.commit_seq, one.body, own, bundles)
+                    yield Found(one.id, one.commit_seq, one.body, own, bundles, active_at(one))
                     writes = []
             if len(page) < limit:
                 return

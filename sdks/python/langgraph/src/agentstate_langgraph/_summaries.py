@@ -17,6 +17,7 @@ from ._thread_objects import CONFLICTS, Operation, ThreadObjects
 FORMAT = 2
 THREAD = "langgraph.thread"
 CHECKPOINT = "langgraph.checkpoint"
+BACKFILLED = {"backfilled": "true"}
 _KNOWN_SUMMARIES = 4_096
 
 
@@ -34,6 +35,18 @@ class Summary(NamedTuple):
 def check_format(one: StoredObject) -> None:
     if (format := one.body["format"]) not in (1, FORMAT):
         raise ValueError(f"{one.id} has format {format}; upgrade agentstate-langgraph")
+
+
+def active_at(one: StoredObject) -> str:
+    """Returns the time of an object's last write, apart from backfills."""
+    return one.tags.get("active_at", one.ts)
+
+
+def summary_put(thread_id: str, summary: Summary, fields: Sequence[Mapping[str, Any]]) -> Operation:
+    """Returns the put that adds fields to a summary, on condition that it is unchanged."""
+    body = updated({**summary.body, "format": FORMAT, "thread_id": thread_id}, fields)
+    condition = {"if_match": summary.commit_seq} if summary.commit_seq else {"if_none_match": True}
+    return {"op": "put", "id": summary_id(thread_id), "type": THREAD, "body": body, "tags": tags_of(body), **condition}
 
 
 class Summaries:
@@ -98,11 +111,9 @@ class Summaries:
     async def _commit_on(
         self, summary: Summary, thread_id: str, operations: Sequence[Operation], fields: Sequence[Mapping[str, Any]]
     ) -> int:
-        body = updated({**summary.body, "format": FORMAT, "thread_id": thread_id}, fields)
+        put = summary_put(thread_id, summary, fields)
+        body = put["body"]
         body["owner"] = self.objects.ownership and self.objects.ownership.name
-        put: Operation = {"op": "put", "id": summary_id(thread_id), "type": THREAD, "body": body}
-        put["tags"] = tags_of(body)
-        put.update({"if_match": summary.commit_seq} if summary.commit_seq else {"if_none_match": True})
         batch = [*self.expiry.applied_to(operations), put]
         if self.expiry.summary:
             put["ttl_seconds"] = self.expiry.summary

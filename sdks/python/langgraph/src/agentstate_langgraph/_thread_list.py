@@ -15,7 +15,7 @@ from ._expiry import time_of
 from ._ids import summary_id
 from ._json import well_formed
 from ._readable_fields import metadata_tags
-from ._summaries import CHECKPOINT, THREAD, check_format
+from ._summaries import BACKFILLED, CHECKPOINT, THREAD, active_at, check_format
 
 ThreadStatus = Literal["idle", "unfinished", "waiting", "failed"]
 Scalar = str | int | float | bool
@@ -73,14 +73,16 @@ async def list_threads(
     threads: list[ThreadSummary] = []
 
     async def take(summaries: Sequence[StoredObject]) -> bool:
-        for summary in summaries:
-            if after and time_of(summary.ts) <= after:
-                return False
-            if "checkpoint_id" in summary.body and not (before and time_of(summary.ts) >= before):
-                threads.append(_summary_of(summary))
-        return len(threads) < limit
+        for thread in (_summary_of(one) for one in summaries if "checkpoint_id" in one.body):
+            if not (after and thread.updated_at <= after) and not (before and thread.updated_at >= before):
+                threads.append(thread)
+        # A backfilled summary is newer than its thread's last write, so later pages can have more recent threads.
+        threads[:] = sorted(threads, key=lambda thread: thread.updated_at, reverse=True)[:limit]
+        floor = threads[-1].updated_at if len(threads) == limit else after
+        return not (summaries and floor and time_of(summaries[-1].ts) <= floor)
 
     async def take_unchanged(past: Sequence[StoredObject]) -> bool:
+        past = [one for one in past if "backfilled" not in one.tags]
         current = zip(past, await connection.get([one.id for one in past]), strict=True)
         return await take([summary for then, summary in current if summary and summary.commit_seq == then.commit_seq])
 
@@ -90,10 +92,11 @@ async def list_threads(
         moment = before.astimezone(timezone.utc).isoformat()
         with suppress(CompactedError):
             await connection.scan({**query, "at": moment, "fields": []}, page, take_unchanged)
-            return threads[:limit]
+            await connection.scan({**query, "tags": BACKFILLED}, page, take)
+            return threads
         threads.clear()
     await connection.scan(query, page, take)
-    return threads[:limit]
+    return threads
 
 
 def _query_for(status: ThreadStatus | None, metadata: Mapping[str, Scalar]) -> dict[str, Any]:
@@ -160,7 +163,7 @@ def _summary_of(summary: StoredObject) -> ThreadSummary:
     return ThreadSummary(
         thread_id=body["thread_id"],
         status=cast(ThreadStatus, status) if status in get_args(ThreadStatus) else "idle",
-        updated_at=time_of(summary.ts),
+        updated_at=time_of(active_at(summary)),
         expires_at=time_of(summary.expires_at) if summary.expires_at else None,
         steps=body.get("steps", 0),
         size=body.get("size", 0),

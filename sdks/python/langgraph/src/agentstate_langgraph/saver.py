@@ -27,6 +27,7 @@ from langgraph.checkpoint.base import (
 from langgraph.checkpoint.serde.base import SerializerProtocol
 from langgraph.checkpoint.serde.jsonplus import JsonPlusSerializer
 
+from ._backfill import Backfill, Description
 from ._changes import Changes
 from ._checkpoints import Base, Checkpoints, Draft, Found, RecentCheckpoints, scope_of
 from ._connection import Connection, Work
@@ -38,6 +39,7 @@ from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._messages import dumps, is_standard, loads
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
+from ._ranks import rank_of
 from ._readable_fields import (
     WrittenMessages,
     has_next_nodes,
@@ -84,6 +86,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         objects = ThreadObjects(self._connection)
         summaries = Summaries(objects, Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
         self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
+        self._backfill = Backfill(self._checkpoints, self._describe)
         self._written = WrittenMessages()
         self._before_put: Work[None] = _nothing
 
@@ -218,6 +221,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     ) -> builtins.list[ThreadSummary]:
         """Returns the threads that match all conditions, the one with the latest write first."""
         active = (active_after, active_before)
+        self._connection.run(self._backfill.ensure())
         return self._connection.run(list_threads(self._connection, status, metadata, active, limit))
 
     async def alist_threads(
@@ -231,15 +235,52 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     ) -> builtins.list[ThreadSummary]:
         """Like ``list_threads``."""
         active = (active_after, active_before)
+        await self._connection.arun(self._backfill.ensure())
         return await self._connection.arun(list_threads(self._connection, status, metadata, active, limit))
 
     def search_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
         """Returns the threads with one of the words in their current ``messages``, the best match first."""
+        self._connection.run(self._backfill.ensure())
         return self._connection.run(search_threads(self._connection, words, limit, self._current_text))
 
     async def asearch_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
         """Like ``search_threads``."""
+        await self._connection.arun(self._backfill.ensure())
         return await self._connection.arun(search_threads(self._connection, words, limit, self._current_text))
+
+    def backfill_threads(self) -> int:
+        """Adds the threads of earlier releases to lists and searches, and returns their number.
+
+        Skips threads that this saver cannot read. Workers can keep running. After a failure, call it again.
+        """
+        return self._connection.run(self._backfill.run())
+
+    async def abackfill_threads(self) -> int:
+        """Like ``backfill_threads``."""
+        return await self._connection.arun(self._backfill.run())
+
+    async def _describe(self, found: Found) -> Description:
+        id, (state, tails) = found.body["checkpoint_id"], await self._checkpoints.open(found)
+        stored = (await self._checkpoints.load(found, tails)).values
+        values = {name: loads(self.serde, (one.layout["type"], one.content)) for name, one in stored.items()}
+        messages = [] if self._is_opaque else await self._all_messages(found, values.get("messages"))
+        size = sum(len(one.content) for one in stored.values())
+        fields = self._summary_fields(id, values, self.serde.loads_typed(state)[1], messages)
+        pauses = [
+            summary_fields_of_writes(id, one.body["task_id"], [(write[0], None) for write in one.body["writes"]])
+            for one in sorted(found.writes, key=rank_of)
+        ]
+        return [{**fields, "checkpoint_id": id, "size": size}, *pauses], joined(texts_of(messages))
+
+    def _summary_fields(
+        self, checkpoint_id: str, values: Mapping[str, Any], metadata: Mapping[str, Any], messages: object
+    ) -> dict[str, Any]:
+        return {
+            "steps": max(step, 0) if isinstance(step := metadata.get("step"), int) else 0,
+            "opaque": self._is_opaque,
+            "unfinished": checkpoint_id if has_next_nodes(values) else None,
+            **({} if self._is_opaque else readable_summary_fields(messages, metadata)),
+        }
 
     async def _current_text(self, thread_id: str) -> str | None:
         """Returns ``None`` for a thread of the other language."""
@@ -251,12 +292,15 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         return ""
 
     async def _texts_of(self, found: Found) -> builtins.list[str]:
-        value = self._messages_of(await self._checkpoints.load(found))
+        return texts_of(await self._all_messages(found, self._messages_of(await self._checkpoints.load(found))))
+
+    async def _all_messages(self, found: Found, value: object) -> builtins.list[object]:
+        """``value`` is that of the channel ``messages``. A delta channel has a snapshot, or no value."""
         if value is not None:
-            return texts_of(value if isinstance(value, list) else replayed([value]))
+            return value if isinstance(value, list) else replayed([value])
         config = _config(scope_of(found.body), found.body["checkpoint_id"])
         history = (await self._histories(config, {"messages"}))["messages"]
-        return texts_of(replayed([history.get("seed", []), *(write[2] for write in history["writes"])]))
+        return replayed([history.get("seed", []), *(write[2] for write in history["writes"])])
 
     def _messages_of(self, base: Base | None) -> object:
         value = base.values.get("messages") if base else None
@@ -304,14 +348,9 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
         metadata = get_checkpoint_metadata(config, metadata)
         versions = {**dict.fromkeys(values, ""), **new_versions, **checkpoint["channel_versions"]}
-        scope, parent, step = _scope(config), get_checkpoint_id(config), metadata.get("step")
+        scope, parent = _scope(config), get_checkpoint_id(config)
         is_readable = not self._is_opaque and not scope.checkpoint_ns
         messages = self._written.after(scope.thread_id, parent, values.get("messages"))
-        fields = {
-            "steps": max(step, 0) if isinstance(step, int) else 0,
-            "opaque": self._is_opaque,
-            "unfinished": checkpoint["id"] if has_next_nodes(values) else None,
-        }
         texts = texts_of(messages) if is_readable and isinstance(messages, list) else None
 
         def fields_for_searches(base: Base | None) -> Mapping[str, Any]:
@@ -330,7 +369,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             versions={channel: str(version) for channel, version in versions.items()},
             changed={channel: serialize(channel) for channel in new_versions},
             serialize=serialize,
-            summary_fields={**fields, **readable_summary_fields(messages, metadata)} if is_readable else fields,
+            summary_fields=self._summary_fields(checkpoint["id"], values, metadata, messages),
             searchable=fields_for_searches,
         )
         await self._checkpoints.put(draft)
