@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 from agentstate import AsyncClient, AsyncNamespace, Client
 from agentstate.session_log import list_sessions
-from agentstate_claude_agent_sdk import AgentStateSessionStore
+from agentstate_claude_agent_sdk import AgentStateSessionStore, backfill_sessions
 from claude_agent_sdk import SessionKey, import_session_to_store, list_sessions_from_store
 from claude_agent_sdk.testing import run_session_store_conformance
 from interference import slow_network
@@ -40,6 +40,19 @@ def store(client: AsyncClient, objects: AsyncNamespace) -> Open:
 
 def entries(*uuids: object) -> list[Any]:
     return [{"type": "user", "uuid": str(uuid)} for uuid in uuids]
+
+
+async def test_a_backfill_lists_an_earlier_session_with_its_time(
+    client: AsyncClient, objects: AsyncNamespace, store: Open
+) -> None:
+    await objects.batch([{"op": "put", **one} for one in json.loads(GOLDEN.read_text())])
+    deferred = [{"type": "attachment", "attachment": {"type": "hook_deferred_tool"}}]
+    await objects.patch("p/s/main/log/g/chunk/0", {"body": {"text": json.dumps(deferred)}})
+    await objects.patch("p/s/main/log/g/part/u/0", {"body": {"text": '[{"type":"last-prompt",'}})
+    before = await store().list_sessions("p"), await store().load(KEY)
+    assert [await backfill_sessions(client, objects.name) for _ in range(2)] == [1, 0]
+    assert [(one.session_id, one.status) for one in await list_sessions(client, objects.name)] == [("s", "waiting")]
+    assert (await store().list_sessions("p"), await store().load(KEY)) == before
 
 
 async def test_the_14_official_contracts_with_an_async_client(client: AsyncClient) -> None:

@@ -1,5 +1,7 @@
 import type { Client, Erasure, ErasureOptions, Namespace, StoredObject } from '@agentstate/client';
 import {
+  activeAt,
+  backfillLogs,
   CallOrder,
   type HeadBody,
   LATEST,
@@ -153,6 +155,19 @@ export class AgentStateSessionStore implements SessionStore {
   }
 }
 
+/**
+ * Adds the sessions of earlier releases to lists and searches, and returns their number. Skips unreadable sessions with a
+ * warning. Workers can keep running. After a failure, call it again.
+ */
+export function backfillSessions(client: Client, namespace: string = 'claude-agent-sdk'): Promise<number> {
+  return backfillLogs(client, namespace, {
+    framework: 'claude-agent-sdk',
+    headId: /^[^/]+\/([^/]+)\/main\/head$/,
+    describe: (text, before) => summaryOf(entriesOf(text), before),
+    warn: (message) => process.emitWarning(message),
+  });
+}
+
 function addChunk(index: TranscriptIndex, key: SessionKey, entries: SessionStoreEntry[]): void {
   for (const { uuid } of entries) if (uuid) index.uuids.add(uuid);
   if (!key.subpath) index.summary = foldSessionSummary(index.summary, key, entries);
@@ -181,5 +196,5 @@ const entriesOf = (text: string): SessionStoreEntry[] => JSON.parse(text) as Ses
 const nameOf = (head: StoredObject<HeadFields>): string => JSON.parse(head.body.name) as string;
 
 function listed(head: StoredObject<HeadFields>): { sessionId: string; mtime: number } {
-  return { sessionId: nameOf(head), mtime: Date.parse(head.ts) };
+  return { sessionId: nameOf(head), mtime: activeAt(head).getTime() };
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { AgentStateSessionStore } from '@agentstate/claude-agent-sdk';
+import { AgentStateSessionStore, backfillSessions } from '@agentstate/claude-agent-sdk';
 import { Client } from '@agentstate/client';
 import * as sessions from '@agentstate/client/session-log';
 import { importSessionToStore, listSessions, type SessionStoreEntry } from '@anthropic-ai/claude-agent-sdk';
@@ -38,6 +38,20 @@ test('the golden session with expiry is continued without a renewal, and ends wi
   expect([await store.load(sub), await store.listSubkeys(KEY)]).toEqual([null, []]);
   await store.delete(KEY);
   expect(await client.count(namespace)).toBe(0);
+});
+
+test('a backfill lists an earlier session with its time', async () => {
+  const objects = client.namespace(namespace);
+  for (const object of golden) await objects.put(object);
+  const deferred = [{ type: 'attachment', attachment: { type: 'hook_deferred_tool' } }];
+  await objects.patch('p/s/main/log/g/chunk/0', { body: { text: JSON.stringify(deferred) } });
+  await objects.patch('p/s/main/log/g/part/u/0', { body: { text: '[{"type":"last-prompt",' } });
+  const before = [await open().listSessions('p'), await open().load(KEY)];
+  for (const count of [1, 0]) expect(await backfillSessions(client, namespace)).toBe(count);
+  expect(await sessions.listSessions(client, namespace)).toMatchObject([
+    { sessionId: 's', status: 'waiting' },
+  ]);
+  expect([await open().listSessions('p'), await open().load(KEY)]).toEqual(before);
 });
 
 test('a session is listed with its status', async () => {

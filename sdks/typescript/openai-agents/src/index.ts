@@ -2,6 +2,7 @@ import { Buffer } from 'node:buffer';
 import { createHash, randomUUID } from 'node:crypto';
 import type { Client, Erasure, ErasureOptions, Namespace } from '@agentstate/client';
 import {
+  backfillLogs,
   CallOrder,
   type Change,
   LATEST,
@@ -127,6 +128,26 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
     const [last] = text === undefined && keep > 0 ? await log.read(keep - 1) : [];
     await log.commit({ name: this.sessionId, ...change, ...(last && summaryOf(decode(last))) });
   }
+}
+
+/**
+ * Adds the sessions of earlier releases to lists and searches, and returns their number. Skips unreadable sessions with a
+ * warning. Workers can keep running. After a failure, call it again.
+ *
+ * Earlier releases stored only a digest of ids that don't match `[A-Za-z0-9_.:@-]{1,120}`: pass those in `sessionIds`.
+ */
+export function backfillSessions(
+  client: Client,
+  namespace: string = 'openai-agents',
+  { sessionIds = [] }: { readonly sessionIds?: readonly string[] } = {},
+): Promise<number> {
+  return backfillLogs(client, namespace, {
+    framework: 'openai-agents',
+    headId: /^([^/]+)\/head$/,
+    describe: (text) => summaryOf(decode(text)),
+    names: sessionIds,
+    warn: (message) => process.emitWarning(message),
+  });
 }
 
 /** Returns the latest `count` items, and a function that makes the change to replace them. */

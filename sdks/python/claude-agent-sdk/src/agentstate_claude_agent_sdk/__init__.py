@@ -6,11 +6,19 @@ import json
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import NoReturn
 
 from agentstate import AsyncClient, Client, Erasure, StoredObject
-from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
+from agentstate.session_log import (
+    CallOrder,
+    Result,
+    SessionLog,
+    SessionLogs,
+    active_at,
+    backfill_logs,
+    json_text,
+    segment,
+)
 from claude_agent_sdk import (
     SessionKey,
     SessionListSubkeysKey,
@@ -23,7 +31,7 @@ from claude_agent_sdk import (
 
 from ._summary import messages_of, status_of
 
-__all__ = ["AgentStateSessionStore"]
+__all__ = ["AgentStateSessionStore", "backfill_sessions"]
 
 # Transcripts whose uuids stay in memory. An append to another transcript reads it first.
 _CACHED_TRANSCRIPTS = 1_000
@@ -116,6 +124,20 @@ class AgentStateSessionStore(SessionStore):
             return await self._logs.transact(_prefix(key), work, load=load, main=_main_prefix(key))
 
 
+async def backfill_sessions(client: Client | AsyncClient, namespace: str = "claude-agent-sdk") -> int:
+    """Adds the sessions of earlier releases to lists and searches, and returns their number.
+
+    Skips unreadable sessions with a warning. Workers can keep running. After a failure, call it again.
+    """
+    return await backfill_logs(
+        client,
+        namespace,
+        framework="claude-agent-sdk",
+        head_id="[^/]+/([^/]+)/main/head",
+        describe=lambda entries, before: (messages_of(entries), status_of(entries, before)),
+    )
+
+
 @dataclass
 class _TranscriptIndex:
     """The uuids and the summary of the first ``length`` chunks of a transcript."""
@@ -195,5 +217,4 @@ def _name(head: StoredObject) -> str:
 
 
 def _mtime(head: StoredObject) -> int:
-    # Python 3.10 doesn't parse the suffix Z.
-    return round(datetime.fromisoformat(head.ts.replace("Z", "+00:00")).timestamp() * 1_000)
+    return round(active_at(head).timestamp() * 1_000)

@@ -4,19 +4,38 @@ from __future__ import annotations
 
 import json
 import uuid
-from collections.abc import Awaitable, Callable, Generator
+from collections.abc import Awaitable, Callable, Generator, Iterable
 from typing import Any
 
 from agents import SessionABC, SessionSettings, TResponseInputItem
 from agents.memory import session as sdk_session
 from agentstate import AsyncClient, Client, Erasure
-from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, json_text, segment
+from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, backfill_logs, json_text, segment
 
 from ._compaction import read_suffix
 from ._copy import copy_session
 from ._summary import messages_of, status_of
 
-__all__ = ["AgentStateSession", "copy_session"]
+__all__ = ["AgentStateSession", "backfill_sessions", "copy_session"]
+
+
+async def backfill_sessions(
+    client: Client | AsyncClient, namespace: str = "openai-agents", *, session_ids: Iterable[str] = ()
+) -> int:
+    """Adds the sessions of earlier releases to lists and searches, and returns their number.
+
+    Skips unreadable sessions with a warning. Workers can keep running. After a failure, call it again.
+    Earlier releases stored only a digest of ids that don't match ``[A-Za-z0-9_.:@-]{1,120}``: pass those in
+    ``session_ids``.
+    """
+    return await backfill_logs(
+        client,
+        namespace,
+        framework="openai-agents",
+        head_id="([^/]+)/head",
+        describe=lambda items, _: (messages_of(items), status_of(items)),
+        names=session_ids,
+    )
 
 
 class _Closed:

@@ -1,7 +1,9 @@
 // Stores conversations for the adapters of agent frameworks, and lists and searches them. Applications need only
 // `listSessions` and `searchSessions`. See sdks/session-log/FORMAT.md for the stored objects.
 export { type CallKeys, CallOrder } from '../call-order.js';
+export { backfillLogs, type BackfillLogsOptions } from './backfill.js';
 export {
+  activeAt,
   listSessions,
   type ListSessionsOptions,
   searchSessions,

@@ -7,6 +7,8 @@ import { LATEST, MAX_RESULTS } from './objects.js';
 import type { Message, SessionStatus } from './texts.js';
 
 const HITS_PER_SESSION = 5;
+/** A short list can have to read many backfilled heads. */
+const PAGE_HEADS = 100;
 const CHUNK_ID = /^(.+\/)log\/([^/]+)\/chunk\/(\d+)$/;
 const ENTITIES: Readonly<Record<string, string>> = { '&lt;': '<', '&gt;': '>', '&amp;': '&' };
 
@@ -63,11 +65,17 @@ export async function listSessions(
     throw new RangeError(`unknown status ${status}; use 'idle', 'waiting' or 'failed'`);
   const [after = -Infinity, before = Infinity] = [activeAfter, activeBefore].map(millisecondsOf);
   const query = { type: HEAD, order: '-commit_seq', ...(status && { tags: { status } }) } as const;
-  const pageSize = activeBefore ? MAX_RESULTS : Math.min(limit, MAX_RESULTS);
+  const pageSize = activeBefore ? MAX_RESULTS : Math.min(Math.max(limit, PAGE_HEADS), MAX_RESULTS);
   const sessions: SessionSummary[] = [];
   for await (const head of client.namespace(namespace).query(query, { pageSize, ...LATEST })) {
-    const time = Date.parse(head.ts);
-    if (time <= after || (time < before && sessions.push(summaryOf(head)) === limit)) break;
+    const session = summaryOf(head);
+    const time = session.updatedAt.getTime();
+    // A backfilled head is newer than its session's last write, so more recent sessions can follow it.
+    let at = sessions.length;
+    while (at > 0 && sessions[at - 1]!.updatedAt < session.updatedAt) at--;
+    if (time > after && time < before) sessions.splice(at, 0, session);
+    sessions.splice(limit);
+    if (Date.parse(head.ts) <= (sessions[limit - 1]?.updatedAt.getTime() ?? after)) break;
   }
   return sessions;
 }
@@ -121,6 +129,11 @@ function millisecondsOf(time: Date | undefined): number | undefined {
   throw new TypeError(`activeAfter and activeBefore must be valid dates, but one is ${String(time)}`);
 }
 
+/** Returns the time of the last write to a log, apart from a backfill. */
+export function activeAt({ body, tags, ts }: StoredObject): Date {
+  return new Date((body as HeadBody).format === 1 ? (tags['active_at'] ?? ts) : ts);
+}
+
 function summaryOf(head: StoredObject): SessionSummary {
   checkFormat(head);
   const body = head.body as Required<HeadBody>;
@@ -128,7 +141,7 @@ function summaryOf(head: StoredObject): SessionSummary {
     sessionId: JSON.parse(body.name) as string,
     prefix: head.id.replace(/head$/, ''),
     status: head.tags['status'] as SessionStatus,
-    updatedAt: new Date(head.ts),
+    updatedAt: activeAt(head),
     expiresAt: head.expires_at ? new Date(head.expires_at) : undefined,
     steps: body.length,
     size: body.size,

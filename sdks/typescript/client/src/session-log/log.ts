@@ -314,7 +314,7 @@ export class SessionLog {
   }
 }
 
-function throwConflict(error: unknown): never {
+export function throwConflict(error: unknown): never {
   throw error instanceof PreconditionFailedError ? new Conflict() : error;
 }
 

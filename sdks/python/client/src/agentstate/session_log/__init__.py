@@ -3,7 +3,8 @@
 Applications need only ``list_sessions`` and ``search_sessions``. See sdks/session-log/FORMAT.md for the stored objects.
 """
 
-from ._listing import SessionMatch, SessionSummary, list_sessions, search_sessions
+from ._backfill import backfill_logs
+from ._listing import SessionMatch, SessionSummary, active_at, list_sessions, search_sessions
 from ._log import CallOrder, SessionLog, SessionLogs
 from ._objects import Objects, Result
 from ._texts import Message, SessionStatus, json_text, segment, text_of
@@ -18,6 +19,8 @@ __all__ = [
     "SessionMatch",
     "SessionStatus",
     "SessionSummary",
+    "active_at",
+    "backfill_logs",
     "json_text",
     "list_sessions",
     "search_sessions",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import json
 import re
+from bisect import insort
 from datetime import datetime
 from typing import NamedTuple, cast, get_args
 
@@ -18,6 +19,8 @@ from ._texts import Message, SessionStatus
 
 # The most results that the server returns. One session can have many of them.
 _MAX_HITS = 1_000
+# A short list can have to read many backfilled heads.
+_PAGE_HEADS = 100
 _HITS_PER_SESSION = 5
 _CHUNK_ID = re.compile(r"(.+/)log/([^/]+)/chunk/(\d+)")
 _MARK = re.compile("</?mark>")
@@ -74,13 +77,15 @@ async def list_sessions(
     if status:
         query["tags"] = {"status": status}
     sessions: list[SessionSummary] = []
-    async for head in Objects(client, namespace).scan(query, _MAX_HITS if active_before else limit):
+    async for head in Objects(client, namespace).scan(query, _MAX_HITS if active_before else max(limit, _PAGE_HEADS)):
         session = _summary_of(head)
-        if active_after and session.updated_at <= active_after:
-            break
-        if not active_before or session.updated_at < active_before:
-            sessions.append(session)
-        if len(sessions) == limit:
+        time = session.updated_at
+        if not (active_after and time <= active_after) and not (active_before and time >= active_before):
+            insort(sessions, session, key=lambda one: -one.updated_at.timestamp())
+            del sessions[limit:]
+        # A backfilled head is newer than its session's last write, so more recent sessions can follow it.
+        floor = sessions[-1].updated_at if len(sessions) == limit else active_after
+        if floor and time_of(head.ts) <= floor:
             break
     return sessions
 
@@ -123,6 +128,11 @@ def _check_limit(limit: int) -> None:
         raise ValueError(f"limit must be an integer of at least 1, but is {limit!r}")
 
 
+def active_at(head: StoredObject) -> datetime:
+    """Returns the time of the last write to a log, apart from a backfill."""
+    return time_of(head.tags.get("active_at", head.ts) if head.body["format"] == 1 else head.ts)
+
+
 def _summary_of(head: StoredObject) -> SessionSummary:
     check_format(head)
     body = head.body
@@ -130,7 +140,7 @@ def _summary_of(head: StoredObject) -> SessionSummary:
         session_id=json.loads(body["name"]),
         prefix=head.id.removesuffix("head"),
         status=cast(SessionStatus, head.tags["status"]),
-        updated_at=time_of(head.ts),
+        updated_at=active_at(head),
         expires_at=time_of(head.expires_at) if head.expires_at else None,
         steps=body["steps"],
         size=body["size"],
