@@ -79,6 +79,8 @@ const programs = [
       // The console shows parts of stored runs that the SDK doesn't return, such as a request to stop.
       '^sdks/typescript/client/src/runs/format\\.ts$',
       '^apps/server/src/run\\.ts$',
+      // `agentstate --version` prints the version that a node reports, without loading the server.
+      '^apps/server/src/config/version\\.ts$',
       '^package\\.json$',
     ),
   ),
