@@ -1,4 +1,5 @@
 import { ConfigurationError } from './errors.js';
+import { parseJson } from './json.js';
 
 /** The address and region of a node. The client also learns regions from responses. */
 export interface Endpoint {
@@ -77,6 +78,11 @@ export interface ClientOptions {
    * programs that show or copy the data of others. Default false: integers beyond 2^53 are `bigint`, others `number`.
    */
   readonly exactNumbers?: boolean;
+  /**
+   * With `false`, an integer beyond 2^53 is returned as the nearest `number`, as by `JSON.parse`, instead of a `bigint`.
+   * Its last digits can change. `exactNumbers` takes precedence. Default true.
+   */
+  readonly bigints?: boolean;
 }
 
 /** The options with their defaults. */
@@ -94,7 +100,8 @@ export interface Settings {
   readonly followLeader: boolean;
   readonly maxResponseBytes: number;
   readonly warn: (message: string) => void;
-  readonly exactNumbers: boolean;
+  /** Parses every response, event and error, so that all calls return the same types of numbers. */
+  readonly parseJson: (text: string) => unknown;
 }
 
 const DEFAULT_ENDPOINT = 'http://127.0.0.1:8080';
@@ -122,8 +129,12 @@ export function settingsOf(options: ClientOptions): Settings {
     maxResponseBytes: options.maxResponseBytes ?? 256 * 1024 * 1024,
     // eslint-disable-next-line no-console -- The only output that every runtime has.
     warn: options.warn ?? ((message) => console.warn(message)),
-    exactNumbers: options.exactNumbers ?? false,
+    parseJson: parserOf(options),
   };
+}
+
+function parserOf({ exactNumbers = false, bigints = true }: ClientOptions): Settings['parseJson'] {
+  return exactNumbers || bigints ? (text) => parseJson(text, exactNumbers) : JSON.parse;
 }
 
 function endpointsOf(given: string | readonly (string | Endpoint)[]): readonly Endpoint[] {

@@ -31,7 +31,7 @@ export function checkedResponse(
     throw tooLargeError(settings.maxResponseBytes);
   }
   if (isRedirect(status)) throw new RedirectError(redirectMessage(endpoint, response));
-  const error = apiError(bytes ? problemOf(response, textOf(bytes), settings.exactNumbers) : { status });
+  const error = apiError(bytes ? problemOf(response, textOf(bytes), settings.parseJson) : { status });
   throw endpoint.routes.failed(request, response.headers, error);
 }
 

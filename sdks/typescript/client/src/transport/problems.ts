@@ -1,5 +1,5 @@
 import { type Problem, UnknownRouteError } from '../errors.js';
-import { parseJson } from '../json.js';
+import type { Settings } from '../options.js';
 import type { HeaderLookup } from './transport.js';
 import { retryAfterSeconds } from './response-body.js';
 
@@ -15,12 +15,12 @@ const OLDER_UNKNOWN_ROUTES: ReadonlySet<string | undefined> = new Set([
 export function problemOf(
   { status, headers }: { readonly status: number; readonly headers: HeaderLookup },
   text: string,
-  exactNumbers: boolean,
+  parseJson: Settings['parseJson'],
 ): Problem {
   const retryAfter = retryAfterSeconds(headers.get('retry-after'));
   const requestId = headers.get('x-request-id');
   return {
-    ...fieldsOf(headers, parsed(text, exactNumbers)),
+    ...fieldsOf(headers, parsed(text, parseJson)),
     status,
     ...(requestId !== null && { request_id: requestId }),
     ...(retryAfter !== undefined && { retry_after: retryAfter }),
@@ -48,9 +48,9 @@ function fieldsOf(headers: HeaderLookup, fields: Partial<Problem> | null): Parti
     : {};
 }
 
-function parsed(text: string, exactNumbers: boolean): Partial<Problem> | null {
+function parsed(text: string, parseJson: Settings['parseJson']): Partial<Problem> | null {
   try {
-    return parseJson(text, exactNumbers) as Partial<Problem> | null;
+    return parseJson(text) as Partial<Problem> | null;
   } catch {
     return null;
   }

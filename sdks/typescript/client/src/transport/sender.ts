@@ -7,7 +7,6 @@ import {
   RegionNotAllowedError,
   UnavailableError,
 } from '../errors.js';
-import { parseJson } from '../json.js';
 import type { Settings } from '../options.js';
 import { Deadline } from './deadline.js';
 import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
@@ -97,7 +96,7 @@ export class Sender {
   }
 
   /** Parses JSON with the client's treatment of numbers. */
-  readonly parseJson = (text: string): unknown => parseJson(text, this.settings.exactNumbers);
+  readonly parseJson = (text: string): unknown => this.settings.parseJson(text);
 
   /** Parses the body of a successful response. */
   parseBody(text: string): unknown {
