@@ -306,8 +306,10 @@ function consoleTests(): void {
     });
     await ui.shows('moved', ui.named('Moves'));
     await ui.expectAccessible();
+    await ui.shows('Version unknown', ui.named('node-3'));
     await cluster.node('node-3').start();
     await ui.shows('Up', ui.named('node-3'));
+    await ui.shows(/Version \d+\.\d+\.\d+/, ui.named('node-3'));
     await ui.go('namespaces');
     await ui.shows('movedus-west-2', ui.page.getByRole('row'));
   });

@@ -1,6 +1,6 @@
 import { readdir, rm } from 'node:fs/promises';
 import type { Exit } from '../../tools/launcher/program';
-import { ServerProcess } from '../../tools/launcher/server-process';
+import { AGENTSTATE, ServerProcess } from '../../tools/launcher/server-process';
 import { until } from '../../tools/launcher/until';
 
 export interface NodePorts {
@@ -42,10 +42,11 @@ export class ClusterNode {
   }
 
   /** Starts the process without waiting for it to be ready. */
-  spawn(environment: Readonly<Record<string, string>> = {}): ServerProcess {
+  spawn(environment: Readonly<Record<string, string>> = {}, program = AGENTSTATE): ServerProcess {
     if (this.running?.isRunning === true) throw new Error(`${this.name} is running already`);
     this.paused = false;
     this.running = ServerProcess.spawn({
+      command: [program],
       dataDir: this.dataDir,
       environment: { ...this.environment, ...environment },
     });

@@ -1,4 +1,5 @@
 import { Command, CommanderError } from 'commander';
+import { programVersion } from '../../server/src/config/version';
 import { prepareArguments } from './arguments';
 import { diffCommand, forkCommand, mergeCommand } from './client/fork-commands';
 import { leaseCommand } from './client/lease-command';
@@ -29,7 +30,6 @@ import { rolesCommand } from './token/roles-command';
 import { tokenCommand } from './token/token-command';
 import { exportCommand } from './transfer/export-command';
 import { importCommand } from './transfer/import-command';
-import { programVersion } from './version';
 import { walCommand } from './wal/wal-command';
 
 const EXAMPLES = `

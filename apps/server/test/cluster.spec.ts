@@ -5,7 +5,7 @@ import { KEY, type TestServer, claims, mint, startTestServer } from './test-serv
 /** Goal: /admin/cluster returns the documented responses. Method: a single node that reports a larger cluster. */
 const MEMBERS = [1, 2, 3].map(memberId);
 
-function node(member: number, state: NodeDocument['state']): NodeDocument & { alive: boolean } {
+function node(member: number, state: NodeDocument['state']): ClusterView['nodes'][number] {
   return {
     member: memberId(member),
     name: (state === 'removed' ? 'node-3' : `node-${member}`) as NodeName,
@@ -16,6 +16,7 @@ function node(member: number, state: NodeDocument['state']): NodeDocument & { al
     incarnation: String(member).repeat(32),
     state,
     alive: member < 3,
+    programVersion: member === 1 ? '0.2.0' : undefined,
   };
 }
 
@@ -80,9 +81,9 @@ describe('/admin/cluster', () => {
       node_id: 'node-1',
       region: 'local',
       nodes: [
-        { node_id: 'node-1', region: 'local', http_url: urlOf(1), shards: 1, alive: true },
-        { node_id: 'node-2', region: 'local', http_url: urlOf(2), shards: 1, alive: true },
-        { node_id: 'node-3', region: 'local', http_url: urlOf(3), shards: 1, alive: false },
+        { node_id: 'node-1', region: 'local', http_url: urlOf(1), shards: 1, version: '0.2.0', alive: true },
+        { node_id: 'node-2', region: 'local', http_url: urlOf(2), shards: 1, version: null, alive: true },
+        { node_id: 'node-3', region: 'local', http_url: urlOf(3), shards: 1, version: null, alive: false },
       ],
       groups: [
         { group_id: 0, regions: null, ...numbers, ...settled },

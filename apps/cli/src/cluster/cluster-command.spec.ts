@@ -9,9 +9,9 @@ const STATUS = {
   node_id: 'node-1',
   region: 'us',
   nodes: [
-    { node_id: 'node-1', region: 'us', http_url: 'http://127.0.0.1:8081', alive: true },
+    { node_id: 'node-1', region: 'us', http_url: 'http://127.0.0.1:8081', alive: true, version: '0.2.0' },
     { node_id: 'node-3', region: 'eu', http_url: '', alive: false },
-    { node_id: 'node-2', region: 'us', http_url: 'http://127.0.0.1:8082', alive: true },
+    { node_id: 'node-2', region: 'us', http_url: 'http://127.0.0.1:8082', alive: true, version: null },
   ],
   groups: [
     {
@@ -55,15 +55,21 @@ const problem = (status: number, code: string, detail: string): typeof node.repl
   text: JSON.stringify({ status, code, detail }),
 });
 
+test('status shows unknown versions if the responding node is too old to report any', async () => {
+  const nodes = STATUS.nodes.map((one) => ({ ...one, version: undefined }));
+  node.reply = { status: 200, text: JSON.stringify({ ...STATUS, nodes }) };
+  expect((await run('status')).out).toContain('http://127.0.0.1:8082  unknown');
+});
+
 test('status prints tables by region, with roles, lag and problems', async () => {
   const { out, err, code } = await run('status');
   expect({ err, code }).toEqual({ err: '', code: 0 });
   expect(out).toBe(`cluster c0ffee, as seen by node-1
 
-REGION  NODE    ALIVE  URL
-eu      node-3  NO     -
-us      node-1  yes    http://127.0.0.1:8081
-        node-2  yes    http://127.0.0.1:8082
+REGION  NODE    ALIVE  URL                    VERSION
+eu      node-3  NO     -                      -
+us      node-1  yes    http://127.0.0.1:8081  0.2.0
+        node-2  yes    http://127.0.0.1:8082  <0.2.0
 
 GROUP     REGIONS  NAMESPACES  LEADER  TERM  COMMIT  MEMBER  REGION  ROLE             LAG
 0 (meta)  any      -           node-1  2     40      node-1  us      leader           0

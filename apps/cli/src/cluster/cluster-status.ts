@@ -9,6 +9,8 @@ export interface ClusterStatus {
     readonly region: string;
     readonly http_url: string;
     readonly alive: boolean;
+    /** `null` if the node is down or older than 0.2.0. Absent if the responding node is older than 0.2.0. */
+    readonly version?: string | null;
   }[];
   readonly groups: readonly {
     readonly group_id: number;
@@ -38,7 +40,7 @@ export interface ClusterStatus {
 export function explainStatus(status: ClusterStatus): string {
   const parts = [
     `cluster ${status.cluster_id}, as seen by ${status.node_id}\n`,
-    table([['REGION', 'NODE', 'ALIVE', 'URL'], ...nodeRows(status)]),
+    table([['REGION', 'NODE', 'ALIVE', 'URL', 'VERSION'], ...nodeRows(status)]),
     table([
       ['GROUP', 'REGIONS', 'NAMESPACES', 'LEADER', 'TERM', 'COMMIT', 'MEMBER', 'REGION', 'ROLE', 'LAG'],
       ...status.groups.flatMap((group) => groupRows(group, status)),
@@ -63,12 +65,17 @@ function nodeRows({ nodes }: ClusterStatus): readonly Row[] {
   const sorted = [...nodes].sort(
     (left, right) => compare(left.region, right.region) || compare(left.node_id, right.node_id),
   );
-  return sorted.map(({ region, node_id: name, alive, http_url: url }, at) => [
+  return sorted.map(({ region, node_id: name, alive, http_url: url, version }, at) => [
     sorted[at - 1]?.region === region ? '' : region,
     name,
     alive ? 'yes' : 'NO',
     url || '-',
+    alive ? versionText(version) : '-',
   ]);
+}
+
+function versionText(version: string | null = 'unknown'): string {
+  return version ?? '<0.2.0';
 }
 
 function groupRows(group: ClusterStatus['groups'][number], { nodes }: ClusterStatus): readonly Row[] {

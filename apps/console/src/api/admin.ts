@@ -6,6 +6,8 @@ export interface ClusterNode {
   readonly region: string;
   readonly http_url: string;
   readonly alive: boolean;
+  /** `null` if the node is down or older than 0.2.0. Absent if the responding node is older than 0.2.0. */
+  readonly version?: string | null;
 }
 
 export interface Group {

@@ -113,10 +113,16 @@ function NodeCard({ node, cluster }: { node: ClusterNode; cluster: Cluster }) {
         ))}
       </div>
       <small>
-        Leads {replicas.filter(({ state }) => state === 'leader').length} of {count(replicas.length, 'group')}
+        Leads {replicas.filter(({ state }) => state === 'leader').length} of {count(replicas.length, 'group')}{' '}
+        · Version {versionOf(node)}
       </small>
     </article>
   );
+}
+
+function versionOf({ alive, version }: ClusterNode): string {
+  if (!alive || version === undefined) return 'unknown';
+  return version ?? 'before 0.2.0';
 }
 
 function problemOf({ leader, repair, damage, under_replicated }: Group): string {

@@ -5,3 +5,4 @@ export { memoryBudget } from './memory-budget';
 export { capabilityKeyFiles, readCapabilityKeys, readConfig } from './read-config';
 export type { CapabilityKey, LogLevel, ServerConfig, TlsFiles } from './server-config';
 export { StartError } from './start-error';
+export { programVersion } from './version';

@@ -1,5 +1,6 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counter, Registry, collectDefaultMetrics, Gauge } from 'prom-client';
+import { programVersion } from '../config';
 import { EngineMetrics } from './engine-metrics';
 import { OpMetrics } from './op-metrics';
 
@@ -43,6 +44,14 @@ export class ServerMetrics {
   private readonly tokenCounts = new Map<string, Map<string, number>>();
 
   constructor(memoryLimitBytes: number) {
+    new Gauge({
+      name: 'agentstate_build_info',
+      help: 'Always 1; the label is the version of AgentState that the node runs',
+      labelNames: ['version'],
+      // The default would add up the shards of a node.
+      aggregator: 'first',
+      registers: [this.registry],
+    }).set({ version: programVersion() }, 1);
     new Gauge({
       name: 'memory_limit_bytes',
       help: 'Memory that the process may use: the limit of its container, or all memory of the machine',

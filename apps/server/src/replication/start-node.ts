@@ -13,7 +13,7 @@ import {
 } from '#replication';
 import { SYSTEM_CLOCK, SYSTEM_RANDOM } from '#transport';
 import { monotonicFactory } from 'ulid';
-import { memoryBudget, type ServerConfig } from '../config';
+import { memoryBudget, programVersion, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import type { EngineGauges } from '../metrics';
 import { type NodeData, groupsPerShard } from '../storage';
@@ -49,6 +49,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
     bus = await openBus(peers, context);
     const node = await Node.open({
       identity,
+      programVersion: programVersion(),
       identities: storage.identities,
       ...data,
       newSnapshotId: (prefix) => `${prefix}-${ulid()}`,

@@ -21,6 +21,7 @@ export interface ClusterAdminOptions {
   readonly clusterId: string;
   readonly member: MemberId;
   readonly region: string;
+  readonly programVersion: string | undefined;
   /** The members, used until this node has the documents of the nodes. */
   readonly founders: readonly FoundingMember[];
   readonly driver: Driver;
@@ -50,7 +51,7 @@ export class ClusterAdmin implements ClusterOperations {
 
   /** This node's replicas. */
   status(request = NO_BODY): NodeStatus {
-    const { member, region, driver, log, clock, reports } = this.options;
+    const { member, region, programVersion, driver, log, clock, reports } = this.options;
     const replicas = this.replicas();
     const space = driver.isDiskHung ? 'low' : log.space();
     const chosen = [...this.chosenUntilMs].flatMap(([group, ms]) =>
@@ -60,6 +61,7 @@ export class ClusterAdmin implements ClusterOperations {
     return {
       member,
       region,
+      programVersion,
       replicas,
       scrubbed,
       rounds,
@@ -81,7 +83,7 @@ export class ClusterAdmin implements ClusterOperations {
   async view(): Promise<ClusterView> {
     const { clusterId, member, directory } = this.options;
     const statuses = await this.gather();
-    const alive = new Set(statuses.map((status) => status.member));
+    const byMember = new Map(statuses.map((status) => [status.member, status]));
     const replicas = statuses.flatMap((status) =>
       status.replicas.map((replica) => ({ ...replica, member: status.member })),
     );
@@ -95,7 +97,11 @@ export class ClusterAdmin implements ClusterOperations {
     return {
       clusterId,
       member,
-      nodes: this.nodes().map((node) => ({ ...node, alive: alive.has(node.member) })),
+      nodes: this.nodes().map((node) => ({
+        ...node,
+        alive: byMember.has(node.member),
+        programVersion: byMember.get(node.member)?.programVersion,
+      })),
       heavyCallers: statuses.flatMap(({ heavyCallers = [], member }) =>
         heavyCallers.map((one) => ({ member, ...one })),
       ),

@@ -1,13 +1,14 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { BalancerReport, GroupLoad } from '../protocol/balance-reports';
-import type { GroupDamage, HeavyCaller, ReplicaStatus } from '../protocol/node-status';
+import type { GroupDamage, HeavyCaller, NodeStatus, ReplicaStatus } from '../protocol/node-status';
 import type { GroupDocument, NodeDocument } from './documents';
 
 /** The cluster as seen from one node: the stored documents, and the reports of the reachable nodes. */
 export interface ClusterView {
   readonly clusterId: string;
   readonly member: MemberId;
-  readonly nodes: readonly (NodeDocument & { readonly alive: boolean })[];
+  readonly nodes: readonly (NodeDocument &
+    Pick<NodeStatus, 'programVersion'> & { readonly alive: boolean })[];
   readonly groups: readonly GroupView[];
   readonly heavyCallers: readonly (HeavyCaller & { readonly member: MemberId })[];
   /** `undefined` while the meta group has no reachable leader. */

@@ -163,6 +163,7 @@ export class NodeCore implements NodePart {
     const admin = new ClusterAdmin({
       ...base,
       clusterId,
+      programVersion: this.settings.programVersion,
       founders: knownMembers(identity),
       writer,
       reports: (request) =>

@@ -28,6 +28,8 @@ import type { HeavyCaller } from '../protocol/node-status';
 
 export interface NodeOptions {
   readonly identity: NodeIdentity;
+  /** The release of the program, such as `0.2.0`. It is only reported to operators. */
+  readonly programVersion?: string;
   readonly identities: IdentityStore;
   readonly log: LogStore;
   readonly snapshots: SnapshotArchive;

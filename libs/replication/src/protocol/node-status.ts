@@ -65,6 +65,8 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly member: MemberId;
   /** The region that the node was started with. */
   readonly region: string;
+  /** The release that it runs, such as `0.2.0`. Absent from older nodes. */
+  readonly programVersion?: string;
   readonly replicas: readonly ReplicaStatus[];
   /** Whether its files may still contain bytes of removed replicas, or records that a crash has torn. */
   readonly forgetting: boolean;

@@ -35,12 +35,13 @@ export function clusterResponse(
     region: self.region,
     nodes: view.nodes
       .filter(({ state, name }) => state !== 'removed' && shardOf(name) === 0)
-      .map(({ name, region, httpUrl, alive, shards = 1 }) => ({
+      .map(({ name, region, httpUrl, alive, shards = 1, programVersion }) => ({
         node_id: name,
         region,
         http_url: httpUrl,
         alive,
         shards,
+        version: programVersion ?? null,
       })),
     groups: view.groups.map((group) => groupResponse(group, nameOf, alive)),
     heavy_callers: [...view.heavyCallers]

@@ -19,6 +19,14 @@ export class ClusterNodeView {
 
   @ApiProperty({ type: 'integer', example: 1, description: 'Number of its engine processes' })
   shards!: number;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: '0.2.0',
+    description: 'The version of AgentState that it runs; null if it is not alive, or older than 0.2.0',
+  })
+  version!: string | null;
 }
 
 /** A step of the balancer. */
