@@ -114,7 +114,7 @@ from .tokens import TokenLimits, derive_token
 from .watch import AsyncWatch, Watch
 from .work import AsyncWork, AsyncWorkHandler, Work, WorkHandler, WorkResult
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 __all__ = [
     "AgentStateError",

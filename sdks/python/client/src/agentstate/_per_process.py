@@ -1,4 +1,4 @@
-"""Only for agentstate-langgraph 0.1.0, which imports this module and accepts every client before 0.2."""
+"""Only for agentstate-langgraph 0.1.0, which imports this module. pip can upgrade the client without it."""
 
 from ._concurrency.per_process import PerProcess
 
