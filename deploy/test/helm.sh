@@ -6,8 +6,8 @@
 # every alert must link to an existing section of the troubleshooting page. pod.py runs the documented commands
 # with the variables and files of a pod.
 #
-# Missing tools are compiled from their Go modules. The schemas come from a Python package and from the Go modules that
-# define the resources. Only Go's caches remain afterwards.
+# Missing tools come from conda-forge, or are compiled from their Go modules. The schemas come from a Python package and
+# from the Go modules that define the resources. Only caches remain afterwards.
 set -Eeuo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -30,18 +30,23 @@ fail() {
   exit 1
 }
 
-# Compiles a program if it isn't installed.
+# Compiles a program if it isn't installed. Optimizing it would take longer than it runs.
 tool() {
   local name=$1 module=$2
   if command -v "$name" >/dev/null; then return; fi
   log "compiling $name"
-  GOBIN=$WORK/bin go install "$module" 2>"$WORK/$name.log" || { cat "$WORK/$name.log"; fail "failed to compile $name"; }
+  GOBIN=$WORK/bin go install -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' "$module" 2>"$WORK/$name.log" ||
+    { cat "$WORK/$name.log"; fail "failed to compile $name"; }
 }
 
 # Prints the source folder of a Go module.
 module_folder() { go mod download -json "$1" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p'; }
 
-export PATH="$WORK/bin:/usr/local/go/bin:$PATH"
+export PATH="$WORK/bin:$WORK/conda/bin:/usr/local/go/bin:$PATH"
+if ! command -v helm >/dev/null && command -v micromamba >/dev/null; then
+  micromamba create --quiet --yes --prefix "$WORK/conda" --channel conda-forge 'kubernetes-helm>=3.19,<4' ||
+    log "failed to install helm from conda-forge"
+fi
 tool helm "helm.sh/helm/v3/cmd/helm@$HELM_VERSION"
 tool kubeconform "github.com/yannh/kubeconform/cmd/kubeconform@$KUBECONFORM_VERSION"
 

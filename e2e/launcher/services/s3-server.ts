@@ -7,6 +7,8 @@ import { until } from '../../../tools/launcher/until';
 
 const PROGRAMS = path.join(homedir(), 'go/bin');
 const PACKAGE = 'github.com/versity/versitygw/cmd/versitygw@v1.8.0';
+/** Optimizing the server would take longer than it runs. */
+const QUICK_BUILD = ['-gcflags=all=-N -l -dwarf=false', '-ldflags=-s -w'];
 /** Building the server takes several minutes on a small machine. */
 export const INSTALL_TIMEOUT_MS = 1_800_000;
 
@@ -15,7 +17,10 @@ export function s3Program(): string {
   const program = path.join(PROGRAMS, 'versitygw');
   if (existsSync(program)) return program;
   try {
-    execFileSync('go', ['install', PACKAGE], { env: { ...process.env, GOBIN: PROGRAMS }, stdio: 'pipe' });
+    execFileSync('go', ['install', ...QUICK_BUILD, PACKAGE], {
+      env: { ...process.env, GOBIN: PROGRAMS },
+      stdio: 'pipe',
+    });
   } catch (cause) {
     throw new Error(`versitygw could not be built. Install Go, and run: go install ${PACKAGE}`, { cause });
   }
