@@ -70,11 +70,15 @@ function describeAdapters(newest: Interpreter): void {
   runningChecks(() => {
     test('README: Python', () => repository.followReadme('Python'));
 
-    test('the client installs from git', async () => {
+    test.each([
+      ['how-to/use-the-sdks', 'agentstate', undefined],
+      ['frameworks/deepagents', 'agentstate_langgraph, deepagents', 'langgraph/tests/requirements.txt'],
+    ])('%s: installation from git', async (guide, module, pinned) => {
       const empty = await Project.temporary(scratch);
       await uv(empty, 'venv', '--seed', '--python', newest.program);
-      await repository.install(empty, 'how-to/use-the-sdks', 'python', empty.path(PYTHON));
-      await empty.run(PYTHON, ['-c', 'import agentstate']);
+      if (pinned) await uv(empty, 'pip', 'install', '--requirements', path.join(SDKS, pinned));
+      await repository.install(empty, guide, 'python', empty.path(PYTHON));
+      await empty.run(PYTHON, ['-c', `import ${module}`]);
     });
   });
 
