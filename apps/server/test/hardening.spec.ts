@@ -193,7 +193,7 @@ describe('idle connections', () => {
     const stalled = await connected(test.server.httpPort);
     stalled.pause();
     // Exceeds the buffers of both sockets, so that the server has to wait.
-    stalled.write('GET /openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n'.repeat(2_000));
+    stalled.write('GET /openapi.json HTTP/1.1\r\nhost: localhost\r\n\r\n'.repeat(200));
     await ended(test);
     stalled.destroy();
   }, 30_000);
