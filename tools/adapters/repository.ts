@@ -74,8 +74,8 @@ export class Repository {
       REPOSITORY: `file://${copy.folder}`,
       npm_config_cache: copy.folder,
       npm_config_prefer_offline: 'true',
-      // `npm test` passes on the repository's own settings.
-      npm_config_ignore_scripts: 'false',
+      // `npm test` passes on the repository's setting. A user has none, and any value would override the clone's .npmrc.
+      npm_config_ignore_scripts: undefined,
     };
   }
 }
