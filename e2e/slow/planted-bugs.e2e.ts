@@ -5,9 +5,10 @@ import { SIMULATED_BUGS, type SimulatedBug } from '#testkit';
 const SIMULATOR = path.join(__dirname, '../../dist/libs/testkit/src/simulator/run.js');
 /** Most bugs are found within ten seeds. The search for the others starts near their last known seed. */
 const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
-  readIndexSkipTermCheck: 11,
-  skipLastRows: 14,
-  tendFrozen: 14,
+  commitOlderTerm: 37,
+  readIndexSkipTermCheck: 24,
+  skipLastRows: 20,
+  tendFrozen: 20,
 };
 
 /**
