@@ -6,6 +6,7 @@ import { AppModule } from './app.module';
 import { type ServerConfig, configWarnings, readConfig } from './config';
 import { consoleFiles, consoleUrl } from './edge/console-files';
 import { Edge } from './edge/edge';
+import { refuseGlobalEnhancers } from './edge/nest-enhancers';
 import { serveResourceMetadata } from './edge/resource-metadata';
 import { type Logger, NestLogger, createLogger } from './logging';
 import { Pipeline } from './pipeline';
@@ -102,6 +103,7 @@ async function createApplication(
   void servers.fastify.register(consoleFiles);
   serveResourceMetadata(servers.fastify, edge.config.oidcIssuers);
   await nest.init();
+  refuseGlobalEnhancers(nest);
   await servers.fastify.ready();
   return nest;
 }

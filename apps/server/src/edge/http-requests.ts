@@ -12,6 +12,7 @@ import type { Lifecycle } from '../process/lifecycle';
 import { Cors } from './cors';
 import { BodiesInProgress, HttpBody } from './http-bodies';
 import { LocalRequests } from './local-requests';
+import { refuseEnhancers } from './nest-enhancers';
 import { RouteTable } from './route-table';
 import type { UnsentResponses } from './unsent-responses';
 
@@ -123,6 +124,7 @@ export class HttpRequests implements ExceptionFilter {
       return;
     }
     const { rules, controller, handler } = config.declared;
+    if (controller) refuseEnhancers(controller, handler);
     const handle = handler.bind(controller && instanceOf(controller));
     const served = pipeline.add(String(method), url, rules, handle);
     options.config = { ...config, served };
