@@ -1,4 +1,4 @@
-import { TestAuthority, hasOpenssl } from '#testkit';
+import { TestAuthority, describeTls } from '#testkit';
 import { createServer } from 'node:https';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -34,5 +34,4 @@ async function untrustedCertificate(): Promise<void> {
   }
 }
 
-if (hasOpenssl()) test('an untrusted certificate names the setting that trusts it', untrustedCertificate);
-else test.skip('left out: openssl is not installed', untrustedCertificate);
+describeTls('an untrusted certificate', () => test('names the setting that trusts it', untrustedCertificate));

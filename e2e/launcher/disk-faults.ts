@@ -1,5 +1,6 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { appendFile, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { crc32 } from 'node:zlib';
@@ -86,18 +87,20 @@ export async function tearLogTail(dataDir: string): Promise<void> {
   }
 }
 
-/** A small file system for one node, if this user is allowed to mount one. */
+/** Like `test`, for a test that mounts a `SmallDisk`. It is skipped if this user is not allowed to. */
+export function testWithMount(name: string, body: () => Promise<void>): void {
+  const probe = spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'tmpfs', os.tmpdir()]);
+  if (probe.status === 0) test(name, body);
+  else test.skip(`left out: this user cannot mount a file system: ${name}`, body);
+}
+
+/** A small file system for one node. */
 export class SmallDisk {
   private constructor(readonly folder: string) {}
 
-  /** Returns `undefined` if mounting is not allowed. */
-  static async mount(folder: string, sizeMiB: number): Promise<SmallDisk | undefined> {
-    try {
-      await run('mount', ['-t', 'tmpfs', '-o', `size=${sizeMiB}m`, 'tmpfs', folder]);
-      return new SmallDisk(folder);
-    } catch {
-      return undefined;
-    }
+  static async mount(folder: string, sizeMiB: number): Promise<SmallDisk> {
+    await run('mount', ['-t', 'tmpfs', '-o', `size=${sizeMiB}m`, 'tmpfs', folder]);
+    return new SmallDisk(folder);
   }
 
   /** Fills the disk until only this much space is free. */

@@ -13,7 +13,7 @@ import { seededRandom } from '#testkit';
 import { Scratch } from '../../tools/launcher/scratch';
 import { agentstate, dumped, type CommandResult } from '../launcher/agentstate';
 import { contents, files, flipBit } from '../launcher/data-folder';
-import { SmallDisk } from '../launcher/disk-faults';
+import { SmallDisk, testWithMount } from '../launcher/disk-faults';
 import { RestorableFolder, SMALL_SEGMENTS } from '../launcher/restores/restorable-folder';
 
 const SEED = Number(process.env['BAD_INPUT_SEED'] ?? 20261127);
@@ -223,14 +223,10 @@ describe('restore', () => {
     expect(await server.stop()).toEqual({ code: 0, signal: null });
   });
 
-  test('no space for the copy', async () => {
+  testWithMount('no space for the copy', async () => {
     const mountPoint = path.join(await scratch.folder(), 'small');
     mkdirSync(mountPoint);
     const disk = await SmallDisk.mount(mountPoint, DISK_MIB);
-    if (disk === undefined) {
-      console.warn('skipped: a small disk is needed, but this user cannot mount file systems');
-      return;
-    }
     try {
       const dataDir = path.join(mountPoint, 'data');
       await cp(folder.dataDir, dataDir, { recursive: true });

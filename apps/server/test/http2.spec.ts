@@ -7,7 +7,7 @@ import {
   type SecureClientSessionOptions,
 } from 'node:http2';
 import * as tls from 'node:tls';
-import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
+import { type IssuedCertificate, TestAuthority, describeTls } from '#testkit';
 import { until } from '../../../tools/launcher/until';
 import type { RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
@@ -17,7 +17,6 @@ import { startTestServer, type TestServer } from './test-server';
 // Goal: HTTPS listeners serve HTTP/2 like HTTP/1.1, and one connection can't exhaust the server.
 // Method: a real server, and Node's HTTP/2 client. `tls.spec.ts` covers HTTP/1.1 on the same listeners.
 
-const describeTls = hasOpenssl() ? describe : describe.skip;
 const NS = '/v1/agent%3A%2F%2Fdemo';
 
 const FrameType = { headers: 1, reset: 3, settings: 4, goAway: 7 } as const;

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { Agent } from 'node:http';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { Node } from '#replication';
-import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
+import { type IssuedCertificate, TestAuthority, describeTls } from '#testkit';
 import { freePorts } from '../../../tools/launcher/free-ports';
 import { until } from '../../../tools/launcher/until';
 import { type RunningServer, serve } from '../src/bootstrap';
@@ -173,7 +173,7 @@ describe('a failed start', () => {
   });
 });
 
-(hasOpenssl() ? describe : describe.skip)('a starting node with TLS', () => {
+describeTls('a starting node with TLS', () => {
   let authority: TestAuthority;
   let certificate: IssuedCertificate;
   beforeAll(() => {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'node:net';
 import * as tls from 'node:tls';
-import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
+import { type IssuedCertificate, TestAuthority, describeTls } from '#testkit';
 import type { RunningServer } from '../src/bootstrap';
 import { SERVER_LIMITS } from '../src/config/server-limits';
 import { send, startTestServer } from './test-server';
@@ -11,8 +11,6 @@ import { send, startTestServer } from './test-server';
 // Goal: HTTPS works with valid files, errors for invalid files are specific, client certificates are enforced, and
 // changed files are reloaded without closing connections.
 // Method: a real server with certificates created by openssl for this run.
-
-const describeTls = hasOpenssl() ? describe : describe.skip;
 
 describeTls('TLS for clients', () => {
   let ours: TestAuthority;

@@ -74,7 +74,7 @@ function outcomeOf(testCase: DataDrivenCase, tracker: Tracker, lastIndex: number
 describe("etcd/raft's configuration cases", () => {
   const folder = sharedFolder('raft-testdata/confchange', __dirname);
   if (folder === undefined) {
-    it('are skipped without the folder shared/raft-testdata', () => undefined);
+    it.skip('left out: there is no folder shared/raft-testdata', () => undefined);
     return;
   }
   let cases = 0;

@@ -110,7 +110,7 @@ function runCase(testCase: DataDrivenCase): string {
 describe("etcd/raft's quorum cases", () => {
   const folder = sharedFolder('raft-testdata/quorum', __dirname);
   if (folder === undefined) {
-    it('are skipped without the folder shared/raft-testdata', () => undefined);
+    it.skip('left out: there is no folder shared/raft-testdata', () => undefined);
     return;
   }
   let cases = 0;

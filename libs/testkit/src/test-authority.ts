@@ -1,16 +1,12 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Whether `openssl` is installed, which issues the certificates. */
-export function hasOpenssl(): boolean {
-  try {
-    execFileSync('openssl', ['version'], { stdio: 'ignore' });
-    return true;
-  } catch {
-    return false;
-  }
+/** Like `describe`, for tests that need certificates. Without `openssl`, which issues them, the tests are skipped. */
+export function describeTls(name: string, define: () => void): void {
+  if (spawnSync('openssl', ['version']).status === 0) describe(name, define);
+  else describe.skip(`left out: openssl is not installed: ${name}`, define);
 }
 
 /** A certificate, its key and its authority as PEM text, and the paths of their files. */

@@ -268,15 +268,18 @@ describe('strangers', () => {
 
   // Other systems have only one loopback address.
   const onLinux = process.platform === 'linux' ? test : test.skip;
-  onLinux('an address with many connections does not evict those of other addresses', async () => {
-    const clock = new SimClock();
-    const one = await start(1, { clock, limits: { unauthenticatedConnections: 3 } });
-    const lone = await dialRaw(one, '127.0.0.2');
-    const many: { closed: () => boolean }[] = [];
-    for (let count = 0; count < 6; count++) many.push(await dialRaw(one, '127.0.0.3'));
-    await until('the others are evicted', () => many.filter(({ closed }) => closed()).length === 4);
-    expect(lone.closed()).toBe(false);
-  });
+  onLinux(
+    'only on Linux: an address with many connections does not evict those of other addresses',
+    async () => {
+      const clock = new SimClock();
+      const one = await start(1, { clock, limits: { unauthenticatedConnections: 3 } });
+      const lone = await dialRaw(one, '127.0.0.2');
+      const many: { closed: () => boolean }[] = [];
+      for (let count = 0; count < 6; count++) many.push(await dialRaw(one, '127.0.0.3'));
+      await until('the others are evicted', () => many.filter(({ closed }) => closed()).length === 4);
+      expect(lone.closed()).toBe(false);
+    },
+  );
 
   test('an authenticated peer that sends an invalid or unexpected frame is disconnected and counted', async () => {
     const injected: [Buffer, string][] = [

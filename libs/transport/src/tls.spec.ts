@@ -2,15 +2,13 @@ import { connect } from 'node:net';
 import * as tls from 'node:tls';
 
 import { memberId } from '#contracts';
-import { SimClock, TestAuthority, hasOpenssl } from '#testkit';
+import { SimClock, TestAuthority, describeTls } from '#testkit';
 
 import { SECRET, TestNode, startCluster, until } from '../testing/test-node';
 import type { TlsMaterial, TransportCredentials } from './options';
 
 // Goal: with TLS, both dialer and acceptor accept only certificates signed by the cluster's authority.
 // Method: authorities generated with openssl for this run. Without openssl these tests are skipped.
-
-const describeTls = hasOpenssl() ? describe : describe.skip;
 
 describeTls('tls', () => {
   let ours: TestAuthority;

@@ -2,14 +2,12 @@ import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import pino from 'pino';
-import { type IssuedCertificate, TestAuthority, hasOpenssl } from '#testkit';
+import { type IssuedCertificate, TestAuthority, describeTls } from '#testkit';
 import { ReloadingTls } from './tls';
 
 // Goal: changed files take effect if they match each other; otherwise the current ones stay in use and the log says
 // why.
 // Method: real files and certificates, polled every few milliseconds; log lines signal when to continue.
-
-const describeTls = hasOpenssl() ? describe : describe.skip;
 
 describeTls('ReloadingTls', () => {
   let authority: TestAuthority;

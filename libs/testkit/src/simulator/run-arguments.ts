@@ -17,7 +17,7 @@ export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [
   --seeds N    number of seeds to run (default 1)
   --seed S     first seed (default 1)
   --steps K    events with faults in each run (default ${STEPS_DEFAULT})
-  --seconds T  start no seed after T seconds
+  --seconds T  start no seed after T seconds, and report the others as skipped
   --distant    regions are far apart: leaders follow their callers and serve reads under leases
   --bug NAME   plant a bug, to check that the simulator finds it: ${SIMULATED_BUGS.join(', ')}
 `;

@@ -11,7 +11,7 @@ const PROGRESS_EVERY_MS = 10_000;
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Runs seeds in worker processes. Resolves with the exit code: 0 if all passed, otherwise 1. */
+/** Runs seeds in worker processes. Resolves with the exit code: 1 if a seed failed, otherwise 0. */
 function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: RunArguments): Promise<number> {
   const startedMs = Date.now();
   // The first seeds usually find a planted bug. A second worker, or inlining, would cost more CPU time than it saves.
@@ -25,14 +25,16 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: Run
   const isTimeUp = (): boolean => Date.now() - startedMs >= limit * 1000;
   const seconds = (): string => ((Date.now() - startedMs) / 1000).toFixed(0);
   const progress = setInterval(() => {
-    print(`  .. ${passed + failed.length} of ${seeds} seeds, ${failed.length} failed, ${seconds()} s`);
+    print(
+      `  .. ${passed + undecided + failed.length} of ${seeds} seeds, ${failed.length} failed, ${seconds()} s`,
+    );
   }, PROGRESS_EVERY_MS);
 
   const report = (result: SeedResult): void => {
     totalSteps += result.steps;
     if (result.failure === undefined) {
-      passed++;
       if (result.undecided) undecided++;
+      else passed++;
       return;
     }
     failed.push(result.seed);
@@ -80,14 +82,14 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: Run
   );
   return Promise.all(workers).then(() => {
     clearInterval(progress);
+    print(`${totalSteps} steps in ${seconds()} s`);
     if (undecided > 0)
       print(`${undecided} histories exceeded the limit of the linearizability checker and were not decided`);
-    print(`${totalSteps} steps in ${seconds()} s`);
     if (failed.length > 0) print(`failed seeds: ${failed.sort((a, b) => a - b).join(' ')}`);
-    const missing = seeds - passed - failed.length;
+    const missing = seeds - passed - undecided - failed.length;
     if (missing > 0)
       print(`${missing} of ${seeds} seeds were not started${isTimeUp() ? ' within the time limit' : ''}`);
-    print(`${passed} passed, ${failed.length} failed`);
+    print(`${passed} passed, ${failed.length} failed, ${missing + undecided} skipped`);
     return failed.length === 0 && (missing === 0 || isTimeUp()) ? 0 : 1;
   });
 }
