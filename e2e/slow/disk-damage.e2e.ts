@@ -13,7 +13,8 @@ import { membership } from '../launcher/membership';
 import { place } from '../launcher/namespace-admin';
 import { admin, takeSnapshot } from '../launcher/restores/snapshots';
 
-const SEEDS = (process.env['DAMAGE_SEEDS'] ?? '1-7').split(',').flatMap((range) => {
+/** The default has each shape, and each kind of file. Most kinds use a single node, which is the quickest shape. */
+const SEEDS = (process.env['DAMAGE_SEEDS'] ?? '1-5,9,13,25,29,37,41').split(',').flatMap((range) => {
   const [first = 1, last = first] = range.split('-').map(Number);
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 });
@@ -30,10 +31,10 @@ const FILE_KINDS = [
   /\/MANIFEST-/,
   /^groups\/\d+\/CURRENT$/,
   /^snapshots\//,
-  /^wal\/(end-|next)/,
+  /^wal\/end-/,
   /\.wal$/,
   /^groups\/\d+\/\d+\/(CURRENT|IDENTITY|LOCK|OPTIONS|\d+\.log)/,
-  /owner$|^incarnation$/,
+  /owner$|^incarnation$|^wal\/next/,
   /./,
 ];
 const ENVIRONMENT = { WRITE_BUFFER_BYTES: '16MiB', WAL_SEGMENT_BYTES: '1MiB' };
@@ -175,6 +176,8 @@ async function checkSeed(seed: number, fixed: Choices = {}): Promise<void> {
     for (const node of victims) {
       const all = await filesIn(node.dataDir);
       const ofKind = all.filter((file) => FILE_KINDS[(seed - 1) % FILE_KINDS.length]?.test(file));
+      // Only a random seed may find no file of its kind, for example no snapshot on a second victim.
+      if (!process.env['DAMAGE_SEEDS']) expect(ofKind).not.toEqual([]);
       const files = ofKind.length > 0 ? ofKind : all;
       // The newest file, and the end of a file, are the hardest to tell from a crash.
       const file = (random(2) === 0 ? files.at(-1) : files[random(files.length)]) as string;
