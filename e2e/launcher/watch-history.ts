@@ -5,6 +5,7 @@ import { Client } from './client';
 import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
 import { readWatch, type ReceivedEvent, Watcher, type WatchEvent } from './watcher';
+import { random } from './random';
 
 /** Object that marks the end of a history when it is read. It is written more than once. */
 const LAST_ID = 'last';
@@ -19,7 +20,7 @@ export function watchCluster(
 ): Watcher {
   const watcher = new Watcher(() => {
     const candidates = nodes();
-    return new Client(candidates[Math.floor(Math.random() * candidates.length)]!.url, ns);
+    return new Client(candidates[Math.floor(random() * candidates.length)]!.url, ns);
   }, FROM_FIRST);
   cluster.atEnd(() => void watcher.stop());
   return watcher;

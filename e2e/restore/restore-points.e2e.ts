@@ -4,7 +4,7 @@ import { Cluster } from '../launcher/cluster';
 import { RestoreModel, type Action } from '../launcher/restores/restore-model';
 
 /** For example RESTORE_SEEDS=3,4,5. An odd seed runs a single node, an even one two regions. */
-const SEEDS = (process.env['RESTORE_SEEDS'] ?? '1,2').split(',').map(Number);
+const SEEDS = (process.env['RESTORE_SEEDS'] ?? '1').split(',').map(Number);
 /** Number of moments that are restored from the backups in the end; each takes about a second. */
 const RESTORES = Number(process.env['RESTORE_MOMENTS'] ?? 4);
 

@@ -1,13 +1,15 @@
-import { randomInt } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
+import { seededRandom } from '#testkit';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { pick } from '../launcher/recording/node-choice';
+import { SEED } from '../launcher/random';
 import { RecordedClients } from '../launcher/recording/recorded-clients';
 import { checkWatchers, watchCluster } from '../launcher/watch-history';
 
 const NS = 'agent://chaos';
-const DURATION_MS = 60_000;
+const ROUNDS = Number(process.env['CHAOS_ROUNDS'] ?? 1);
+/** The clients draw from another generator, so their timing doesn't change the faults. */
+const randomInt = seededRandom(SEED);
 
 type Fault = (cluster: Cluster, node: ClusterNode, other: ClusterNode) => Promise<void>;
 
@@ -46,24 +48,24 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 };
 
 /**
- * Goal: find failures that no specific test covers. Method: random faults, one after another, for a minute under load.
+ * Goal: find failures that no specific test covers. Method: under load, each fault once in a round, in a random order.
  */
-describe('a cluster with random faults', () => {
+describe(`a cluster with random faults (SEED=${SEED})`, () => {
   test('loses no data and returns correct responses', async () => {
     await Cluster.with({ nodes: 3 }, async (cluster) => {
       const clients = new RecordedClients(cluster, { ns: NS, clients: 10, agents: 4, keys: 40 });
       const watchers = [1, 2, 3].map(() => watchCluster(cluster, NS));
       const done: string[] = [];
-      const endMs = performance.now() + DURATION_MS;
+      const faults = Array.from({ length: ROUNDS }, () => Object.entries(FAULTS)).flat();
       try {
-        while (performance.now() < endMs) {
+        while (faults.length > 0) {
           await clients.writes(100);
-          const [name = '', fault] = pick(Object.entries(FAULTS));
+          const [name, fault] = faults.splice(randomInt(faults.length), 1)[0]!;
           // Half of the faults hit the leader, where most can go wrong.
-          const node = randomInt(2) === 0 ? await cluster.leader() : pick(cluster.nodes);
-          const other = pick(cluster.others(node));
+          const node = randomInt(2) === 0 ? await cluster.leader() : cluster.nodes[randomInt(3)]!;
+          const other = cluster.others(node)[randomInt(2)]!;
           done.push(`${name} ${node.name}/${other.name}`);
-          await clients.pace.atFullSpeed(async () => fault?.(cluster, node, other));
+          await clients.pace.atFullSpeed(() => fault(cluster, node, other));
         }
         await cluster.ready();
         expect(await clients.check()).toEqual([]);

@@ -3,6 +3,7 @@ import path from 'node:path';
 import { Client } from '../../sdks/typescript/client/src';
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
+import { random } from '../launcher/random';
 
 const NS = 'agent://factory';
 const TASKS = 5_000;
@@ -10,6 +11,7 @@ const TASKS_PER_BATCH = 125;
 const PROCESSES = 10;
 const WORKERS_PER_PROCESS = 20;
 const KILLS = 12;
+const CLAIM_WAIT_MS = 50_000;
 const PATIENCE_MS = 300_000;
 const WORKERS = path.join(__dirname, 'workers.mjs');
 
@@ -46,7 +48,7 @@ test('200 workers complete 5,000 tasks once while workers and nodes are killed',
     })();
     for (let kill = 1; kill <= KILLS; kill++) {
       await until('more tasks to be done', () => done.size >= (kill * TASKS) / (KILLS + 2), PATIENCE_MS);
-      processes.splice(Math.floor(Math.random() * processes.length), 1)[0]?.kill('SIGKILL');
+      processes.splice(Math.floor(random() * processes.length), 1)[0]?.kill('SIGKILL');
       startWorkers();
       if (kill % 3 === 0) await (await cluster.leader()).restart();
     }
@@ -58,10 +60,13 @@ test('200 workers complete 5,000 tasks once while workers and nodes are killed',
     expect(repeated).toEqual([]);
     expect(await tasks.query({ type: 'task' }).all()).toEqual([]);
 
-    // Idle workers wait. Within the time of these writes, the wait of each may end once.
+    // Writes don't wake idle workers: each claims again only when its wait has ended.
+    const startMs = performance.now();
     const before = await claims(endpoints);
     for (let write = 0; write < 1_000; write++) await client.put('agent://other', { id: 'x', body: write });
-    expect((await claims(endpoints)) - before).toBeLessThanOrEqual(PROCESSES * WORKERS_PER_PROCESS);
+    const claimed = (await claims(endpoints)) - before;
+    const waits = Math.ceil((performance.now() - startMs) / CLAIM_WAIT_MS);
+    expect(claimed).toBeLessThanOrEqual(waits * PROCESSES * WORKERS_PER_PROCESS);
   });
 }, 900_000);
 

@@ -2,6 +2,7 @@ import { Client, type Mirror, type MirrorOptions, type Namespace } from '../../s
 import { until } from '../../tools/launcher/until';
 import { Cluster } from '../launcher/cluster';
 import { pick } from '../launcher/recording/node-choice';
+import { random } from '../launcher/random';
 
 const NS = 'agent://live';
 const IDS = Array.from({ length: 40 }, (_, at) => `${at % 2 === 0 ? 'a' : 'b'}-${at}`);
@@ -42,10 +43,10 @@ test('live queries survive the death of the leader', async () => {
       const tasks = clientOf(writer % urls.length, false);
       while (!isStopping) {
         const id = pick(IDS);
-        const isDeletion = Math.random() < 0.2;
-        const body = { n: Math.floor(Math.random() * 10) };
+        const isDeletion = random() < 0.2;
+        const body = { n: Math.floor(random() * 10) };
         const object = { id, body, type: pick(['task', 'note']), tags: { state: pick(['open', 'done']) } };
-        const ttl = Math.random() < 0.1 ? { ttl_seconds: 1 } : {};
+        const ttl = random() < 0.1 ? { ttl_seconds: 1 } : {};
         // The object may not exist, and a repeated deletion may already have happened.
         if (isDeletion) await tasks.delete(id).catch(() => undefined);
         else await tasks.put({ ...object, ...ttl });

@@ -1,4 +1,5 @@
 import type { ClusterNode } from '../cluster-node';
+import { random } from '../random';
 
 /** A client avoids a node after a response that took longer than this. */
 const SLOW_MS = 1_000;
@@ -39,13 +40,13 @@ export class NodeChoice {
       (node) => node !== this.failed && (this.avoidedUntilMs.get(node) ?? 0) < performance.now(),
     );
     const isGood = this.current !== undefined && available.includes(this.current);
-    if (isGood && Math.random() >= MOVE_CHANCE) return this.current as ClusterNode;
+    if (isGood && random() >= MOVE_CHANCE) return this.current as ClusterNode;
     return pick(available.length > 0 ? available : nodes);
   }
 }
 
 export function pick<Item>(items: readonly Item[]): Item {
-  const item = items[Math.floor(Math.random() * items.length)];
+  const item = items[Math.floor(random() * items.length)];
   if (item === undefined) throw new Error('cannot pick from an empty list');
   return item;
 }

@@ -15,6 +15,7 @@ import { type NodeChoice, pick } from './node-choice';
 import type { NodeRequest, NodeRequests, Reply } from './node-requests';
 import type { Pace } from '../pace';
 import type { RecordedHistory } from './recorded-history';
+import { random } from '../random';
 
 export interface RecordedAgentOptions {
   readonly name: string;
@@ -83,7 +84,7 @@ export class RecordedAgent {
     const key = pick(LEASES);
     const token = this.someToken(key);
     const holds = token !== undefined && !this.notHeld.has(key);
-    const dice = Math.random();
+    const dice = random();
     if (dice < 0.3) return this.write(this.someOperations());
     if (dice < 0.35) return this.readLease(key);
     if (token !== undefined && dice < (holds ? 0.8 : 0.5))
@@ -96,16 +97,16 @@ export class RecordedAgent {
   /** Returns one to three operations on different objects. */
   private someOperations(): readonly Operation[] {
     const { name, ids, history } = this.options;
-    const first = Math.floor(Math.random() * ids.length);
+    const first = Math.floor(random() * ids.length);
     return Array.from({ length: pick([1, 2, 2, 3]) }, (_, at): Operation => {
       const id = ids[(first + at) % ids.length] as string;
       const newest = history.newest.get(id);
-      const onNewest = newest !== undefined && Math.random() < 0.4 ? { ifMatch: newest as CommitSeq } : {};
-      const dice = Math.random();
+      const onNewest = newest !== undefined && random() < 0.4 ? { ifMatch: newest as CommitSeq } : {};
+      const dice = random();
       if (dice < 0.15) return { op: 'check', id, ...onNewest };
       if (dice < 0.25) return { op: 'delete', id, ...onNewest };
       const bodyJson = JSON.stringify(`${name}-${this.asked}`);
-      const condition = Math.random() < 0.05 ? { ifNoneMatch: true } : onNewest;
+      const condition = random() < 0.05 ? { ifNoneMatch: true } : onNewest;
       return { op: 'put', id, type: 'object', bodyJson, tags: {}, parents: [], ...condition };
     });
   }
@@ -181,7 +182,7 @@ export class RecordedAgent {
   }
 
   private lost(key: string): void {
-    if (Math.random() >= IGNORED_LOSS_SHARE) this.notHeld.add(key);
+    if (random() >= IGNORED_LOSS_SHARE) this.notHeld.add(key);
   }
 
   private async readLease(key: string): Promise<void> {
@@ -200,13 +201,13 @@ export class RecordedAgent {
   /** Returns a token of a lease, usually the newest one. */
   private someToken(key: string): number | undefined {
     const tokens = this.tokens.get(key) ?? [];
-    return tokens.length > 0 && Math.random() < OLD_TOKEN_SHARE ? pick(tokens) : tokens.at(-1);
+    return tokens.length > 0 && random() < OLD_TOKEN_SHARE ? pick(tokens) : tokens.at(-1);
   }
 
   /** Sends a command. With an idempotency key, it is repeated until there is a response, and sometimes once more. */
   private async send({ what, request, onResponse, onNoEffect }: AskedCommand): Promise<void> {
     const { name, choice, history, isOver } = this.options;
-    const isKeyed = Math.random() < KEYED_SHARE;
+    const isKeyed = random() < KEYED_SHARE;
     const key: Record<string, string> = isKeyed ? { 'idempotency-key': `${name}-${this.asked}` } : {};
     const first = new FirstResponse();
     let isOpen = false;
@@ -221,7 +222,7 @@ export class RecordedAgent {
       );
       if (typeof outcome === 'string') {
         isOpen ||= outcome === 'unknown';
-        isRepeated = isKeyed && (outcome === 'unknown' || Math.random() < RETRY_SHARE);
+        isRepeated = isKeyed && (outcome === 'unknown' || random() < RETRY_SHARE);
         await delay(REFUSED_PAUSE_MS);
         continue;
       }
@@ -230,7 +231,7 @@ export class RecordedAgent {
       const fault = first.faultOf(outcome);
       if (fault !== undefined) history.addFault(`${name}-${this.asked} ${fault}`);
       if (isFirst) onResponse(outcome);
-      isRepeated = isKeyed && Math.random() < REPEAT_SHARE;
+      isRepeated = isKeyed && random() < REPEAT_SHARE;
     }
     if (!first.isKnown && !isOpen) onNoEffect();
   }

@@ -10,6 +10,7 @@ import { RecordedAgent } from './recorded-agent';
 import { RecordedHistory } from './recorded-history';
 import { type Outcome, RecordedSdk } from './recorded-sdk';
 import { readHistory, writeLast } from '../watch-history';
+import { random } from '../random';
 
 export interface RecordedClientsOptions {
   readonly ns: string;
@@ -174,7 +175,7 @@ export class RecordedClients {
 
   private operation(): ObjectInput {
     const id = pick(this.keys);
-    const kind = Math.random();
+    const kind = random();
     if (kind < 0.35) return { op: 'get', id };
     if (kind < 0.42) return { op: 'delete', id };
     const value = JSON.stringify(`v${++this.values}`);

@@ -10,5 +10,6 @@ test('the digest of data in parts is that of Node', () => {
       for (const part of data) digest.update(part);
       expect(digest.digest()).toBe(createHash('sha256').update(Buffer.concat(data)).digest('hex'));
     }),
+    { seed: Number(process.env['PROPERTY_SEED'] ?? 1) },
   );
 });
