@@ -14,6 +14,18 @@ module.exports = {
   // Only ends hanging tests. Machines in CI can be several times slower than usual.
   testTimeout: 60_000,
   testMatch: ['**/*.spec.ts'],
+  // tools/checks counts the tests in this report.
+  reporters: process.env.TEST_REPORTS && [
+    'default',
+    [
+      'jest-junit',
+      {
+        outputDirectory: process.env.TEST_REPORTS,
+        classNameTemplate: '{filepath}',
+        reportTestSuiteErrors: 'true',
+      },
+    ],
+  ],
   moduleNameMapper: {
     '^@harperfast/rocksdb-js$': '<rootDir>/tools/jest/rocksdb.cjs',
     '^#client$': '<rootDir>/sdks/typescript/client/src/index.ts',
@@ -28,7 +40,7 @@ module.exports = {
   transformIgnorePatterns: ['/node_modules/(?!content-disposition/|watr/)'],
   transform: {
     '^.+\\.[tj]s$': [
-      '<rootDir>/tools/jest/transformer.cjs',
+      '@swc/jest',
       {
         jsc: {
           target: 'es2023',

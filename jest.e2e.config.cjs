@@ -3,7 +3,6 @@ module.exports = {
   ...require('./jest.config.cjs'),
   roots: ['<rootDir>/e2e', '<rootDir>/tools/docs', '<rootDir>/tools/adapters'],
   testMatch: ['**/*.e2e.ts'],
-  testPathIgnorePatterns: ['/node_modules/', '<rootDir>/e2e/slow/'],
   maxWorkers: 2,
-  testTimeout: 240_000,
+  testTimeout: 300_000,
 };

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
-import { appendFile, mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { expectOutput, type ProgramInDocument } from '../docs/program-output';
 import type { DocumentedProgram } from '../docs/programs';
@@ -19,12 +19,6 @@ export const NPM_INSTALL = [
   '--no-fund',
   '--save-exact',
 ];
-
-/** `ADAPTER_CHECKS` selects the static checks (types and lint) or the tests. By default, both run. */
-const checksOf = (kind: string): ((name: string, define: () => void) => void) =>
-  (process.env['ADAPTER_CHECKS'] ?? kind) === kind ? describe : () => undefined;
-export const staticChecks = (define: () => void): void => checksOf('static')('static checks', define);
-export const runningChecks = (define: () => void): void => checksOf('tests')('installed', define);
 
 export const SDKS = {
   ts: { folder: 'sdks/typescript', manifest: 'package.json' },
@@ -82,7 +76,12 @@ export class Project {
     });
   }
 
-  /** Runs a command of Vitest or pytest against a new node, and reports its summary to tools/runner/tests.mjs. */
+  /** The file for the JUnit report of the project's tests, which tools/checks counts. */
+  get report(): string {
+    return path.join(process.env['TEST_REPORTS'] ?? this.folder, `${path.basename(this.folder)}.xml`);
+  }
+
+  /** Runs a command of Vitest or pytest against a new node. */
   async runTests(
     command: string,
     args: readonly string[],
@@ -96,12 +95,7 @@ export class Project {
       ...environment,
     });
     await server.kill();
-    const summary = output.match(/\d+ passed.*/g)?.at(-1);
-    if (summary === undefined) throw new Error(`no test passed:\n${output}`);
-    const line = `${expect.getState().currentTestName}: ${summary}\n`;
-    const file = process.env['NESTED_SUMMARIES'];
-    if (file === undefined) process.stdout.write(line);
-    else await appendFile(file, line);
+    expect(output).toMatch(/\d+ passed/);
   }
 
   /** Runs documented programs, each against a new node. */

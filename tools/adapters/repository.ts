@@ -13,7 +13,11 @@ const INSTALLERS = { ts: /^np[mx] /, python: /^pip / };
 export class Repository {
   private environment: Promise<NodeJS.ProcessEnv> | undefined;
 
-  constructor(private readonly scratch: Scratch) {}
+  /** An installation from the `sources` builds the server; the `built package` reuses the build of the working tree. */
+  constructor(
+    private readonly scratch: Scratch,
+    private readonly content: 'sources' | 'built package',
+  ) {}
 
   /** Runs a guide's installation for one language. The folder of `interpreter` comes first on the PATH. */
   async install(project: Project, guide: string, language: Language, interpreter: string): Promise<void> {
@@ -21,6 +25,7 @@ export class Repository {
       .filter((block) => block.commands.includes('$REPOSITORY'))
       .flatMap((block) => block.commands.split('\n'))
       .filter((line) => INSTALLERS[language].test(line));
+    expect(commands).not.toEqual([]);
     await this.run(project, commands, { PATH: `${path.dirname(interpreter)}:${process.env['PATH']}` });
   }
 
@@ -57,9 +62,19 @@ export class Repository {
     await project.run('bash', ['-euc', commands.join('\n')], { ...(await this.environment), ...more });
   }
 
+  private async unpackedPackage(): Promise<string> {
+    const unpacked = await Project.temporary(this.scratch);
+    const tarball = await unpacked.run('npm', ['pack', '--silent', '--ignore-scripts', ROOT]);
+    await unpacked.run('tar', ['-xzf', tarball.trim()]);
+    // npm builds a package from git if it has scripts.
+    await unpacked.run('npm', ['pkg', 'delete', 'scripts', '--prefix=package']);
+    return unpacked.path('package');
+  }
+
   private async commit(): Promise<NodeJS.ProcessEnv> {
     const copy = await Project.temporary(this.scratch);
-    const git = ['-C', ROOT, `--git-dir=${copy.folder}/.git`, `--work-tree=${ROOT}`];
+    const tree = this.content === 'sources' ? ROOT : await this.unpackedPackage();
+    const git = ['-C', tree, `--git-dir=${copy.folder}/.git`, `--work-tree=${tree}`];
     const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
     await copy.run('git', ['init']);
     await copy.run('git', [...git, 'add', '.']);

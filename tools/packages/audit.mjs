@@ -1,5 +1,5 @@
 // Queries the package registry for known vulnerabilities of the bundled packages. An unreachable registry, or
-// one without such a list, is reported but isn't a failure, because the machine may have no network.
+// one without such a list, ends with exit code 77 for a skipped check, because the machine may have no network.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
@@ -17,6 +17,7 @@ const vulnerabilities = Object.values(all).filter(({ nodes }) => nodes.some((one
 if (metadata === undefined) {
   const cause = error === undefined ? 'the registry is unreachable or has no list' : error.message;
   console.log(`vulnerabilities not checked: ${cause}`);
+  process.exitCode = 77;
 } else {
   const severe = vulnerabilities.filter(({ severity }) => /^(high|critical)$/.test(severity));
   for (const { name, severity, range } of vulnerabilities) {

@@ -62,7 +62,7 @@ async function build() {
 }
 
 /**
- * A step that compiles without checking the types, which `npm test` does.
+ * A step that compiles without checking the types, which `npm run check` does.
  * @param {string} label
  * @param {string} project
  * @returns {{label: string, args: string[]}}

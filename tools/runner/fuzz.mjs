@@ -7,7 +7,7 @@ Feeds mutated inputs to the parsers, each target for N seconds (default 60), fro
 Without a target, runs all: frame, hello, wal, wal-records, token, sse, command, message-form, raft-message,
 configuration, peer-bodies. An input that violates a rule is printed as hex, with the file in which to save it.`;
 
-/** Runs the fuzz targets and resolves to the exit code. `npm test` also runs these tests, but only briefly. */
+/** Runs the fuzz targets and resolves to the exit code. The gate also runs these tests, but only briefly. */
 export async function runFuzz(args) {
   const { seconds, seed, targets } = parse(args);
   const names = targets.length === 0 ? '' : `(${targets.join('|')})$`;

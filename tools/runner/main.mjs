@@ -1,16 +1,17 @@
+import { CHECKS } from '../checks/list.mjs';
+import { runChecks } from '../checks/run.mjs';
 import { buildIfNeeded, buildProgram, buildSdks, buildSoak, rebuild } from './build.mjs';
 import { Failure } from './failure.mjs';
 import { runFuzz } from './fuzz.mjs';
 import { installIfNeeded } from './install.mjs';
 import { makeKeys } from './keys.mjs';
 import { runProgram } from './program.mjs';
-import { runTests } from './tests.mjs';
 
 const USAGE = `usage: node tools/run.mjs <task> [arguments]
 
   start     run one node on http://127.0.0.1:8080 with data in ./data
-  test      run the quick checks: format, lint, types, unit tests, a node and a cluster
-  test-all  also run all tests of whole processes, documented commands and long faults
+  test      run the unit tests, a node and a cluster, or the named checks
+  test-all  run every check that needs no container engine
   prepare   install and build, unless that is up to date
   build     build everything into dist/
   program   build only the server, as the wheel and the image contain it
@@ -55,11 +56,9 @@ export async function main([task, ...rest]) {
         await prepare();
         return await runProgram('bin/agentstate', ['serve', ...READABLE, ...rest], { DEV_MODE: 'true' });
       case 'test':
-        await prepare();
-        return await runTests(rest, { all: false });
+        return await runChecks(CHECKS, rest, prepare);
       case 'test-all':
-        await prepare();
-        return await runTests(rest, { all: true });
+        return await runChecks(CHECKS, ['--set=all', ...rest], prepare);
       case 'prepare':
         await prepare();
         return 0;

@@ -10,7 +10,7 @@ const HEARTBEAT_MS = 30_000;
  * Compilers, linters and tests run much code a few times, and most of their objects die young. Without inlining and with a
  * larger young generation, they take about a tenth less CPU time.
  */
-const NODE_FLAGS = ['--no-turbo-inlining', '--min-semi-space-size=64', '--max-semi-space-size=64'];
+export const NODE_FLAGS = ['--no-turbo-inlining', '--min-semi-space-size=64', '--max-semi-space-size=64'];
 
 const seconds = (sinceMs) => `${((Date.now() - sinceMs) / 1000).toFixed(1)} s`;
 
@@ -54,10 +54,10 @@ export function nodeStep(label, args, env = {}) {
   return step(label, process.execPath, [...NODE_FLAGS, ...args], env);
 }
 
-/** Prints the final line of a step. */
+/** Prints the final line of a step. `ok` is a boolean, or 'skip'. */
 export function report(label, ok, took, detail = '') {
-  const mark = ok ? 'ok  ' : 'FAIL';
-  console.log(`${mark} ${label.padEnd(12)} ${took.padStart(8)}${detail === '' ? '' : `  ${detail}`}`);
+  const mark = ok === 'skip' ? ok : ok ? 'ok  ' : 'FAIL';
+  console.log(`${mark} ${label.padEnd(24)} ${took.padStart(8)}${detail === '' ? '' : `  ${detail}`}`);
 }
 
 /** The start of each running step. Some run at the same time, and share one line of a terminal. */
@@ -65,19 +65,19 @@ const running = new Map();
 let spinner;
 
 function showProgress(label, startMs) {
-  if (!process.stdout.isTTY) {
-    const timer = setInterval(() => console.log(`  .. ${label}, ${seconds(startMs)} so far`), HEARTBEAT_MS);
-    return () => clearInterval(timer);
-  }
+  const { isTTY } = process.stdout;
   running.set(label, startMs);
   let frame = 0;
-  spinner ??= setInterval(() => {
+  const show = () => {
     const steps = [...running].map(([name, sinceMs]) => `${name} ${seconds(sinceMs)}`).join(', ');
-    process.stdout.write(`\r\x1b[K${SPINNER[frame++ % SPINNER.length]} ${steps}`);
-  }, SPINNER_MS);
+    if (!isTTY) return console.log(`  .. ${steps}`);
+    const line = `${SPINNER[frame++ % SPINNER.length]} ${steps}`;
+    process.stdout.write(`\r\x1b[K${line.slice(0, process.stdout.columns - 1)}`);
+  };
+  spinner ??= setInterval(show, isTTY ? SPINNER_MS : HEARTBEAT_MS);
   return () => {
     running.delete(label);
-    process.stdout.write('\r\x1b[K');
+    if (isTTY) process.stdout.write('\r\x1b[K');
     if (running.size > 0) return;
     clearInterval(spinner);
     spinner = undefined;

@@ -6,7 +6,7 @@
 #   reference   write the reference into dist/reference/python
 #   test        run the tests; further arguments go to pytest
 #   package     build the wheel and test it in a new environment
-#   on 3.12     the same with another Python version, skipped if it is not installed
+#   on 3.12     the same with another Python version, exit code 77 if it is not installed
 # Without a command, it checks the types and runs the tests. Requires Python 3.10 or newer with venv, and Node.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -39,8 +39,8 @@ test_package() {
   # shellcheck disable=SC2064
   trap "rm -rf '$folder'" EXIT
   .venv/bin/python -m build --quiet --wheel --no-isolation --outdir "$folder" .
-  "$python" -m venv "$folder/venv"
-  "$folder/venv/bin/pip" install --quiet --disable-pip-version-check "$folder"/*.whl \
+  .venv/bin/uv venv --quiet --python "$(command -v "$python")" "$folder/venv"
+  .venv/bin/uv pip install --quiet --python "$folder/venv" "$folder"/*.whl \
     'pytest>=9,<10' 'pytest-xdist>=3.6,<4' 'pyyaml>=6,<7'
   "$folder/venv/bin/python" --version
   "$folder/venv/bin/pytest" "${pytest_options[@]}" -o 'pythonpath=tests ../testkit' -o cache_dir="$folder/cache" "${@:2}"
@@ -62,8 +62,8 @@ case "${1:-all}" in
     if python=$(interpreter "$version"); then
       test_package "$python" "${@:3}"
     else
-      echo "skipped: Python $version with venv is not installed"
-      if [ -n "${AGENTSTATE_TEST_SUMMARY:-}" ]; then echo '0 0' >"$AGENTSTATE_TEST_SUMMARY"; fi
+      echo "Python $version with venv is not installed"
+      exit 77
     fi
     ;;
   all) .venv/bin/python generate_sync.py --check && .venv/bin/mypy && .venv/bin/pytest "${pytest_options[@]}" ;;

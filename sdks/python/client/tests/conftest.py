@@ -1,8 +1,6 @@
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 from nodes import Node, _build_if_missing, cluster_of
@@ -37,12 +35,3 @@ def clean_environment(monkeypatch: pytest.MonkeyPatch) -> None:
 def pytest_xdist_setupnodes() -> None:
     """Builds the server before the processes of pytest-xdist start, which would otherwise build it at the same time."""
     _build_if_missing()
-
-
-def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Writes the numbers of passed and failed tests to a file, for the project's summary."""
-    file = os.environ.get("AGENTSTATE_TEST_SUMMARY")
-    if file is not None and "PYTEST_XDIST_WORKER" not in os.environ:
-        stats = terminalreporter.stats
-        failed = len(stats.get("failed", [])) + len(stats.get("error", []))
-        Path(file).write_text(f"{len(stats.get('passed', []))} {failed}\n")

@@ -1,0 +1,126 @@
+// @ts-check
+import { NODE_FLAGS } from '../runner/step.mjs';
+
+/** @import { ProgramName } from './programs.mjs' */
+/**
+ * @typedef {object} Check
+ * @property {string} name
+ * @property {string} [alias] Another name that selects it.
+ * @property {keyof typeof SETS} set The smallest set that contains it.
+ * @property {number} seconds Its usual duration on two cores, while other checks run.
+ * @property {string} command Runs in Bash, in the project's root. Exit code 77 means skipped.
+ * @property {boolean} [isSuite] The command writes JUnit reports into the folder $TEST_REPORTS.
+ * @property {ProgramName[]} [needs] The check fails without these programs.
+ * @property {ProgramName[]} [uses] Some tests are skipped without these, because `npm test` needs only Node.
+ */
+
+/** The sets, each with the sets that it contains. */
+export const SETS = {
+  test: ['test'],
+  static: ['static'],
+  gate: ['test', 'static', 'gate'],
+  all: ['test', 'static', 'gate', 'all'],
+  full: ['test', 'static', 'gate', 'all', 'full'],
+};
+
+const BIN = `node ${NODE_FLAGS.join(' ')} node_modules/.bin`;
+const CACHE = 'node_modules/.cache';
+// ESLint's cache misses a finding that a type in another file causes.
+const LINT_CACHE = process.env['CI'] ? '' : `--cache --cache-location ${CACHE}/eslint`;
+const PYTHON_SDK = 'sdks/python/client/check.sh';
+const JUNIT = '--junitxml="$TEST_REPORTS/pytest.xml"';
+const SIMULATOR = 'node dist/libs/testkit/src/simulator/run.js';
+/** Only the checks named `seeds` use it. */
+const SEED = Number(process.env['FIRST_SEED'] || 21);
+
+/**
+ * Runs the test files whose path matches a regular expression.
+ * @type {(files: string, variables?: string) => Pick<Check, 'command' | 'isSuite'>}
+ */
+export function jest(files, variables = '') {
+  const config = files.endsWith('.spec.ts') ? 'jest.config.cjs' : 'jest.e2e.config.cjs';
+  const options = `--ci --config=${config} --maxWorkers="$TEST_WORKERS" --shard="\${TEST_SHARD:-1/1}"`;
+  // Jest tries the pattern on the absolute path, too.
+  return { command: `${variables} ${BIN}/jest ${options} '^(?!/)${files}$'`, isSuite: true };
+}
+
+/** @type {string[]} */
+const taken = [];
+
+/**
+ * Like `jest`, without the files of earlier calls. The last patterns match all files, so each belongs to exactly one check.
+ * @type {typeof jest}
+ */
+function tests(files) {
+  const others = taken.map((earlier) => `(?!${earlier}$)`).join('');
+  taken.push(files);
+  return jest(others + files);
+}
+
+/** @type {(name: string, project: string) => string} */
+const types = (name, project) =>
+  `${BIN}/tsc -p ${project} --incremental --tsBuildInfoFile ${CACHE}/${name}.tsbuildinfo`;
+/** @type {(rules: string, folders: string) => string} */
+const cruise = (rules, folders) =>
+  `${BIN}/depcruise --config=tools/lint/${rules}.cjs --cache=${CACHE}/${rules} --cache-strategy=content ${folders}`;
+
+/** @type {Check[]} */
+// prettier-ignore
+export const CHECKS = [
+  { name: 'format', set: 'static', seconds: 60, command: `${BIN}/prettier --check --cache .` },
+  { name: 'lint', set: 'static', seconds: 250, command: `${BIN}/eslint . --max-warnings=0 ${LINT_CACHE}` },
+  { name: 'types/source', set: 'static', seconds: 50, command: types('source', 'tsconfig.source.json') },
+  { name: 'types/console', set: 'static', seconds: 20, command: types('console', 'apps/console') },
+  { name: 'imports', set: 'static', seconds: 20, command: cruise('imports', 'apps libs sdks/typescript/client bench e2e tools') },
+  { name: 'folders', set: 'static', seconds: 10, command: cruise('folders', 'apps/server libs/replication libs/state-machine') },
+  { name: 'unused', set: 'static', seconds: 10, command: `${BIN}/knip --cache` },
+  { name: 'reference', set: 'static', seconds: 10, command: `${BIN}/typedoc --options sdks/typescript/client/typedoc.json --emit none` },
+  { name: 'shell', set: 'gate', seconds: 5, command: 'tools/lint/scripts.sh shell', needs: ['git', 'shellcheck'] },
+  { name: 'workflows', set: 'gate', seconds: 30, command: 'go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12', needs: ['go', 'shellcheck'] },
+  { name: 'audit', set: 'gate', seconds: 5, command: 'node tools/packages/audit.mjs' },
+  { name: 'helm', set: 'gate', seconds: 100, command: 'bash deploy/test/helm.sh', needs: ['go', 'promtool', 'python'] },
+  { name: 'python/lint', set: 'gate', seconds: 5, command: 'tools/lint/scripts.sh python', needs: ['git', 'python'] },
+  { name: 'python/types', set: 'gate', seconds: 20, command: `${PYTHON_SDK} types`, needs: ['python'] },
+  { name: 'python/tests', set: 'gate', seconds: 150, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
+  { name: 'sim', set: 'gate', seconds: 30, command: `${SIMULATOR} --distant --seeds 4` },
+
+  // Repetitions under other conditions.
+  { name: 'containers', set: 'full', seconds: 300, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl'] },
+  { name: 'installation/npm', set: 'all', seconds: 500, ...tests('tools/adapters/npm-installation.e2e.ts'), needs: ['git'] },
+  { name: 'installation/pip', set: 'all', seconds: 500, ...tests('tools/adapters/pip-installation.e2e.ts'), needs: ['git', 'python'] },
+  { name: 'installation/nest', set: 'all', seconds: 60, ...tests('e2e/release/nest-build.e2e.ts') },
+  { name: 'runtimes/arm64', set: 'all', seconds: 150, ...tests('e2e/release/arm64.e2e.ts'), needs: ['qemu'] },
+  { name: 'runtimes/javascript', set: 'all', seconds: 60, ...tests('e2e/sdk/client-runtimes.e2e.ts'), needs: ['chromium'] },
+  { name: 'runtimes/python', set: 'all', seconds: 150, command: `${PYTHON_SDK} on 3.10 ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
+  { name: 'planted-bugs', set: 'all', seconds: 250, ...tests('e2e/slow/planted-bugs.e2e.ts') },
+  { name: 'seeds/sim', set: 'all', seconds: 300, command: `${SIMULATOR} --seed ${SEED} --seeds 200` },
+  { name: 'seeds/distant', set: 'all', seconds: 40, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --distant` },
+  { name: 'seeds/chaos', set: 'all', seconds: 90, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
+  { name: 'seeds/damage', set: 'all', seconds: 250, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=${SEED}-${SEED + 14}`) },
+  { name: 'seeds/restores', set: 'all', seconds: 100, ...jest('e2e/restore/restore-points.e2e.ts', `RESTORE_SEEDS=${SEED}`) },
+  { name: 'seeds/properties', set: 'all', seconds: 60, ...jest('.*.(fuzz|property).spec.ts', `PROPERTY_SEED=${SEED} WATCH_SEED=${SEED} AGENTSTATE_FUZZ_SEED=${SEED}`) },
+  { name: 'faults/restores', set: 'all', seconds: 300, ...tests('e2e/slow/restore-(crash|watch).e2e.ts') },
+  { name: 'faults/long', set: 'all', seconds: 400, ...tests('e2e/slow/(cluster-stalls|stream-clients|watch-faults|work).e2e.ts'), needs: ['nats-server', 'python'] },
+
+  // Tests of whole processes.
+  { name: 'smoke', set: 'test', seconds: 40, ...tests('e2e/(node/single-node|cluster/cluster-commands).e2e.ts'), uses: ['nats-server'] },
+  { name: 'adapters/python', alias: 'adapter-lint', set: 'gate', seconds: 800, ...tests('tools/adapters/python.e2e.ts'), needs: ['chromium', 'postgres', 'python'] },
+  { name: 'adapters/typescript', alias: 'adapter-lint', set: 'gate', seconds: 600, ...tests('tools/adapters/typescript.e2e.ts'), needs: ['chromium', 'postgres'] },
+  { name: 'docs', set: 'gate', seconds: 200, ...tests('tools/docs/.*.e2e.ts'), needs: ['curl', 'nats-server', 'openssl', 'python'] },
+  { name: 'backup', set: 'gate', seconds: 150, ...tests('e2e/restore/backup.e2e.ts'), needs: ['go'] },
+  { name: 'faults/cluster', set: 'gate', seconds: 400, ...tests('e2e/slow/cluster-.*.e2e.ts') },
+  { name: 'faults/other', set: 'gate', seconds: 300, ...tests('e2e/slow/.*.e2e.ts'), needs: ['python'] },
+  { name: 'e2e/cluster', set: 'gate', seconds: 300, ...tests('e2e/(cluster|regions)/.*.e2e.ts'), needs: ['nats-server'] },
+  { name: 'e2e/console', set: 'gate', seconds: 200, ...tests('e2e/(console|examples)/.*.e2e.ts'), needs: ['chromium'] },
+  { name: 'e2e/objects', set: 'gate', seconds: 300, ...tests('e2e/objects/.*.e2e.ts') },
+  { name: 'e2e/release', set: 'gate', seconds: 200, ...tests('e2e/release/.*.e2e.ts'), needs: ['openssl', 'python'] },
+  { name: 'e2e/restore', set: 'gate', seconds: 300, ...tests('e2e/restore/.*.e2e.ts') },
+  { name: 'e2e/sdk', set: 'gate', seconds: 200, ...tests('e2e/sdk/.*.e2e.ts'), needs: ['python'] },
+  { name: 'e2e/watch', set: 'gate', seconds: 200, ...tests('e2e/watch/.*.e2e.ts'), needs: ['nats-server'] },
+  { name: 'e2e/other', set: 'gate', seconds: 300, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl', 'promtool'] },
+
+  // Tests in one process. The slow ones take about ten seconds or more.
+  { name: 'simulations', set: 'gate', seconds: 200, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
+  { name: 'slow-unit', set: 'gate', seconds: 80, ...tests('(apps/server/test/(hardening|stream-text|data-folder|tls|starting)|.*/remote-history|libs/wal/src/damage).spec.ts'), needs: ['openssl'] },
+  { name: 'unit', set: 'test', seconds: 350, ...tests('.*.spec.ts'), uses: ['openssl', 'zsh'] },
+];
