@@ -9,7 +9,13 @@ permissions:
   contents: read
 
 jobs:
+  checks:
+    uses: ./.github/workflows/ci.yml
+    with:
+      full: true
+
   packages:
+    needs: checks
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
@@ -47,6 +53,7 @@ jobs:
           python -c 'import agentstate_server; agentstate_server.start().stop()'
 
   images:
+    needs: checks
     strategy:
       matrix:
         os: [ubuntu-latest, ubuntu-24.04-arm]
