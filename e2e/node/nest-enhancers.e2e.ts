@@ -12,6 +12,7 @@ test.each([
   ['UseInterceptors(enhancer)(DeletionsController)', 'has a Nest interceptor'],
   ['Body(enhancer)(prototype, "deleteAll", 0)', 'has a Nest parameter decorator or pipe'],
   ['Module({ providers: [{ provide: "APP_PIPE", useValue: enhancer }] })(AppModule)', 'has a Nest pipe'],
+  ['Module({})(AppModule); AppModule.prototype.configure = () => {}', 'has a Nest middleware'],
 ])('the server does not start with %s', async (decoration, message) => {
   const script = `const load = require('node:module').createRequire(${JSON.stringify(`${SERVER}/`)});
     const { AppModule } = load('./app.module');

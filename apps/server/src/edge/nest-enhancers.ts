@@ -6,7 +6,7 @@ import {
   PIPES_METADATA,
   ROUTE_ARGS_METADATA,
 } from '@nestjs/common/constants';
-import { ApplicationConfig } from '@nestjs/core';
+import { ApplicationConfig, ModulesContainer } from '@nestjs/core';
 
 // The pipeline calls handlers directly, so Nest's enhancers never run. A route with a guard would only look protected.
 
@@ -33,6 +33,9 @@ export function refuseGlobalEnhancers(nest: INestApplicationContext): void {
     guard: [config.getGlobalGuards(), config.getGlobalRequestGuards()],
     pipe: [config.getGlobalPipes(), config.getGlobalRequestPipes()],
     interceptor: [config.getGlobalInterceptors(), config.getGlobalRequestInterceptors()],
+    // One filter is the server's own, for errors outside of the pipeline.
+    'exception filter': [config.getGlobalFilters().slice(1), config.getGlobalRequestFilters()],
+    middleware: [[...nest.get(ModulesContainer).values()].filter(({ instance }) => 'configure' in instance)],
   };
   for (const [kind, lists] of Object.entries(enhancers))
     if (lists.some(({ length }) => length > 0)) refuse(kind, 'the application');
