@@ -261,8 +261,7 @@ prepare_reader() {
   local port version
   for port in 8080 8081 8082 8083 9090; do
     if (: <"/dev/tcp/127.0.0.1/$port") 2>/dev/null; then
-      log "port $port is in use, so the commands of the operators' pages are left out"
-      return 1
+      fail "port $port is in use, and the commands of the operators' pages need it"
     fi
   done
   mkdir -p "$WORK/reader/shims"
@@ -303,7 +302,7 @@ remove_started() {
 
 test_documents() {
   local node image cluster=(-f docker-compose.cluster.yml)
-  prepare_reader || return 0
+  prepare_reader
   export PROJECT
   read_along install.md 1
   SNAPSHOT=$(cd "$WORK/reader" && shims/docker compose exec agentstate sh -c \

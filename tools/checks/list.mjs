@@ -60,9 +60,9 @@ function tests(files) {
 /** @type {(name: string, project: string) => string} */
 const types = (name, project) =>
   `${BIN}/tsc -p ${project} --incremental --tsBuildInfoFile ${CACHE}/${name}.tsbuildinfo`;
+// dependency-cruiser's cache misses changes of the rules.
 /** @type {(rules: string, folders: string) => string} */
-const cruise = (rules, folders) =>
-  `${BIN}/depcruise --config=tools/lint/${rules}.cjs --cache=${CACHE}/${rules} --cache-strategy=content ${folders}`;
+const cruise = (rules, folders) => `${BIN}/depcruise --config=tools/lint/${rules}.cjs ${folders}`;
 
 /** @type {Check[]} */
 // prettier-ignore
@@ -85,7 +85,7 @@ export const CHECKS = [
   { name: 'sim', set: 'gate', seconds: 30, command: `${SIMULATOR} --distant --seeds 4` },
 
   // Repetitions under other conditions.
-  { name: 'containers', set: 'full', seconds: 300, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl'] },
+  { name: 'containers', set: 'full', seconds: 300, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl', 'git', 'openssl'] },
   { name: 'installation/npm', set: 'all', seconds: 500, ...tests('tools/adapters/npm-installation.e2e.ts'), needs: ['git'] },
   { name: 'installation/pip', set: 'all', seconds: 500, ...tests('tools/adapters/pip-installation.e2e.ts'), needs: ['git', 'python'] },
   { name: 'installation/nest', set: 'all', seconds: 60, ...tests('e2e/release/nest-build.e2e.ts') },
@@ -98,7 +98,7 @@ export const CHECKS = [
   { name: 'seeds/chaos', set: 'all', seconds: 90, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
   { name: 'seeds/damage', set: 'all', seconds: 250, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=${SEED}-${SEED + 14}`) },
   { name: 'seeds/restores', set: 'all', seconds: 100, ...jest('e2e/restore/restore-points.e2e.ts', `RESTORE_SEEDS=${SEED}`) },
-  { name: 'seeds/properties', set: 'all', seconds: 60, ...jest('.*.(fuzz|property).spec.ts', `PROPERTY_SEED=${SEED} WATCH_SEED=${SEED} AGENTSTATE_FUZZ_SEED=${SEED}`) },
+  { name: 'seeds/properties', set: 'all', seconds: 60, ...jest('(libs/(codec|snapshots|state-machine)/.*|.*-differential|.*.fuzz|.*.property).spec.ts', `SEED=${SEED} PROPERTY_SEED=${SEED} WATCH_SEED=${SEED} AGENTSTATE_FUZZ_SEED=${SEED}`) },
   { name: 'faults/restores', set: 'all', seconds: 300, ...tests('e2e/slow/restore-(crash|watch).e2e.ts') },
   { name: 'faults/long', set: 'all', seconds: 400, ...tests('e2e/slow/(cluster-stalls|stream-clients|watch-faults|work).e2e.ts'), needs: ['nats-server', 'python'] },
 
@@ -116,8 +116,8 @@ export const CHECKS = [
   { name: 'e2e/release', set: 'gate', seconds: 200, ...tests('e2e/release/.*.e2e.ts'), needs: ['openssl', 'python'] },
   { name: 'e2e/restore', set: 'gate', seconds: 300, ...tests('e2e/restore/.*.e2e.ts') },
   { name: 'e2e/sdk', set: 'gate', seconds: 200, ...tests('e2e/sdk/.*.e2e.ts'), needs: ['python'] },
-  { name: 'e2e/watch', set: 'gate', seconds: 200, ...tests('e2e/watch/.*.e2e.ts'), needs: ['nats-server'] },
-  { name: 'e2e/other', set: 'gate', seconds: 300, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl', 'promtool'] },
+  { name: 'e2e/watch', set: 'gate', seconds: 200, ...tests('e2e/watch/.*.e2e.ts'), needs: ['nats-server', 'openssl'] },
+  { name: 'e2e/other', set: 'gate', seconds: 300, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl'] },
 
   // Tests in one process. The slow ones take about ten seconds or more.
   { name: 'simulations', set: 'gate', seconds: 200, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },

@@ -13,7 +13,7 @@ import { report, step } from '../runner/step.mjs';
 const PROGRAMS = {
   chromium: {
     debian: 'chromium-headless-shell',
-    probe: 'command -v chromium-headless-shell chromium chromium-browser google-chrome',
+    probe: 'for name in chromium{-headless-shell,,-browser} google-chrome; do $name --version && exit; done',
   },
   curl: { debian: 'curl' },
   git: { debian: 'git' },

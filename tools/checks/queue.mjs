@@ -19,23 +19,23 @@ export const counts = ({ passed, failed, skipped }) =>
  * Starts the checks in their order, also after a failure, and returns the sum of their results.
  * @param {Check[]} checks
  * @param {Map<string, string>} problems The programs that are not usable, with their error messages.
+ * @param {AbortSignal} interruption Fails the checks that have not started.
  * @returns {Promise<Result>}
  */
-export async function runQueue(checks, problems) {
+export async function runQueue(checks, problems, interruption) {
   /** @type {Result} */
   const sum = { passed: 0, failed: [], skipped: [] };
   const waiting = [...checks];
   // Lanes without a check of their own become workers of Jest.
   const workers = Math.max(1, LANES + 1 - checks.length);
-  // Each running check listens for SIGINT, too.
+  // Each running check listens for SIGINT.
   process.setMaxListeners(LANES + 10);
-  process.once('SIGINT', () =>
-    sum.failed.push(...waiting.splice(0).map(({ name }) => `${name}: interrupted`)),
-  );
   const lane = async () => {
     for (let check; (check = waiting.shift());) {
       const { name, needs = [] } = check;
-      const failed = needs.flatMap((program) => problems.get(program) ?? []);
+      const failed = interruption.aborted
+        ? ['interrupted']
+        : needs.flatMap((program) => problems.get(program) ?? []);
       const result = failed.length > 0 ? { passed: 0, failed, skipped: [] } : await run(check, workers);
       sum.passed += result.passed;
       sum.failed.push(...result.failed.map((text) => `${name}: ${text}`));

@@ -56,11 +56,13 @@ export async function runChecks(list, args, prepare) {
   process.env['PATH'] += ':/usr/sbin:/usr/local/go/bin';
   // Some machines set this. Every Python process would then compile its framework again.
   delete process.env['PYTHONDONTWRITEBYTECODE'];
+  const interruption = new AbortController();
+  process.once('SIGINT', () => interruption.abort());
   const programs = new Set(checks.flatMap(({ needs = [], uses = [] }) => [...needs, ...uses]));
   const [problems] = await Promise.all([providePrograms([...programs], options.install), prepare()]);
   // This module imports a package, which a fresh clone has only after `prepare`.
   const { counts, runQueue } = await import('./queue.mjs');
-  const sum = await runQueue(checks, problems);
+  const sum = await runQueue(checks, problems, interruption.signal);
 
   // These come last, because CI systems often keep only the end of a log.
   const failures = sum.failed.map((text) => `FAIL ${text.replaceAll('\n', '\n     ')}\n`).join('');
