@@ -25,9 +25,8 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: Run
   const isTimeUp = (): boolean => Date.now() - startedMs >= limit * 1000;
   const seconds = (): string => ((Date.now() - startedMs) / 1000).toFixed(0);
   const progress = setInterval(() => {
-    print(
-      `  .. ${passed + undecided + failed.length} of ${seeds} seeds, ${failed.length} failed, ${seconds()} s`,
-    );
+    const done = passed + undecided + failed.length;
+    print(`  .. ${done} of ${seeds} seeds, ${failed.length} failed, ${seconds()} s`);
   }, PROGRESS_EVERY_MS);
 
   const report = (result: SeedResult): void => {
