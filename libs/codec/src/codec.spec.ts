@@ -114,7 +114,10 @@ const call = fc.oneof(
   }),
   fc.record({
     kind: fc.constant('append' as const),
-    operation: streamOperation.filter(({ op }) => op === 'append') as fc.Arbitrary<AppendToStream>,
+    // Only the shared request has an idempotency key.
+    operation: streamOperation
+      .filter(({ op }) => op === 'append')
+      .map((append) => ({ ...append, idempotency: undefined }) as AppendToStream),
     decided,
   }),
 );
