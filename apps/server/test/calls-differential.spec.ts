@@ -1,4 +1,5 @@
 import * as fc from 'fast-check';
+import { propertyRuns } from '#testkit';
 import { share, type TestCall } from './shared-requests';
 import { startTestServer, type TestResponse, type TestServer } from './test-server';
 
@@ -6,7 +7,6 @@ import { startTestServer, type TestResponse, type TestServer } from './test-serv
  * Goal: calls in a shared request have the same responses and leave the same data as the same calls on their ordinary
  * routes, and a retry returns the same bytes. Method: two servers get the same random calls, valid and invalid.
  */
-const SEED = Number(process.env['PROPERTY_SEED'] ?? 20261226);
 const IDS = ['a', 'b', 'ä "/\\'];
 
 let alone: TestServer;
@@ -113,7 +113,7 @@ async function expectSame(ns: string, calls: readonly TestCall[], key: string): 
   expect((await share(shared, ns, calls, options)).text).toBe(first.text);
 }
 
-it(`gives shared calls the results of ordinary requests (seed ${SEED})`, async () => {
+it('gives shared calls the results of ordinary requests', async () => {
   let runs = 0;
   const both = (...request: Parameters<TestServer['send']>): Promise<TestResponse[]> =>
     Promise.all([alone.send(...request), shared.send(...request)]);
@@ -146,6 +146,6 @@ it(`gives shared calls the results of ordinary requests (seed ${SEED})`, async (
         expect(found).toBe(expected);
       }
     }),
-    { seed: SEED, numRuns: 40, endOnFailure: true },
+    { ...propertyRuns(20261226, 40), endOnFailure: true },
   );
 }, 60_000);

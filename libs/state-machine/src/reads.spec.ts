@@ -1,7 +1,7 @@
 /** Goal: pages, cursors, projections and scans return the right objects. Method: one example per rule. */
 import * as fc from 'fast-check';
 import { LIMITS, type Operation, QUERY_ORDERS, type QueryRequest } from '#contracts';
-import { applyNext, MemoryStateStore } from '#testkit';
+import { applyNext, MemoryStateStore, propertyRuns } from '#testkit';
 import { encodeCursor } from './planner/cursor';
 import { evaluateRead } from './evaluate-read';
 import { openScan } from './query/object-scan';
@@ -93,7 +93,7 @@ describe('cursors', () => {
         const outcome = evaluateRead(store, query({ cursor: corrupt }));
         expect(outcome).toMatchObject({ kind: 'rejected', code: 'invalid_request' });
       }),
-      { seed: 7, numRuns: 500 },
+      propertyRuns(7, 500),
     );
     expect(evaluateRead(store, query({ cursor: '' }))).toMatchObject({ code: 'invalid_request' });
   });
@@ -280,7 +280,7 @@ describe('segments', () => {
         const expected = new Set(rests.map((text) => text.slice(prefix.length).split('/')[0]));
         expect(segments(prefix).sort()).toEqual([...expected].sort());
       }),
-      { seed: 5, numRuns: 300 },
+      propertyRuns(5, 300),
     );
   });
 });
@@ -375,7 +375,7 @@ test('forged cursors do not break reads', () => {
       const cursor = encodeCursor(request, position);
       expect(['page', 'rejected']).toContain(evaluateRead(store, { ...request, cursor }).kind);
     }),
-    { seed: 3, numRuns: 500 },
+    propertyRuns(3, 500),
   );
   const beyond = encodeCursor(requests[1], Buffer.from('0020000000000000', 'hex'));
   expect(evaluateRead(store, { ...requests[1], cursor: beyond })).toMatchObject({

@@ -1,4 +1,5 @@
 export { TestAuthority, describeTls, type IssuedCertificate } from './test-authority';
+export { propertyRuns } from './property-runs';
 export { SimClock } from './sim-clock';
 export { SseParser, type SseEvent } from './sse';
 export { checkWatchStream, stateAt, type WatchStream } from './watch-rules';

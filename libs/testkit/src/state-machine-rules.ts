@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import type { StateStore } from '#replication';
 import { allFieldIndexes, stateDigest } from '#state-machine';
+import { propertyRuns } from './property-runs';
 import { compareFieldRows } from './field-row-check';
 import { MemoryStateStore } from './memory-state-store';
 import { compareApplied, compareQuery, compareState } from './state-checks';
@@ -26,6 +27,7 @@ export interface StateMachineRuns {
 
 const batchSizes = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 4 });
 const crashes = fc.array(fc.tuple(fc.nat(), fc.boolean(), fc.nat()), { maxLength: 4 });
+const SEED = 20261123;
 const TIMEOUT_MS = 120_000;
 
 /**
@@ -33,8 +35,6 @@ const TIMEOUT_MS = 120_000;
  * depend on how the log is split into batches or on crashes.
  */
 export function describeStateMachine(name: string, host: StateMachineHost, { runs }: StateMachineRuns): void {
-  const seed = Number(process.env['PROPERTY_SEED'] ?? 20261123);
-
   describe(`the state machine with ${name}`, () => {
     const withStore = async (work: (store: StateStore) => void | Promise<void>): Promise<void> => {
       const store = await host.create();
@@ -63,7 +63,7 @@ export function describeStateMachine(name: string, host: StateMachineHost, { run
               expect(compareFieldRows(store, objectsOf(model))).toBeUndefined();
             }),
           ),
-          { seed, numRuns: runs },
+          propertyRuns(SEED, runs),
         );
       },
       TIMEOUT_MS,
@@ -99,7 +99,7 @@ export function describeStateMachine(name: string, host: StateMachineHost, { run
               }
             }),
           ),
-          { seed, numRuns: runs },
+          propertyRuns(SEED, runs),
         );
       },
       TIMEOUT_MS,
@@ -118,7 +118,7 @@ export function describeStateMachine(name: string, host: StateMachineHost, { run
               expect(stateDigest(store, sha256)).toBe(stateDigest(one, sha256));
             }),
           ),
-          { seed, numRuns: runs },
+          propertyRuns(SEED, runs),
         );
       },
       TIMEOUT_MS,
@@ -145,7 +145,7 @@ export function describeStateMachine(name: string, host: StateMachineHost, { run
               await store.close();
             }
           }),
-          { seed, numRuns: Math.ceil(runs / 3) },
+          propertyRuns(SEED, Math.ceil(runs / 3)),
         );
       },
       TIMEOUT_MS,
@@ -173,7 +173,7 @@ export function describeStateMachine(name: string, host: StateMachineHost, { run
               expect(compareFieldRows(store, objectsOf(model))).toBeUndefined();
             }),
           ),
-          { seed, numRuns: Math.ceil(runs / 3) },
+          propertyRuns(SEED, Math.ceil(runs / 3)),
         );
       },
       TIMEOUT_MS,

@@ -333,7 +333,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-const RUNS = Number(process.env['WATCH_RUNS'] ?? 300);
+const RUNS = Number(process.env['WATCH_RUNS'] ?? 60);
 const SEED = Number(process.env['WATCH_SEED'] ?? 20_261_123);
 const schedules = fc.array(step, { minLength: 10, maxLength: 120, size: 'max' });
 

@@ -1,6 +1,13 @@
 import * as fc from 'fast-check';
 import { STREAM_END, STREAM_START, type StreamPage } from '#contracts';
-import { applyNext, MemoryStateStore, STATE_NAMESPACES, StateModel, stateHistory } from '#testkit';
+import {
+  applyNext,
+  MemoryStateStore,
+  STATE_NAMESPACES,
+  StateModel,
+  stateHistory,
+  propertyRuns,
+} from '#testkit';
 import { evaluateRead } from '../evaluate-read';
 
 /**
@@ -74,7 +81,7 @@ it('gives every client the current objects', () => {
         resets += client.controls.filter((control) => control === 'reset').length;
       }
     }),
-    { seed: Number(process.env['PROPERTY_SEED'] ?? 20_261_224), numRuns: 500, endOnFailure: true },
+    { ...propertyRuns(20_261_224, 500), endOnFailure: true },
   );
   // Without compactions that clients notice, the test would prove less.
   expect(resets).toBeGreaterThan(10);
