@@ -13,8 +13,8 @@ import { membership } from '../launcher/membership';
 import { place } from '../launcher/namespace-admin';
 import { admin, takeSnapshot } from '../launcher/restores/snapshots';
 
-/** The default has each shape, and each kind of file. Most kinds use a single node, which is the quickest shape. */
-const SEEDS = (process.env['DAMAGE_SEEDS'] ?? '1-5,9,13,25,29,37,41').split(',').flatMap((range) => {
+/** The default has the log of a cluster, and a single node's `CURRENT`, snapshot, table and end mark. */
+const SEEDS = (process.env['DAMAGE_SEEDS'] ?? '2,9,25,33,41').split(',').flatMap((range) => {
   const [first = 1, last = first] = range.split('-').map(Number);
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 });

@@ -1,4 +1,6 @@
 import { Scratch } from '../launcher/scratch';
+import { testConversation } from './conversation';
+import { testCopies } from './copies';
 import { ownPrograms } from './documents';
 import { installNode, load, pinsOf } from './node-environment';
 import { adapters, DEADLINE_MS, NPM_INSTALL, Project } from './project';
@@ -27,10 +29,16 @@ test('client', async () => {
   await load(project, node, 'client');
 });
 
-test.each(adapters('ts'))('typescript/%s', async (adapter) => {
-  const project = await Project.temporary(scratch);
-  await built.install(project, `frameworks/${adapter}`, 'ts', node);
-  await load(project, node, adapter);
-  await project.run('npm', [...NPM_INSTALL, ...pinsOf(adapter, 'devDependencies')]);
-  await project.runPrograms(await ownPrograms(adapter, 'ts'), node);
+describe.each(adapters('ts'))('typescript/%s', (adapter) => {
+  let project: Project;
+  beforeAll(async () => {
+    project = await Project.temporary(scratch);
+    await built.install(project, `frameworks/${adapter}`, 'ts', node);
+    await load(project, node, adapter);
+    await project.run('npm', [...NPM_INSTALL, ...pinsOf(adapter, 'devDependencies')]);
+  });
+
+  test('documents', async () => project.runPrograms(await ownPrograms(adapter, 'ts'), node));
+  testConversation(scratch, adapter, 'mjs', () => [project, node]);
+  testCopies(scratch, adapter, 'mjs', () => [project, node]);
 });

@@ -1,6 +1,8 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
+import { testConversation } from './conversation';
+import { testCopies } from './copies';
 import { ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project } from './project';
 import { interpreter, pinsOf, PYTHON, SDKS, uv } from './python-environment';
@@ -15,26 +17,24 @@ const repository = new Repository(scratch, 'sources');
 const environments = new Map<string, Project>();
 afterAll(() => scratch.clear());
 
-/** Defines a test that follows a guide, and then uses the installation. */
-function testGuide(
-  guide: string,
-  name: string,
-  use: (project: Project) => Promise<unknown>,
-  oldest = oldestPython(name),
-) {
+/** The environment of the running test. */
+let project: Project;
+
+/** Follows a guide before the tests that `defineTests` defines. */
+function testGuide(guide: string, name: string, defineTests: () => void, oldest = oldestPython(name)) {
   describe(`${guide} on Python ${oldest}`, () => {
     const python = interpreter(oldest);
     if (python === undefined) return test.skip('left out: this version is not installed', () => undefined);
-    test('installs from git', async () => {
-      const project = environments.get(python) ?? (await Project.temporary(scratch));
+    beforeAll(async () => {
+      project = environments.get(python) ?? (await Project.temporary(scratch));
       if (!environments.has(python)) await uv(project, 'venv', '--seed', '--python', python);
       environments.set(python, project);
       // pip would take a minute for the framework.
       if (name !== 'client') await uv(project, 'pip', 'install', '--requirements', pinsOf(name));
       await uv(project, 'pip', 'uninstall', 'agentstate-client', `agentstate-${name}`);
       await repository.install(project, guide, 'python', project.path(PYTHON));
-      await use(project);
     });
+    defineTests();
   });
 }
 
@@ -43,12 +43,16 @@ function oldestPython(name: string): string {
   return /^requires-python = ">=([\d.]+)/m.exec(manifest)![1]!;
 }
 
-const imports = (modules: string) => (project: Project) => project.run(PYTHON, ['-c', `import ${modules}`]);
+const imports = (modules: string) => () =>
+  test('loads', () => project.run(PYTHON, ['-c', `import ${modules}`]));
 
 test('README', () => repository.followReadme('Python'));
 testGuide('how-to/use-the-sdks', 'client', imports('agentstate'));
 for (const adapter of adapters('python'))
-  testGuide(`frameworks/${adapter}`, adapter, async (project) =>
-    project.runPrograms(await ownPrograms(adapter, 'python'), project.path(PYTHON)),
-  );
+  testGuide(`frameworks/${adapter}`, adapter, () => {
+    test('documents', async () =>
+      project.runPrograms(await ownPrograms(adapter, 'python'), project.path(PYTHON)));
+    testConversation(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
+    testCopies(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
+  });
 testGuide('frameworks/deepagents', 'langgraph', imports('agentstate_langgraph, deepagents'), '3.11');

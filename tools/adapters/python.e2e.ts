@@ -1,8 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
-import { testConversation } from './conversation';
-import { testCopies } from './copies';
 import { moduleOf, otherPrograms, ownPrograms } from './documents';
 import { adapters, DEADLINE_MS, Project } from './project';
 import { interpreter, pinsOf, PYTHON, SDKS, SUPPORTED, uv } from './python-environment';
@@ -57,9 +55,6 @@ describe.each(adapters('python'))('python/%s', (adapter) => {
   test('types', async () => {
     await project.run(PYTHON, ['-m', 'mypy', `--config-file=${source}/pyproject.toml`, `${source}/src`]);
   });
-
-  testConversation(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
-  testCopies(scratch, adapter, 'py', () => [project, project.path(PYTHON)]);
 
   test('tests', () =>
     project.runTests(PYTHON, [...PYTEST, `--junitxml=${project.report}`, `${source}/tests`], {

@@ -1,8 +1,6 @@
 import { cp, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
-import { testConversation } from './conversation';
-import { testCopies } from './copies';
 import { ownPrograms } from './documents';
 import { installNode, load, pinsOf, resetManifest, SDKS } from './node-environment';
 import { adapters, DEADLINE_MS, NPM_INSTALL, Project, ROOT } from './project';
@@ -63,9 +61,6 @@ describe.each(adapters('ts'))('typescript/%s', (adapter) => {
       ...['--max-warnings=0', 'src', 'test'],
     ]);
   });
-
-  testConversation(scratch, adapter, 'mjs', () => [project, node]);
-  testCopies(scratch, adapter, 'mjs', () => [project, node]);
 
   test('tests', () => project.runTests(node, [...VITEST, `--outputFile=${project.report}`]));
 
