@@ -187,6 +187,19 @@ it('that was unreadable at the start delays an erasure, and is then deleted', as
   expect([whileUnreadable, await searches.indexes.purge(['a']), files()]).toEqual([false, true, []]);
 });
 
+it('that the thread opened before it failed at another one is deleted by an erasure', async () => {
+  await fill('a', 20, 'secret');
+  await count('a', 'secret');
+  await searches.indexes.stop();
+  start();
+  const { thread } = searches.indexes;
+  jest.spyOn(thread, 'call').mockImplementationOnce(async () => {
+    await thread.call('openSaved');
+    throw new Error('the next index is corrupt');
+  });
+  expect([await searches.indexes.purge(['a']), files()]).toEqual([true, []]);
+});
+
 it('that exhausts the heap of the thread is refused, and the saved ones stay', async () => {
   await fill('a', 20, 'nut');
   await count('a', 'nut');

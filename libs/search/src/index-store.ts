@@ -123,9 +123,10 @@ export class IndexStore {
     known?.index.clear();
   }
 
-  /** Deletes those of these saved indexes that failed to open. They may contain erased data. */
-  deleteUnopened(saved: readonly string[]): void {
-    for (const name of saved) if (!this.indexes.has(name)) this.folderOf(name, true).delete();
+  /** Deletes a saved index, whether or not it is open. */
+  delete(name: string): void {
+    this.drop(name);
+    this.folderOf(name, true).delete();
   }
 
   private add(name: string, index: SearchIndex): void {

@@ -67,9 +67,9 @@ export class Indexes {
     this.store.drop(name);
   }
 
-  /** Deletes the saved indexes that are not open, and makes all deletions durable. */
-  sync(saved: readonly string[]): void {
-    this.store.deleteUnopened(saved);
+  /** Deletes these saved indexes, and makes all deletions durable. */
+  sync(unused: readonly string[]): void {
+    for (const name of unused) this.store.delete(name);
     syncFolder(this.options.folder);
   }
 

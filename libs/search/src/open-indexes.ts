@@ -141,7 +141,10 @@ export class OpenIndexes implements DerivedData {
       }
       const saved = await this.savedNames();
       if (ready !== this.ready) return false;
-      if (this.thread.isRunning || saved.length > 0) await this.thread.call('sync', saved);
+      // The others were not purged. The thread may have opened some of them before `openSaved` failed.
+      const followed = new Set([...this.indexes.values()].map(({ name }) => name));
+      const unused = saved.filter((name) => !followed.has(name));
+      if (this.thread.isRunning || unused.length > 0) await this.thread.call('sync', unused);
     } catch {
       return false;
     }

@@ -6,3 +6,26 @@ export interface DerivedData {
    */
   purge(namespaces: readonly string[]): Promise<boolean>;
 }
+
+/** Removes the derived files of replicas that have left this node, and retries until that succeeds. */
+export class DerivedLeftovers {
+  private running = 0;
+  private hasFailed = false;
+
+  constructor(private readonly derived: DerivedData | undefined) {}
+
+  get mayExist(): boolean {
+    return this.hasFailed || this.running > 0;
+  }
+
+  tick(): void {
+    if (this.hasFailed && this.running === 0) void this.purge();
+  }
+
+  async purge(): Promise<void> {
+    this.running += 1;
+    this.hasFailed = false;
+    if ((await this.derived?.purge([]).catch(() => false)) === false) this.hasFailed = true;
+    this.running -= 1;
+  }
+}

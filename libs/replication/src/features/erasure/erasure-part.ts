@@ -5,7 +5,7 @@ import { PeerKind } from '../../protocol/peer-kinds';
 import type { BackupPort } from '../snapshots/backup-port';
 import type { SnapshotEvents, SnapshotsPart } from '../snapshots/snapshots-part';
 import { DataEraser } from './data-eraser';
-import type { DerivedData } from './derived-data';
+import { type DerivedData, DerivedLeftovers } from './derived-data';
 import { Erasures } from './erasures';
 import { SnapshotErasures } from './snapshot-erasures';
 
@@ -50,6 +50,7 @@ export function erasurePart(
     snapshots,
     takeSnapshot: () => operations.take('base'),
   });
+  const leftovers = new DerivedLeftovers(derived);
   return {
     requests: {
       [PeerKind.rewriteSnapshots]: (from, body) => snapshots.answerRewrite(from, body),
@@ -57,10 +58,11 @@ export function erasurePart(
     },
     tick: () => {
       erasures.tick();
+      leftovers.tick();
       // Until then, a replica that has data to erase may not be open yet.
       if (context.isOpened()) eraser.tick();
     },
-    replicaGone: async () => void (await derived?.purge([])),
+    replicaGone: () => leftovers.purge(),
     stop: () => {
       erasures.stop();
       return eraser.stop();
@@ -69,7 +71,12 @@ export function erasurePart(
       if (request[0] === FOR_ERASURE[0]) eraser.isConfirming = true;
       return {
         ...eraser.report(),
-        forgetting: host.isGivingUp || context.damaged.size > 0 || log.holdsForgotten || log.holdsAside,
+        forgetting:
+          host.isGivingUp ||
+          leftovers.mayExist ||
+          context.damaged.size > 0 ||
+          log.holdsForgotten ||
+          log.holdsAside,
         awaitsSnapshot: eraser.awaitsSnapshot && !stored.isWriting,
       };
     },
