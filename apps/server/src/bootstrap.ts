@@ -3,7 +3,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import type { Engine } from '#replication';
 import { registerOpenApi } from './api/openapi';
 import { AppModule } from './app.module';
-import { type ServerConfig, configWarnings, readConfig } from './config';
+import { type ServerConfig, configWarnings, fileWarnings, openFilesLimit, readConfig } from './config';
 import { consoleFiles, consoleUrl } from './edge/console-files';
 import { Edge } from './edge/edge';
 import { refuseGlobalEnhancers } from './edge/nest-enhancers';
@@ -35,14 +35,15 @@ export interface RunningServer {
  * with a `StartError` whose message is one line for the operator.
  */
 export async function serve(environment: NodeJS.ProcessEnv): Promise<RunningServer> {
-  const node = readConfig(environment);
+  const node = readConfig(environment, openFilesLimit());
   const logger = createLogger(node.logLevel, shardStartIn(environment)?.shard, environment);
   const shards = new Shards(node, environment, logger);
   const config = configOfShard(node, shards.own);
   const edge = new Edge(config, logger, shards);
   // Scripts wait for the lines about the start, so only the first shard logs them.
   const startLog = shards.own === 0 ? logger : undefined;
-  for (const warning of configWarnings(environment)) startLog?.warn(warning);
+  for (const warning of [...configWarnings(environment), ...fileWarnings(node.files, node.maxWatchers)])
+    startLog?.warn(warning);
   try {
     // Listening comes before opening the data, so a port conflict fails early and probes respond during a long start.
     const { httpPort, adminPort } = await edge.listen();

@@ -102,6 +102,16 @@ describeTls('HTTP/2', () => {
     });
   }
 
+  it('closes idle connections at the limit of connections', async () => {
+    const limit = jest.replaceProperty(SERVER_LIMITS, 'requestConnections', 0 as never);
+    await start({ MAX_WATCHERS: '1', MAX_CONNECTIONS_PER_ADDRESS: '0' });
+    limit.restore();
+    const idle = open();
+    await send(idle, 'GET', '/health');
+    open();
+    await until('the end of the idle connection', () => idle.destroyed);
+  });
+
   it('opens a channel only on a connection of HTTP/1.1', async () => {
     const channel = await TestChannel.open(
       tls.connect({ port: server.httpPort, host: '127.0.0.1', ca: certificate.ca }),

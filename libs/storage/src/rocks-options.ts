@@ -8,6 +8,8 @@ export interface StateMemory {
   readonly writeBufferBytes: number;
   /** Number of equal shares of the write buffer: the number of replicas that the node expects to hold. */
   readonly shares: number;
+  /** Table and blob files that stay open, in the same shares. Without it, each replica may keep 1,024 or more. */
+  readonly openFiles?: number;
 }
 
 export const DEFAULT_STATE_MEMORY: StateMemory = {
@@ -28,7 +30,7 @@ const MIN_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 const MEMORY_TABLES = 2;
 
 /** Options of one replica's instance; docs/adr/0080-rocksdb-on-all-platforms.md gives the reasons. */
-export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDatabaseOptions {
+export function openOptions({ writeBufferBytes, shares, openFiles = 0 }: StateMemory): RocksDatabaseOptions {
   const share = Math.max(MIN_WRITE_BUFFER_BYTES, Math.floor(writeBufferBytes / shares));
   return {
     encoding: 'binary',
@@ -45,6 +47,7 @@ export function openOptions({ writeBufferBytes, shares }: StateMemory): RocksDat
     pessimistic: true,
     // A second log could replay the applied index on top of a state that has lost a table file.
     disableWAL: true,
+    maxOpenFiles: Math.ceil(openFiles / shares),
     parallelismThreads: 2,
     writeBufferSize: share / MEMORY_TABLES,
     maxWriteBufferNumber: MEMORY_TABLES,

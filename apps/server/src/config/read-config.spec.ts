@@ -23,6 +23,13 @@ function startErrorOf(environment: NodeJS.ProcessEnv): string {
 }
 
 describe('readConfig', () => {
+  it('fits the connections into the limit of open files', () => {
+    expect(readConfig(DEV, 1_024)).toMatchObject({ maxWatchers: 342, files: { apiConnections: 457 } });
+    expect(readConfig({ ...DEV, MAX_WATCHERS: '5000' }, 1_024).maxWatchers).toBe(5_000);
+    expect(readConfig(DEV, 20_000).maxWatchers).toBe(10_000);
+    expect(() => readConfig(DEV, 128)).toThrow('the limit of 128 open files');
+  });
+
   it('has the documented defaults', () => {
     expect(readConfig(DEV)).toMatchObject({
       dataDir: './data',

@@ -1,5 +1,6 @@
 import { LIMITS } from '#contracts';
 import { dataDirOf } from './data-dir';
+import { type FileBudget, fileBudget, MOST_OPEN_FILES } from './file-budget';
 import { isLoopback } from './loopback';
 import { availableBytes } from './memory-budget';
 import { natsConfig } from './nats-config';
@@ -15,14 +16,18 @@ const KEY_VARIABLES = ['CAP_KEY_ACTIVE_ID', 'CAP_KEY_ACTIVE', 'CAP_KEY_NEXT_ID',
  * Reads the server configuration from environment variables. Empty variables count as unset, because container tools
  * write them that way. Throws a {@link StartError} that names the variable, its format and an example.
  */
-export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
+export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN_FILES): ServerConfig {
   const read = reader(environment);
   const devMode = read('DEV_MODE') ?? false;
   const nodeId = read('NODE_ID') ?? 'node-1';
   const clusterNodes = read('CLUSTER_NODES') ?? [];
-  const maxWatchers = read('MAX_WATCHERS') ?? 10_000;
   const self = clusterNodes.find(({ name }) => name === nodeId);
   const shards = read('SHARDS') ?? 1;
+  const homeGroups =
+    read('RAFT_GROUPS') ?? Math.min(MAX_HOME_GROUPS, Math.max(1, clusterNodes.length) * shards);
+  const walSegmentBytes = read('WAL_SEGMENT_BYTES') ?? 67_108_864;
+  const walRetentionBytes = read('WAL_RETENTION_BYTES') ?? 1_073_741_824;
+  const files = fileBudget(openFiles, homeGroups / shards, walRetentionBytes / shards / walSegmentBytes);
   const config: ServerConfig = {
     dataDir: dataDirOf(environment),
     region: read('REGION') ?? self?.region ?? 'local',
@@ -43,7 +48,7 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     clusterNodes,
     clusterJoin: read('CLUSTER_JOIN') ?? [],
     defaultReplicas: read('DEFAULT_REPLICAS') ?? defaultReplicasFor(clusterNodes.length),
-    homeGroups: read('RAFT_GROUPS') ?? Math.min(MAX_HOME_GROUPS, Math.max(1, clusterNodes.length) * shards),
+    homeGroups,
     balancer: read('BALANCER') ?? 'all',
     shards,
     shardPort: read('SHARD_PORT') ?? 0,
@@ -59,12 +64,8 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     defaultQuota: defaultQuota(read),
     auditDataAccess: read('AUDIT_DATA_ACCESS') ?? 'none',
     auditLinesPerSecond: read('AUDIT_LINES_PER_SECOND') ?? 1_000,
-    maxConnectionsPerAddress:
-      read('MAX_CONNECTIONS_PER_ADDRESS') ??
-      maxWatchers + SERVER_LIMITS.requestConnections - SERVER_LIMITS.connectionsForOthers,
     authFailureLimitQps: read('AUTH_FAILURE_LIMIT_QPS') ?? 1_000,
-    maxWatchers,
-    maxWatchersPerToken: read('MAX_WATCHERS_PER_TOKEN') ?? watchersPerToken(maxWatchers),
+    ...connectionLimits(read, files),
     streamsNamespace: read('STREAMS_NAMESPACE') ?? 'streams',
     watchBufferEvents: read('WATCH_BUFFER_SIZE') ?? 10_000,
     watchBufferBytes: read('WATCH_BUFFER_BYTES') ?? 10_485_760,
@@ -72,8 +73,8 @@ export function readConfig(environment: NodeJS.ProcessEnv): ServerConfig {
     historyRetentionCommits: read('HISTORY_RETENTION_COMMITS') ?? Number.MAX_SAFE_INTEGER,
     historyRetentionBytes: read('HISTORY_RETENTION_BYTES') ?? 1_073_741_824,
     erasureRoundsPerDay: read('ERASURE_ROUNDS_PER_DAY') ?? 24,
-    walSegmentBytes: read('WAL_SEGMENT_BYTES') ?? 67_108_864,
-    walRetentionBytes: read('WAL_RETENTION_BYTES') ?? 1_073_741_824,
+    walSegmentBytes,
+    walRetentionBytes,
     snapshotIntervalSeconds: read('SNAPSHOT_INTERVAL') ?? 86_400,
     snapshotKeep: read('SNAPSHOT_KEEP') ?? 7,
     requestedSnapshotKeep: read('SNAPSHOT_KEEP') ?? 0,
@@ -112,6 +113,22 @@ export function readCapabilityKeys(environment: NodeJS.ProcessEnv): readonly Cap
  */
 function defaultReplicasFor(firstMembers: number): number {
   return Math.max(3, Math.min(5, firstMembers));
+}
+
+function connectionLimits(
+  read: Read,
+  files: FileBudget,
+): Pick<ServerConfig, 'files' | 'maxWatchers' | 'maxWatchersPerToken' | 'maxConnectionsPerAddress'> {
+  // A given limit may exceed the budget, because watches over HTTP/2 share connections.
+  const maxWatchers = read('MAX_WATCHERS') ?? Math.min(SERVER_LIMITS.watchers, files.watchers);
+  return {
+    files,
+    maxWatchers,
+    maxWatchersPerToken: read('MAX_WATCHERS_PER_TOKEN') ?? watchersPerToken(maxWatchers),
+    maxConnectionsPerAddress:
+      read('MAX_CONNECTIONS_PER_ADDRESS') ??
+      maxWatchers + SERVER_LIMITS.requestConnections - SERVER_LIMITS.connectionsForOthers,
+  };
 }
 
 /** Keeps one token from using up all watchers. Small limits are not divided: such nodes mostly serve one client. */

@@ -2,6 +2,7 @@ import type { Issuer } from '#tokens';
 import type { Location } from '#backup';
 import type { NatsCredentials } from '#nats';
 import type { AuditLevel, BalancerMode, EntryName, Quota } from '#replication';
+import type { FileBudget } from './file-budget';
 
 /** An initial member of a cluster, as listed in `CLUSTER_NODES`. */
 export interface ClusterNode {
@@ -99,6 +100,7 @@ export interface ServerConfig {
   readonly authFailureLimitQps: number;
   readonly maxWatchers: number;
   readonly maxWatchersPerToken: number;
+  readonly files: FileBudget;
   /** The namespace of the streams under `/v1/stream/`. */
   readonly streamsNamespace: string;
   readonly watchBufferEvents: number;

@@ -21,6 +21,8 @@ export const SERVER_LIMITS = {
   streamsPerConnection: 256,
   /** Buffers of a connection of HTTP/2, in MB. */
   connectionMegabytes: 32,
+  /** Default of `MAX_WATCHERS`, if the limit of open files allows it. */
+  watchers: 10_000,
   /**
    * Connections in addition to those of watchers, and the share of them that one address leaves to others by default.
    */

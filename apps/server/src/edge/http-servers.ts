@@ -57,6 +57,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     ...host,
     standing,
     unsent,
+    maxChannels: config.files.channels,
     onFrame: (frame, channel) => channelRequests.receive(frame, channel),
   });
   const serverOf = (whenStarted: Handler, isForApi: boolean): Server => {
@@ -71,7 +72,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     if (host.tls) tlsServers.push(server as unknown as TlsServer);
     limitServer(server);
     if (isForApi) channels.acceptOn(server);
-    connections.watch(server, config.maxWatchers + SERVER_LIMITS.requestConnections);
+    connections.watch(server, maxConnections(config, isForApi));
     return server;
   };
   const clientErrorHandler = (error: NodeJS.ErrnoException, socket: Socket): void =>
@@ -123,6 +124,11 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
       for (const server of tlsServers) server.setSecureContext(tlsContext(material));
     },
   };
+}
+
+function maxConnections({ files, maxWatchers }: ServerConfig, isForApi: boolean): number {
+  const fitting = isForApi ? files.apiConnections : files.adminConnections;
+  return Math.min(fitting, maxWatchers + SERVER_LIMITS.requestConnections);
 }
 
 /** RFC 8996 deprecates all earlier versions. */

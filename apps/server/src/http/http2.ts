@@ -36,9 +36,14 @@ export function createHttp2Server(options: SecureServerOptions, handler: Handler
       handler(message as unknown as IncomingMessage, response as unknown as ServerResponse);
     },
   );
-  const sessions = new Set<ServerHttp2Session>();
+  const sessions = new Map<ServerHttp2Session, { streams: number }>();
   server.on('session', (session) => {
-    sessions.add(session);
+    const open = { streams: 0 };
+    sessions.set(session, open);
+    session.on('stream', (stream) => {
+      open.streams++;
+      stream.once('close', () => open.streams--);
+    });
     session.once('close', () => sessions.delete(session));
     session.setTimeout(SERVER_LIMITS.keepAliveTimeoutMs);
   });
@@ -49,7 +54,11 @@ export function createHttp2Server(options: SecureServerOptions, handler: Handler
   const closeIdleHttp1 = http1.closeIdleConnections.bind(http1);
   http1.closeIdleConnections = () => {
     closeIdleHttp1();
-    if (!http1.listening) for (const session of sessions) session.close();
+    for (const [session, { streams }] of sessions) {
+      if (!http1.listening) session.close();
+      // `close` would keep the socket open until the client ends it.
+      else if (streams === 0) session.destroy();
+    }
   };
   return http1;
 }

@@ -20,6 +20,7 @@ import {
   type DerivedData,
 } from '#replication';
 import {
+  DEFAULT_LIMITS,
   openTransport,
   SYSTEM_CLOCK,
   type Admission,
@@ -161,6 +162,12 @@ class PeerIntroduction {
         shards.own === 0 && shards.areSeveral ? (shard, socket) => shards.passPeer(shard, socket) : undefined,
       identity: this.transportIdentity(incarnation),
       credentials: this.credentials(),
+      limits: {
+        unauthenticatedConnections: Math.min(
+          DEFAULT_LIMITS.unauthenticatedConnections,
+          config.files.pendingSockets,
+        ),
+      },
       admit: (hello) => this.admit(hello),
       joinKinds: new Set(KINDS_BEFORE_MEMBERSHIP),
       onJoinRequest: (hello, kind, body) => this.handleJoinRequest(hello, kind, body),

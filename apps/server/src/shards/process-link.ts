@@ -32,6 +32,8 @@ export class ProcessLink {
   constructor(
     private readonly other: Pick<ChildProcess, 'send' | 'on' | 'connected'>,
     private readonly handlers: LinkHandlers,
+    /** This link's share of the open files. */
+    private readonly maxSockets: number,
   ) {
     other.on(
       'message',
@@ -59,7 +61,8 @@ export class ProcessLink {
 
   /** Gives a connection to the other process. Returns false, and keeps it, if that process can't take it now. */
   pass(port: Port, socket: Socket): boolean {
-    if (!this.other.connected || this.queuedSockets >= MAX_QUEUED_SOCKETS) return false;
+    if (!this.other.connected || this.queuedSockets >= Math.min(MAX_QUEUED_SOCKETS, this.maxSockets))
+      return false;
     this.queuedSockets += 1;
     this.other.send({ kind: 'socket', port } satisfies Message, socket, () => undefined);
     // Node holds this message back until it has closed its own copy of the socket.

@@ -151,10 +151,14 @@ export class Shards {
   }
 
   private linkTo(other: ChildProcess): ProcessLink {
-    return new ProcessLink(other, {
-      onCall: (name, args) => this.send(this.own, name as CallName, args),
-      onConnection: (port, socket) => this.accept(port, socket),
-    });
+    return new ProcessLink(
+      other,
+      {
+        onCall: (name, args) => this.send(this.own, name as CallName, args),
+        onConnection: (port, socket) => this.accept(port, socket),
+      },
+      this.config.files.pendingSockets / Math.max(1, this.config.shards - 1),
+    );
   }
 
   private accept(port: Port, socket: Socket): void {

@@ -20,6 +20,8 @@ export interface ChannelsOptions {
   /** The identity of the node, as in the response to `GET /health`. */
   readonly instance: () => string | undefined;
   readonly unsent: UnsentResponses;
+  /** Their share of the open files. */
+  readonly maxChannels: number;
   readonly onFrame: ConstructorParameters<typeof Channel>[1];
 }
 
@@ -74,7 +76,11 @@ export class Channels {
         'operation_denied',
         'A channel cannot pass through a gateway. Send HTTP requests.',
       );
-    if (isStarting || isDraining || this.open.size >= SERVER_LIMITS.channels)
+    if (
+      isStarting ||
+      isDraining ||
+      this.open.size >= Math.min(SERVER_LIMITS.channels, this.options.maxChannels)
+    )
       return new StateError('overloaded', 'The node accepts no further channels. Send HTTP requests.');
     return undefined;
   }
