@@ -160,6 +160,16 @@ describe('a single voter', () => {
     expect(() => node.step(heartbeat)).toThrow(LostEntries);
   });
 
+  it('advances only to a later term, as a follower without a vote', () => {
+    const { node, storage } = single();
+    node.campaign();
+    settle({ node, storage });
+    node.advanceTerm(node.term);
+    expect(node.isLeader).toBe(true);
+    node.advanceTerm(5 as Term);
+    expect([node.isLeader, node.ready().hardState]).toMatchObject([false, { term: 5, vote: 0 }]);
+  });
+
   it('notifies the host and throws on an unknown mark', () => {
     const reported: string[] = [];
     const { node } = single({ onInvariant: (problem) => reported.push(problem) });

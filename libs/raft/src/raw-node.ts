@@ -13,6 +13,7 @@ import { entriesBytes } from './log';
 import { appliedTo, applyConfChange, proposeConfChange } from './membership';
 import { canFlushReads, flushReads, readIndex } from './read-index';
 import { acknowledgeOwn, appendOwn, flushAppends, reportUnreachable } from './replication';
+import { becomeFollower } from './roles';
 import { reportSnapshot, snapshotInstalled } from './snapshot';
 import { roleOf, softStateOf, statusOf } from './status';
 import { step } from './step';
@@ -66,6 +67,14 @@ export class RawNode {
   /** Starts an election now if this member can be elected (with a pre-vote round first, if configured). */
   campaign(): void {
     campaign(this.core, false);
+  }
+
+  /**
+   * Continues as a follower without a vote in `term`, if that is later than the current one. A member that has lost a part
+   * of its log uses this to leave all terms in which it may have voted or acknowledged entries.
+   */
+  advanceTerm(term: Term): void {
+    if (term > this.core.term) becomeFollower(this.core, term, NO_MEMBER);
   }
 
   /** Appends one entry to the leader's log. The outcome is only its position: `committedEntries` reports the commit. */
