@@ -84,6 +84,8 @@ export interface LogStats {
   readonly bytes: number;
   /** Time that the oldest unsynced write has been waiting for the disk, in milliseconds; 0 if there is none. */
   readonly pendingMs: number;
+  /** Free space on the disk at the last check. */
+  readonly freeBytes: number;
 }
 
 /** A file of the log. */
@@ -161,6 +163,8 @@ export interface StateStores {
   inspect?<Result>(group: GroupId, read: (state: StateReader) => Result): Promise<Result>;
   /** Checks the open states against their checksums, and yields after about `stepBytes`. See {@link onCorruption}. */
   verify?(stepBytes: number): Generator<void, void, void>;
+  /** Groups whose state throws `StateDiskFull` until it is closed and opened again, even if the disk has room. */
+  stuckGroups?(): readonly GroupId[];
   /** Starts a new state beside the current one; one at a time for each group. */
   begin(group: GroupId): Promise<NextGeneration>;
   /** Groups that have data on the disk. */
@@ -171,6 +175,8 @@ export interface StateStores {
 
 /** Times in milliseconds: `wallMs` counts from 1970 and may jump, `monotonicMs` never goes back. */
 export interface Clock extends WatchClock {
+  /** Total time in which the machine was suspended and `monotonicMs` stood still. */
+  suspendedMs?(): number;
   /** Runs `task` once, after the input that has already arrived was handled. */
   soon(task: () => void): void;
 }

@@ -11,6 +11,13 @@ const folder = mkdtempSync(join(tmpdir(), 'deletion-compaction-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 afterEach(() => jest.useRealTimers());
 
+async function shrunk(store: RocksStateStore, bytes: number): Promise<void> {
+  while (store.bytes() >= bytes) {
+    jest.advanceTimersToNextTimer();
+    await nextTurn();
+  }
+}
+
 test('an idle state shrinks after most of its rows are deleted, also after a restart', async () => {
   jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
   const open = (create: boolean) => RocksStateStore.open(folder, { memory: DEFAULT_STATE_MEMORY, create });
@@ -26,14 +33,28 @@ test('an idle state shrinks after most of its rows are deleted, also after a res
     store = await open(false);
   }
   expect(store.bytes()).toBeGreaterThan(200_000);
-  // Two checks with the same deletions start the compaction, and closing waits for it.
-  for (let checks = 0; checks < 2; checks++) {
-    jest.advanceTimersToNextTimer();
-    await nextTurn();
-  }
+  await shrunk(store, 10_000);
   await store.close();
   store = await open(false);
   expect(store.bytes()).toBeLessThan(10_000);
   expect(keys.slice(0, 2).map((key) => store.get(key)?.length)).toEqual([32, undefined]);
+  await store.close();
+});
+
+test.each([
+  { disk: 'has room', isLow: false, keptOf4: 1 },
+  { disk: 'is nearly full', isLow: true, keptOf4: 3 },
+])('a few large rows are freed if the disk $disk', async ({ isLow, keptOf4 }) => {
+  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
+  const disk = { isLow: () => isLow, reserve: { bytes: 0, release: () => Promise.resolve() } };
+  const options = { memory: DEFAULT_STATE_MEMORY, create: true, disk };
+  const store = await RocksStateStore.open(join(folder, `large-${keptOf4}`), options);
+  const keys = Array.from({ length: 16 }, (_, at) => Buffer.from(`row ${at}`));
+  store.write({ puts: keys.map((key) => [key, randomBytes(1e6)] as const), deletes: [] });
+  await store.flush();
+  expect(store.bytes()).toBeGreaterThan(16e6);
+  store.write({ puts: [], deletes: keys.filter((_, at) => at % 4 >= keptOf4) });
+  await shrunk(store, keptOf4 * 4e6 + 1e6);
+  expect(keys.filter((key) => store.get(key)?.length === 1e6)).toHaveLength(keptOf4 * 4);
   await store.close();
 });

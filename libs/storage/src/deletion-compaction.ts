@@ -1,51 +1,175 @@
+import { statfs } from 'node:fs/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
 
+const MIB = 1_048_576;
 const CHECK_MS = 2_000;
-/** Fewer deleted rows take too little space to be worth a compaction. */
-const MIN_DELETIONS = 20_000;
+/** Less is not worth a compaction while the disk has room. Deleted rows also slow scans down, however small they are. */
+const LEAST_DEAD = { bytes: 8 * MIB, rows: 20_000 };
 /** A removal is still in progress if the deletions grow by more than this share between two checks. */
 const QUIET_GROWTH = 0.001;
-/** The compaction cannot be cancelled, and closing waits for it. This size takes seconds. */
-const MAX_BYTES = 1024 ** 3;
+/** A larger state takes more than seconds, so it is only compacted on a nearly full disk. */
+const MAX_BYTES = 1024 * MIB;
+/** Pause after a compaction, as a multiple of its duration. */
+const PAUSE_FACTOR = 4;
+/** Upper estimates of the output of one compaction. */
+const MOST_WRITTEN = { tableBytes: 150 * MIB, blobBytes: 4096 * MIB };
+/** Values from 2 KiB on are in blob files. Each compaction moves the live ones out of the oldest quarter of these files. */
+const BLOB_PASSES = 4;
+/** With fewer than four files, they only move all at once. The reserve allows that once half of them are deleted. */
+const BLOB_FILE_BYTES = 256 * MIB;
+/** No row has these keys, and all rows are between them. */
+const OUTER_KEYS = [Uint8Array.of(0), Uint8Array.of(0xff)];
+
+/** The states of a process take turns: they share the free space, and each compaction blocks a thread of libuv's pool. */
+let lastTurn: Promise<unknown> = Promise.resolve();
+
+export interface DiskSpace {
+  /** Whether the disk is nearly full. */
+  readonly isLow: () => boolean;
+  /** Space that the node has set aside for compactions. */
+  readonly reserve: { readonly bytes: number; release(): Promise<void> };
+}
+
+export interface DeletionCompactionOptions {
+  readonly disk: DiskSpace | undefined;
+  /** Reads all rows in steps, and yields the bytes of each step. */
+  readonly readRows: (stepBytes: number) => Iterable<number>;
+}
 
 /**
- * Frees the disk space of a state whose rows were mostly deleted, for example when its history has ended. RocksDB
- * compacts only after further writes, so an idle node would keep these rows indefinitely.
+ * Frees the disk space of deleted rows: when they are half of a state, or when the disk is nearly full. RocksDB
+ * compacts only after further writes, so a node that is idle or refuses writes would keep these rows indefinitely.
  */
 export class DeletionCompaction {
   private readonly timer: NodeJS.Timeout;
   private running: Promise<unknown> | undefined;
+  private isStopped = false;
+  private notBeforeMs = 0;
   private deletions = 0;
-  /** The deletions at the last attempt. They remain if it fails, or if an open read needs the rows. */
-  private attempted = 0;
+  /** The dead data that the last compaction could not remove, for example because an open read needs it. */
+  private readonly left = { deletions: 0, garbageBytes: 0 };
 
-  constructor(private readonly database: RocksDatabase) {
-    this.timer = setInterval(() => {
-      // Nothing depends on this work, and reads and writes report the errors of the database.
-      this.running ??= this.check()
-        .catch(() => undefined)
-        .finally(() => (this.running = undefined));
-    }, CHECK_MS).unref();
+  constructor(
+    private readonly database: RocksDatabase,
+    private readonly options: DeletionCompactionOptions,
+  ) {
+    // Nothing depends on this work, and reads and writes report the errors of the database.
+    this.timer = setInterval(() => void this.check().catch(() => undefined), CHECK_MS).unref();
   }
 
+  /** Free space that a compaction may need: RocksDB removes old files only after it has written new ones. */
+  get workingBytes(): number {
+    const { tableBytes, blobBytes } = this.sizes();
+    const ofBlobs = Math.max(Math.min(blobBytes, BLOB_FILE_BYTES) / 2, blobBytes / BLOB_PASSES);
+    return Math.min(tableBytes, MOST_WRITTEN.tableBytes) + Math.min(ofBlobs, MOST_WRITTEN.blobBytes);
+  }
+
+  /** Waits for the range of keys that is being compacted, which can't be cancelled. */
   async stop(): Promise<void> {
+    this.isStopped = true;
     clearInterval(this.timer);
     await this.running;
   }
 
   private async check(): Promise<void> {
-    if (this.property('total-sst-files-size') + this.property('total-blob-file-size') > MAX_BYTES) return;
+    if (performance.now() < this.notBeforeMs || !this.isDue()) return;
+    this.notBeforeMs = Infinity;
+    await (lastTurn = lastTurn.then(async () => {
+      const startMs = performance.now();
+      if (!this.isStopped) await (this.running = this.compact().catch(() => undefined));
+      this.notBeforeMs = performance.now() + PAUSE_FACTOR * (performance.now() - startMs);
+    }));
+  }
+
+  private isDue(): boolean {
+    const { tableBytes, blobBytes, garbageBytes } = this.sizes();
+    const [bytes, isDiskLow] = [tableBytes + blobBytes, this.options.disk?.isLow() === true];
+    if (bytes > MAX_BYTES && !isDiskLow) return false;
+    const { deletions, puts } = this.rows();
+    const isQuiet = Math.abs(deletions - this.deletions) <= deletions * QUIET_GROWTH;
+    this.deletions = deletions;
+    const { left } = this;
+    left.deletions = Math.min(left.deletions, deletions);
+    left.garbageBytes = Math.min(left.garbageBytes, garbageBytes);
+    const [deadRows, newGarbageBytes] = [deletions - left.deletions, garbageBytes - left.garbageBytes];
+    // Only a compaction reveals the size of deleted rows, and a single one may be large.
+    if (isDiskLow) return deadRows > 0 || newGarbageBytes > 0;
+    const deadShare = Math.min(1, deadRows / (puts || 1) + newGarbageBytes / (bytes || 1));
+    return (
+      isQuiet && deadShare >= 1 / 2 && (deadShare * bytes >= LEAST_DEAD.bytes || deadRows >= LEAST_DEAD.rows)
+    );
+  }
+
+  private async compact(): Promise<void> {
+    // A write that finds the disk full interrupts the whole state.
+    if (!(await this.makeRoomFor(this.workingBytes + this.property('cur-size-all-mem-tables')))) return;
+    await this.database.flush();
+    const { deletions } = this.rows();
+    await this.compactRanges(false);
+    for (let pass = 0; pass < BLOB_PASSES && !this.isStopped; pass++) {
+      const { tableBytes, blobBytes, garbageBytes } = this.sizes();
+      if (garbageBytes <= (tableBytes + blobBytes) / 16) break;
+      const isAtOnce = await this.makeRoomFor(
+        blobBytes - garbageBytes + Math.min(tableBytes, MOST_WRITTEN.tableBytes),
+      );
+      if (!isAtOnce && !(await this.makeRoomFor(this.workingBytes))) return;
+      // RocksDB skips the files of its last level unless a newer file overlaps them.
+      if (!isAtOnce) for (const key of OUTER_KEYS) this.database.removeSync(key);
+      await this.compactRanges(isAtOnce);
+    }
+    // Rows that were deleted in the meantime are due at the next check.
+    this.left.deletions = this.rows().deletions === deletions ? deletions : 0;
+    this.left.garbageBytes = this.sizes().garbageBytes;
+  }
+
+  /** Compacts about one table file at a time. With `bottommost`, the binding moves the live values of all blob files. */
+  private async compactRanges(bottommost: boolean): Promise<void> {
+    const lastLevel = this.database.getDBProperty('rocksdb.sstables')?.split('--- level').at(-1) ?? '';
+    const ends = [...lastLevel.matchAll(/ \.\. '([0-9A-F]+)'/g)].map(([, hex = '']) =>
+      Buffer.from(hex, 'hex'),
+    );
+    let start: Uint8Array | undefined;
+    for (const end of [...ends.slice(0, -1), undefined]) {
+      if (this.isStopped) return;
+      await this.database.compact({ bottommost, ...(start && { start }), ...(end && { end }) });
+      start = end && Uint8Array.of(...end, 0);
+    }
+  }
+
+  /** Returns whether this estimate fits on the disk, or else all live rows, which no compaction exceeds. */
+  private async makeRoomFor(bytes: number): Promise<boolean> {
+    const { disk, readRows } = this.options;
+    const { bavail, bsize } = await statfs(this.database.path);
+    const freeBytes = bavail * bsize - MIB;
+    if (bytes < freeBytes) return true;
+    const roomBytes = freeBytes + (disk?.reserve.bytes ?? 0);
+    let liveBytes = 0;
+    for (const stepBytes of readRows(MIB / 4)) {
+      if ((liveBytes += stepBytes) > roomBytes) break;
+      await nextTurn();
+    }
+    if (Math.min(bytes, liveBytes) > roomBytes || this.isStopped) return false;
+    if (liveBytes > freeBytes) await disk?.reserve.release();
+    return true;
+  }
+
+  private sizes(): Record<'tableBytes' | 'blobBytes' | 'garbageBytes', number> {
+    return {
+      tableBytes: this.property('live-sst-files-size'),
+      blobBytes: this.property('live-blob-file-size'),
+      garbageBytes: this.property('live-blob-file-garbage-size'),
+    };
+  }
+
+  private rows(): Record<'deletions' | 'puts', number> {
     const tables = this.database.getDBProperty('rocksdb.aggregated-table-properties') ?? '';
     const inTables = (name: string): number => Number(new RegExp(`# ${name}=(\\d+)`).exec(tables)?.[1] ?? 0);
     const deletions = inTables('deletions') + this.property('num-deletes-active-mem-table');
-    const puts = inTables('entries') + this.property('num-entries-active-mem-table') - deletions;
-    const isQuiet = Math.abs(deletions - this.deletions) <= deletions * QUIET_GROWTH;
-    this.deletions = deletions;
-    this.attempted = Math.min(this.attempted, deletions);
-    if (!isQuiet || deletions - this.attempted < MIN_DELETIONS || deletions < puts / 2) return;
-    this.attempted = deletions;
-    await this.database.flush();
-    await this.database.compact({ bottommost: true });
+    return {
+      deletions,
+      puts: inTables('entries') + this.property('num-entries-active-mem-table') - deletions,
+    };
   }
 
   private property(name: string): number {

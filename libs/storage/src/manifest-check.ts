@@ -28,7 +28,7 @@ function hasLoggedWrites(folder: string): boolean {
   return readdirSync(folder).some((name) => name.endsWith('.log') && statSync(join(folder, name)).size > 0);
 }
 
-function readManifest(folder: string): Buffer {
+export function readManifest(folder: string): Buffer {
   try {
     return readFileSync(join(folder, readFileSync(join(folder, 'CURRENT'), 'utf8').trim()));
   } catch {

@@ -6,11 +6,12 @@ import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
 import { allocate } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
-import { DeletionCompaction } from './deletion-compaction';
+import { DeletionCompaction, type DiskSpace } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
 import { manifestDamage } from './manifest-check';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { copyOf, NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
+import { noteUnclosed, releaseUnclosed } from './unclosed-databases';
 import { WriteHung } from './write-thread';
 
 /** Folder in which Linux lists the threads of this process with their names. */
@@ -41,20 +42,13 @@ async function lowerCompaction(): Promise<void> {
 
 const TABLE_BYTES = 'rocksdb.total-sst-files-size';
 const MEMORY_TABLE_BYTES = 'rocksdb.cur-size-all-mem-tables';
-/** Upper estimate for one compaction: 25 table files of 6 MiB with the options of the stores. */
-const MOST_COMPACTED_BYTES = 150 * 1024 * 1024;
+const BLOB_BYTES = 'rocksdb.total-blob-file-size';
 
 /** The binding would register an exit handler that writes all tables to disk. After a crash, the log replays them. */
 RocksDatabase.config({ shutdownOnExit: false });
 
 /** Folders that are open in this process. RocksDB's lock only excludes other processes. */
 const openFolders = new Set<string>();
-
-/**
- * Databases that could not be closed, for example because they are corrupt, by folder. The binding refuses to open their
- * path again until the process ends or they are destroyed.
- */
-const unclosed = new Map<string, RocksDatabase>();
 
 /** A value with `end` is at the start of a buffer that the next read overwrites. Values above 64 KiB have their own. */
 type FastValue = Uint8Array & { readonly end?: number };
@@ -65,6 +59,7 @@ interface OpenOptions {
   /** RocksDB then deletes no file, not even one that a corrupt manifest no longer names. */
   readonly readOnly?: boolean;
   readonly reportedLocation?: string;
+  readonly disk?: DiskSpace | undefined;
   readonly onCorruption?: ((error: StateCorruption) => void) | undefined;
 }
 
@@ -108,7 +103,10 @@ export class RocksStateStore implements StateStore {
     private readonly database: RocksDatabase,
     private readonly options: OpenOptions,
   ) {
-    this.compaction = new DeletionCompaction(database);
+    this.compaction = new DeletionCompaction(database, {
+      disk: options.disk,
+      readRows: (stepBytes) => this.readRows(stepBytes),
+    });
   }
 
   /**
@@ -128,11 +126,7 @@ export class RocksStateStore implements StateStore {
     if (damage !== undefined) throw new StateCorruption(reported, damage);
     openFolders.add(folder);
     try {
-      if (options.create) {
-        // The folder has no database, so the old one was moved or deleted, and this deletes nothing.
-        unclosed.get(folder)?.destroy();
-        unclosed.delete(folder);
-      }
+      if (options.create) releaseUnclosed(folder);
       const database = openDatabase(folder, options);
       await lowerCompaction();
       return new RocksStateStore(reported, folder, database, options);
@@ -224,11 +218,31 @@ export class RocksStateStore implements StateStore {
     }
   }
 
-  /** Reads all rows without adding them to the cache. Yields after about `stepBytes`, and holds no snapshot then. */
+  /**
+   * Whether a full disk has stopped all writes until the database is opened again. RocksDB recovers by itself from a
+   * flush without room, but not from a compaction.
+   */
+  isStuck(): boolean {
+    const error = this.database.getLastError();
+    if (error === null || !(toStateError(this.location, error) instanceof StateDiskFull)) return false;
+    try {
+      this.database.resume();
+      return false;
+    } catch (cause) {
+      return toStateError(this.location, cause) instanceof StateDiskFull;
+    }
+  }
+
   *verify(stepBytes: number): Generator<void, void, void> {
+    for (const steps = this.readRows(stepBytes); steps.next().done !== true;) yield;
+  }
+
+  /** Reads all rows without adding them to the cache. Yields the bytes of each step, and holds no snapshot then. */
+  private *readRows(stepBytes: number): Generator<number, void, void> {
     let start: Uint8Array | undefined;
+    let bytes = 0;
     const step = (): boolean => {
-      let bytes = 0;
+      bytes = 0;
       const range = this.database.getRange({
         start,
         exclusiveStart: true,
@@ -241,19 +255,16 @@ export class RocksStateStore implements StateStore {
       }
       return false;
     };
-    while (!this.closed && this.guard(step)) yield;
+    while (!this.closed && this.guard(step)) yield bytes;
   }
 
   bytes(): number {
-    return this.property(TABLE_BYTES) + this.property(MEMORY_TABLE_BYTES);
+    return this.property(TABLE_BYTES) + this.property(BLOB_BYTES) + this.property(MEMORY_TABLE_BYTES);
   }
 
-  /**
-   * Free disk space that RocksDB may need temporarily: it removes old table files only after it has written
-   * new ones. Without that space it rejects all writes.
-   */
+  /** Free disk space that RocksDB may need temporarily. Without that space it rejects all writes. */
   workingBytes(): number {
-    return this.property(MEMORY_TABLE_BYTES) + Math.min(this.property(TABLE_BYTES), MOST_COMPACTED_BYTES);
+    return this.property(MEMORY_TABLE_BYTES) + this.compaction.workingBytes;
   }
 
   get isClosed(): boolean {
@@ -273,9 +284,9 @@ export class RocksStateStore implements StateStore {
     await this.database.flush().catch(() => undefined);
     try {
       this.database.close();
-    } catch {
+    } catch (cause) {
       // The binding prints the failure.
-      unclosed.set(this.folder, this.database);
+      noteUnclosed(this.folder, this.database, toStateError(this.location, cause));
     } finally {
       openFolders.delete(this.folder);
     }

@@ -4,16 +4,19 @@ import type { GroupId } from '#contracts';
 import { type NextGeneration, StateCorruption, type StateStore, type StateStores } from '#replication';
 import type { StateReader } from '#state-machine';
 import { BufferedStateStore } from './buffered-state-store';
+import type { DiskSpace } from './deletion-compaction';
 import { readPointer, removePointer, syncFolder, writePointer } from './generation-pointer';
 import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
+import { isUnclosedByFullDisk, linkUnclosed, releaseUnclosed } from './unclosed-databases';
 import { backgroundWriter, type WriteHung } from './write-thread';
 
 export interface RocksStateStoresOptions {
   /** Contains one folder per group: `<folder>/<group>/<generation>/`. Created if it does not exist. */
   readonly folder: string;
   readonly memory?: StateMemory;
+  readonly disk?: DiskSpace;
   /** Must end the process. */
   readonly onHung?: (error: WriteHung) => void;
 }
@@ -29,7 +32,7 @@ export class RocksStateStores implements StateStores {
   private readonly folder: string;
   private readonly memory: StateMemory;
   onCorruption: StateStores['onCorruption'];
-  private opened: readonly RocksStateStore[] = [];
+  private readonly opened = new Map<RocksStateStore, GroupId>();
 
   constructor(private readonly options: RocksStateStoresOptions) {
     this.folder = options.folder;
@@ -39,8 +42,15 @@ export class RocksStateStores implements StateStores {
 
   /** Returns the sum of {@link RocksStateStore.workingBytes} over all open states. */
   workingBytes(): number {
-    this.opened = this.opened.filter(({ isClosed }) => !isClosed);
-    return this.opened.reduce((sum, store) => sum + store.workingBytes(), 0);
+    return this.openStores().reduce((sum, [store]) => sum + store.workingBytes(), 0);
+  }
+
+  bytes(): number {
+    return this.openStores().reduce((sum, [store]) => sum + store.bytes(), 0);
+  }
+
+  stuckGroups(): readonly GroupId[] {
+    return this.openStores().flatMap(([store, group]) => (store.isStuck() ? [group] : []));
   }
 
   /**
@@ -49,7 +59,7 @@ export class RocksStateStores implements StateStores {
    */
   async open(group: GroupId): Promise<StateStore> {
     const groupFolder = await this.makeGroupFolder(group);
-    const current = await readPointer(groupFolder);
+    const current = await usableGeneration(groupFolder);
     if (current !== undefined) {
       const store = await this.openStore(group, join(groupFolder, String(current)), false);
       // Removes the others only after opening: if the current state cannot be opened, one of them may be the last copy.
@@ -64,7 +74,7 @@ export class RocksStateStores implements StateStores {
 
   async inspect<Result>(group: GroupId, read: (state: StateReader) => Result): Promise<Result> {
     const groupFolder = join(this.folder, String(group));
-    const current = await readPointer(groupFolder);
+    const current = await usableGeneration(groupFolder);
     if (current === undefined) return read(NO_ROWS);
     const options = { memory: this.memory, create: false, readOnly: true };
     const store = await RocksStateStore.open(join(groupFolder, String(current)), options);
@@ -76,7 +86,7 @@ export class RocksStateStores implements StateStores {
   }
 
   *verify(stepBytes: number): Generator<void, void, void> {
-    for (const store of this.opened) {
+    for (const [store] of this.openStores()) {
       try {
         yield* store.verify(stepBytes);
       } catch (error) {
@@ -100,7 +110,7 @@ export class RocksStateStores implements StateStores {
     const cleanUp = (): Promise<void> => removeGenerationsBut(groupFolder, generation);
     const abandon = async (): Promise<void> => {
       await store.close();
-      await rm(location, { recursive: true, force: true });
+      await removeGeneration(location);
     };
     return { store, install, cleanUp, abandon };
   }
@@ -119,6 +129,11 @@ export class RocksStateStores implements StateStores {
     return groupsIn(this.folder);
   }
 
+  private openStores(): readonly (readonly [RocksStateStore, GroupId])[] {
+    for (const store of this.opened.keys()) if (store.isClosed) this.opened.delete(store);
+    return [...this.opened];
+  }
+
   private async openGeneration(group: GroupId, generation: number): Promise<StateStore> {
     const groupFolder = join(this.folder, String(group));
     const location = join(groupFolder, String(generation));
@@ -131,8 +146,13 @@ export class RocksStateStores implements StateStores {
   private async openStore(group: GroupId, location: string, create: boolean): Promise<StateStore> {
     const { memory } = this;
     const onCorruption = (error: StateCorruption): void => this.onCorruption?.(group, error);
-    const store = await RocksStateStore.open(location, { memory, onCorruption, create });
-    this.opened = [...this.opened, store];
+    const store = await RocksStateStore.open(location, {
+      memory,
+      onCorruption,
+      create,
+      disk: this.options.disk,
+    });
+    this.opened.set(store, group);
     const packed = new PackedStateStore(store);
     const thread = backgroundWriter(resolve(location), memory, this.options.onHung);
     return new BufferedStateStore(packed, {
@@ -160,10 +180,27 @@ async function generationsIn(groupFolder: string): Promise<number[]> {
   return (await readdir(groupFolder)).filter((name) => /^\d+$/.test(name)).map(Number);
 }
 
+/** Returns the current generation. One that a full disk has kept from closing continues under a new number. */
+async function usableGeneration(groupFolder: string): Promise<number | undefined> {
+  const current = await readPointer(groupFolder);
+  const location = join(groupFolder, String(current));
+  if (!isUnclosedByFullDisk(location)) return current;
+  const next = Math.max(...(await generationsIn(groupFolder))) + 1;
+  await linkUnclosed(location, join(groupFolder, String(next)));
+  await writePointer(groupFolder, next);
+  await removeGeneration(location);
+  return next;
+}
+
+async function removeGeneration(location: string): Promise<void> {
+  await rm(location, { recursive: true, force: true });
+  releaseUnclosed(location);
+}
+
 /** Removes all generations except `current`. A crash while another one was built or removed leaves them. */
 async function removeGenerationsBut(groupFolder: string, current: number | undefined): Promise<void> {
   const others = (await generationsIn(groupFolder)).filter((generation) => generation !== current);
   // The process that wrote the pointer may have ended before it synced the folder.
   if (others.length > 0) await syncFolder(groupFolder);
-  for (const other of others) await rm(join(groupFolder, String(other)), { recursive: true, force: true });
+  for (const other of others) await removeGeneration(join(groupFolder, String(other)));
 }

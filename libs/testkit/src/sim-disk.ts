@@ -1,3 +1,4 @@
+import { dirname } from 'node:path/posix';
 import type { Disk, DiskAccess, DiskDone, DiskFile } from '#wal';
 
 /** The unit in which the disk persists data. A crash may tear a sector nevertheless. */
@@ -194,7 +195,8 @@ export class SimDisk implements Disk {
   }
 
   list(folder: string): readonly string[] {
-    return [...this.folder(folder).cached.keys()];
+    const subfolders = [...this.folders.keys()].filter((path) => dirname(path) === folder);
+    return [...this.folder(folder).cached.keys(), ...subfolders.map((path) => split(path).name)];
   }
 
   open(path: string, access: DiskAccess): DiskFile {
@@ -215,7 +217,8 @@ export class SimDisk implements Disk {
   rename(from: string, to: string, done: DiskDone): void {
     const { folder, name } = split(from);
     const target = split(to);
-    if (target.folder !== folder) throw new Error('SimDisk cannot move a file to another folder');
+    if (target.folder !== folder || this.folders.has(from))
+      return this.start({ kind: 'rename', path: from }, () => this.move(from, to), done);
     const perform = (): void => {
       const { cached, changes } = this.folder(folder);
       const inode = this.inode(from);
@@ -238,12 +241,7 @@ export class SimDisk implements Disk {
   }
 
   syncFolder(path: string, done: DiskDone): void {
-    const perform = (): void => {
-      const folder = this.folder(path);
-      folder.durable = new Map(folder.cached);
-      folder.changes = [];
-    };
-    this.start({ kind: 'syncFolder', path }, perform, done);
+    this.start({ kind: 'syncFolder', path }, () => syncNames(this.folder(path)), done);
   }
 
   freeBytes(path: string, done: (error: Error | null, bytes: number) => void): void {
@@ -252,6 +250,18 @@ export class SimDisk implements Disk {
       bytes = Math.max(0, this.capacityBytes - this.takenBytes());
     };
     this.start({ kind: 'freeBytes', path }, perform, (error) => done(error, bytes));
+  }
+
+  /** Renames a folder of files, or moves a file to another folder. Both are durable at once. */
+  private move(from: string, to: string): void {
+    if (this.folders.has(from)) {
+      this.folders.set(to, this.folder(from)).delete(from);
+      return;
+    }
+    const [source, target] = [split(from), split(to)];
+    this.folder(target.folder).cached.set(target.name, Object.assign(this.inode(from), { path: to }));
+    this.folder(source.folder).cached.delete(source.name);
+    for (const { folder } of [source, target]) syncNames(this.folder(folder));
   }
 
   private handle(inode: Inode, access: DiskAccess): DiskFile {
@@ -365,6 +375,11 @@ export class SimDisk implements Disk {
     if (inode === undefined) throw diskError('ENOENT');
     return inode;
   }
+}
+
+function syncNames(folder: Folder): void {
+  folder.durable = new Map(folder.cached);
+  folder.changes = [];
 }
 
 /** Keeps or loses each unsynced change of a name. A change that depends on a lost one is lost too. */

@@ -41,7 +41,7 @@ export interface Disk {
   open(path: string, access: DiskAccess): DiskFile;
   /** Creates an empty file; throws when the name exists. The name is not durable before {@link syncFolder}. */
   create(path: string, access?: Exclude<DiskAccess, 'read'>): DiskFile;
-  /** Not durable before {@link syncFolder}. An open file stays open under its new name. */
+  /** Moves a file or folder. Not durable before {@link syncFolder}. An open file stays open under its new name. */
   rename(from: string, to: string, done: DiskDone): void;
   /** Not durable before {@link syncFolder}. */
   remove(path: string, done: DiskDone): void;

@@ -209,14 +209,24 @@ export class Log implements LogStore {
   space(): 'ok' | 'low' {
     const low = this.isSpaceLow();
     // A rejected client does not append, so only this call can detect that there is room again.
-    if (low && this.closing === undefined && this.failure === undefined) this.spaceWatch.refresh();
+    if (low) this.checkSpace();
     return low ? 'low' : 'ok';
+  }
+
+  /** Reads the free space again, which other files on the disk change, too. */
+  checkSpace(): void {
+    if (this.closing === undefined && this.failure === undefined) this.spaceWatch.refresh();
   }
 
   stats(): LogStats {
     let bytes = 0;
     for (const segment of this.segmentTable.all()) bytes += segment.usedBytes;
-    return { activeSegments: this.segmentTable.all().length, bytes, pendingMs: this.commit.pendingMs };
+    return {
+      activeSegments: this.segmentTable.all().length,
+      bytes,
+      pendingMs: this.commit.pendingMs,
+      freeBytes: this.spaceWatch.freeBytes,
+    };
   }
 
   segments(): readonly LogSegment[] {
@@ -487,6 +497,7 @@ export interface SpaceWatchOptions {
 
 /** Tracks whether the disk is nearly full, without a system call per append. */
 export class SpaceWatch {
+  freeBytes = 0;
   private low = false;
   private appendedBytes = 0;
   private checking = false;
@@ -512,6 +523,7 @@ export class SpaceWatch {
       this.checking = false;
       // If the free space cannot be read, the disk counts as nearly full.
       this.low = error !== null || isLow(bytes);
+      this.freeBytes = bytes;
       if (error === null) onRefreshed(bytes);
       activity.end();
     });

@@ -1,7 +1,8 @@
 // Goal: a log that has lost synced records is reported, and only entries that certainly continue a state are salvaged.
 import type { GroupId, LogEntry, LogIndex, Term } from '#contracts';
 import { SimDisk } from '#testkit';
-import { type Log, LogCorruption, salvageLog } from './index';
+import { type Log, LogCorruption } from './index';
+import { salvageLog } from './salvage';
 import { openOn } from '../testing/open-on';
 
 const SEGMENT_BYTES = 1_024;

@@ -15,6 +15,8 @@ interface Marker {
   readonly peers: readonly PeerAddress[];
 }
 
+export const quarantineName = (): string => `quarantine-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`;
+
 const MARKER = 'rejoin.json';
 /** The identity is moved first, so that the remaining data can no longer vote. */
 const MOVED = [...IDENTITY_FILES, 'wal', 'groups'];

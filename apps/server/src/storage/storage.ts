@@ -1,5 +1,6 @@
+import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
 import { readdir, rename } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { LostEntries } from '#raft';
 import {
@@ -30,16 +31,16 @@ import {
   WriteHung,
   lockFolder,
 } from '#storage';
-import { LogCorruption, LogFormatUnsupported, nodeDisk, openLog, type Log } from '#wal';
+import { LogCorruption, LogFormatUnsupported, LogRepair, nodeDisk, openLog, type Log } from '#wal';
 import { memoryBudget, type ServerConfig, StartError } from '../config';
 import type { Logger } from '../logging';
 import type { EngineObserver } from '../metrics';
 import { endAtOnce } from '../process/end-at-once';
 import type { Lifecycle } from '../process/lifecycle';
 import type { Shards } from '../shards/shards';
+import { Ballast } from './ballast';
 import { prepareDataFolder } from './data-folder';
-import { LogRepair, quarantineName } from './log-repair';
-import { Quarantine } from './quarantine';
+import { Quarantine, quarantineName } from './quarantine';
 
 /** The open files of a node. A running node closes its log and states itself, after it has flushed them. */
 export interface NodeData {
@@ -66,14 +67,18 @@ export class Storage {
   private identity: NodeIdentity | undefined;
   private log: Log | undefined;
   private endTimer: NodeJS.Timeout | undefined;
+  private spaceTimer: NodeJS.Timeout | undefined;
 
   /** Locks the data folder, and completes a restore or repair that was interrupted. */
   static async open(context: StorageContext): Promise<Storage> {
     const { config, logger } = context;
     await new IdentityFile(config.dataDir).refuseNewerFormat();
     await prepareDataFolder(config.dataDir, logger);
+    const ballast = new Ballast(config.dataDir, config.walSegmentBytes);
+    // Even the lock needs free space.
+    await ballast.adjust();
     const lock = await lockFolder(config.dataDir);
-    const storage = new Storage(context, lock);
+    const storage = new Storage(context, lock, ballast);
     try {
       const kept = await new RestoreSwitch(config.dataDir).resume();
       if (kept !== undefined) logger.info({ folder: kept }, 'completed an interrupted restore');
@@ -94,18 +99,25 @@ export class Storage {
   private constructor(
     readonly context: StorageContext,
     private readonly lock: FolderLock,
+    private readonly ballast: Ballast,
   ) {
     const { dataDir, memoryLimitBytes } = context.config;
     const memory = { ...DEFAULT_STATE_MEMORY, cacheBytes: memoryBudget(memoryLimitBytes).blockCacheBytes };
     const stores = new RocksStateStores({ folder: join(dataDir, 'groups'), memory });
     this.identities = new IdentityFile(dataDir);
-    this.logRepair = new LogRepair(dataDir, this.identities, stores);
+    this.logRepair = new LogRepair({
+      dir: join(dataDir, 'wal'),
+      disk: nodeDisk,
+      identities: this.identities,
+      stores,
+    });
     this.quarantine = new Quarantine(dataDir);
   }
 
   async openData(identity: NodeIdentity): Promise<NodeData> {
     const { config, metrics, logger, shards } = this.context;
     this.identity = identity;
+    await this.ballast.adjust();
     await this.identities.claimFolders(identity);
     if (await this.identities.upgradeFormat()) {
       logger.info(
@@ -116,10 +128,16 @@ export class Storage {
     const budget = memoryBudget(config.memoryLimitBytes);
     const writeBufferBytes = config.writeBufferBytes ?? budget.writeBufferBytes;
     const shares = Math.max(DEFAULT_STATE_MEMORY.shares, groupsPerShard(identity, config));
-    const memory = { cacheBytes: budget.blockCacheBytes, writeBufferBytes, shares };
+    const memory = {
+      cacheBytes: budget.blockCacheBytes,
+      writeBufferBytes,
+      shares,
+      openFiles: config.files.tableFiles,
+    };
     const stores = new RocksStateStores({
       folder: join(config.dataDir, 'groups'),
       memory,
+      disk: { isLow: () => this.log?.space() === 'low', reserve: this.ballast },
       onHung: this.fail,
     });
     const scratch = new RocksStateStores({
@@ -130,12 +148,19 @@ export class Storage {
     const log = (this.log = await openLog({
       dir: join(config.dataDir, 'wal'),
       segmentBytes: config.walSegmentBytes,
-      reservedBytes: () => stores.workingBytes(),
+      reservedBytes: () => stores.workingBytes() - this.ballast.bytes,
       onFatal: this.fail,
       observer: { synced: (seconds, bytes) => metrics.walSynced(seconds, bytes) },
     }));
     // An earlier record stays valid, and a failing disk shows in the writes of the log itself.
     this.endTimer = setInterval(() => void log.recordEnd().catch(() => undefined), RECORD_END_MS).unref();
+    this.spaceTimer = setInterval(() => {
+      log.checkSpace();
+      void this.ballast.adjust({
+        dataBytes: log.stats().bytes + stores.bytes(),
+        workingBytes: stores.workingBytes(),
+      });
+    }, CHECK_SPACE_MS).unref();
     const snapshots = await openArchive({
       dir: join(config.dataDir, 'snapshots'),
       disk: nodeDisk,
@@ -156,7 +181,7 @@ export class Storage {
   readonly fail = (error: Error): void => {
     const { identity, log } = this;
     // Only another member can reveal lost entries of a running node.
-    if (error instanceof LostEntries && identity !== undefined) this.logRepair.plan();
+    if (error instanceof LostEntries && identity !== undefined) createFolderSync(this.logRepair.planFolder);
     this.context.logger.fatal({ err: error }, 'fatal error; shutting down');
     if (error instanceof WriteHung || (log?.stats().pendingMs ?? 0) > HUNG_WRITE_MS) endAtOnce();
     process.exitCode = 1;
@@ -180,7 +205,7 @@ export class Storage {
     if (!isLogCorruption(error) || identity === undefined || !hasOtherNodes(identity)) return false;
     if (!(await logRepair.isPossible())) return false;
     this.reportCorruption(error);
-    logRepair.plan();
+    await logRepair.plan();
     await this.repairLog();
     return true;
   }
@@ -189,7 +214,7 @@ export class Storage {
     const identity = this.logRepair.isPlanned ? await this.identities.load() : undefined;
     if (identity === undefined) return;
     await this.identities.upgradeFormat();
-    const folder = await this.logRepair.run(identity);
+    const folder = await this.logRepair.run(identity, quarantineName());
     this.context.logger.warn(
       { folder },
       'the corrupt log was moved aside; the groups get its lost entries from their other members',
@@ -225,6 +250,8 @@ export class Storage {
 
   async closeLog(): Promise<void> {
     clearInterval(this.endTimer);
+    clearInterval(this.spaceTimer);
+    await this.ballast.settled();
     await this.log?.close().catch(() => undefined);
   }
 }
@@ -235,6 +262,7 @@ const HUNG_WRITE_MS = 1_000;
 /** The loss of records that are younger than this can't be told from a torn write; see docs/explanation/guarantees.md. */
 const RECORD_END_MS = 200;
 
+const CHECK_SPACE_MS = 500;
 const FULL_DISK_RETRY_MS = 5_000;
 
 /** Repeats a step of the start until the disk has space for it. */
@@ -253,6 +281,14 @@ export async function whenDiskHasSpace<Result>(
     }
     await setTimeout(FULL_DISK_RETRY_MS);
   }
+}
+
+/** Durable on return, for a process that exits immediately. */
+function createFolderSync(path: string): void {
+  mkdirSync(path, { recursive: true });
+  const parent = openSync(dirname(path), 'r');
+  fsyncSync(parent);
+  closeSync(parent);
 }
 
 function isLogCorruption(error: unknown): error is Error {

@@ -86,6 +86,11 @@ export class Driver {
     return this.isHung;
   }
 
+  /** Whether a replica applies no entries because its state has no room. */
+  get isDiskFull(): boolean {
+    return [...this.all()].some(({ applier }) => applier.isDiskFull);
+  }
+
   /** Schedules a turn for a replica that has work, together with all others. Ignores a replica that was removed. */
   wake(replica: Replica): void {
     if (!this.holds(replica)) return;

@@ -40,6 +40,7 @@ function groupReadiness(replica: Replica, isServing: boolean): ReadinessCheck {
   const name = `group_${replica.group}`;
   const { commit, applied } = replica.status();
   const behind = commit - applied;
+  if (replica.applier.isDiskFull) return { name, ok: false, detail: 'disk full: no entries are applied' };
   if (replica.leader === NO_MEMBER) {
     const ok = isServing && (replica.hasCaughtUp || replica.isLeaderless);
     return { name, ok, detail: 'no leader known' };

@@ -5,6 +5,7 @@ import type { Driver } from '../../group/driver';
 import { handLeadershipOver } from '../../group/hand-over';
 import type { LogStore } from '../../ports';
 import type { NodeStatus } from '../../protocol/node-status';
+import { StateReopening } from './state-reopening';
 
 interface DiskReliefOptions {
   readonly log: LogStore;
@@ -15,7 +16,7 @@ interface DiskReliefOptions {
 
 /**
  * Transfers leadership to a voter with free space when this node's disk is nearly full, so that writes continue. Keeps
- * leadership if no voter has room, because moving it around would not help.
+ * leadership if no voter has room, because moving it around would not help, unless the replica can't even apply deletions.
  */
 class DiskRelief {
   private asking = false;
@@ -24,7 +25,7 @@ class DiskRelief {
 
   async tick(): Promise<void> {
     const { log, driver, member, gather } = this.options;
-    if (this.asking || log.space() !== 'low') return;
+    if (this.asking || (log.space() !== 'low' && !driver.isDiskFull)) return;
     if (![...driver.all()].some(({ leadsOthers }) => leadsOthers)) return;
     this.asking = true;
     try {
@@ -32,7 +33,10 @@ class DiskRelief {
       const roomy = new Set(
         nodes.filter((node) => node.space === 'ok' && node.member !== member).map((node) => node.member),
       );
-      for (const replica of driver.all()) handLeadershipOver(replica, (voter) => roomy.has(voter));
+      for (const replica of driver.all()) {
+        handLeadershipOver(replica, (voter) => roomy.has(voter));
+        if (replica.applier.isDiskFull) handLeadershipOver(replica);
+      }
     } finally {
       this.asking = false;
     }
@@ -41,5 +45,12 @@ class DiskRelief {
 
 export function diskReliefPart(context: NodeContext): NodePart {
   const relief = new DiskRelief(context);
-  return { tick: () => void relief.tick().catch(() => undefined) };
+  const reopening = new StateReopening(context);
+  return {
+    tick: () => {
+      relief.tick().catch(() => undefined);
+      reopening.tick();
+    },
+    stop: () => reopening.stop(),
+  };
 }

@@ -6,6 +6,7 @@ import { StateOutvoted } from '../../group/damaged-groups';
 import { type EntryName, entryName } from '../../group/entry-name';
 import type { Replica } from '../../group/replica';
 import { EntryFailure } from '../../group/stall';
+import { StateDiskFull } from '../../ports';
 import type { GroupDamage } from '../../protocol/node-status';
 import type { SnapshotArchive } from '../snapshots/archive';
 import type { SnapshotOperations } from '../snapshots/snapshot-operations';
@@ -48,6 +49,8 @@ export function repairPart(
   const onCorruption = (error: Error): void => observer.corruptionFound?.(error);
   const scrubber = new Scrubber({ ...context, archive, snapshots, onCorruption });
   const stateDamage = ([group, error]: readonly [GroupId, Error]): GroupDamage => {
+    if (error instanceof StateDiskFull)
+      return { group, what: 'disk full: opening the state again', hasIntactState: false };
     const source = states.sources.get(group);
     const next =
       source === undefined
@@ -78,7 +81,7 @@ export function repairPart(
     readiness: () =>
       damage().map(({ group, what }) => ({
         name: `group_${group}`,
-        ok: !hasOtherHolders(group),
+        ok: !hasOtherHolders(group) && !(damaged.get(group) instanceof StateDiskFull),
         detail: what,
       })),
   };

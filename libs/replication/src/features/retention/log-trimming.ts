@@ -13,8 +13,8 @@ export interface LogTuning {
   readonly keepEntries: number;
   readonly trimEveryEntries: number;
   /**
-   * Above this size, the log is trimmed as far as followers allow. A follower whose backlog exceeds both this and the
-   * size of the state gets a new snapshot instead.
+   * Above this size, or on a nearly full disk, the log is trimmed as far as followers allow. A follower whose backlog
+   * exceeds both this and the size of the state gets a new snapshot instead.
    */
   readonly logBytes: number;
 }
@@ -62,7 +62,8 @@ export class LogTrimming {
     await this.flushIfDue(replica);
     const applied = replica.releasable;
     const floor = this.floors.get(replica) ?? log.state(replica.group)?.floorIndex ?? 0;
-    const isLarge = log.stats().bytes > this.options.logBytes;
+    const { bytes, activeSegments } = log.stats();
+    const isLarge = bytes > this.options.logBytes || (activeSegments > 1 && log.space() === 'low');
     if (applied - floor < (isLarge ? 1 : trimEveryEntries + keepEntries)) return;
     // Large entries fill a disk even if they are few: keep only the entries that followers still need.
     const wanted = isLarge ? applied : applied - keepEntries;

@@ -54,6 +54,17 @@ export class LogHold {
     return released > stays;
   }
 
+  /** Size of the entries of groups whose log begins at their newest snapshot, so that only a newer one releases them. */
+  get heldBytes(): number {
+    const { log } = this.options;
+    let bytes = 0;
+    for (const group of log.groups()) {
+      const state = log.state(group);
+      if (state !== undefined && this.newestOf(group) === state.floorIndex) bytes += state.entryBytes;
+    }
+    return bytes;
+  }
+
   /** Whether snapshots hold so much of the log that an operator must act. */
   get isOverdue(): boolean {
     const { log } = this.options;

@@ -20,6 +20,11 @@ export function kindOf({ snapshotId }: Pick<SnapshotRecord, 'snapshotId'>): Snap
   return snapshotId.endsWith(BASE_SUFFIX) ? 'base' : 'auto';
 }
 
+/** Whether a nearly full disk deletes this snapshot once there is a newer one. */
+export function yieldsToFullDisk(record: SnapshotRecord, { keepRequested = 0 }: SnapshotRetention): boolean {
+  return kindOf(record) !== 'snap' || keepRequested > 0;
+}
+
 /**
  * Returns the snapshots to delete; `records` are oldest first. Each kind is counted separately: any client can cause a
  * base, which must not displace another kind. A nearly full disk keeps only the newest snapshot, and requested ones
@@ -30,7 +35,7 @@ export function expiredSnapshots(
   { keep, keepRequested = 0 }: SnapshotRetention,
   isDiskFull: boolean,
 ): readonly SnapshotRecord[] {
-  if (isDiskFull) return records.slice(0, -1).filter((one) => kindOf(one) !== 'snap' || keepRequested > 0);
+  if (isDiskFull) return records.slice(0, -1).filter((one) => yieldsToFullDisk(one, { keep, keepRequested }));
   const ofKind = (kind: SnapshotKind): readonly SnapshotRecord[] =>
     records.filter((one) => kindOf(one) === kind);
   const beyond = (kind: SnapshotKind, count: number): readonly SnapshotRecord[] =>

@@ -1,11 +1,16 @@
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
-import { readdir, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { type GroupId, type LogEntry, type LogIndex, NO_MEMBER, type Term } from '#contracts';
-import { type NodeIdentity, readConfiguration, StateCorruption } from '#replication';
+import {
+  type IdentityStore,
+  type NodeIdentity,
+  readConfiguration,
+  StateCorruption,
+  type StateStores,
+} from '#replication';
 import { readApplied } from '#state-machine';
-import { type IdentityFile, type RocksStateStores, syncFolder } from '#storage';
-import { type Log, nodeDisk, openLog, type SalvagedGroup, salvageLog } from '#wal';
+import { completed, type Disk } from './disk';
+import type { Log } from './log';
+import { openLog, type OpenLogOptions } from './open-log';
+import { type SalvagedGroup, salvageLog } from './salvage';
 
 /** Subfolders of the log. Each exists during one step, so that a start after a crash can continue it. */
 const MOVING = 'moving';
@@ -20,74 +25,80 @@ interface StoredState {
 
 const NO_STATE: StoredState = { index: 0 as LogIndex, term: 0 as Term, isOnlyVoter: false };
 
-export const quarantineName = (): string => `quarantine-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`;
+export interface LogRepairOptions extends Omit<OpenLogOptions, 'onFatal'> {
+  readonly disk: Disk;
+  readonly identities: IdentityStore;
+  readonly stores: Required<Pick<StateStores, 'groups' | 'inspect'>>;
+}
 
 /**
  * Replaces the corrupt log of a cluster's node. The new log has, for each group, the readable entries that continue its
  * state. The identity records how far each log had reached, and the engine gets the rest from the other members.
  */
 export class LogRepair {
-  private readonly folder: string;
+  constructor(private readonly options: LogRepairOptions) {}
 
-  constructor(
-    dataDir: string,
-    private readonly identities: IdentityFile,
-    private readonly stores: RocksStateStores,
-  ) {
-    this.folder = join(dataDir, 'wal');
+  /** Creating this folder plans a repair. */
+  get planFolder(): string {
+    return `${this.options.dir}/${MOVING}`;
   }
 
   get isPlanned(): boolean {
-    return [MOVING, SALVAGING].some((name) => existsSync(join(this.folder, name)));
+    const { disk, dir } = this.options;
+    try {
+      return disk.list(dir).some((name) => name === MOVING || name === SALVAGING);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
+      throw error;
+    }
   }
 
-  /** Synced on return, because the process may exit immediately. */
-  plan(): void {
-    if (this.isPlanned) return;
-    mkdirSync(join(this.folder, MOVING), { recursive: true });
-    const folder = openSync(this.folder, 'r');
-    fsyncSync(folder);
-    closeSync(folder);
+  async plan(): Promise<void> {
+    if (!this.isPlanned) await completed((done) => this.options.disk.createFolder(this.planFolder, done));
   }
 
   /** False if nothing shows how far the log of a group without other voters had reached. A volume may be missing. */
   async isPossible(): Promise<boolean> {
     const states = await this.states();
-    const salvaged = salvageLog(this.folder, nodeDisk);
+    const salvaged = salvageLog(this.options.dir, this.options.disk);
     salvaged.close();
     return [...states].every(([group, { isOnlyVoter }]) => !isOnlyVoter || salvaged.groups.has(group));
   }
 
-  /** Carries out the planned repair. Returns the folder in which the corrupt log is kept. */
-  async run(identity: NodeIdentity): Promise<string> {
-    const [moving, salvaging] = [join(this.folder, MOVING), join(this.folder, SALVAGING)];
-    const isMoved = existsSync(salvaging);
+  /** Carries out the planned repair, and keeps the corrupt log in the subfolder `keptName`. Returns its path. */
+  async run(identity: NodeIdentity, keptName: string): Promise<string> {
+    const { disk, dir, identities } = this.options;
+    const rename = (from: string, to: string): Promise<void> =>
+      completed((done) => disk.rename(from, to, done));
+    const sync = (folder: string): Promise<void> => completed((done) => disk.syncFolder(folder, done));
+    const [moving, salvaging, kept] = [this.planFolder, `${dir}/${SALVAGING}`, `${dir}/${keptName}`];
+    const isMoved = disk.list(dir).includes(SALVAGING);
     // After the move, these files are those of an incomplete new log.
-    for (const name of await readdir(this.folder)) {
+    for (const name of disk.list(dir)) {
       if (!/\.wal$|^end-/.test(name)) continue;
-      await (isMoved ? rm(join(this.folder, name)) : rename(join(this.folder, name), join(moving, name)));
+      if (isMoved) await completed((done) => disk.remove(`${dir}/${name}`, done));
+      else await rename(`${dir}/${name}`, `${moving}/${name}`);
     }
     if (!isMoved) {
-      await syncFolder(moving);
+      await sync(moving);
       await rename(moving, salvaging);
     }
-    await syncFolder(this.folder);
+    await sync(dir);
     const lostEntries = [...(await this.rebuild(salvaging)), ...(identity.lostEntries ?? [])];
     // An earlier repair may have lost more. The engine uses the last item of a group.
     lostEntries.sort((left, right) => left.term - right.term || left.index - right.index);
-    await this.identities.save({ ...identity, begun: true, lostEntries });
-    const kept = join(this.folder, quarantineName());
+    await identities.save({ ...identity, begun: true, lostEntries });
     await rename(salvaging, kept);
-    await syncFolder(this.folder);
+    await sync(dir);
     return kept;
   }
 
   private async rebuild(from: string): Promise<NonNullable<NodeIdentity['lostEntries']>> {
     const states = await this.states();
-    const salvaged = salvageLog(from, nodeDisk);
+    const salvaged = salvageLog(from, this.options.disk);
     let onFatal: (error: Error) => void = () => undefined;
     const failed = new Promise<never>((_, reject) => (onFatal = reject));
-    const log = await openLog({ dir: this.folder, onFatal });
+    const log = await openLog({ ...this.options, onFatal });
     try {
       const ends = [];
       for (const group of new Set([...states.keys(), ...salvaged.groups.keys()])) {
@@ -106,8 +117,8 @@ export class LogRepair {
   /** A state that is corrupt too counts as empty; the engine replaces it. */
   private async states(): Promise<ReadonlyMap<GroupId, StoredState>> {
     const states = new Map<GroupId, StoredState>();
-    for (const group of await this.stores.groups()) {
-      const reading = this.stores.inspect(group, (state) => {
+    for (const group of await this.options.stores.groups()) {
+      const reading = this.options.stores.inspect(group, (state) => {
         const { appliedIndex: index, appliedTerm: term } = readApplied(state);
         return { index, term, isOnlyVoter: readConfiguration(state).voters.length === 1 };
       });

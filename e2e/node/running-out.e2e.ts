@@ -1,0 +1,103 @@
+/** Goal: a node that runs out of disk space or open files loses nothing, and resumes by itself. Method: real limits. */
+import { randomBytes } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { connect } from 'node:net';
+import { Scratch } from '../../tools/launcher/scratch';
+import { AGENTSTATE } from '../../tools/launcher/server-process';
+import { until } from '../../tools/launcher/until';
+import { Client } from '../launcher/client';
+import { SmallDisk, testWithMount } from '../launcher/disk-faults';
+
+const NS = 'files';
+const scratch = new Scratch();
+let disk: SmallDisk | undefined;
+afterEach(async () => {
+  await disk?.unmount();
+  disk = undefined;
+  await scratch.clear();
+});
+
+const random = (bytes: number): object => ({ body: randomBytes(bytes * 0.75).toString('base64') });
+const writable = (client: Client): Promise<unknown> =>
+  until('a write', async () => (await client.put('last', {})).status === 200);
+
+testWithMount('deletions free a disk that was full to its last byte at the start', async () => {
+  const dataDir = await scratch.folder();
+  disk = await SmallDisk.mount(dataDir, 128);
+  const options = { dataDir, environment: { WAL_SEGMENT_BYTES: '8MiB', HISTORY_RETENTION_SECONDS: '1' } };
+  let node = await scratch.start(options);
+  await until('the ballast', () => existsSync(`${dataDir}/ballast`));
+  await fetch(`${node.url}/admin/snapshot`, { method: 'POST' });
+  await new Client(node.url, 'other').put('kept', {});
+  for (let at = 0; at < 30; at++) await new Client(node.url, NS).put(`o${at}`, random(800_000));
+  await node.stop();
+  await disk.fill(0);
+
+  node = await scratch.start(options);
+  const client = new Client(node.url, NS);
+  expect((await client.put('refused', {})).status).toBe(507);
+  expect((await fetch(`${node.url}/v1/${NS}`, { method: 'DELETE' })).status).toBe(200);
+  await writable(client);
+  expect((await new Client(node.url, 'other').get('kept')).status).toBe(200);
+});
+
+testWithMount('a state resumes with all writes after a compaction has found the disk full', async () => {
+  const dataDir = await scratch.folder();
+  disk = await SmallDisk.mount(dataDir, 128);
+  const node = await scratch.start({ dataDir, environment: { WAL_SEGMENT_BYTES: '1MiB' } });
+  const client = new Client(node.url, NS);
+  // Each trim flushes the state, and RocksDB compacts four table files.
+  const snapshot = await fetch(`${node.url}/admin/snapshot`, { method: 'POST' });
+  const { snapshot_id: id } = (await snapshot.json()) as { snapshot_id: string };
+  const flush = (): Promise<Response> =>
+    fetch(`${node.url}/admin/trim-wal?snapshot_id=${id}`, { method: 'POST' });
+  const ids: string[] = [];
+  const put = async (bytes: number): Promise<void> => {
+    ids.push(`o${ids.length}`);
+    expect((await client.put(ids.at(-1)!, random(bytes))).status).toBe(200);
+  };
+  const tables = (): number =>
+    readdirSync(`${dataDir}/groups/1/1`).filter((name) => name.endsWith('.sst')).length;
+  // Smaller values stay in the table files, which the compaction then writes again.
+  while (ids.length < 2_000) await Promise.all(Array.from({ length: 50 }, () => put(1_600)));
+  while (tables() < 3) {
+    expect((await flush()).status).toBe(200);
+    await put(4);
+  }
+  await disk.fill(0.25);
+  await flush();
+  // The state accepts the first deletion in memory, so only the log has it afterwards.
+  const deleted: string[] = [];
+  await until('a stopped state', async () => {
+    const one = ids.pop()!;
+    void client.remove(one).then(
+      ({ status }) => status === 204 && deleted.push(one),
+      () => undefined,
+    );
+    return (await fetch(`${node.url}/ready`)).status === 503;
+  });
+
+  await disk.free();
+  await writable(client);
+  expect(node.output).toContain('opening it again');
+  for (const one of [ids[0]!, ids.at(-1)!]) expect((await client.get(one)).status).toBe(200);
+  expect(deleted).not.toEqual([]);
+  for (const one of deleted) expect((await client.get(one)).status).toBe(404);
+  expect((await node.stop()).code).toBe(0);
+});
+
+test('more watches than the limit of open files leave room for requests and for the storage', async () => {
+  const node = await scratch.start({
+    dataDir: await scratch.folder(),
+    command: ['sh', '-c', 'ulimit -n 256 && exec "$0" "$@"', AGENTSTATE],
+    environment: { WAL_SEGMENT_BYTES: '1MiB' },
+  });
+  for (let count = 0; count < 300; count++) {
+    const socket = connect(node.port, '127.0.0.1').on('error', () => undefined);
+    socket.write(`GET /v1/idle/watch HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`);
+    await new Promise((resolve) => socket.once('data', resolve).once('close', resolve));
+  }
+  const client = new Client(node.url, NS);
+  for (let at = 0; at < 5; at++) expect((await client.put(`o${at}`, random(800_000))).status).toBe(200);
+  expect(node.output).toContain('The limit of 256 open files');
+});
