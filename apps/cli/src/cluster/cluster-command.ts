@@ -17,7 +17,10 @@ Examples:
 `;
 const REMOVE_HELP = `${CONNECTION_HELP}
 The replicas of the node move to other nodes one at a time, then the node stops. It cannot return with its old identity.
-To rejoin as a new member, start it with an empty data folder and CLUSTER_JOIN.
+To rejoin as a new member, start it with a new data folder and CLUSTER_JOIN.
+
+--accept-data-loss is for a node whose disk is permanently lost, and cannot be undone. The namespaces of groups that need
+the node for a quorum stay unavailable; see docs/operations/disaster-recovery.md.
 
 Examples:
   $ agentstate cluster remove-node node-3
@@ -64,8 +67,10 @@ function removeCommand(terminal: Terminal): Command {
   return requestCommand('remove-node', REMOVE_HELP)
     .description('remove a node from the cluster')
     .argument('<node>', 'NODE_ID of the node')
-    .action(async (node: string, options: Options) => {
-      const path = `/admin/cluster/nodes/${encodeURIComponent(node)}`;
+    .option('--accept-data-loss', 'remove a lost node at once, and give up its replicas')
+    .action(async (node: string, options: Options & { readonly acceptDataLoss?: true }) => {
+      const query = options.acceptDataLoss ? '?accept_data_loss=true' : '';
+      const path = `/admin/cluster/nodes/${encodeURIComponent(node)}${query}`;
       const removed = await new AdminClient(options, terminal).send('DELETE', path);
       print(
         terminal,

@@ -227,7 +227,7 @@ class PeerIntroduction {
         return await formation.run();
       } catch (error) {
         if (!(error instanceof KnownUnderAnotherDisk)) throw error;
-        this.context.logger.warn(`${error.message}; joining as a new member that replaces the old one`);
+        this.context.logger.warn(`${error.message}; requesting to replace it as a new member`);
       }
     }
     this.context.lifecycle.startingOn = 'waiting to join the cluster';
@@ -254,6 +254,10 @@ class PeerIntroduction {
       },
       clock: SYSTEM_CLOCK,
       onProgress: (what) => this.context.logger.info(what),
+      onConflict: (what) => {
+        this.context.lifecycle.startingOn = `waiting to join the cluster: ${what}`;
+        this.context.logger.warn(this.context.lifecycle.startingOn);
+      },
       stopped: () => this.closed,
     };
   }

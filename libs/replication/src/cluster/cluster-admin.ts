@@ -11,10 +11,11 @@ import type { TransferRequest } from './cluster-messages';
 import type { ClusterOperations, ClusterView, Handover } from './cluster-operations';
 import type { Directory, Versioned } from './directory';
 import { foundingNode, type NodeDocument } from './documents';
-import { hasEnded, isServing } from './groups-in-use';
+import { hasEnded, isServing, wasEnded } from './groups-in-use';
 import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
 import { allowedNodes } from './placement';
+import { groupsThatNeed, mayRegainQuorum, withShards } from './removal';
 import { nodeOf, shardOf } from './shards';
 
 export interface ClusterAdminOptions {
@@ -53,7 +54,7 @@ export class ClusterAdmin implements ClusterOperations {
   status(request = NO_BODY): NodeStatus {
     const { member, region, programVersion, driver, log, clock, reports } = this.options;
     const replicas = this.replicas();
-    const space = driver.isDiskHung ? 'low' : log.space();
+    const space = driver.isDiskHung || driver.isDiskFull ? 'low' : log.space();
     const chosen = [...this.chosenUntilMs].flatMap(([group, ms]) =>
       clock.monotonicMs() < ms ? [group] : [],
     );
@@ -197,6 +198,30 @@ export class ClusterAdmin implements ClusterOperations {
     throw newConflict;
   }
 
+  async giveUpNode(name: string): Promise<NodeDocument> {
+    const { directory, writer, network } = this.options;
+    await writer.refreshed();
+    const node = directory.activeByName(name) ?? this.nodeNamed(name);
+    const statuses = await this.gather();
+    const lost = withShards(node, directory);
+    if (lost.some(({ member }) => network.connected(member) || statuses.some((one) => one.member === member)))
+      throw new StateError(
+        'conflict',
+        `The node ${name} is running with its data; remove it without accepting data loss.`,
+      );
+    const remaining = this.nodes().flatMap((one) =>
+      one.state === 'removed' || lost.includes(one) ? [] : [one.member],
+    );
+    // No further namespace may be placed in these groups. Their remaining replicas stay, for a restore.
+    const ended = groupsThatNeed(node, directory, statuses)
+      .flatMap((group) => directory.groups.get(group) ?? [])
+      .filter((one) => one.group > directory.homeGroups && !mayRegainQuorum(one, remaining, statuses));
+    for (const group of ended) await writer.writeGroup({ ...group, founders: [] });
+    await writer.writeNodes(lost.map((one) => ({ ...one, state: 'removed' })));
+    await writer.markRemoval();
+    return { ...node, state: 'removed' };
+  }
+
   private async writeState(node: Versioned<NodeDocument>, state: NodeDocument['state']): Promise<void> {
     await this.options.writer.writeNodes([{ ...node, state }]).catch((error: unknown) => {
       const changed = error instanceof StateError && error.code === 'precondition_failed';
@@ -215,7 +240,7 @@ export class ClusterAdmin implements ClusterOperations {
     if (remaining.length === 0)
       return new StateError('conflict', 'The last node of a cluster cannot be removed.');
     for (const group of directory.groups.values()) {
-      const isHolder = allowedNodes(group, [{ ...node, state: 'active' }]).length > 0;
+      const isHolder = !wasEnded(group) && allowedNodes(group, [{ ...node, state: 'active' }]).length > 0;
       if (!isHolder || allowedNodes(group, remaining).length > 0 || !isServing(group.group, directory))
         continue;
       const regions = group.regions?.join(', ') ?? 'any region';

@@ -41,6 +41,11 @@ export interface ClusterOperations {
    */
   removeNode(name: string): Promise<NodeDocument>;
   /**
+   * Removes a node or shard whose data is lost, at once. Groups that need it for a quorum stay unavailable. Rejects with
+   * `not_found`, `conflict` (it is running) or `no_leader`.
+   */
+  giveUpNode(name: string): Promise<NodeDocument>;
+  /**
    * Asks a group's leader to transfer leadership to a voter. Resolves once the request is delivered, not once the
    * transfer is done. Rejects with `not_found` or `no_leader`.
    */

@@ -200,6 +200,6 @@ test('a joining node tries one address after the other until it is accepted', as
     begun: false,
   });
   expect(asked).toEqual(['a', 'b', 'a', 'b'].map((host) => `${host} ${PeerKind.join}`));
-  const failures = ['a', 'b', 'a'].map((host) => `${host}:1 rejected the join request: not now`);
+  const failures = ['a', 'b'].map((host) => `${host}:1 rejected the join request: not now`);
   expect(progress).toEqual(failures);
 });

@@ -171,9 +171,12 @@ export class Formation {
 export async function join(
   question: Omit<JoinRequest, 'commandLevel'>,
   addresses: readonly { readonly host: string; readonly port: number }[],
-  on: Pick<FormationOptions, 'introductions' | 'clock' | 'onProgress' | 'stopped'>,
+  on: Pick<FormationOptions, 'introductions' | 'clock' | 'onProgress' | 'stopped'> & {
+    /** Reports a rejection that may need an operator, in place of `onProgress`. */
+    readonly onConflict?: (what: string) => void;
+  },
 ): Promise<NodeIdentity> {
-  let reported = '';
+  const reported = new Map<object, string>();
   for (;;) {
     for (const address of addresses) {
       if (on.stopped()) throw new StateError('draining', 'The node is stopping.');
@@ -196,7 +199,11 @@ export async function join(
         };
       } catch (error) {
         const failure = `${address.host}:${address.port} rejected the join request: ${error instanceof Error ? error.message : String(error)}`;
-        if (failure !== reported) on.onProgress((reported = failure));
+        if (failure === reported.get(address)) continue;
+        reported.set(address, failure);
+        if (on.onConflict && error instanceof StateError && error.code === 'conflict')
+          on.onConflict(error.message);
+        else on.onProgress(failure);
       }
     }
     await new Promise<void>((resolve) => on.clock.after(ASK_AGAIN_MS * 4, resolve));

@@ -35,7 +35,7 @@ export function cannotBegin(
 /** The members of a group that was ended while no namespace used it, because it had lost its quorum. */
 export const ENDED = { founders: [], voters: [], learners: [] } as const;
 
-/** Whether a group was ended like that. No namespace is placed there again, even if voters are found later. */
+/** Whether a group was ended like that, or given up with a lost node. No namespace is placed there again. */
 export function wasEnded({ founders }: Pick<GroupDocument, 'founders'>): boolean {
   return founders.length === 0;
 }

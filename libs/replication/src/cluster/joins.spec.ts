@@ -1,5 +1,6 @@
 import { commitSeq, memberId, type MemberId, type NodeName, StateError } from '#contracts';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
+import type { NodeStatus } from '../protocol/node-status';
 import { Joins } from './joins';
 import type { JoinRequest, JoinResponse } from './cluster-messages';
 import type { Versioned } from './directory';
@@ -17,6 +18,11 @@ const document = (member: number, state: NodeDocument['state'] = 'active'): Vers
   version: commitSeq(member),
 });
 
+const ONLY_VOTER = {
+  member: 1,
+  replicas: [{ group: 0, configuration: { voters: [1], votersOutgoing: [] } }],
+} as unknown as NodeStatus;
+
 /** A leader of the meta group: node 1 of three, with links to the nodes in `connected`. */
 function leader(connected: readonly number[]): { joins: Joins; written: NodeDocument[][] } {
   const nodes = new Map(
@@ -25,15 +31,17 @@ function leader(connected: readonly number[]): { joins: Joins; written: NodeDocu
   const written: NodeDocument[][] = [];
   const joins = new Joins({
     clusterId: 'c',
-    member: memberId(1),
     driver: { get: () => undefined },
     directory: {
       commandLevel: 5,
       homeGroups: 1,
       nodes,
+      groups: new Map(),
+      namespaces: new Map(),
       activeByName: (name) =>
         [...nodes.values()].find((node) => node.name === name && node.state !== 'removed'),
     },
+    gather: () => Promise.resolve([ONLY_VOTER]),
     writer: { leads: true, writeNodes: (documents) => Promise.resolve(void written.push([...documents])) },
     network: {
       connected: (member: MemberId) => connected.includes(member),

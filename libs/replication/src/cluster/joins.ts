@@ -1,15 +1,17 @@
-import { memberId, type MemberId, META_GROUP, StateError } from '#contracts';
+import { memberId, META_GROUP, StateError } from '#contracts';
 import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
 import type { Network } from '../ports';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
 import { SCALING_LEVEL } from '../protocol/levels';
+import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { JoinRequest, JoinResponse } from './cluster-messages';
 import type { Directory } from './directory';
 import type { NodeDocument } from './documents';
 import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
+import { groupsThatNeed } from './removal';
 import { isSurplus, shardOf } from './shards';
 
 const JOIN_FIELDS = {
@@ -24,48 +26,40 @@ const FORWARD_TIMEOUT_MS = 5_000;
 
 export interface JoinsOptions {
   readonly clusterId: string;
-  /** This node. */
-  readonly member: MemberId;
   readonly driver: Pick<Driver, 'get'>;
-  readonly directory: Pick<Directory, 'nodes' | 'activeByName' | 'homeGroups' | 'commandLevel'>;
+  readonly directory: Pick<
+    Directory,
+    'nodes' | 'groups' | 'namespaces' | 'activeByName' | 'homeGroups' | 'commandLevel'
+  >;
   readonly writer: Pick<MetaWriter, 'leads' | 'writeNodes'>;
   readonly network: Pick<Network, 'connected' | 'request'>;
+  /** Returns the status of all nodes that respond. */
+  readonly gather: () => Promise<readonly NodeStatus[]>;
 }
 
 /**
  * Admits a node to the cluster under a new member id. If the response is lost and the node asks again, it gets the same
  * id. A node that returns under a recorded name with another disk replaces the old node, unless that one is alive (two
- * nodes must not have the same name) or in another region.
+ * nodes must not have the same name), is in another region, or is needed for a quorum: its volume may only be unmounted.
  */
 export class Joins {
   constructor(private readonly options: JoinsOptions) {}
 
   async admit(body: Uint8Array): Promise<Uint8Array> {
-    const { driver, directory, writer, network, member } = this.options;
+    const { driver, directory, writer, network } = this.options;
+    const question = decodeBody<JoinRequest>(body, JOIN_FIELDS);
+    const known = directory.activeByName(question.name);
+    const isRepeated = known?.incarnation === question.incarnation;
+    // Followers check it too: there may be no leader, or one of an earlier release.
+    if (known !== undefined && !isRepeated) await this.refuseReplacement(known, question);
     if (!writer.leads) {
       const leader = driver.get(META_GROUP)?.leader;
       if (leader === undefined || leader === 0) throw noLeader();
       return network.request(leader, PeerKind.join, body, { timeoutMs: FORWARD_TIMEOUT_MS });
     }
     if (directory.nodes.size === 0) throw noLeader();
-    const question = decodeBody<JoinRequest>(body, JOIN_FIELDS);
-    const known = directory.activeByName(question.name);
-    if (known?.incarnation === question.incarnation) return this.answer(known.member);
+    if (isRepeated) return this.answer(known.member);
     this.refuseUnsupported(question);
-    // This node itself is alive, although it has no link to itself.
-    if (known !== undefined && (known.member === member || network.connected(known.member))) {
-      throw new StateError(
-        'conflict',
-        `A node named ${question.name} is alive; give the new node another NODE_ID.`,
-      );
-    }
-    if (known !== undefined && known.region !== question.region) {
-      // The replacement would skip the check whether only the old node may hold some group.
-      throw new StateError(
-        'conflict',
-        `A node named ${question.name} is in the region ${known.region}, not ${question.region}; remove it first, or give the new node another NODE_ID.`,
-      );
-    }
     const joining: NodeDocument = {
       ...question,
       member: memberId(Math.max(...directory.nodes.keys()) + 1),
@@ -75,6 +69,31 @@ export class Joins {
       known === undefined ? [joining] : [joining, { ...known, state: 'removed' as const }],
     );
     return this.answer(joining.member);
+  }
+
+  private async refuseReplacement(known: NodeDocument, { name, region }: JoinRequest): Promise<void> {
+    const { directory, network, gather } = this.options;
+    const statuses = await gather();
+    if (network.connected(known.member) || statuses.some(({ member }) => member === known.member))
+      throw new StateError('conflict', `A node named ${name} is alive; give the new node another NODE_ID.`);
+    if (known.region !== region) {
+      // The replacement would skip the check whether only the old node may hold some group.
+      throw new StateError(
+        'conflict',
+        `A node named ${name} is in the region ${known.region}, not ${region}; remove it first, or give the new node another NODE_ID.`,
+      );
+    }
+    const groups = groupsThatNeed(known, directory, statuses);
+    if (groups.length === 0) return;
+    const command = `give up its replicas with: agentstate cluster remove-node ${name} --accept-data-loss`;
+    const limit = groups.includes(META_GROUP)
+      ? ' (needs a quorum of group 0; otherwise see docs/operations/disaster-recovery.md)'
+      : '';
+    throw new StateError(
+      'conflict',
+      `The data folder of ${name} is empty, and without its data there is no quorum in ${groups.map((group) => `group ${group}`).join(', ')}. ` +
+        `Mount its volume and restart it, or start the nodes that are down. If the volume is permanently lost, ${command}${limit}`,
+    );
   }
 
   private refuseUnsupported({ name, commandLevel = 1 }: JoinRequest): void {

@@ -9,7 +9,7 @@ export class RegionChanged extends Error {
     readonly allowed: readonly string[],
   ) {
     super(
-      `REGION=${region}, but this node holds replicas that are pinned to ${allowed.join(', ')} (group ${group}); start it with its old REGION, or remove it from the cluster and let it join again with an empty folder.`,
+      `REGION=${region}, but this node holds replicas that are pinned to ${allowed.join(', ')} (group ${group}); start it with its old REGION. To move it, then remove it from the cluster, and let it join with a new folder.`,
     );
     this.name = 'RegionChanged';
   }

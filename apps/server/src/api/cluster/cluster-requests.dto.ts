@@ -1,5 +1,5 @@
 import { NAMESPACE_PATTERN } from '#contracts';
-import { Field, OptionalField, wholeNumber } from '../requests/fields';
+import { Field, oneOf, OptionalField, wholeNumber } from '../requests/fields';
 import { nameError } from './node-name';
 
 /** Group ids are 32-bit integers on the wire. */
@@ -27,6 +27,14 @@ export class MoveNamespaceDto {
 
   @Field(wholeNumber(1, GROUP_ID_MAX), { example: 2 })
   group_id!: number;
+}
+
+export class RemovalParameters {
+  @OptionalField(oneOf(['true', 'false']), {
+    description: 'true: remove a node whose data is lost at once, even if groups lose their quorum',
+    example: 'false',
+  })
+  accept_data_loss?: 'true' | 'false';
 }
 
 /** Request for the settings of a new node. */

@@ -3,7 +3,7 @@ import { ApiTags } from '@nestjs/swagger';
 import { pathParameter } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
-import { MoveNamespaceDto, NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
+import { MoveNamespaceDto, NewNodeDto, RemovalParameters, TransferLeaderDto } from './cluster-requests.dto';
 import { ClusterService } from './cluster.service';
 import { ClusterView, NewNodeView, RemovedNodeView, TransferView } from './cluster.view';
 
@@ -38,11 +38,15 @@ export class ClusterController {
     capability: 'ADMIN',
     summary: 'Start removing a node: its replicas move to other nodes one at a time, then it stops',
     path: [{ name: 'node_id', description: 'Name of the node', example: 'node-3' }],
+    query: RemovalParameters,
     response: RemovedNodeView,
     errors: ['not_found', 'conflict'],
   })
-  removeNode(request: HttpRequest): Promise<RemovedNodeView> {
-    return this.cluster.removeNode(pathParameter(request.params, 'node_id'));
+  removeNode(request: HttpRequest<unknown, RemovalParameters>): Promise<RemovedNodeView> {
+    return this.cluster.removeNode(
+      pathParameter(request.params, 'node_id'),
+      request.query.accept_data_loss === 'true',
+    );
   }
 
   @Route('POST /admin/cluster/move-namespace', {

@@ -53,8 +53,9 @@ export class ClusterService {
     };
   }
 
-  async removeNode(name: string): Promise<RemovedNodeView> {
-    const { state } = await this.engine.cluster.removeNode(name);
+  async removeNode(name: string, acceptsDataLoss: boolean): Promise<RemovedNodeView> {
+    const { cluster } = this.engine;
+    const { state } = await (acceptsDataLoss ? cluster.giveUpNode(name) : cluster.removeNode(name));
     return { node_id: name, state };
   }
 

@@ -13,7 +13,7 @@ import type { NodeStatus } from '../../protocol/node-status';
 import { JoinGuard } from './join-guard';
 import type { LostNodes } from './lost-nodes';
 import { reconcileMembership } from './reconcile-membership';
-import { hasQuorum, isRemovalKept } from './removal';
+import { hasQuorum, isRemovalKept } from '../../cluster/removal';
 
 export interface ClusterReconcilerOptions {
   readonly driver: Driver;
@@ -152,7 +152,7 @@ export class ClusterReconciler {
         isGone &&
         !isServing(group.group, directory) &&
         allowedNodes(group, directory.nodes.values()).length === 0;
-      return !isLeftBehind && !hasEnded(group, directory);
+      return !isLeftBehind && !wasEnded(group) && !hasEnded(group, directory);
     };
     // Until a group has formed, its founders are its only members.
     const mayInclude = ({ forming, founders }: GroupDocument): boolean =>

@@ -3,7 +3,7 @@ import type { NodeStatus } from '../../protocol/node-status';
 import type { Replica } from '../../group/replica';
 import type { Directory } from '../../cluster/directory';
 import { cannotBegin, isAbandoned } from '../../cluster/groups-in-use';
-import { isRemovalKept } from './removal';
+import { isRemovalKept } from '../../cluster/removal';
 
 export interface ReplicaGcOptions {
   readonly member: MemberId;

@@ -5,7 +5,7 @@ import { StateOutvoted } from '../../group/damaged-groups';
 import { handLeadershipOver } from '../../group/hand-over';
 import { UncertainInstall } from '../../group/uncertain-install';
 import type { NodeStatus } from '../../protocol/node-status';
-import { isRemovalKept } from '../membership/removal';
+import { isRemovalKept } from '../../cluster/removal';
 
 /** Time until a failed copy is tried again. */
 const RETRY_MS = 5_000;

@@ -1,5 +1,5 @@
 import { commitSeq, groupId, memberId, type LogIndex, type Term } from '#contracts';
-import type { NodeStatus } from '../../protocol/node-status';
+import type { NodeStatus } from '../protocol/node-status';
 import { hasQuorum, isRemovalKept } from './removal';
 
 /**
