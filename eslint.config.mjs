@@ -17,6 +17,30 @@ const IMPURE =
   'crypto fetch console globalThis global Promise Worker Atomics SharedArrayBuffer WeakRef FinalizationRegistry';
 const IMPURE_TYPES = `TSTypeReference[typeName.name=/^(${IMPURE.replaceAll(' ', '|')})$/]`;
 
+/** The parts of the server that may read the wall clock. None of them deletes data by it. */
+const WALL_CLOCK_READERS = [
+  // The source of the trusted time.
+  'libs/transport/src/transport.ts',
+  'libs/replication/src/cluster/trusted-clock.ts',
+  // The validity of tokens, keys and certificates.
+  'apps/server/src/{auth/*,http/tls,api/mcp/mcp.controller,api/watch/watch.service}.ts',
+  'libs/{tokens/src/oidc/issuer-keys,watch/src/hub}.ts',
+  // Cache keys, names of folders, traces and metrics.
+  'apps/server/src/{api/streams/stream-responses,storage/quarantine}.ts',
+  '{apps/server/src,libs}/telemetry/**',
+];
+const WALL_CLOCK = [
+  'MemberExpression[object.name="Date"][property.name="now"]',
+  'NewExpression[callee.name="Date"][arguments.length=0]',
+  'CallExpression[callee.name="Date"]',
+  'CallExpression[callee.property.name="wallMs"]',
+  'MemberExpression[property.name="timeOrigin"]',
+].map((selector) => ({
+  selector,
+  message:
+    'The wall clock can be wrong. Use engine.time or replica.time, or the monotonic clock for a duration.',
+}));
+
 export default tseslint.config(
   { ignores: ['**/{dist,.venv,node_modules}/**', ...UNLINTED] },
   // The types of adapters need their frameworks, so tools/adapters applies these rules where those are installed.
@@ -55,6 +79,11 @@ export default tseslint.config(
       'max-lines': ['error', 900],
       'max-lines-per-function': ['error', 80],
     },
+  },
+  {
+    files: ['{apps/server,libs/!(testkit)}/src/**/*.ts'],
+    ignores: [...TESTS, ...WALL_CLOCK_READERS],
+    rules: { 'no-restricted-syntax': ['error', ...WALL_CLOCK] },
   },
   {
     // The core is a function of state and input; see ARCHITECTURE.md.

@@ -221,6 +221,15 @@ groups:
           summary: A node's clock is wrong
           description: 'The clock of {{ $labels.instance }} differs from the other nodes by {{ $value | humanizeDuration }}.'
           runbook: docs/operations/troubleshooting.md#a-nodes-clock-is-off
+      - alert: AgentStateLogTimeAhead
+        expr: 'log_time_ahead_seconds > 5'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The log has stored a future time
+          description: 'The log of {{ $labels.instance }} is {{ $value | humanizeDuration }} ahead of the clock.'
+          runbook: docs/operations/troubleshooting.md#timestamps-are-in-the-future
       - alert: AgentStateRefusingWork
         expr: 'sum by (cluster, instance) (rate(admission_refused_total[5m])) > 1'
         for: 10m

@@ -81,6 +81,8 @@ tests:
       - { series: 'snapshot_total{cluster="good",result="failed"}', values: '0x90' }
       - { series: 'clock_offset_seconds{cluster="bad"}', values: '-2x90' }
       - { series: 'clock_offset_seconds{cluster="good"}', values: '0.1x90' }
+      - { series: 'log_time_ahead_seconds{cluster="bad"}', values: '60x90' }
+      - { series: 'log_time_ahead_seconds{cluster="good"}', values: '0.1x90' }
       - { series: 'admission_refused_total{cluster="bad"}', values: '0+600x90' }
       - { series: 'admission_refused_total{cluster="good"}', values: '0+10x90' }
       - { series: 'snapshot_log_held{cluster="bad"}', values: '1x90' }
@@ -120,6 +122,7 @@ tests:
           - { labels: '{alertname="AgentStateLinksClose",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateSnapshotFailed",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateClockOff",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateLogTimeAhead",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateRefusingWork",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateLogHeld",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateStatesDiffer",cluster="bad"}', value: 1 }

@@ -89,7 +89,7 @@ export async function startTestServer(variables: NodeJS.ProcessEnv = {}): Promis
   let node!: Node;
   const open = Node.open.bind(Node);
   const opening = jest.spyOn(Node, 'open').mockImplementation(async (options) => {
-    const clock = { ...options.clock, wallMs: () => Date.now() + skippedMs };
+    const clock = { ...options.clock, wallMs: () => Date.now() + skippedMs, suspendedMs: () => skippedMs };
     return (node = await open({
       ...options,
       clock,

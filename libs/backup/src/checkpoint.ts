@@ -1,5 +1,6 @@
 import type { GroupId, LogIndex, NodeName } from '#contracts';
 import { BackupCorruption, BackupFormatUnsupported } from './errors';
+import type { RetentionTime } from './retention-time';
 import type { BackupTarget } from './target';
 
 /** Records that the stored log of a group contains everything up to a time. */
@@ -25,6 +26,7 @@ export interface Checkpoint {
   readonly groups: readonly Mark[];
   /** From the node that uploads the meta group, as of the time `timeMs`. */
   readonly held?: { readonly timeMs: number; readonly stays: readonly Stay[] } | undefined;
+  readonly retention?: RetentionTime | undefined;
 }
 
 export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
@@ -34,13 +36,17 @@ export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
 export async function readCheckpoint(target: BackupTarget, key: string): Promise<Checkpoint> {
   const text = Buffer.from(await target.get(key)).toString();
   try {
-    const { format, node, groups, held } = JSON.parse(text) as Checkpoint & { readonly format: number };
+    const { format, node, groups, held, retention } = JSON.parse(text) as Checkpoint & {
+      readonly format: number;
+    };
     if (format > 1) throw new BackupFormatUnsupported(key, format);
     const numbers = [
       format,
       ...groups.flatMap(({ group, index, timeMs }) => [group, index, timeMs]),
       ...(held === undefined ? [] : [held.timeMs]),
       ...(held?.stays.flatMap(({ group, fromMs, untilMs = 0 }) => [group, fromMs, untilMs]) ?? []),
+      ...(retention ? [retention.timeMs] : []),
+      ...(retention?.step ? [retention.step.byMs, retention.step.dueMs] : []),
     ];
     if (
       typeof node.name !== 'string' ||
@@ -48,7 +54,7 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       !numbers.every(Number.isSafeInteger)
     )
       throw new Error('invalid checkpoint');
-    return { node, groups, held };
+    return { node, groups, held, retention };
   } catch (cause) {
     if (cause instanceof BackupFormatUnsupported) throw cause;
     throw new BackupCorruption(key, (cause as Error).message, { cause });

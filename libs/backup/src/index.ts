@@ -27,3 +27,4 @@ export { RestorePoints, type RestorePoint, type Run, type TimeRange } from './re
 export { decodeSegment, encodeSegment, entryTime } from './segment';
 export { OBJECT_BYTES, downloadPart, uploadPart } from './stored-parts';
 export { putVerified, type BackupTarget } from './target';
+export { advanceRetentionTime, type RetentionTime } from './retention-time';

@@ -195,3 +195,6 @@ export function isPlainText(contentType: string): boolean {
 /** Offsets that clients may send for the beginning and the end of every stream. */
 export const STREAM_START = '-1';
 export const STREAM_END = 'now';
+
+/** The time that a use of a stream grants. It exceeds the time to live, so that most reads need no write. */
+export const streamLifetimeMs = (ttlSeconds: number): number => ttlSeconds * 1_125 + 1_000;

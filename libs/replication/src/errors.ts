@@ -70,6 +70,14 @@ export function upgradePending(): StateError {
   );
 }
 
+export function clockNotSet(): StateError {
+  return new StateError(
+    'not_ready',
+    'This node has not reached enough other nodes since its start to verify its clock. Reconnect it, or write without a time to live.',
+    { retry_after: 1 },
+  );
+}
+
 export function noLeader(): StateError {
   return new StateError('no_leader', 'No leader is known for this namespace right now; try again shortly.', {
     retry_after: 1,

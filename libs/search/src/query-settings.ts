@@ -10,12 +10,12 @@ export function planOf(
   ns: string,
   query: SearchQuery,
   settings: SearchSettings = {},
-): { readonly plan: SearchPlan; readonly specs: readonly IndexSpec[] } {
+): { readonly plan: Omit<SearchPlan, 'nowMs'>; readonly specs: readonly IndexSpec[] } {
   checkQuery(query, settings);
   const { text, vector } = specsOf(ns, settings, query.vectorField);
   const byVector = query.vector && vector;
   return {
-    plan: { query, text: text.fields, vector: byVector?.fields, nowMs: Date.now() },
+    plan: { query, text: text.fields, vector: byVector?.fields },
     specs: [...(query.text === undefined ? [] : [text]), ...(byVector ? [byVector] : [])],
   };
 }

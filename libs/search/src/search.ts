@@ -13,7 +13,7 @@ import type { IndexSpec } from './search-index';
 import { SearchTurns } from './search-turns';
 
 export type SearchOptions = OpenIndexesOptions & {
-  readonly engine: Pick<Engine, 'queues'>;
+  readonly engine: Pick<Engine, 'queues' | 'time'>;
   /** Time that a search waits for its index before it reports the progress instead. */
   readonly patienceMs: number;
 };
@@ -61,7 +61,8 @@ export class Search {
   ): Promise<SearchResult> {
     const { engine } = this.options;
     const { page, commitSeq } = await readFeed(engine, ns, STREAM_END, read);
-    const { plan, specs } = planOf(ns, query, engine.namespaces.settings(ns)?.search);
+    const { plan: fields, specs } = planOf(ns, query, engine.namespaces.settings(ns)?.search);
+    const plan = { nowMs: engine.time.nowMs(), ...fields };
     const target = feedPosition(page.next);
     if (target === 0) return { hits: [], commitSeq };
     await this.indexes.ready;

@@ -64,6 +64,11 @@ export class ApplyBatch {
     return this.state.counters.commitSeq;
   }
 
+  /** The time of the last command, in this batch or before it. */
+  get lastTsMs(): number {
+    return this.state.counters.lastTsMs;
+  }
+
   /** The work of this batch so far, in the unit of `STEP_BYTES`. */
   get workBytes(): number {
     return this.state.workBytes + this.state.rows.workBytes;

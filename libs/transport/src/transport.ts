@@ -26,11 +26,16 @@ import {
 import { PeerLink } from './peer-link';
 import { PeerTls } from './peer-tls';
 import { shardMark } from './shard-mark';
+import { suspensionMeter } from './suspension';
 
 /** The system clocks, timers and event loop. */
 export const SYSTEM_CLOCK: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
+  suspendedMs: suspensionMeter(
+    () => Date.now(),
+    () => performance.now(),
+  ),
   after(delayMs, task) {
     const timer = setTimeout(task, delayMs);
     return () => clearTimeout(timer);

@@ -1,6 +1,6 @@
 import { hash, randomBytes } from 'node:crypto';
 import { StateError } from '#contracts';
-import type { AccessDocuments } from '#replication';
+import type { AccessDocuments, Engine } from '#replication';
 import {
   type Grant,
   type GrantJson,
@@ -37,7 +37,10 @@ export interface Revocation extends RevocationTarget {
 export class AccessStore {
   private readonly parsedRoles = new WeakMap<Role, readonly Grant[]>();
 
-  constructor(readonly documents: AccessDocuments) {}
+  constructor(
+    readonly documents: AccessDocuments,
+    private readonly time: Engine['time'],
+  ) {}
 
   /** An unknown role grants nothing. */
   grantsOf(name: string): readonly Grant[] {
@@ -50,7 +53,7 @@ export class AccessStore {
 
   /** Returns the first revocation that applies to a token. */
   revocationOf(token: VerifiedToken): RevocationTarget | undefined {
-    return targetsOf(token).find((target) => this.documents.all.has(`revocation/${nameOf(target)}`));
+    return targetsOf(token).find((target) => this.current(`revocation/${nameOf(target)}`));
   }
 
   roles(): Promise<Role[]> {
@@ -76,9 +79,10 @@ export class AccessStore {
   }
 
   revoke(target: RevocationTarget, ttlSeconds: number | undefined): Promise<Revocation> {
-    const after = (seconds: number): string => new Date(Date.now() + seconds * 1_000).toISOString();
+    const nowMs = this.time.latestMs();
+    const after = (seconds: number): string => new Date(nowMs + seconds * 1_000).toISOString();
     const times = { revoked_at: after(0), expires_at: ttlSeconds === undefined ? null : after(ttlSeconds) };
-    return this.put('revocation', nameOf(target), { ...target, ...times }, ttlSeconds);
+    return this.put('revocation', nameOf(target), { ...target, ...times });
   }
 
   deleteRevocation(target: RevocationTarget): Promise<void> {
@@ -134,6 +138,13 @@ export class AccessStore {
     await this.documents.put(keysId(issuer), fetched, { ttlSeconds: issuer.maxStaleSeconds });
   }
 
+  /** A revocation ends when both clocks have passed its end, because tokens are checked against the wall clock. */
+  private current(id: string): object | undefined {
+    const document: Partial<Revocation> | undefined = this.documents.all.get(id);
+    const end = document?.expires_at;
+    return end && Date.parse(end) <= Math.min(Date.now(), this.time.nowMs()) ? undefined : document;
+  }
+
   private idsOf(kind: keyof typeof DOCUMENTS_MAX): string[] {
     return [...this.documents.all.keys()].filter((id) => id.startsWith(kind));
   }
@@ -142,12 +153,12 @@ export class AccessStore {
     await this.documents.refreshed();
     return this.idsOf(kind)
       .sort()
-      .map((id) => this.documents.all.get(id) as Document);
+      .flatMap((id) => (this.current(id) as Document | undefined) ?? []);
   }
 
   private async get(kind: keyof typeof DOCUMENTS_MAX, name: string): Promise<object> {
     await this.documents.refreshed();
-    const document = this.documents.all.get(`${kind}/${name}`);
+    const document = this.current(`${kind}/${name}`);
     if (document) return document;
     throw new StateError('not_found', `This ${kind} does not exist. GET /admin/${kind}s lists all of them.`);
   }
@@ -156,14 +167,13 @@ export class AccessStore {
     kind: keyof typeof DOCUMENTS_MAX,
     name: string,
     document: Document,
-    ttlSeconds?: number,
   ): Promise<Document> {
     const id = `${kind}/${name}`;
     const { all } = this.documents;
     const most = DOCUMENTS_MAX[kind];
     if (all.size >= most && !all.has(id) && this.idsOf(kind).length >= most)
       throw new StateError('conflict', `The cluster has reached its limit of ${most} ${kind}s. Delete some.`);
-    await this.documents.put(id, document, { ttlSeconds });
+    await this.documents.put(id, document);
     return document;
   }
 

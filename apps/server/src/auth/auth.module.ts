@@ -22,7 +22,7 @@ import { Authorizer } from './authorizer';
     {
       provide: AccessStore,
       inject: [ENGINE],
-      useFactory: (engine: Engine) => new AccessStore(engine.access),
+      useFactory: (engine: Engine) => new AccessStore(engine.access, engine.time),
     },
     Authenticator,
     {

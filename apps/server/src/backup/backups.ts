@@ -91,12 +91,14 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     // All nodes and shards upload at the same times, so that the backups of their groups end at the same moment.
     const intervalMs = this.config.backupIntervalSeconds * 1_000;
     const pause = (): Promise<void> =>
-      setTimeout(intervalMs - (Date.now() % intervalMs), undefined, { signal }).catch(() => undefined);
+      setTimeout(intervalMs - (this.engine.time.nowMs() % intervalMs), undefined, { signal }).catch(
+        () => undefined,
+      );
     for (await pause(); !signal.aborted; await pause()) await round();
   }
 
   private async round(uploader: Uploader | undefined, metrics: BackupMetrics): Promise<void> {
-    const timeMs = Date.now();
+    const timeMs = this.engine.time.logMs();
     const view = await this.engine.cluster.view();
     const { own, without } = shareOf(view, this.config);
     this.reportWithoutTarget(without);

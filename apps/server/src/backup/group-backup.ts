@@ -34,6 +34,9 @@ export interface GroupBackupOptions {
   readonly folder: string;
   /** Time for which every moment can be restored; 0 keeps all. */
   readonly retentionMs: number;
+  /** Returns the start of that time. */
+  readonly keptFromMs: () => number;
+  readonly nowMs: () => number;
   /** Aborted when the engine stops. */
   readonly signal: AbortSignal;
   readonly removal: Pick<NamespaceRemovalOptions, 'folder' | 'memory' | 'skippedEntries' | 'onCorrupt'>;
@@ -65,7 +68,7 @@ export class GroupBackup {
   private readonly log = new Queue();
   /** Work on snapshots and old objects. It may take longer than an interval, so the log doesn't wait for it. */
   private readonly slow = new Queue();
-  private readonly createdMs = Date.now();
+  private readonly startedMs = performance.now();
   private pruneAtMs = 0;
   private leftovers: ReadonlySet<string> = new Set();
 
@@ -139,8 +142,8 @@ export class GroupBackup {
     if (coming !== undefined && (coming.index > last || this.isUseful(coming))) return false;
     if (!this.restores(last)) return true;
     const { index = last, snapshot } = basesOf(this.stored).at(-1) ?? {};
-    const { retentionMs } = this.options;
-    const ageMs = Date.now() - (snapshot?.createdMs ?? this.createdMs);
+    const { retentionMs, nowMs } = this.options;
+    const ageMs = snapshot ? nowMs() - snapshot.createdMs : performance.now() - this.startedMs;
     return retentionMs > 0 && index < last && ageMs > Math.min(retentionMs / 2, MAX_BASE_AGE_MS);
   }
 
@@ -195,12 +198,12 @@ export class GroupBackup {
 
   /** The listings also reveal objects that were deleted by others. */
   private async prune(): Promise<void> {
-    const { target, clusterId, retentionMs } = this.options;
+    const { target, clusterId, retentionMs, keptFromMs } = this.options;
     const stored = await this.log.run(() => this.list());
     // A leftover that is new may be another node's upload in progress.
     for (const key of stored.leftovers) if (this.leftovers.has(key)) await target.remove(key);
     this.leftovers = new Set(stored.leftovers);
-    if (retentionMs > 0 && (await prune(target, clusterId, stored, Date.now() - retentionMs)))
+    if (retentionMs > 0 && (await prune(target, clusterId, stored, keptFromMs())))
       await this.log.run(() => this.list());
     this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
   }

@@ -1,5 +1,6 @@
 import {
   BackupCorruption,
+  advanceRetentionTime,
   checkpointKey,
   encodeCheckpoint,
   heldAt,
@@ -10,6 +11,7 @@ import {
   type BackupTarget,
   type Checkpoint,
   type Mark,
+  type RetentionTime,
 } from '#backup';
 import { META_GROUP, type GroupId } from '#contracts';
 import type { GroupBackup } from './group-backup';
@@ -20,6 +22,8 @@ export interface ProgressOptions {
   readonly node: Checkpoint['node'];
   /** Name of this node's shard. */
   readonly name: string;
+  readonly retentionMs: number;
+  readonly nowMs: () => number;
   /** Receives moments that can't be restored: from a mark to the snapshot after it. */
   readonly onGap: (last: Mark) => void;
 }
@@ -31,8 +35,14 @@ export class Progress {
   private all: readonly Checkpoint[] = [];
   private held: Checkpoint['held'];
   private known: readonly GroupId[] = [];
+  private retention: { readonly time: RetentionTime; readonly atMs: number } | undefined;
 
   constructor(private readonly options: ProgressOptions) {}
+
+  /** Earlier moments are past the retention. */
+  get keptFromMs(): number {
+    return (this.retention?.time.timeMs ?? 0) - this.options.retentionMs;
+  }
 
   /** Returns the newest mark of a group that any node has stored. */
   newest(group: GroupId): Mark | undefined {
@@ -62,6 +72,7 @@ export class Progress {
       this.held = newestHeld(all);
     }
     this.known = own;
+    if (own.length > 0) this.advanceRetention();
   }
 
   /** Stores new marks. `held` lists the groups that the region held at `timeMs`. */
@@ -84,7 +95,7 @@ export class Progress {
     await putVerified(
       target,
       checkpointKey(clusterId, name),
-      encodeCheckpoint({ node, groups: marks, held }),
+      encodeCheckpoint({ node, groups: marks, held, retention: this.retention?.time }),
     );
     this.marks = marks;
     this.held = held;
@@ -98,5 +109,22 @@ export class Progress {
     const ends = [...marks, ...stays.map(({ group, untilMs = Infinity }) => ({ group, timeMs: untilMs }))];
     const recent = new Set(ends.filter((end) => end.timeMs >= timeMs).map(({ group }) => group));
     return [...new Set(ends.map(({ group }) => group))].filter((group) => !recent.has(group));
+  }
+
+  /** Continues from the checkpoints, so that a start with a wrong clock counts as a step too. */
+  private advanceRetention(): void {
+    const [nowMs, atMs] = [this.options.nowMs(), performance.now()];
+    const newest = (times: RetentionTime[]): RetentionTime | undefined =>
+      times.sort((left, right) => left.timeMs - right.timeMs).at(-1);
+    const before =
+      this.retention?.time ??
+      newest(this.all.flatMap(({ retention }) => retention ?? [])) ??
+      newest(this.all.flatMap(({ groups }) => groups));
+    const passed = {
+      nowMs,
+      elapsedMs: atMs - (this.retention?.atMs ?? atMs),
+      retentionMs: this.options.retentionMs,
+    };
+    this.retention = { atMs, time: advanceRetentionTime(before ?? { timeMs: nowMs }, passed) };
   }
 }

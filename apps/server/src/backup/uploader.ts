@@ -42,7 +42,9 @@ export class Uploader {
   /** Returns the time up to which the objects in the target restore a group; 0 if there is none. */
   verifiedMs(group: GroupId): number {
     const mark = this.progress?.newest(group);
-    return mark !== undefined && this.groups.get(group)?.restores(mark.index) === true ? mark.timeMs : 0;
+    if (mark === undefined || this.groups.get(group)?.restores(mark.index) !== true) return 0;
+    // An alert compares the result with the real time.
+    return mark.timeMs - this.options.engine.time.logAheadMs();
   }
 
   /** Uploads the log of the groups up to one moment, and then records that moment. `timeMs` precedes the view. */
@@ -82,6 +84,8 @@ export class Uploader {
         snapshots: engine.snapshots,
         folder: path.join(config.dataDir, 'snapshots'),
         retentionMs: config.backupRetentionSeconds * 1_000,
+        keptFromMs: () => this.progress?.keptFromMs ?? 0,
+        nowMs: () => engine.time.logMs(),
         removal: {
           folder: path.join(workFolder, String(group)),
           memory: { cacheBytes, writeBufferBytes: REPLAY_WRITE_BUFFER_BYTES, shares: 1 },
@@ -122,7 +126,7 @@ export class Uploader {
     const retentionMs = config.backupRetentionSeconds * 1_000;
     if (retentionMs === 0 || performance.now() < this.pruneAtMs) return;
     const held = groupsIn(view, config.region);
-    for (const group of this.progress?.endedBefore(Date.now() - retentionMs) ?? []) {
+    for (const group of this.progress?.endedBefore(this.progress.keptFromMs) ?? []) {
       if (held.includes(group)) continue;
       const [cluster] = catalogOf(await target.list(`${view.clusterId}/group-${group}/`));
       for (const key of [...(cluster?.groups.values() ?? [])].flatMap(keysOf)) await target.remove(key);
@@ -131,13 +135,21 @@ export class Uploader {
   }
 
   private newProgress(clusterId: string): Progress {
-    const { target, config, logger, shard } = this.options;
+    const { target, config, engine, logger, shard } = this.options;
     const node = { name: config.nodeId as NodeName, region: config.region };
     const onGap = ({ group, timeMs }: Mark): void =>
       logger.warn(
         { alarm: 'backup_gap', group, after: new Date(timeMs).toISOString() },
         'the backup lacks log entries after this time, and continues from a newer snapshot; `agentstate backup list` shows the restorable ranges',
       );
-    return new Progress({ target, clusterId, node, name: shardName(node.name, shard), onGap });
+    return new Progress({
+      target,
+      clusterId,
+      node,
+      name: shardName(node.name, shard),
+      retentionMs: config.backupRetentionSeconds * 1_000,
+      nowMs: () => engine.time.logMs(),
+      onGap,
+    });
   }
 }

@@ -66,8 +66,9 @@ export interface EngineGauges {
   readonly walBytes: number;
   readonly walPendingSeconds: number;
   readonly storageBytes: Readonly<Record<string, number>>;
-  /** Offset of this node's clock from the median of its peers' clocks. */
+  /** Offset of this node's clock from the trusted time or from the other nodes. */
   readonly clockAheadSeconds: number;
+  readonly logTimeAheadSeconds: number;
   readonly groups: readonly GroupGauges[];
   readonly damagedGroups: readonly number[];
   /** The other nodes of the cluster, by name. */
@@ -205,8 +206,13 @@ export class EngineMetrics implements EngineObserver {
     plain('nats_connected', 'Whether NATS is connected', (gauges) => Number(gauges.natsConnected));
     plain(
       'clock_offset_seconds',
-      "Offset of this node's clock from the median of its peers' clocks",
+      "Offset of this node's clock from the trusted time or from the other nodes",
       (gauges) => gauges.clockAheadSeconds,
+    );
+    plain(
+      'log_time_ahead_seconds',
+      'Time by which the log is ahead of the trusted time',
+      (gauges) => gauges.logTimeAheadSeconds,
     );
     plain('wal_active_segments', 'Number of log segments', (gauges) => gauges.walActiveSegments);
     plain('wal_bytes', 'Size of the log in bytes', (gauges) => gauges.walBytes);

@@ -124,6 +124,7 @@ function nodeObserver(context: NodeContext): NodeObserver {
     },
     logHeld: (isHeld) => logHeldLog(isHeld, context),
     clockOff: (offsetMs) => logClock(offsetMs, logger),
+    logTimeAhead: (aheadMs) => logFutureTime(aheadMs, logger),
     diskHung: (isHung) => logHungDisk(isHung, logger),
     restorePointsChanged: (what, fields) => logger.warn(fields, what),
     warning: (what, error) => logger.warn({ err: error }, what),
@@ -131,11 +132,18 @@ function nodeObserver(context: NodeContext): NodeObserver {
 }
 
 function logClock(offsetMs: number, logger: Logger): void {
-  if (offsetMs === 0) return logger.info('clock agrees with the other nodes again; this node can lead');
-  const fields = { alarm: 'clock_off', ahead_seconds: Math.round(offsetMs / 1_000) };
+  if (offsetMs === 0) return logger.info('clock agrees with the trusted time again');
   logger.error(
-    fields,
-    'clock differs from most other nodes; this node does not lead until the clock is corrected',
+    { alarm: 'clock_off', ahead_seconds: Math.round(offsetMs / 1_000) },
+    'clock differs from the trusted time; expiry ignores it until most nodes agree, or on a single node for a minute',
+  );
+}
+
+function logFutureTime(aheadMs: number, logger: Logger): void {
+  if (aheadMs === 0) return logger.info('the time of the log agrees with the clock again');
+  logger.error(
+    { alarm: 'log_time_ahead', ahead_seconds: Math.round(aheadMs / 1_000) },
+    'the log has stored a time that is ahead of the clock; timestamps continue from it, and leases and times to live keep their duration',
   );
 }
 
@@ -284,7 +292,8 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
     walActiveSegments: activeSegments,
     walBytes: bytes,
     walPendingSeconds: pendingMs / 1_000,
-    clockAheadSeconds: node.clockAheadMs / 1_000,
+    clockAheadSeconds: node.engine.time.wallAheadMs() / 1_000,
+    logTimeAheadSeconds: node.engine.time.logAheadMs() / 1_000,
     storageBytes: { wal: bytes, state: node.stateBytes(), snapshots: snapshots.bytes() },
     groups: node.replicas().map(({ group, term, role, leader, commit, applied }) => ({
       group,
@@ -305,7 +314,8 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
 function stopRemovedNode({ config, lifecycle, logger, shards }: NodeContext): void {
   if (shards.own > 0) return void shards.call(0, 'report', shards.own, 'removed');
   logger.warn(
-    'this node was removed from its cluster; shutting down (to rejoin as a new node, empty its data folder)',
+    'this node was removed from its cluster; shutting down. Its data folder may have the last copy of a group: keep it ' +
+      'until agentstate cluster status shows a leader for every group. To rejoin as a new node, start with another folder',
   );
   if (config.exitsOnRemoval) process.kill(process.pid, 'SIGTERM');
   else lifecycle.removed();

@@ -215,6 +215,7 @@ export function namespaceBody(document: NamespaceDocument): string {
 interface StoredObject {
   readonly id: string;
   readonly commit_seq: number;
+  readonly expires_at?: string | null;
   readonly body: Record<string, unknown>;
 }
 

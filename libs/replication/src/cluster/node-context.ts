@@ -15,6 +15,7 @@ import type { MetaWriter } from './meta-writer';
 import type { RegionPolicy } from './region-policy';
 import type { Router } from './router';
 import type { Routing } from './routing';
+import type { TrustedClock } from './trusted-clock';
 
 /** The ports and the lower tiers of a node, from which each feature builds its part. */
 export interface NodeContext {
@@ -22,6 +23,7 @@ export interface NodeContext {
   readonly member: MemberId;
   readonly region: string;
   readonly clock: Clock;
+  readonly time: TrustedClock;
   readonly random: Random;
   readonly digest: Digest;
   readonly log: LogStore;

@@ -9,7 +9,7 @@ import { nodeBody, type NodeDocument } from './documents';
 import type { Introductions } from './formation';
 import { knownMembers, type NodeIdentity } from './identity';
 import type { MetaWriter } from './meta-writer';
-import { nodeOf } from './shards';
+import { nodeOf, shardOf } from './shards';
 
 /** The region and the addresses of this node. */
 export interface NodeAddress extends Pick<NodeDocument, 'shards' | 'directUrl'> {
@@ -53,6 +53,16 @@ export class PeerBook {
     if (known === undefined) return 'unknown';
     if (known.incarnation !== peer.incarnation) return documented?.state === 'removed' ? 'unknown' : 'stale';
     return documented?.state === 'removed' ? 'former' : 'known';
+  }
+
+  /** The names of all members. The documents alone lack some while this node catches up. */
+  members(): ReadonlyMap<MemberId, string> {
+    const { directory, identity } = this.options;
+    return new Map(
+      [...knownMembers(identity), ...directory.nodes.values()]
+        .filter(({ member }) => directory.nodes.get(member)?.state !== 'removed')
+        .map(({ member, name }) => [member, name]),
+    );
   }
 
   /** Connects to all current nodes, and to no others. */
@@ -182,8 +192,11 @@ export class Standing {
   private peers(): readonly Address[] {
     const { identity, directory, addressOverrides } = this.options;
     const known = directory.nodes.size > 0 ? [...directory.nodes.values()] : knownMembers(identity);
+    // The shards of a removed node still connect to each other. Only the first one may learn of the removal: it stops the
+    // node and keeps its folder, whereas the folder of another removed shard is deleted.
+    const own = nodeOf(identity.name);
     return known
-      .filter(({ member }) => member !== identity.member)
+      .filter(({ name }) => (shardOf(identity.name) === 0 ? nodeOf(name) !== own : name === own))
       .map(({ member, name, host, port }) => ({
         member,
         ...(addressOverrides.get(nodeOf(name)) ?? { host, port }),

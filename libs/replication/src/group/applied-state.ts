@@ -58,6 +58,7 @@ interface Position {
   readonly index: LogIndex;
   readonly term: Term;
   readonly commitSeq: CommitSeq;
+  readonly lastTsMs: number;
   readonly conf: ConfState;
 }
 
@@ -136,6 +137,10 @@ export class AppliedState {
 
   get commitSeq(): CommitSeq {
     return this.position.commitSeq;
+  }
+
+  get lastTsMs(): number {
+    return this.position.lastTsMs;
   }
 
   get configuration(): ConfState {
@@ -249,8 +254,8 @@ export class AppliedState {
       if (snapshot !== undefined || batch.workBytes >= this.stepBytes) break;
     }
     const writes = newConf === undefined ? batch.finish() : withConfiguration(batch.finish(), newConf);
-    const { commitSeq, ownershipsChanged, workBytes } = batch;
-    const end = { index, term, commitSeq, conf: newConf ?? this.position.conf };
+    const { commitSeq, lastTsMs, ownershipsChanged, workBytes } = batch;
+    const end = { index, term, commitSeq, lastTsMs, conf: newConf ?? this.position.conf };
     const isFull = workBytes >= this.stepBytes;
     return { outcomes, update: { writes, end, changes, ownershipsChanged, snapshot, isFull } };
   }
@@ -306,8 +311,8 @@ export class AppliedState {
 }
 
 function readPosition(store: StateReader): Position {
-  const { appliedIndex, appliedTerm, commitSeq } = readApplied(store);
-  return { index: appliedIndex, term: appliedTerm, commitSeq, conf: readConfiguration(store) };
+  const { appliedIndex, appliedTerm, commitSeq, lastTsMs } = readApplied(store);
+  return { index: appliedIndex, term: appliedTerm, commitSeq, lastTsMs, conf: readConfiguration(store) };
 }
 
 function withConfiguration(writes: WriteSet, conf: ConfState): WriteSet {

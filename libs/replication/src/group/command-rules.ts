@@ -118,6 +118,14 @@ export function growsData(command: Command): boolean {
   return typeof grows === 'function' ? grows(command) : grows;
 }
 
+/** Whether a command gives an object or a stream a time to live. */
+export function setsTtl(command: Command): boolean {
+  const hasTtl = (operation: object): boolean => 'ttlSeconds' in operation && Boolean(operation.ttlSeconds);
+  return (command.kind === 'calls' ? command.calls : [command]).some((one) =>
+    'operations' in one ? one.operations.some(hasTtl) : 'operation' in one && hasTtl(one.operation),
+  );
+}
+
 /** Throws `not_ready` if some node of a cluster at this level can't apply the command. */
 export function refuseUnsupported(command: Command, clusterLevel: number): void {
   const { level } = ruleOf(command);

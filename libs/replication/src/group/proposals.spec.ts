@@ -31,15 +31,22 @@ interface Entry {
 function newLeader({ stages = [] as Stage[], group = DEFAULT_GROUP } = {}) {
   const entries: Entry[] = [];
   const ownership = new NamespaceOwnership(group, new Map());
-  const replica = { group, term: 1 as Term, isReadyLeader: true, ownership, store: new MemoryStateStore() };
-  const node = { level: COMMAND_LEVEL, space: 'ok' as 'ok' | 'low' };
+  const replica = {
+    group,
+    term: 1 as Term,
+    isReadyLeader: true,
+    ownership,
+    store: new MemoryStateStore(),
+    time: { nowMs: () => NOW_MS },
+  };
+  const node = { level: COMMAND_LEVEL, space: 'ok' as 'ok' | 'low', isSet: true, isAwaited: false };
   const proposals = new Proposals({
     replica,
     stages,
     append: (bytes) => new Promise((resolve, reject) => entries.push({ bytes, resolve, reject })),
     commandLevel: () => node.level,
     log: { space: () => node.space },
-    clock: { wallMs: () => NOW_MS },
+    time: node,
   });
   const submit = (command: Command, more: Partial<Proposal> = {}): Promise<CommandOutcome> =>
     proposals.submit({ command, deadlineMs: Infinity, ...more });
@@ -136,4 +143,14 @@ test("forwarded bytes enter the log without being encoded again, with the leader
   expect(decodeCommand(bytes).tsMs).toBe(NOW_MS);
   entries[0]?.resolve(DONE);
   expect(await outcome).toBe(DONE);
+});
+
+test('a node that could not verify its clock accepts writes, but none with a time to live', async () => {
+  const { node, submit, entries } = newLeader();
+  node.isSet = false;
+  const put = { op: 'put', id: 'a', type: 't', bodyJson: '1', tags: {}, parents: [] } as const;
+  const expiring = submit({ kind: 'write', ns, operations: [{ ttlSeconds: 60, ...put }] });
+  void submit({ kind: 'write', ns, operations: [put] });
+  expect(entries).toHaveLength(1);
+  await expect(expiring).rejects.toMatchObject({ code: 'not_ready' });
 });

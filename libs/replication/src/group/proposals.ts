@@ -10,9 +10,10 @@ import {
   type Term,
 } from '#contracts';
 import type { StateReader } from '#state-machine';
-import { moved } from '../errors';
-import type { Clock, LogStore } from '../ports';
-import { encodeWithinLimit, growsData, refuseUnsupported, ruleOf } from './command-rules';
+import { clockNotSet, moved } from '../errors';
+import type { LogStore } from '../ports';
+import { encodeWithinLimit, growsData, refuseUnsupported, ruleOf, setsTtl } from './command-rules';
+import type { LogTime, NodeTime } from './log-time';
 import type { NamespaceOwnership } from './namespace-ownership';
 import { Unreadable } from './state-corruption';
 import type { WriteTracer } from './write-tracer';
@@ -47,6 +48,7 @@ export interface ProposalsOptions {
     readonly isStalled: boolean;
     readonly ownership: NamespaceOwnership;
     readonly store: StateReader;
+    readonly time: Pick<LogTime, 'nowMs'>;
   };
   /** Appends an entry to the replica's log. The replica gives this function to no other object. */
   readonly append: (bytes: Uint8Array, deadlineMs: number) => Promise<CommandOutcome>;
@@ -55,7 +57,7 @@ export interface ProposalsOptions {
   /** Returns the highest level that every node supports. */
   readonly commandLevel: () => number;
   readonly log: Pick<LogStore, 'space'>;
-  readonly clock: Pick<Clock, 'wallMs'>;
+  readonly time: Pick<NodeTime, 'isSet' | 'isAwaited'>;
   readonly tracer?: WriteTracer | undefined;
 }
 
@@ -85,7 +87,8 @@ export class Proposals {
   submit(proposal: Proposal): Promise<CommandOutcome> {
     const { replica, tracer } = this.options;
     const { command } = proposal;
-    const refusal = this.refusalByOwnership(command) ?? this.refusalBySpace(command);
+    const refusal =
+      this.refusalByOwnership(command) ?? this.refusalBySpace(command) ?? this.refusalByTime(command);
     if (refusal !== undefined) return Promise.reject(refusal);
     const outcome = this.firstStage(proposal);
     if (tracer !== undefined && ruleOf(command).sender === 'client')
@@ -131,6 +134,14 @@ export class Proposals {
     return new StateError('storage_full', 'The disk is nearly full: only reads and deletes are served.');
   }
 
+  /** A clock that is not set may be days behind. Data with a time to live would lose those days once it is set. */
+  private refusalByTime(command: Command): StateError | undefined {
+    const { time } = this.options;
+    if (time.isSet) return undefined;
+    if (time.isAwaited) return moved();
+    return setsTtl(command) ? clockNotSet() : undefined;
+  }
+
   private append(proposal: Proposal): Promise<CommandOutcome> {
     const { command, deadlineMs } = proposal;
     const refusal = this.refusalByOwnership(command);
@@ -143,8 +154,8 @@ export class Proposals {
 
   /** A command carries the time of the leader that proposes it. */
   private encode({ command, bytes, minTimeMs = 0 }: Proposal): Uint8Array {
-    const { clock, commandLevel } = this.options;
-    const timeMs = Math.max(minTimeMs, clock.wallMs());
+    const { replica, commandLevel } = this.options;
+    const timeMs = Math.max(minTimeMs, replica.time.nowMs());
     if (bytes !== undefined) {
       // The node that received the command has checked its level, possibly by newer documents than this node has.
       stampCommand(bytes, timeMs);

@@ -2,6 +2,7 @@ import type { GroupId, LogEntry, MemberId } from '#contracts';
 import type { RaftConfig } from '#raft';
 import type { Clock, Random } from '../ports';
 import type { LeaseOptions } from './leader-lease';
+import type { NodeTime } from './log-time';
 import type { WriteTracer } from './write-tracer';
 
 /** Limits on what one replica holds in memory for its clients; above them it rejects with `overloaded`. */
@@ -22,7 +23,8 @@ export interface ReplicaSettings {
   /** Whether a member's clock is close enough to those of the voters for it to lead them. */
   readonly mayLead: (member: MemberId, voters: readonly MemberId[]) => boolean;
   readonly limits: ReplicaLimits;
-  readonly clock: Pick<Clock, 'wallMs' | 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly time: NodeTime;
   readonly lease: LeaseOptions;
   /** Whether the settings of a namespace allow reads under the leader's lease. */
   readonly acceptsLease: (ns: string) => boolean;

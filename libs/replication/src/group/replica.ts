@@ -31,6 +31,7 @@ import { type AppliedRun, AppliedState, type StateFollower } from './applied-sta
 import { Applier } from './applier';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { LeaderLease } from './leader-lease';
+import { LogTime } from './log-time';
 import { isBehind, type LostEntriesGuard } from './lost-entries';
 import { NamespaceOwnership } from './namespace-ownership';
 import { outcomeUnknown, PendingProposals } from './pending-requests';
@@ -90,6 +91,7 @@ export class Replica {
   /** Whether the current configuration survives a crash. */
   readonly configured: ConfigurationMark;
   readonly lease: LeaderLease;
+  readonly time: LogTime;
   readonly applier: Applier;
   /** Set until the replica has caught up, if its log was corrupt. */
   guard: LostEntriesGuard | undefined;
@@ -147,6 +149,7 @@ export class Replica {
       readIndex: (context, acceptsLease) => this.raft.readIndex(context, acceptsLease),
       onWork: () => options.onWork(this),
     });
+    this.time = new LogTime(options.time, this);
     this.lease = new LeaderLease(options.clock, this, options.lease);
     this.raft = new RawNode(
       {
@@ -156,7 +159,7 @@ export class Replica {
         mayLead: () =>
           !this.lease.isPromised &&
           this.guard?.mayElect(this.lastEntry) !== false &&
-          ((this.mayLead() && !this.isStalled) || this.isLeaderless),
+          ((this.mayLead() && !this.isStalled && !this.applier.isDiskFull) || this.isLeaderless),
         hostHoldsLease: () => this.lease.isHeld,
       },
       new GroupLogView(options.log, options.group, () => this.state.snapshot()),
@@ -204,6 +207,10 @@ export class Replica {
 
   get term(): Term {
     return this.raft.term;
+  }
+
+  get appliedTimeMs(): number {
+    return this.state.lastTsMs;
   }
 
   get appliedTerm(): Term {
@@ -320,6 +327,12 @@ export class Replica {
   /** Stands for election without waiting for the election timeout. */
   campaign(): void {
     this.raft.campaign();
+    this.options.onWork(this);
+  }
+
+  /** See {@link RawNode.advanceTerm}. */
+  advanceTerm(term: Term): void {
+    this.raft.advanceTerm(term);
     this.options.onWork(this);
   }
 

@@ -15,6 +15,7 @@ import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
+import type { TimeOperations } from '../features/time/time-part';
 import type { ReadOptions, ReadResponse, RequestOptions } from '../protocol/reads';
 
 /** Selects namespaces that match any of the patterns, behind the name `after`. */
@@ -40,6 +41,7 @@ export interface LeaderHint {
 export interface Engine {
   /** The highest level of commands that every node of the cluster supports. */
   readonly commandLevel: number;
+  readonly time: TimeOperations;
   /**
    * Resolves after the command is committed by a quorum, synced to its disks and applied here. Rejects with a
    * `StateError`: `no_leader`, `overloaded`, `storage_full` or `draining` if nothing was written, `timeout` if the

@@ -10,7 +10,6 @@ import {
 import type { Message } from '#raft';
 import { Admission } from '../admission/admission';
 import { ClusterAdmin } from '../cluster/cluster-admin';
-import type { ComparedClock } from '../cluster/compared-clock';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
 import { nearestHolders, roundTripToRegionOf } from '../cluster/holders';
@@ -23,6 +22,7 @@ import { PeerBook } from '../cluster/peer-book';
 import { RegionPolicy } from '../cluster/region-policy';
 import { Router } from '../cluster/router';
 import { RouteTable } from '../cluster/routing';
+import { TrustedClock } from '../cluster/trusted-clock';
 import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
 import { SnapshotSender } from '../group/catch-up/snapshot-sender';
 import { DamagedGroups } from '../group/damaged-groups';
@@ -46,7 +46,7 @@ export interface CoreEvents extends Pick<NodeContext, 'isOpened' | 'isStopping'>
   readonly onDocuments: (meta: Replica, changes?: readonly ChangeBatch[]) => void;
 }
 
-export type CoreSettings = NodeOptions & NodeTuning & { readonly clock: ComparedClock };
+export type CoreSettings = NodeOptions & NodeTuning;
 
 type CoreContext = NodeContext & { readonly forwarding: PeerService };
 
@@ -90,7 +90,6 @@ export class NodeCore implements NodePart {
       [PeerKind.nodes]: () => this.book.answer(),
       [PeerKind.join]: (_, body) => this.joins.admit(body),
       [PeerKind.snapshotChunk]: (from, body) => this.sender.serve(from, body),
-      [PeerKind.time]: () => settings.clock.answer(),
       [PeerKind.transfer]: (_, body) => {
         admin.handOver(body);
         return NOTHING;
@@ -101,7 +100,6 @@ export class NodeCore implements NodePart {
   tick(): void {
     const { driver, writer, forwarding } = this.context;
     forwarding.pending.tick();
-    this.settings.clock.tick([...driver.all()]);
     this.founder.tick();
     void this.book.announce(writer).catch(() => undefined);
     if (driver.get(META_GROUP)?.leader === NO_MEMBER) void this.book.askAround();
@@ -121,18 +119,14 @@ export class NodeCore implements NodePart {
     this.context.forwarding.pending.abandonReplaced();
   }
 
-  peerChanged(member: MemberId, isConnected: boolean): void {
-    this.settings.clock.peerChanged(member, isConnected);
-  }
-
   private newContext(): CoreContext {
-    const { identity, address, clock, random, digest, log, stores, network, observer, onFatal } =
-      this.settings;
+    const { identity, clock, random, digest, log, stores, network, observer, onFatal } = this.settings;
+    const { region } = this.settings.address;
     const { parts, isOpened, isStopping } = this.events;
     const { member, founders, clusterId } = identity;
-    const { region } = address;
     const patienceMs = leaderPatienceMs(this.settings);
     const directory = new Directory(founders, identity.homeGroups, identity.name);
+    const time = new TrustedClock({ ...this.settings, members: () => this.book.members() });
     const admission = new Admission(clock, observer.waits);
     const driver = this.newDriver(admission);
     const damaged = new DamagedGroups((group, error) => observer.corruptionFound?.(error, group));
@@ -144,7 +138,7 @@ export class NodeCore implements NodePart {
     });
     const base = { identity, member, region, clock, random, digest, log, stores, network, driver, directory };
     const isDistant = (other: MemberId): boolean =>
-      (clock.roundTripMs(other) ?? roundTripToRegionOf(other, this.context) ?? -1) >= this.settings.distantMs;
+      (time.roundTripMs(other) ?? roundTripToRegionOf(other, this.context) ?? -1) >= this.settings.distantMs;
     const holders = (group: GroupId) => nearestHolders(group, { directory, founders }, isDistant);
     const forwarding = new PeerService({
       ...base,
@@ -180,7 +174,8 @@ export class NodeCore implements NodePart {
     return {
       ...base,
       admission,
-      host: this.newHost(driver, directory, damaged),
+      time,
+      host: this.newHost(driver, directory, damaged, time),
       building: new Set(),
       damaged,
       copyState: (group, from, into) => this.receiver.copy(group, from, into),
@@ -192,7 +187,7 @@ export class NodeCore implements NodePart {
       admin,
       holders,
       isDistant,
-      roundTripMs: (other) => clock.roundTripMs(other),
+      roundTripMs: (other) => time.roundTripMs(other),
       gather: () => admin.gather(),
       isOpened,
       isStopping,
@@ -223,7 +218,12 @@ export class NodeCore implements NodePart {
     });
   }
 
-  private newHost(driver: Driver, directory: Directory, damaged: DamagedGroups): ReplicaHost {
+  private newHost(
+    driver: Driver,
+    directory: Directory,
+    damaged: DamagedGroups,
+    time: TrustedClock,
+  ): ReplicaHost {
     const { identity, log, stores, clock, digest, random, raft, replicaLimits, tracer, observer } =
       this.settings;
     const { parts, onDocuments } = this.events;
@@ -241,6 +241,7 @@ export class NodeCore implements NodePart {
       replica: {
         tracer,
         clock,
+        time,
         random,
         raft,
         digest,
@@ -251,7 +252,7 @@ export class NodeCore implements NodePart {
         commandLevel: () => directory.commandLevel,
         stagesOf: (replica) => parts.flatMap((part) => part.stage?.(replica) ?? []),
         isSkipped: (group, entry) => this.isSkipped(group, entry),
-        mayLead: (member, voters) => clock.mayLead(member, voters),
+        mayLead: (member, voters) => time.mayLead(member, voters),
       },
       onChanges: (replica, changes) => {
         if (replica.group === META_GROUP) onDocuments(replica, changes);

@@ -20,6 +20,7 @@ import type { SnapshotPolicy } from '../features/snapshots/node-snapshots';
 import type { SnapshotPrefix } from '../features/snapshots/snapshot-operations';
 import type { SnapshotEvents } from '../features/snapshots/snapshots-part';
 import type { EntryName } from '../group/entry-name';
+import type { TimeObserver } from '../features/time/time-part';
 import type { ReplicaLimits } from '../group/replica-settings';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
@@ -88,7 +89,7 @@ export interface NodeOptions {
 }
 
 /** Receives the events of a node. Calls come from the engine's event loop: they must be cheap and must not throw. */
-export interface NodeObserver extends SnapshotEvents, RepairEvents {
+export interface NodeObserver extends TimeObserver, SnapshotEvents, RepairEvents {
   readonly waits?: WaitObserver;
   /** Names the callers whose work the node refuses. Called at most every ten seconds. */
   overloaded?(callers: readonly HeavyCaller[]): void;
@@ -97,8 +98,6 @@ export interface NodeObserver extends SnapshotEvents, RepairEvents {
   proposalFailed?(group: GroupId, reason: ErrorCode): void;
   /** The log's disk has not responded for several election timeouts, or responds again. */
   diskHung?(isHung: boolean): void;
-  /** Offset of this node's clock, when it is too large for the node to lead; 0 when the clock is right again. */
-  clockOff?(offsetMs: number): void;
   /** An error that the node tolerates. */
   warning(what: string, error: Error): void;
 }

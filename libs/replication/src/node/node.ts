@@ -2,7 +2,6 @@ import { type ChangeBatch, type MemberId, META_GROUP, NO_MEMBER, type GroupId } 
 import { type ConfState, LostEntries } from '#raft';
 import type { WatchStats } from '#watch';
 import type { ClusterAdmin } from '../cluster/cluster-admin';
-import { ComparedClock } from '../cluster/compared-clock';
 import type { Directory } from '../cluster/directory';
 import { hasOtherNodes } from '../cluster/shards';
 import type { NodeContext } from '../cluster/node-context';
@@ -40,14 +39,7 @@ export class Node {
   private isRemoved = false;
 
   static async open(options: NodeOptions): Promise<Node> {
-    const clock = new ComparedClock({
-      clock: options.clock,
-      network: options.network,
-      maxOffsetMs: options.maxClockOffsetMs,
-      member: options.identity.member,
-      onOff: (offsetMs) => options.observer.clockOff?.(offsetMs),
-    });
-    const node = new Node({ ...options, ...NODE_TUNING, ...options.tuning, clock });
+    const node = new Node({ ...options, ...NODE_TUNING, ...options.tuning });
     try {
       await node.begin();
     } catch (error) {
@@ -106,11 +98,6 @@ export class Node {
   /** Whether a peer that has proven the secret is the node that the cluster has recorded under its member id. */
   knows(peer: { readonly memberId: MemberId; readonly incarnation: string }): PeerStanding {
     return this.core.book.knows(peer);
-  }
-
-  /** Offset of this node's wall clock from the median of its peers' clocks. */
-  get clockAheadMs(): number {
-    return this.options.clock.aheadMs;
   }
 
   /** Approximate size of all replicas' states on disk, in bytes. */

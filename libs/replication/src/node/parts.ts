@@ -19,6 +19,7 @@ import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { retentionPart } from '../features/retention/retention-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
+import { type TimeOperations, timePart } from '../features/time/time-part';
 import type { NodeOptions, NodeTuning } from './node-options';
 
 export interface Features {
@@ -26,6 +27,7 @@ export interface Features {
   readonly parts: readonly NodePart[];
   /** The requests that features offer to the server. */
   readonly operations: {
+    readonly time: TimeOperations;
     readonly access: AccessPart['operations'];
     readonly namespaces: NamespacesPart['operations'];
     readonly forks: ForksPart['operations'];
@@ -39,6 +41,7 @@ export interface Features {
 
 /** The one list of a node's features. A feature that uses another one gets it as an argument. */
 export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTuning): Features {
+  const time = timePart(context, settings);
   const access = accessPart(context);
   const snapshots = snapshotsPart(context, settings);
   const changes = changesPart(context, settings);
@@ -51,6 +54,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const repair = repairPart(context, settings, snapshots.operations);
   return {
     parts: [
+      time,
       access,
       snapshots,
       changes,
@@ -78,6 +82,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       repair,
     ],
     operations: {
+      time: time.operations,
       access: access.operations,
       namespaces: namespaces.operations,
       forks: forks.operations,

@@ -13,7 +13,7 @@ export function replicatedEngine(
   shutdown: Shutdown,
 ): Engine {
   const { router, routing, admin, identity } = context;
-  const { access, namespaces, forks, snapshots, claims, watches } = operations;
+  const { time, access, namespaces, forks, snapshots, claims, watches } = operations;
   return {
     get commandLevel() {
       return router.commandLevel;
@@ -21,6 +21,7 @@ export function replicatedEngine(
     instance: instanceOf(identity),
     queues: context.admission,
     cluster: admin,
+    time,
     access,
     namespaces,
     forks,

@@ -108,7 +108,8 @@ export class PeerService implements Forwarding {
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     if (replica?.isLeader === true) return replica.proposals.submit({ command, deadlineMs, subject });
     const forward = async (): Promise<CommandOutcome> => {
-      const bytes = encodeWithinLimit(command, clock.wallMs());
+      // The leader sets the time.
+      const bytes = encodeWithinLimit(command, 0);
       const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
       return this.forward({ group, hops: 0, timeoutMs: leftMs, subject, command: bytes });
     };

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, encodeUtf8 } from '#codec';
-import type { CommitSeq } from '#contracts';
+import { type CommitSeq, streamLifetimeMs } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
 import { ExpiryKind, NO_VALUE, Table } from '../store/format';
 import { expiryKey, joinKey, namespacePrefix } from '../store/keys';
@@ -49,7 +49,7 @@ export function withData(state: BatchState, ns: number, stream: StreamRow, data:
 export function extended(stream: StreamRow, nowMs: number): StreamRow {
   const { ttlSeconds, expiresAtMs } = stream;
   if (ttlSeconds === undefined || expiresAtMs - nowMs >= ttlSeconds * 1_000) return stream;
-  return { ...stream, expiresAtMs: nowMs + ttlSeconds * 1_125 + 1_000 };
+  return { ...stream, expiresAtMs: nowMs + streamLifetimeMs(ttlSeconds) };
 }
 
 /**

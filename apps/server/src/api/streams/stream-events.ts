@@ -74,7 +74,7 @@ export class StreamEvents {
   }
 
   private cursor(): string {
-    return nextCursor(this.options.cursor, Date.now());
+    return nextCursor(this.options.cursor);
   }
 
   private dataEvent(data: readonly Uint8Array[], followsCarriageReturn = false): string {

@@ -50,8 +50,8 @@ const JITTER_INTERVALS = 180;
  * Returns the next cursor of a live read. It changes over time and never repeats the client's, so that caches don't
  * return an old response forever (PROTOCOL.md, section 10.1).
  */
-export function nextCursor(given: string | undefined, nowMs: number): string {
-  const current = Math.floor((nowMs - EPOCH_MS) / INTERVAL_MS);
+export function nextCursor(given: string | undefined): string {
+  const current = Math.floor((Date.now() - EPOCH_MS) / INTERVAL_MS);
   const before = given !== undefined && /^\d{1,15}$/.test(given) ? Number(given) : -1;
   const isAhead = before >= current;
   return String(isAhead ? before + 1 + Math.floor(Math.random() * JITTER_INTERVALS) : current);

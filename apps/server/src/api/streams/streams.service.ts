@@ -15,6 +15,7 @@ import {
   type StreamPage,
   type StreamRequest,
   type StreamResult,
+  streamLifetimeMs,
 } from '#contracts';
 import type { Caller, Consistency, Engine } from '#replication';
 import { Authorizer, permittedWaitMs } from '../../auth';
@@ -168,7 +169,7 @@ export class StreamsService {
         stop();
       }
     }
-    describePage(reply, page, nextCursor(cursor, Date.now()));
+    describePage(reply, page, nextCursor(cursor));
     if (page.data.length === 0) return void reply.status(204).send();
     reply.header('etag', etagOf(page)).header('cache-control', 'private, no-cache');
     reply.header('content-type', page.contentType).send(contentOf(page));
@@ -325,7 +326,10 @@ export class StreamsService {
   private touch({ ns, id }: Readable, { ttlSeconds, expiresAtMs }: StreamPage): void {
     if (id === undefined || ttlSeconds === undefined || expiresAtMs === undefined) return;
     const key = `${ns}\n${id}`;
-    if (expiresAtMs - Date.now() >= ttlSeconds * 1_000 || this.touched.has(key)) return;
+    const leftMs = expiresAtMs - this.engine.time.nowMs();
+    // More time than a touch grants means that the group's log is ahead of the clock, so only the leader can decide.
+    const isRecent = leftMs >= ttlSeconds * 1_000 && leftMs <= streamLifetimeMs(ttlSeconds);
+    if (isRecent || this.touched.has(key)) return;
     this.touched.add(key);
     this.engine
       .write({ kind: 'streams', ns, operations: [{ op: 'touch', id }] }, { timeoutMs: TIMEOUT_MS })

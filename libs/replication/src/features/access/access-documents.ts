@@ -1,23 +1,34 @@
-import { type ChangeBatch, META_GROUP, type Operation } from '#contracts';
+import { type ChangeBatch, commitSeq, type CommitSeq, META_GROUP, type Operation } from '#contracts';
 import type { StateReader } from '#state-machine';
 import { type Directory, rows } from '../../cluster/directory';
 import { META_NAMESPACES, parseStored } from '../../cluster/documents';
 import type { MetaWriter } from '../../cluster/meta-writer';
+import type { TrustedClock } from '../../cluster/trusted-clock';
 import { upgradePending } from '../../errors';
 import type { Driver } from '../../group/driver';
 import { ACCESS_LEVEL } from '../../protocol/levels';
 import type { AccessDocuments } from './access-operations';
 
+/** Leaves time to notice that the clock of a peer has stepped back. */
+const REMOVAL_DELAY_MS = 60_000;
+const REMOVALS_PER_WRITE = 100;
+
+const putOf = (id: string, body: object) =>
+  ({ op: 'put', id, type: 'object', bodyJson: JSON.stringify(body), tags: {}, parents: [] }) as const;
+
 /** Stores access documents in the meta group, which has a replica on every node. */
 export class ReplicatedAccessDocuments implements AccessDocuments {
   readonly all = new Map<string, object>();
   private readonly listeners: (() => void)[] = [];
+  private readonly ending = new Map<string, { endMs: number; ifMatch: CommitSeq; hasTtl: boolean }>();
+  private isRemoving = false;
 
   constructor(
     private readonly parts: {
       readonly driver: Driver;
       readonly directory: Directory;
       readonly writer: MetaWriter;
+      readonly time: TrustedClock;
     },
   ) {}
 
@@ -30,15 +41,7 @@ export class ReplicatedAccessDocuments implements AccessDocuments {
   }
 
   put(...[id, body, options]: Parameters<AccessDocuments['put']>): Promise<void> {
-    return this.write({
-      op: 'put',
-      id,
-      type: 'object',
-      bodyJson: JSON.stringify(body),
-      tags: {},
-      parents: [],
-      ...options,
-    });
+    return this.write({ ...putOf(id, body), ...options });
   }
 
   delete(id: string): Promise<void> {
@@ -55,19 +58,50 @@ export class ReplicatedAccessDocuments implements AccessDocuments {
     if (events?.length === 0) return;
     if (events === undefined) {
       this.all.clear();
-      for (const { id, body } of rows(reader, META_NAMESPACES.access)) this.all.set(id, body);
+      this.ending.clear();
+      for (const stored of rows(reader, META_NAMESPACES.access)) this.take(stored);
     }
     for (const { id, object } of events ?? []) {
+      this.ending.delete(id);
       if (object === undefined) this.all.delete(id);
-      else this.all.set(id, parseStored(object).body);
+      else this.take(parseStored(object));
     }
     for (const listener of this.listeners) listener();
   }
 
-  private async write(operation: Operation): Promise<void> {
+  /** Also removes the time to live that earlier releases gave such documents: it depends on the log's time alone. */
+  removeEnded(): void {
+    const { writer, time } = this.parts;
+    if (this.isRemoving || this.ending.size === 0 || !writer.leads) return;
+    const passedMs = time.earliestMs() - REMOVAL_DELAY_MS;
+    const operations: Operation[] = [];
+    for (const [id, { endMs, ifMatch, hasTtl }] of this.ending) {
+      if (endMs <= passedMs) operations.push({ op: 'delete', id, ifMatch });
+      else if (hasTtl) operations.push({ ifMatch, ...putOf(id, this.all.get(id)!) });
+      if (operations.length === REMOVALS_PER_WRITE) break;
+    }
+    if (operations.length === 0) return;
+    this.isRemoving = true;
+    // After a failure, the next call tries again.
+    const end = (): void => void (this.isRemoving = false);
+    this.write(...operations).then(end, end);
+  }
+
+  private take({ id, body, commit_seq, expires_at }: ReturnType<typeof parseStored>): void {
+    this.all.set(id, body);
+    const end = body['expires_at'];
+    if (typeof end === 'string')
+      this.ending.set(id, {
+        endMs: Date.parse(end),
+        ifMatch: commitSeq(commit_seq),
+        hasTtl: Boolean(expires_at),
+      });
+  }
+
+  private async write(...operations: Operation[]): Promise<void> {
     const { directory, writer } = this.parts;
     if (directory.commandLevel < ACCESS_LEVEL) throw upgradePending();
-    await writer.write({ kind: 'write', ns: META_NAMESPACES.access, operations: [operation] });
+    await writer.write({ kind: 'write', ns: META_NAMESPACES.access, operations });
     await writer.refreshed();
   }
 }

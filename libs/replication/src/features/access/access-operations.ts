@@ -1,4 +1,7 @@
-/** Small JSON documents that every node keeps in memory to authorize requests. The server defines their content. */
+/**
+ * Small JSON documents that every node keeps in memory to authorize requests. The server defines their content. A
+ * document with the field `expires_at` is deleted some time after the clocks of all nodes have passed that time.
+ */
 export interface AccessDocuments {
   /** The documents by id, as this node has last applied them. */
   readonly all: ReadonlyMap<string, object>;

@@ -6,6 +6,7 @@ import type { GroupDocument } from '../../cluster/documents';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import { allowedNodes } from '../../cluster/placement';
+import type { NodeTime } from '../../group/log-time';
 import type { Clock } from '../../ports';
 import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/balance-reports';
 import { SCALING_LEVEL } from '../../protocol/levels';
@@ -27,6 +28,7 @@ export interface BalancerTuning {
 export interface BalancerOptions extends BalancerTuning {
   readonly mode: BalancerMode;
   readonly clock: Clock;
+  readonly time: NodeTime;
   readonly directory: Directory;
   readonly writer: Pick<MetaWriter, 'leads' | 'writeGroup'>;
   readonly admin: Pick<ClusterAdmin, 'gather' | 'askToHandOver'>;
@@ -44,6 +46,9 @@ const RESTING_CHECKS = 120;
 const EARLY_CHECKS = 3;
 const REPORTED_STEPS = 10;
 const REPORTED_HOMES = 100;
+
+/** No namespace moves while the time of a log is further ahead. */
+const LOG_AHEAD_MS = 5_000;
 
 /**
  * Places leaders and namespaces, on the leader of the meta group. It first brings them to their home regions, and then
@@ -185,6 +190,10 @@ export class Balancer {
     const members = [...directory.nodes.values()].filter(({ state }) => state !== 'removed');
     if (statuses.length < members.length) return 'waiting until all nodes respond';
     if (directory.commandLevel < SCALING_LEVEL) return 'waiting until all nodes are upgraded';
+    // A move takes the later time of its two groups, which would expire the data of the other one.
+    const latestMs = this.options.time.nowMs() + LOG_AHEAD_MS;
+    const ahead = statuses.flatMap(({ replicas }) => replicas).find(({ timeMs = 0 }) => timeMs > latestMs);
+    if (ahead) return `waiting while the time of group ${ahead.group} is ahead of the clock`;
     const [unsettled] = directory.unsettled();
     return unsettled && `waiting until ${unsettled.ns} has been moved or erased`;
   }
@@ -251,7 +260,7 @@ export class Balancer {
   }
 
   private record(action: string, reason: string): void {
-    const step = { timeMs: this.options.clock.wallMs(), action, reason };
+    const step = { timeMs: this.options.time.nowMs(), action, reason };
     this.steps = [step, ...this.steps].slice(0, REPORTED_STEPS);
   }
 }

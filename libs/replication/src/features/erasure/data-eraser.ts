@@ -13,6 +13,7 @@ import type { Directory } from '../../cluster/directory';
 import type { Scrubbing } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
 import type { LogStore } from '../../ports';
+import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { isScrubbedIn, scrubbingKey } from '../../cluster/earlier-groups';
 import type { DerivedData } from './derived-data';
@@ -22,6 +23,7 @@ export interface DataEraserOptions extends StateRewriterOptions {
   readonly region: string;
   readonly directory: Directory;
   readonly log: LogStore;
+  readonly time: NodeTime;
   readonly snapshots: Pick<NodeSnapshots, 'remove' | 'lostByCut' | 'trimmableTo'>;
   readonly backups: BackupPort | undefined;
   readonly derived: DerivedData | undefined;
@@ -227,7 +229,7 @@ export class DataEraser {
 
   /** Returns whether the state and the log no longer contain anything that was removed by this entry. */
   private async replaceFiles(replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
-    const { log, snapshots, backups, clock, onGivenUp } = this.options;
+    const { log, snapshots, backups, time, onGivenUp } = this.options;
     const { group } = replica;
     if (progress.step === 'backups') return true;
     if (snapshots.lostByCut(group, to) === undefined) this.awaiting.add(group);
@@ -237,7 +239,7 @@ export class DataEraser {
       const lost = snapshots.lostByCut(group, to);
       if (saved === 'waiting' || lost === undefined) return false;
       const givenUp: readonly GivenUp[] =
-        saved === 'lost' ? [...lost, { kind: 'backup', group, toMs: clock.wallMs() }] : lost;
+        saved === 'lost' ? [...lost, { kind: 'backup', group, toMs: time.nowMs() }] : lost;
       givenUp.forEach(onGivenUp);
       progress.givenUp.push(...givenUp);
       // The new state contains these entries and became durable when it was installed.

@@ -29,6 +29,7 @@ import { isMoved } from '../../errors';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import { pauseAfter } from '../../group/step-pace';
+import type { NodeTime } from '../../group/log-time';
 import type { Clock } from '../../ports';
 import { REWRITING_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
@@ -38,6 +39,7 @@ export interface ErasuresOptions {
   readonly driver: Driver;
   readonly directory: Directory;
   readonly clock: Clock;
+  readonly time: NodeTime;
   /** Rounds that a group may use at once. It regains this many in a day. */
   readonly roundsPerDay: number;
   readonly writer: Pick<MetaWriter, 'refreshed' | 'writeNamespace'>;
@@ -115,7 +117,7 @@ export class Erasures {
   private async takeStep(replica: Replica, ns: string, number: number): Promise<boolean> {
     const { clock } = this.options;
     const startMs = clock.monotonicMs();
-    const due = dueErasure(replica.store, { ns, number }, clock.wallMs(), awaitsSnapshots);
+    const due = dueErasure(replica.store, { ns, number }, replica.time.nowMs(), awaitsSnapshots);
     if (!due || (due.phase === 'files' && !(await this.clearOtherGroups(replica, ns, due)))) return false;
     const givenUp = due.phase === 'files' ? await this.lossesOf(replica, ns, due) : [];
     if (!(await this.proposeStep(replica, ns, due, { givenUp }))) return false;
@@ -194,7 +196,7 @@ export class Erasures {
   }
 
   private async rewriteSnapshots(replica: Replica, due: readonly PendingErasure[]): Promise<void> {
-    const { directory, snapshots, clock } = this.options;
+    const { directory, snapshots, time } = this.options;
     const { group, applied: index } = replica;
     const namespaces = [...new Set(due.map(({ ns }) => ns))].map((ns) => {
       const own = due.filter((one) => one.ns === ns);
@@ -216,7 +218,7 @@ export class Erasures {
       }
       const confirmed = nodes.map((node, at) => {
         const earlierMs = erasure.snapshots?.find(({ member }) => member === node.member)?.erasedMs;
-        return results[at] === undefined ? node : { ...node, erasedMs: earlierMs ?? clock.wallMs() };
+        return results[at] === undefined ? node : { ...node, erasedMs: earlierMs ?? time.nowMs() };
       });
       const givenUp = joinGivenUp([
         ...(erasure.givenUp ?? []),
@@ -246,14 +248,14 @@ export class Erasures {
   }
 
   private async advanceRound(replica: Replica): Promise<void> {
-    const { clock, roundsPerDay, writer, gather, directory } = this.options;
+    const { roundsPerDay, writer, gather, directory } = this.options;
     const round = readErasureRound(replica.store);
     // Erasures that were accepted before an operator disabled them still complete.
     const costMs = Math.floor(DAY_MS / Math.max(1, roundsPerDay));
     const command = { kind: 'erasureRound', round: round.confirmed.number + 1, costMs } as const;
     if (!isRoundOpen(round)) {
       this.snapshots.delete(replica);
-      const isAllowed = round.spentUntilMs + costMs <= clock.wallMs() + DAY_MS;
+      const isAllowed = round.spentUntilMs + costMs <= replica.time.nowMs() + DAY_MS;
       if (await this.advanceSnapshots(replica, isAllowed)) return;
       if (round.nextSince !== undefined && isAllowed)
         await this.propose(replica, { ...command, nodes: expectedMembers(directory.nodes) });
@@ -282,7 +284,7 @@ export class Erasures {
         status?.forgetting === false &&
         status.replicas.every((one) => one.group !== group || (one.erasedTo ?? 0) >= round.index);
       const earlierMs = round.nodes.find(({ member }) => member === node.member)?.erasedMs;
-      return isClean ? { ...node, erasedMs: earlierMs ?? this.options.clock.wallMs() } : node;
+      return isClean ? { ...node, erasedMs: earlierMs ?? this.options.time.nowMs() } : node;
     });
   }
 

@@ -42,7 +42,7 @@ export class Quotas {
 
   /** Returns the stage that rejects a replica's proposals with `quota_exceeded`. Deletions pass it at once. */
   stage(replica: Replica): Stage {
-    const { driver, digest, clock } = this.options;
+    const { driver, digest } = this.options;
     // A gate exists while writes of its namespace wait or are being committed.
     const gates = new Map<string, QuotaGate>();
     const gateOf = (ns: string, propose: NextStage): QuotaGate => {
@@ -69,8 +69,8 @@ export class Quotas {
         if (this.quotaOf(command.ns) === undefined || !growsData(command)) return undefined;
         if (this.written.size < EXAMINED_NAMESPACES) this.written.add(command.ns);
         // A dry run decides by the time in the bytes, which must be the leader's.
-        if (bytes !== undefined) stampCommand(bytes, clock.wallMs());
-        const encoded = bytes ?? encodeWithinLimit(command, clock.wallMs());
+        if (bytes !== undefined) stampCommand(bytes, replica.time.nowMs());
+        const encoded = bytes ?? encodeWithinLimit(command, replica.time.nowMs());
         return gateOf(command.ns, next).admit({ ...proposal, command, bytes: encoded });
       },
     };

@@ -1,5 +1,4 @@
 import { type GroupId, type LogIndex, type MemberId, type Term } from '#contracts';
-import { MessageType, newMessage } from '#raft';
 import type { NodeContext } from '../../cluster/node-context';
 import { type EntryName, entryName } from '../../group/entry-name';
 import { isBehind, type LostEntriesGuard } from '../../group/lost-entries';
@@ -18,7 +17,7 @@ export class LogRecovery {
   ) {}
 
   tick(): void {
-    const { driver, gather, isOpened } = this.context;
+    const { driver, isOpened } = this.context;
     const muted: Replica[] = [];
     for (const replica of driver.all()) {
       const { guard, group, applied: index, appliedTerm: term } = replica;
@@ -32,14 +31,26 @@ export class LogRecovery {
     }
     if (muted.length === 0 || this.isAsking || !isOpened()) return;
     this.isAsking = true;
-    void gather().then((statuses) => {
+    void this.gather().then((statuses) => {
       this.isAsking = false;
       for (const replica of muted) if (replica.guard) this.unmute(replica, replica.guard, statuses);
     });
   }
 
+  /** The documents here may lack newer voters, and can't catch up while the replica of the meta group is muted. */
+  private async gather(): Promise<readonly NodeStatus[]> {
+    const { gather, admin, directory } = this.context;
+    const statuses = await gather();
+    const unknown = statuses
+      .flatMap(({ replicas }) => replicas)
+      .flatMap(({ configuration: { voters, votersOutgoing } }) => [...voters, ...votersOutgoing])
+      .filter((voter) => !directory.nodes.has(voter) && statuses.every(({ member }) => member !== voter));
+    const further = await Promise.all([...new Set(unknown)].map((voter) => admin.ask(voter)));
+    return [...statuses, ...further.filter((status) => status !== undefined)];
+  }
+
   private unmute(replica: Replica, guard: LostEntriesGuard, statuses: readonly NodeStatus[]): void {
-    const { driver, directory, member: own } = this.context;
+    const { driver, directory } = this.context;
     const { group } = replica;
     const held = statuses.flatMap(({ replicas }) => replicas.filter((one) => one.group === group));
     const { voters = [], votersOutgoing = [] } =
@@ -68,7 +79,6 @@ export class LogRecovery {
     guard.isMuted = false;
     // The member can't have voted in a later term. That term also deposes a leader that counts on its lost entries.
     const term = (Math.max(guard.needed.term, ...held.map((one) => one.term)) + 1) as Term;
-    const other = (own + 1) as MemberId;
-    driver.step(replica, newMessage(MessageType.heartbeatResponse, other, own, term));
+    replica.advanceTerm(term);
   }
 }

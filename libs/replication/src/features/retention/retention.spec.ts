@@ -43,7 +43,11 @@ async function startRetention(
   const store = new MemoryStateStore();
   await rollForward({ store, digest: sha256, entries, target: { kind: 'latest' } });
   const proposed: string[] = [];
+  const clock = new SimClock();
+  const time = { nowMs: () => clock.wallMs(), isSet: true, isAwaited: false };
   const led = {
+    time,
+    appliedTimeMs: WRITTEN_MS,
     isReadyLeader,
     isLeader: true,
     group: groupId(1),
@@ -54,7 +58,6 @@ async function startRetention(
     store,
     term: 1 as Term,
   };
-  const clock = new SimClock();
   const proposals = new Proposals({
     replica: led,
     append: (bytes) => {
@@ -65,14 +68,14 @@ async function startRetention(
     stages: [],
     commandLevel: () => commandLevel,
     log: { space: () => 'ok' },
-    clock,
+    time,
   });
   const replica = { ...led, proposals } as unknown as Replica;
   const retention = new Retention({
     driver: { all: () => [replica].values() },
     trimming: { check: () => Promise.resolve(), due: () => undefined },
-
     clock,
+    time,
     intervalMs: ROUND_MS,
     retentionOf: () => ({ retentionMs: 10 * 365 * 86_400_000, retentionCommits: KEPT_COMMITS }),
     onWarning: (_, error) => {

@@ -1,5 +1,6 @@
 import type { Command, GroupId } from '#contracts';
 import { nextExpiryMs, oldestCommit } from '#state-machine';
+import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
 import type { Clock } from '../../ports';
@@ -8,6 +9,7 @@ import type { HistoryTrimming } from './history-trimming';
 export interface RetentionOptions extends ReplicaJobsOptions {
   readonly trimming: Pick<HistoryTrimming, 'check' | 'due'>;
   readonly clock: Omit<Clock, 'soon'>;
+  readonly time: Pick<NodeTime, 'nowMs'>;
   /** Time between two ticks. */
   readonly intervalMs: number;
   /** Returns the retention of a group's history. */
@@ -22,6 +24,8 @@ const ROWS_PER_COMMAND = 256;
 const PROPOSAL_TIMEOUT_MS = 10_000;
 /** Objects that expire shortly after each other are removed together, at most this late. */
 const EXPIRY_PAUSE_MS = 20;
+/** A log that is ahead of the clock records its time this often, because the next leader continues from that time. */
+const UNRECORDED_MS = 5_000;
 
 /**
  * Removes expired objects and old history from the groups that this node leads. This happens only through the log, so
@@ -62,9 +66,11 @@ export class Retention {
   }
 
   private due(replica: Replica): Command | undefined {
-    const nowMs = this.options.clock.wallMs();
+    const nowMs = replica.time.nowMs();
     const expiryMs = nextExpiryMs(replica.store);
-    if (expiryMs !== undefined && expiryMs <= nowMs) return { kind: 'expire', limit: ROWS_PER_COMMAND };
+    const isUnrecorded = nowMs - Math.max(replica.appliedTimeMs, this.options.time.nowMs()) > UNRECORDED_MS;
+    if (expiryMs !== undefined && (expiryMs <= nowMs || isUnrecorded))
+      return { kind: 'expire', limit: ROWS_PER_COMMAND };
     const { retentionMs, retentionCommits } = this.options.retentionOf(replica.group);
     const oldest = oldestCommit(replica.store);
     if (oldest === undefined) return undefined;
@@ -81,7 +87,7 @@ export class Retention {
     this.cancelExpiry.delete(replica);
     if (!this.removals.holds(replica) || !replica.isReadyLeader) return;
     const { clock, intervalMs } = this.options;
-    const inMs = (nextExpiryMs(replica.store) ?? Infinity) - clock.wallMs();
+    const inMs = (nextExpiryMs(replica.store) ?? Infinity) - replica.time.nowMs();
     // Later expiries wait for the next tick. None is missed, because a TTL is at least one second.
     if (inMs <= 0 || inMs >= intervalMs) return;
     const cancel = clock.after(Math.max(inMs, EXPIRY_PAUSE_MS), () => this.removals.start(replica));

@@ -4,6 +4,7 @@ import { StateOutvoted } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import type { Forwarding } from '../../peers/forwarding';
 import type { NodeIdentity } from '../../cluster/identity';
+import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogStore, Network, StateStores } from '../../ports';
 import type { Replica } from '../../group/replica';
 import type { Routing } from '../../cluster/routing';
@@ -12,7 +13,7 @@ import { LogHold } from './log-hold';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
-import { expiredSnapshots, kindOf, type SnapshotRetention } from './snapshot-retention';
+import { expiredSnapshots, kindOf, type SnapshotRetention, yieldsToFullDisk } from './snapshot-retention';
 import { type Removal, SnapshotRewriter } from './snapshot-rewriter';
 import { SnapshotSchedule } from './snapshot-schedule';
 import { SnapshotService } from './snapshot-service';
@@ -50,6 +51,11 @@ export interface NodeSnapshotsOptions {
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
   readonly observer: SnapshotObserver;
 }
+
+/** A snapshot is at most this much larger than the files of the states. */
+const SIZE_MARGIN = 1.25;
+/** A snapshot on a nearly full disk must increase the free space by this share. */
+const LEAST_GAIN = 1 / 16;
 
 /** Connects all parts of a node that deal with named snapshots. */
 export class NodeSnapshots {
@@ -98,6 +104,7 @@ export class NodeSnapshots {
       clusterId: identity.clusterId,
       snapshots: this.named,
       peerParts: this.peerParts,
+      wouldFreeDisk: () => this.wouldFreeDisk(),
     });
     this.rewriter = new SnapshotRewriter({
       ...options,
@@ -106,9 +113,11 @@ export class NodeSnapshots {
     });
     this.schedule = new SnapshotSchedule({
       clock: options.clock,
+      nowMs: () => newestLogTimeMs(options.driver),
       intervalMs: policy.intervalMs,
       records: () => this.named.records(),
       logOutgrown: () => (this.hold.wouldRelease ? this.hold.outgrown : 0),
+      wouldFreeDisk: () => this.wouldFreeDisk(),
       isAwaited: options.isAwaited,
       isResponsible: options.leadsMeta,
       hasChanged: () => this.hasChanged(),
@@ -181,6 +190,18 @@ export class NodeSnapshots {
 
   async stop(): Promise<void> {
     await Promise.all([this.rewriter.stop(), this.named.stop()]);
+  }
+
+  /** Whether the disk is nearly full, and a new snapshot fits and releases clearly more space than it takes. */
+  private wouldFreeDisk(): boolean {
+    const { log, driver, policy } = this.options;
+    if (log.space() !== 'low' || driver.isDiskFull || driver.isDiskHung || this.isWriting) return false;
+    const newest = this.named.records().at(-1);
+    const replaced = newest !== undefined && yieldsToFullDisk(newest, policy) ? newest.parts : [];
+    const releasedBytes = replaced.reduce((sum, { bytes }) => sum + bytes, this.hold.heldBytes);
+    const neededBytes = SIZE_MARGIN * [...driver.all()].reduce((sum, { store }) => sum + store.bytes(), 0);
+    const { freeBytes } = log.stats();
+    return neededBytes < freeBytes && releasedBytes - neededBytes > freeBytes * LEAST_GAIN;
   }
 
   /** Groups without a replica here count as changed: their positions are on other nodes. */

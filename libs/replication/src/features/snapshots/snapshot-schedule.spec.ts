@@ -24,10 +24,12 @@ class Scheduled {
     const { clock, records, errors } = this;
     this.schedule = new SnapshotSchedule({
       clock,
+      nowMs: () => clock.wallMs(),
       intervalMs,
       records: () => records as unknown as readonly SnapshotRecord[],
       hasChanged: () => this.hasChanged,
       logOutgrown: () => this.outgrown,
+      wouldFreeDisk: () => false,
       isAwaited: () => Promise.resolve(this.isAwaited),
       isResponsible: () => this.isResponsible,
       take: () => this.take(),

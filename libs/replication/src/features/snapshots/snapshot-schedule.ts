@@ -6,6 +6,8 @@ import { kindOf } from './snapshot-retention';
 
 export interface SnapshotScheduleOptions {
   readonly clock: Clock;
+  /** Returns the time that a new snapshot would have. */
+  readonly nowMs: () => number;
   /** Interval between two snapshots; 0 disables them. */
   readonly intervalMs: number;
   readonly records: () => readonly SnapshotRecord[];
@@ -13,6 +15,8 @@ export interface SnapshotScheduleOptions {
   readonly hasChanged: () => boolean;
   /** Size of the log relative to its limit, or 0 if a newer snapshot would not release much. Above 1, one is due. */
   readonly logOutgrown: () => number;
+  /** Whether a snapshot would free space on this node's nearly full disk. */
+  readonly wouldFreeDisk: () => boolean;
   /** Whether a node can't erase a namespace that has moved away until a newer snapshot has completed. */
   readonly isAwaited: () => Promise<boolean>;
   /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
@@ -29,39 +33,52 @@ const AGAIN_MS = 60_000;
 
 /** Minimum time between two snapshots that release something: the log and old snapshots are removed after a delay. */
 const RELEASE_MS = 60_000;
+/** The same on a nearly full disk, where writes wait for the space. */
+const FOR_DISK_MS = 15_000;
 /** Size above which other nodes take a snapshot themselves: the responsible node has a similar log, but has not. */
 const OTHERS_OUTGROWN = 1.5;
 
 /**
  * Takes a snapshot when the newest one, scheduled or requested, is older than the interval and something was written since.
- * Two things don't wait for the interval, because both need a newer snapshot: a log that exceeds its limit, and the
- * erasure of a namespace that has moved away.
+ * Three things don't wait for the interval, because they need a newer snapshot: a log that exceeds its limit, a nearly
+ * full disk, and the erasure of a namespace that has moved away.
  */
 export class SnapshotSchedule {
   private busy = false;
   private notBeforeMs = 0;
+  private nextForDiskMs = 0;
   private nextErasureMs = 0;
   /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
   private erasurePauseMs = RELEASE_MS;
   /** The time since which the newest snapshot can't be rolled forward. */
   private rewrittenMs = Infinity;
-  private readonly startedMs: number;
+  /** The newest snapshot, and the monotonic time since which it is the newest. */
+  private seen: { readonly createdMs?: number | undefined; readonly sinceMs: number };
 
   constructor(private readonly options: SnapshotScheduleOptions) {
-    this.startedMs = options.clock.wallMs();
+    this.seen = { sinceMs: options.clock.monotonicMs() };
   }
 
   /** Takes a snapshot if one is due; called periodically. */
   tick(): void {
     const { clock, onError } = this.options;
-    if (this.busy || clock.monotonicMs() < this.notBeforeMs) return;
+    if (this.busy) return;
+    // The pause after a snapshot that had no room doesn't delay one that has.
+    const isForDisk = clock.monotonicMs() >= this.nextForDiskMs && this.options.wouldFreeDisk();
+    if (!isForDisk && clock.monotonicMs() < this.notBeforeMs) return;
     this.busy = true;
-    this.takeIfDue()
+    (isForDisk ? this.takeForDisk() : this.takeIfDue())
       .catch((error: unknown) => {
         this.notBeforeMs = clock.monotonicMs() + AGAIN_MS;
         if (!(error instanceof StateError)) onError(error as Error);
       })
       .finally(() => (this.busy = false));
+  }
+
+  /** Takes a base, which displaces no scheduled snapshot on the nodes that have room. */
+  private async takeForDisk(): Promise<void> {
+    const { clock, take } = this.options;
+    await take('base').finally(() => (this.nextForDiskMs = clock.monotonicMs() + FOR_DISK_MS));
   }
 
   private async takeIfDue(): Promise<void> {
@@ -96,14 +113,15 @@ export class SnapshotSchedule {
   }
 
   private isDueByTime(): boolean {
-    const { clock, intervalMs, records, isResponsible, hasChanged } = this.options;
+    const { clock, nowMs, intervalMs, records, isResponsible, hasChanged } = this.options;
     if (intervalMs === 0 || !isResponsible()) return false;
-    const newest = records().findLast((record) => kindOf(record) !== 'base');
-    const dueMs =
-      newest === undefined
-        ? this.startedMs + Math.min(intervalMs, FIRST_AFTER_MS)
-        : newest.createdMs + intervalMs;
-    return clock.wallMs() >= dueMs && hasChanged();
+    const createdMs = records().findLast((record) => kindOf(record) !== 'base')?.createdMs;
+    if (createdMs !== this.seen.createdMs) this.seen = { createdMs, sinceMs: clock.monotonicMs() };
+    // A snapshot with a future time ages too.
+    const ageMs = Math.max(clock.monotonicMs() - this.seen.sinceMs, nowMs() - (createdMs ?? Infinity));
+    return (
+      ageMs >= (createdMs === undefined ? Math.min(intervalMs, FIRST_AFTER_MS) : intervalMs) && hasChanged()
+    );
   }
 
   private isDueToLog(): boolean {

@@ -13,6 +13,7 @@ import type { Driver } from '../../group/driver';
 import { whileLeaderless } from '../../group/leader-patience';
 import type { Replica } from '../../group/replica';
 import type { Forwarding } from '../../peers/forwarding';
+import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogSegment, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots } from './named-snapshots';
@@ -40,6 +41,7 @@ export interface SnapshotServiceOptions {
   readonly peerParts: PeerParts;
   /** Returns the groups of the cluster, as far as this node knows. */
   readonly groups: () => Iterable<GroupId>;
+  readonly wouldFreeDisk: () => boolean;
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
 }
@@ -56,12 +58,15 @@ export class SnapshotService implements SnapshotOperations {
 
   async take(kind: SnapshotKind = 'snap'): Promise<SnapshotRecord> {
     const { log, clock, driver, snapshots, peerParts, newSnapshotId } = this.options;
-    if (log.space() === 'low') {
+    if (log.space() === 'low' && !this.options.wouldFreeDisk()) {
       throw new StateError('storage_full', 'The disk is nearly full: there is no room for a snapshot.');
     }
     const groups = this.allGroups();
     const snapshotId = snapshotIdOf(kind, newSnapshotId);
-    const command: SnapshotCommand = { kind: 'snapshot', snapshotId, createdMs: clock.wallMs(), groups };
+    const newest = snapshots.records().findLast(({ clusterId }) => clusterId === this.options.clusterId);
+    // Snapshots are ordered by this time, and the oldest are deleted first.
+    const createdMs = Math.max(newestLogTimeMs(driver), (newest?.createdMs ?? 0) + 1);
+    const command: SnapshotCommand = { kind: 'snapshot', snapshotId, createdMs, groups };
     const published = snapshots.published(snapshotId, TAKING_TIMEOUT_MS);
     // Awaited below. If naming the snapshot fails before that, this rejection must not stay unhandled.
     published.catch(() => undefined);
