@@ -5,10 +5,14 @@ import { SIMULATED_BUGS, type SimulatedBug } from '#testkit';
 const SIMULATOR = path.join(__dirname, '../../dist/libs/testkit/src/simulator/run.js');
 /** Most bugs are found within ten seeds. The search for the others starts near their last known seed. */
 const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
-  commitOlderTerm: 37,
-  readIndexSkipTermCheck: 24,
-  skipLastRows: 20,
-  tendFrozen: 20,
+  commitOlderTerm: 43,
+  readIndexSkipTermCheck: 27,
+  skipLastRows: 24,
+  tendFrozen: 38,
+  stepAlone: 15,
+  voteWithLostEntries: 9,
+  mergeUnconditionally: 6,
+  untoldRemoval: 5,
 };
 
 /**

@@ -195,6 +195,12 @@ export class MemoryStateStores implements StateStores {
     return store;
   }
 
+  inspect<Result>(group: GroupId, read: (state: MemoryStateStore) => Result): Promise<Result> {
+    return Promise.resolve(new MemoryStateStore(this.disks.get(group) ?? new SimulatedStateDisk())).then(
+      read,
+    );
+  }
+
   begin(group: GroupId): Promise<NextGeneration> {
     const disk = new SimulatedStateDisk();
     const store = new MemoryStateStore(disk);

@@ -1,10 +1,12 @@
 import type { MemberId } from '#contracts';
 import { DEFAULT_GROUP } from '#replication';
 import { diskError } from '../sim-disk';
+import { flipBit, loseNewestRecords } from './log-corruption';
 import type { Membership } from './membership';
 import type { SeededStream } from './random';
 import { sendGrowingPatch, sendNewerCommand } from './refused-requests';
 import { FAST_SYNC_MS, type SimHost } from './sim-host';
+import type { WallClocks } from './wall-clocks';
 import type { World } from './world';
 
 /**
@@ -36,6 +38,9 @@ export const FAULTS = [
   'missingLog',
   'growingPatch',
   'newerCommand',
+  'lostRecords',
+  'missingVolume',
+  'allClocksJump',
 ] as const;
 export type Fault = (typeof FAULTS)[number];
 
@@ -45,7 +50,7 @@ export class Faults {
 
   constructor(
     private readonly world: World,
-    private readonly membership: Membership,
+    private readonly parts: { readonly membership: Membership; readonly clocks: WallClocks },
     private readonly random: SeededStream,
     private readonly enabled: readonly Fault[],
     private readonly meanPauseMs: number,
@@ -78,7 +83,8 @@ export class Faults {
   }
 
   private strike(fault: Fault): void {
-    const { world, random, membership } = this;
+    const { world, random } = this;
+    const { membership, clocks } = this.parts;
     const host = random.pick([...world.hosts.values()]);
     world.note(`${fault} at node ${host.member}`);
     switch (fault) {
@@ -107,8 +113,9 @@ export class Faults {
       case 'badLinks':
         return this.badLinks();
       case 'clockJump':
-        host.clockError.wallOffsetMs += random.between(-300_000, 300_000);
-        return;
+        return clocks.stepOne(host, random);
+      case 'allClocksJump':
+        return clocks.stepAll(random.between(-300_000, 300_000));
       case 'slowDisk':
         host.slowestSyncMs = random.between(20, 300);
         return this.later(2_000, 'slow disk recovers', () => (host.slowestSyncMs = FAST_SYNC_MS));
@@ -118,7 +125,12 @@ export class Faults {
         host.disk.capacityBytes = host.disk.usedBytes + random.below(40_000);
         return this.later(1_500, 'full disk has free space again', () => host.repairDisks());
       case 'bitRot':
-        return this.rot(host);
+        if (host.isWhole && membership.isSound()) host.damaged = flipBit(host.disk, random);
+        return;
+      case 'lostRecords':
+        return this.loseRecords(host);
+      case 'missingVolume':
+        return membership.startWithoutVolume(host, this.downMs());
       case 'join':
         return membership.grow();
       case 'remove':
@@ -208,27 +220,24 @@ export class Faults {
   }
 
   /**
-   * Flips a bit in synced data, but not in the newest records. There, a corrupt last record looks like one that was
-   * torn by a crash, so a single machine can't detect the corruption.
+   * Restarts a node without the end of its log. Often, another follower is first cut off from the leader. It lacks the same
+   * entries then, and the two must not elect each other.
    */
-  private rot(host: SimHost): void {
-    const { random, world } = this;
-    if (!host.isWhole || !this.membership.isSound()) return;
-    const { disk } = host;
-    const segments = disk
-      .files()
-      .filter((path) => path.endsWith('.wal'))
-      .sort();
-    const path = segments.length > 0 ? random.pick(segments) : undefined;
-    if (path === undefined) return;
-    const bytes = disk.contents(path);
-    const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
-    const safe = path === segments.at(-1) ? used - NEWEST_RECORDS_BYTES : used;
-    if (safe <= 0) return;
-    host.damaged = true;
-    const position = random.below(safe);
-    world.note(`node ${host.member}: a bit flips in ${path} at ${position} of ${used}`);
-    disk.corrupt(path, position, 1 << random.below(8));
+  private loseRecords(host: SimHost): void {
+    const { world, random } = this;
+    const others = [...world.hosts.values()].filter((one) => one !== host && one.isUp);
+    const leader = others.find((one) => one.leads(DEFAULT_GROUP));
+    if (leader !== undefined && random.chance(0.7)) {
+      const { member: lagging } = random.pick(others);
+      this.cut(
+        (...link) => link.includes(leader.member) && link.includes(lagging) && !link.includes(host.member),
+      );
+    }
+    this.later(200, 'a log loses records', () => {
+      if (!host.isUp || !host.isWhole || !this.parts.membership.isSound()) return;
+      world.crash(host, { power: true, downMs: this.downMs() });
+      host.damaged = loseNewestRecords(host.disk, random);
+    });
   }
 }
 
@@ -242,6 +251,3 @@ export const GOOD_LINKS = {
 
 /** Links between distant regions. */
 export const SLOW_LINKS = { ...GOOD_LINKS, minDelayMs: 4, maxDelayMs: 8 };
-
-/** More bytes than the log ever writes at once in a run. */
-const NEWEST_RECORDS_BYTES = 6_000;

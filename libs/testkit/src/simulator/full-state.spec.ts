@@ -31,6 +31,8 @@ test('a node keeps running while the disk of its state is full', async () => {
   await host.drive(untilStuck(run));
   await expect(host.drive(put(run, 'refused'))).rejects.toMatchObject({ code: 'storage_full' });
   expect(await host.drive(get(run, 'before'))).toMatchObject({ kind: 'object' });
+  expect(run.node.engine.readiness().filter(({ ok }) => !ok)).toMatchObject([{ name: 'group_1' }]);
+  expect(run.node.admin.status().space).toBe('low');
 
   host.stores.setFull(false);
   await host.drive(waiting);

@@ -26,6 +26,8 @@ export interface GroupFacts {
   readonly votes: Map<string, MemberId>;
   /** The durable logs of members that deleted their replica when they no longer had a vote. */
   readonly retiredLogs: { readonly member: MemberId; readonly log: GroupImage }[];
+  /** Durable logs as they were before a repair. Their members must vote as if they still had them. */
+  readonly corruptLogs: GroupFacts['retiredLogs'];
   /** No namespace uses the group any more, and its members delete it. */
   isOver: boolean;
 }
@@ -43,6 +45,7 @@ export function noFacts(): GroupFacts {
     entries: new Map(),
     votes: new Map(),
     retiredLogs: [],
+    corruptLogs: [],
     isOver: false,
   };
 }

@@ -100,6 +100,8 @@ test.each([true, false])(
   'nodes name a leader in another region only if it is near (distant: %s)',
   async (distant) => {
     const cluster = await DistantCluster.start(1, { distant });
+    // A node without a replica finds the leader with its first request.
+    for (const host of cluster.up) await cluster.response(cluster.write(host, 'a', 1, 'any'));
     const others = cluster.up.filter(({ region }) => region !== cluster.leaderOf('any')?.region);
     const areNamed = others.map(({ node }) => node!.engine.leaderHint?.('any') !== undefined);
     expect(new Set(areNamed)).toEqual(new Set([!distant]));

@@ -37,6 +37,7 @@ const START_SHARDS_MS = 200;
 const MOST_HOSTS = 9;
 /** Downtime of a node that is removed while it is stopped. */
 const AWAY_MS = [200, 3_000] as const;
+const JOIN_IN_FLIGHT_MS = 2_000;
 const REJOIN_WITHIN_MS = 1_000;
 
 /**
@@ -48,6 +49,10 @@ export class Membership {
   private joins = 0;
   /** Names of the nodes that have started to join and are not admitted yet. */
   private readonly joining: string[] = [];
+  /** The incarnations of the empty folders with which machines have started. */
+  private readonly emptyFolders = new Set<string>();
+  /** Until then, a join request from such a folder may still take effect. */
+  private uncertainUntilMs = 0;
 
   constructor(private readonly options: MembershipOptions) {}
 
@@ -71,6 +76,7 @@ export class Membership {
     };
     return (
       this.joining.length === 0 &&
+      this.admittedTooLate().length === 0 &&
       !nodes.some(([member, { state }]) => state === 'leaving' || (state === 'removed' && isThere(member)))
     );
   }
@@ -78,7 +84,9 @@ export class Membership {
   /** Whether the node's directory has another current member, which can report the node's removal. */
   private hasKnownMember(host: SimHost): boolean {
     const members = new Set<string>(this.expected().map(({ name }) => name));
-    return host.knownNames().some((name) => name !== host.name && members.has(name));
+    const own = nodeOf(host.name);
+    if (own !== host.name) return members.has(own);
+    return host.knownNames().some((name) => nodeOf(name) !== own && members.has(name));
   }
 
   grow(): void {
@@ -140,11 +148,63 @@ export class Membership {
   /** Loses a machine with all its data. Another one takes its name. */
   lose(host: SimHost): void {
     const { world } = this.options;
-    if (world.hosts.size >= MOST_HOSTS || host.quarantined !== undefined || !this.isSound()) return;
+    if (
+      world.hosts.size >= MOST_HOSTS ||
+      host.quarantined !== undefined ||
+      this.isRemoved(host) ||
+      !this.isSound()
+    )
+      return;
     world.note(`node ${host.member} is lost`);
     world.crash(host, { power: true, downMs: 0 });
     host.quarantined = 'lost with its machine';
     this.replace(host);
+  }
+
+  /**
+   * Starts a machine with an empty folder, and later with its volume. The cluster must refuse the empty node while a group
+   * needs the volume, so this also happens while other machines are down or lost.
+   */
+  startWithoutVolume(host: SimHost, forMs: number): void {
+    const { world } = this.options;
+    // The cluster can't allow for corruption that no node has found yet.
+    const hasCorruption = [...world.hosts.values()].some(
+      ({ damaged, quarantined }) => damaged && !quarantined,
+    );
+    if (
+      !host.isUp ||
+      this.isRemoved(host) ||
+      this.joining.includes(host.name) ||
+      world.hosts.size >= MOST_HOSTS ||
+      hasCorruption
+    )
+      return;
+    world.crash(host, { power: false, downMs: forMs });
+    const incarnation = `${host.name}-empty-${++this.joins}`;
+    if (this.emptyFolders.size === 0) this.restartEmptyNodes();
+    this.emptyFolders.add(incarnation);
+    this.uncertainUntilMs = Math.max(
+      this.uncertainUntilMs,
+      world.scheduler.nowMs + forMs + JOIN_IN_FLIGHT_MS,
+    );
+    const endMs = world.scheduler.nowMs + forMs;
+    this.admit(host.name, incarnation, () => world.scheduler.nowMs >= endMs);
+  }
+
+  /** Returns the members whose empty node had stopped before it got the response to its join request. */
+  private admittedTooLate(): readonly NodeDocument[] {
+    const { hosts } = this.options.world;
+    return this.members().filter(
+      ({ member, incarnation }) => this.emptyFolders.has(incarnation) && !hosts.has(member),
+    );
+  }
+
+  private restartEmptyNodes(): void {
+    for (const { name, incarnation } of this.admittedTooLate())
+      if (!this.joining.includes(name)) this.admit(name, incarnation);
+    this.options.world.scheduler.after(REJOIN_WITHIN_MS, 'operator looks for stopped nodes', () =>
+      this.restartEmptyNodes(),
+    );
   }
 
   /**
@@ -164,20 +224,22 @@ export class Membership {
    */
   isSound(): boolean {
     const { rules, world } = this.options;
+    if (world.scheduler.nowMs < this.uncertainUntilMs) return false;
+    const directory = this.newestDirectory();
     return this.options.groups().every((group) => {
       const configuration = rules.configuration(group);
       if (configuration === undefined || !rules.isConfigured(group)) return false;
       const { voters } = configuration;
-      const isWhole = (member: MemberId): boolean => world.hosts.get(member)?.isWhole === true;
+      const isWhole = (member: MemberId): boolean =>
+        world.hosts.get(member)?.isWhole === true && directory?.get(member)?.state !== 'removed';
       return voters.length >= 3 && voters.every(isWhole);
     });
   }
 
-  private admit(name: string): void {
+  private admit(name: string, incarnation = `${name}-${++this.joins}`, isStopped = () => false): void {
     const { world } = this.options;
     const life = new Life(`${name} (joining)`, 0);
     const clock = new HostClock(world.scheduler, life, { wallOffsetMs: 0, secondLength: 1 });
-    const incarnation = `${name}-${++this.joins}`;
     const known = [...world.hosts.values()].find((host) => host.name === nodeOf(name));
     const region = known?.region ?? this.options.random.pick(this.options.regions);
     const address = { region, host: name, port: 1 };
@@ -192,7 +254,7 @@ export class Membership {
           this.ask(world.hosts.get(Number(host) as MemberId), { kind, body, timeoutMs }, life),
       },
       onProgress: (what) => world.note(`${name}: ${what}`),
-      stopped: () => shardOf(name) > 0 && this.isSurplus(name) && !this.isMember(name),
+      stopped: () => isStopped() || (shardOf(name) > 0 && this.isSurplus(name) && !this.isMember(name)),
     }).then(
       (identity) => {
         end();

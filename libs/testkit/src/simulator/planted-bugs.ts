@@ -52,6 +52,16 @@ const PRODUCT_BUGS = {
   snapshotIndexOffByOne: [
     ['raft/src/snapshot.js', 'response.index = snapshot.index;', 'response.index = snapshot.index + 1;'],
   ],
+  /** A member whose log was corrupt votes by the entries that it has left. */
+  voteWithLostEntries: [['replication/src/group/lost-entries.js', '!isBehind(last, this.needed)', 'true']],
+  /** A member follows the steps of its own wall clock. */
+  stepAlone: [
+    [
+      'replication/src/cluster/trusted-clock.js',
+      'Math.floor(this.elapsedMs() + this.offsetMs)',
+      'this.options.clock.wallMs()',
+    ],
+  ],
   /** A repeated command with the same idempotency key runs again. */
   replayIdempotentTwice: [
     [
@@ -78,6 +88,7 @@ const PRODUCT_BUGS = {
   ],
   /** Leases expire by the clock of the proposing leader, not by the time of the log, which never decreases. */
   leaseByProposersClock: [
+    ['replication/src/group/log-time.js', 'Math.max(timeMs, this.clock.nowMs())', 'this.clock.nowMs()'],
     [
       'state-machine/src/apply-batch.js',
       'applyLease)(state, view, tsMs)',
@@ -148,9 +159,27 @@ export const FORK_BUGS: readonly SimulatedBug[] = [
 
 /** Some bugs show only after a rare combination of faults. Runs with these bugs have no other faults. */
 export const REVEALING_FAULTS: Partial<
-  Record<SimulatedBug, readonly ('stallLeader' | 'slowDisk' | 'join' | 'remove')[]>
+  Record<
+    SimulatedBug,
+    readonly (
+      | 'stallLeader'
+      | 'slowDisk'
+      | 'join'
+      | 'remove'
+      | 'lostRecords'
+      | 'clockJump'
+      | 'allClocksJump'
+      | 'isolate'
+    )[]
+  >
 > = {
   readIndexSkipTermCheck: ['stallLeader', 'slowDisk', 'slowDisk'],
+  voteWithLostEntries: ['lostRecords'],
+  stepAlone: ['clockJump'],
+  leaseByProposersClock: ['allClocksJump'],
+  skipLeaseCheckAfterPause: ['stallLeader'],
+  passExpiredFence: ['stallLeader'],
+  forgetTruncation: ['isolate', 'stallLeader', 'slowDisk'],
   untoldRemoval: ['join', 'remove'],
 };
 

@@ -14,7 +14,12 @@ interface Driven {
   readonly bus: Simulation['bus'];
   readonly clients: object;
   readonly faults: { end(): void };
-  readonly membership: { isSound: () => boolean; lose(host: SimHost): void; startShards(): void };
+  readonly membership: {
+    isSound: () => boolean;
+    grow(): void;
+    lose(host: SimHost): void;
+    startShards(): void;
+  };
   step(): Promise<unknown>;
 }
 

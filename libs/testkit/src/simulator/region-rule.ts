@@ -80,7 +80,9 @@ export class RegionRule {
   /** Searches all files and open state stores of a machine. Returns where the mark is, or `undefined`. */
   search(host: SimHost, mark: string): string | undefined {
     const bytes = Buffer.from(mark);
-    const file = host.disk.files().find((path) => Buffer.from(host.disk.contents(path)).includes(bytes));
+    // Only an operator deletes a corrupt log; see docs/explanation/regions.md.
+    const files = host.disk.files().filter((path) => !path.includes('/quarantine-'));
+    const file = files.find((path) => Buffer.from(host.disk.contents(path)).includes(bytes));
     if (file !== undefined) return file;
     for (const [group, store] of host.openStores) {
       for (const [key, value] of store.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY })) {

@@ -123,6 +123,12 @@ export class SafetyRules {
       facts.retiredLogs.push({ member, log });
   }
 
+  /** Called before a node replaces its corrupt log. Its acknowledgements stay binding. */
+  beforeRepair({ member, image }: RuledHost): void {
+    for (const [group, { corruptLogs }] of this.groups)
+      corruptLogs.push({ member, log: image.durable(group) });
+  }
+
   /** Whether a member has deleted the group because no namespace uses it. */
   isOver(group: GroupId): boolean {
     return this.facts(group).isOver;
@@ -393,8 +399,9 @@ export class SafetyRules {
   }
 
   private holders(group: GroupId, index: number): MemberId[] {
-    const term = this.facts(group).decidedTerms[index];
-    const holding: MemberId[] = [];
+    const { decidedTerms, corruptLogs } = this.facts(group);
+    const term = decidedTerms[index];
+    const holding = corruptLogs.filter(({ log }) => contains(log, index, term)).map(({ member }) => member);
     for (const { member, image } of this.hosts.values()) {
       if (contains(image.durable(group), index, term)) holding.push(member);
     }

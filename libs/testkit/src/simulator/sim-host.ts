@@ -5,6 +5,7 @@ import {
   Node,
   cannotBegin,
   hasEnded,
+  type IdentityStore,
   type Network,
   type LogStore,
   type LogWrite,
@@ -16,13 +17,14 @@ import {
   type StateStores,
 } from '#replication';
 import { DEFLATE_OPTIONS, openArchive } from '#snapshots';
-import { LogCorruption, openLog } from '#wal';
+import { type Log, LogCorruption, LogRepair, openLog } from '#wal';
 import { MemoryStateStores } from '../memory-state-store';
 import { SILENT_WATCH_OBSERVER } from '../silent-observer';
 import { SimDisk } from '../sim-disk';
 import { sha256 } from '../state-replay';
 import { SimulationFailure } from './failure';
 import { type ClockError, HostClock } from './host-clock';
+import { LOG_FOLDER } from './log-corruption';
 import { LogImage } from './log-image';
 import { LIMITS_OF_A_RUN, SHORT_HISTORY, raftSettings } from './node-settings';
 import type { SeededStream } from './random';
@@ -71,7 +73,7 @@ export interface SimHostOptions {
   readonly onBroken: (error: unknown) => void;
 }
 
-const LOG_FOLDER = 'wal';
+const RECORD_END_MS = 200;
 const SNAPSHOT_FOLDER = 'snapshots';
 
 /**
@@ -88,8 +90,9 @@ export class SimHost {
   node: Node | undefined;
   /** The reason why this machine must not return under its identity. */
   quarantined: string | undefined;
-  /** Whether data on the disk was corrupted, detected or not. */
+  /** Whether the log is corrupt, detected or not. */
   damaged = false;
+  repairs = 0;
   /** Kills the process right before or right after its next disk operation. */
   crashAtDisk: 'before' | 'after' | undefined;
   /** Maximum duration of a sync, in simulated milliseconds. */
@@ -125,7 +128,7 @@ export class SimHost {
 
   /** Whether the disk still has all data that the node acknowledged. */
   get isWhole(): boolean {
-    return this.quarantined === undefined && !this.damaged;
+    return this.quarantined === undefined && !this.damaged && this.identity.lostEntries === undefined;
   }
 
   get isUp(): boolean {
@@ -293,13 +296,7 @@ export class SimHost {
     const onFatal = (error: Error): void => {
       if (life.alive) this.options.onEnd(this, error);
     };
-    const inner = await openLog({
-      ...LIMITS_OF_A_RUN.log,
-      dir: LOG_FOLDER,
-      disk: processDisk(this.disk, life),
-      onFatal,
-      monotonicMs: () => clock.monotonicMs(),
-    });
+    const inner = await this.openLog(life, clock, onFatal);
     if (!isLogHidden) this.checkRecovery(inner);
     const log = this.watch(inner);
     const snapshots = await openArchive({
@@ -316,10 +313,7 @@ export class SimHost {
       replicaLimits: { ...LIMITS_OF_A_RUN.node.replicaLimits, stepBytes: this.options.steps?.stepBytes },
       scratch: new MemoryStateStores(),
       identity: this.identity,
-      identities: {
-        load: () => Promise.resolve(this.identity),
-        save: (identity) => this.saveIdentity(identity, life),
-      },
+      identities: this.identities(life),
       log,
       snapshots,
       newSnapshotId: () => `snap-${member}-${this.lives}-${++this.snapshotsNamed}`,
@@ -350,6 +344,47 @@ export class SimHost {
     if (!life.alive) return;
     if (isLogHidden) throw new SimulationFailure(`node ${member} started under its identity without its log`);
     this.node = node;
+  }
+
+  /** Opens the log as the server does: it repairs a corrupt one, and records the end periodically. */
+  private async openLog(life: Life, clock: HostClock, onFatal: (error: Error) => void): Promise<Log> {
+    const disk = processDisk(this.disk, life);
+    const options = {
+      ...LIMITS_OF_A_RUN.log,
+      dir: LOG_FOLDER,
+      disk,
+      onFatal,
+      monotonicMs: () => clock.monotonicMs(),
+    };
+    const repair = new LogRepair({ ...options, identities: this.identities(life), stores: this.stores });
+    if (repair.isPlanned) {
+      this.options.note(`node ${this.member} repairs its log`);
+      this.options.rules.beforeRepair(this);
+      this.image = new LogImage();
+      await repair.run(this.identity, `quarantine-${this.lives}`);
+      this.damaged = false;
+      this.repairs++;
+    }
+    try {
+      const log = await openLog(options);
+      const recordEnd = (): void => {
+        log.recordEnd().catch(() => undefined);
+        clock.after(RECORD_END_MS, recordEnd);
+      };
+      clock.after(RECORD_END_MS, recordEnd);
+      return log;
+    } catch (error) {
+      if (!(error instanceof LogCorruption && this.damaged && (await repair.isPossible()))) throw error;
+      await repair.plan();
+      return this.openLog(life, clock, onFatal);
+    }
+  }
+
+  private identities(life: Life): IdentityStore {
+    return {
+      load: () => Promise.resolve(this.identity),
+      save: (identity) => this.saveIdentity(identity, life),
+    };
   }
 
   private watch(inner: LogStore): WatchedLog {
@@ -398,7 +433,7 @@ export class SimHost {
     return this.node.knows({ memberId: from, incarnation: peer.incarnation }) === 'known';
   }
 
-  private checkRecovery(log: Awaited<ReturnType<typeof openLog>>): void {
+  private checkRecovery(log: Log): void {
     const faults = this.image.recover(log);
     if (faults.length > 0)
       this.options.onBroken(new SimulationFailure(`node ${this.member}: ${faults.join('; ')}`));

@@ -35,10 +35,11 @@ import { ProcessKilled, SimHost } from './sim-host';
 import { SimBus } from './sim-bus';
 import { SimNetwork } from './sim-network';
 import { StrandedLeaders } from './stranded-leaders';
-import { TASKS, TaskWorkers } from './task-workers';
+import { TaskWorkers } from './task-workers';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
 import { Traveler } from './traveler';
+import { WallClocks } from './wall-clocks';
 import { WatchingClient } from './watching-client';
 import { BATCHES, OBJECTS, type World } from './world';
 
@@ -99,6 +100,7 @@ export interface SimulationReport {
   /** `unknown` if the history exceeded the limit of the linearizability checker. */
   readonly history: 'linearizable' | 'unknown';
   readonly quarantined: number;
+  readonly repairedLogs: number;
   /** Number of namespace moves from one group to another. */
   readonly moves: number;
 }
@@ -112,7 +114,6 @@ const SETTLE_LIMIT_MS = 90_000;
 const PROBE_EVERY_MS = 100;
 /** A look at all nodes for progress costs more than a step. Safety is still checked after every step. */
 const STEPS_PER_LOOK = 16;
-const START_OF_TIME_MS = 1_700_000_000_000;
 
 /**
  * One run: a cluster of real nodes over simulated machines, with clients, faults and checks, all derived from one
@@ -132,6 +133,7 @@ export class Simulation implements World {
   readonly homeGroups: number;
   readonly traits: ReadonlySet<Trait>;
   private readonly rules = new SafetyRules(this.hosts);
+  private readonly clocks = new WallClocks(this);
   private readonly clients: Clients;
   private readonly watchers: WatchingClient[];
   private readonly enabled: readonly Fault[];
@@ -150,6 +152,8 @@ export class Simulation implements World {
   private failure: Error | undefined;
   private steps = 0;
   private crashes = 0;
+  /** False in tests that run single steps, and set the clocks themselves. */
+  private isWholeRun = false;
 
   constructor(private readonly options: SimulationOptions) {
     const { seed, bug } = options;
@@ -216,7 +220,7 @@ export class Simulation implements World {
     this.indexing = new IndexOperator(this, this.random.fork('indexes'), this.traveler?.settingsOf);
     this.faults = new Faults(
       this,
-      this.membership,
+      { membership: this.membership, clocks: this.clocks },
       this.random.fork('faults'),
       faults,
       shape.pick([150, 400, 1_200]),
@@ -224,6 +228,7 @@ export class Simulation implements World {
   }
 
   async run(): Promise<SimulationReport> {
+    this.isWholeRun = true;
     for (const host of this.hosts.values()) host.boot();
     if (this.homeGroups > 1) this.membership.startShards();
     this.clients.start();
@@ -264,6 +269,7 @@ export class Simulation implements World {
       streams: this.watchers.reduce((sum, { streams }) => sum + streams, 0),
       history,
       moves: this.moves?.completed ?? 0,
+      repairedLogs: [...this.hosts.values()].reduce((sum, { repairs }) => sum + repairs, 0),
       quarantined: [...this.hosts.values()].filter(({ quarantined }) => quarantined !== undefined).length,
     };
   }
@@ -326,6 +332,7 @@ export class Simulation implements World {
     this.moves?.afterEvent(host);
     const isMoved = this.rules.afterEvent(host, statuses);
     if (!isMoved) return;
+    if (this.isWholeRun) this.clocks.afterEvent(host, statuses);
     this.freeze.afterEvent(host);
     for (const store of host.openStores.values()) {
       const { commitSeq } = readApplied(store);
@@ -365,25 +372,12 @@ export class Simulation implements World {
   /** Waits until all tasks are completed. That can take long, so only a few writes keep the time of the log running. */
   private async finishTasks(workers: TaskWorkers): Promise<void> {
     const deadlineMs = this.scheduler.nowMs + SETTLE_LIMIT_MS;
-    // No lease expires while the time of the log stands still, because a leader's clock was minutes ahead. That node may
-    // still lead for a moment after the faults.
-    let [logTimeMs, standsSinceMs] = [this.logTimeMs(), -Infinity];
-    const isTimeStanding = (): boolean => {
-      const timeMs = this.logTimeMs();
-      if (timeMs !== logTimeMs) [logTimeMs, standsSinceMs] = [timeMs, this.scheduler.nowMs];
-      return this.scheduler.nowMs - standsSinceMs > 0.9 * SETTLE_LIMIT_MS;
-    };
-    while (!isTimeStanding() && !workers.areDone(this.living())) {
+    while (!workers.areDone(this.living())) {
       const haveWritten = this.probes();
       const nextMs = this.scheduler.nowMs + PROBE_EVERY_MS;
       await this.until(() => this.scheduler.nowMs > nextMs && haveWritten(this.living()), deadlineMs);
     }
     workers.stop();
-  }
-
-  private logTimeMs(): number {
-    const stores = this.living().flatMap(({ openStores }) => openStores.get(this.homeOf(TASKS)) ?? []);
-    return Math.max(...stores.map((store) => readApplied(store).lastTsMs));
   }
 
   private async loseRegion(): Promise<void> {
@@ -545,10 +539,7 @@ export class Simulation implements World {
       random,
       forgets: this.forgets,
       steps: pauses ? SHORT_STEPS : undefined,
-      clockError: {
-        wallOffsetMs: START_OF_TIME_MS + random.between(-2_000, 2_000),
-        secondLength: random.between(0.97, 1.03),
-      },
+      clockError: this.clocks.ofNewMachine(random),
       bug: this.bug,
       note: (what) => this.note(what),
       peer: (other) => this.hosts.get(other),
@@ -583,9 +574,9 @@ export class Simulation implements World {
     this.note(`node ${host.member} exits: ${error.message}`);
     if (error instanceof SimulationFailure) this.broken(error);
     if (host.restoreLog()) this.note(`node ${host.member} gets its log back`);
-    else if (error instanceof LogCorruption) {
-      host.quarantined = error.message;
-      this.membership.replace(host);
+    else if (error instanceof LogCorruption && host.damaged) {
+      // Otherwise its next start repairs the log.
+      if (host.quarantined !== undefined) this.membership.replace(host);
     } else if (!(error instanceof ProcessKilled) && !isDiskFailure(error)) this.broken(error);
     this.crash(host, { power: random.chance(0.5), downMs: random.between(1, 500) });
   }

@@ -1,5 +1,5 @@
 import type { LogIndex } from '#contracts';
-import { DEFAULT_GROUP, NO_SETTINGS, type SnapshotRecord } from '#replication';
+import { DEFAULT_GROUP, Node, NO_SETTINGS, type SnapshotRecord } from '#replication';
 import { diskError } from '../sim-disk';
 import { LoneNode, SNAPSHOT_FOLDER, type NodeRun } from './lone-node';
 import { LIMITS_OF_A_RUN } from './node-settings';
@@ -138,7 +138,7 @@ describe('the number of retained snapshots', () => {
       await host.drive(run.node.engine.snapshots.take(prefix));
     }
     await until(host, 'one snapshot of each kind', () => idsOf(run).length === 2);
-    expect(idsOf(run)).toEqual(['auto-5', 'snap-4']);
+    expect(idsOf(run)).toEqual(['snap-4', 'auto-5']);
   });
 
   test('a lower limit applies from the start on', async () => {
@@ -245,6 +245,19 @@ describe('a log above its size limit', () => {
     await until(host, 'the end of the report', () => host.heldLog.length === 2);
     expect(host.heldLog).toEqual([true, false]);
   });
+
+  test('is released on a nearly full disk by a snapshot that is smaller than it', async () => {
+    const host = new LoneNode(SEED, SEGMENT_BYTES);
+    const run = await booted(host);
+    await host.drive(run.node.engine.namespaces.set(NS, { ...NO_SETTINGS, historyBytes: 1_024 }));
+    await host.drive(take(run));
+    await host.drive(put(run, 120));
+    host.disk.capacityBytes = host.disk.usedBytes + LIMITS_OF_A_RUN.log.lowWaterBytes - 2 * SEGMENT_BYTES;
+    run.log.checkSpace();
+    await until(host, 'a trimmed log', () => run.log.stats().activeSegments === 1);
+    await until(host, 'free space', () => run.log.space() === 'ok');
+    expect([idsOf(run), floorOf(run)]).toEqual([['snap-1', 'auto-2-base'], newestPoint(run)]);
+  });
 });
 
 /**
@@ -282,4 +295,17 @@ test('a replica counts as deleted only once its snapshots are deleted', async ()
     return isClean;
   });
   await host.drive(deleted);
+});
+
+test('a replica counts as deleted only once its derived files are deleted', async () => {
+  let isReadable = false;
+  const derived = { purge: () => Promise.resolve(isReadable) };
+  jest.spyOn(Node, 'open').mockImplementationOnce((options) => Node.open({ ...options, derived }));
+  const host = new LoneNode(SEED, SEGMENT_BYTES);
+  const { node, log } = await booted(host);
+  await host.drive(node['context'].host.destroy(node['context'].driver.get(DEFAULT_GROUP)!));
+  await until(host, 'a purged log', () => !log.holdsForgotten);
+  expect(node.admin.status().forgetting).toBe(true);
+  isReadable = true;
+  await until(host, 'the removal', () => !node.admin.status().forgetting);
 });
