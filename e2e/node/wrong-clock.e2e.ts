@@ -11,10 +11,10 @@ const YEAR_AHEAD = `--import=data:text/javascript,Date.now=(now=>()=>now()+${YEA
 const scratch = new Scratch();
 afterEach(() => scratch.clear());
 
-/** Goal: even a wrong clock that a node trusts costs no backup, and doesn't stop expiry. Method: three starts. */
+/** Goal: even a wrong clock that a node trusts costs no backup, and doesn't stop expiry. Method: four starts. */
 test('a single node that has once started a year ahead keeps its backups, and expires objects', async () => {
-  const [folder, dataDir] = [await scratch.folder(), await scratch.folder()];
-  const start = (more = {}) =>
+  const [folder, firstDir] = [await scratch.folder(), await scratch.folder()];
+  const start = (more = {}, dataDir = firstDir) =>
     scratch.start({
       dataDir,
       environment: { BACKUP_INTERVAL: '1', BACKUP_TARGETS: `local=${folder}`, ...more },
@@ -37,6 +37,7 @@ test('a single node that has once started a year ahead keeps its backups, and ex
 
   const wrong = await start({ NODE_OPTIONS: YEAR_AHEAD });
   await put(wrong.url, 'ahead');
+  await takeSnapshot(wrong.url);
   await rounds(wrong.url);
   await wrong.kill();
 
@@ -46,6 +47,14 @@ test('a single node that has once started a year ahead keeps its backups, and ex
   await until('the alarm', () => /"alarm":"log_time_ahead","ahead_seconds":3153\d{4}/.test(last.output));
   await backedUp([last.url]);
   await last.kill();
-  expect(await stateAt(earlyMs)).toMatchObject([{ body: 'early' }]);
   expect(await stateAt(Date.parse(ts))).toMatchObject([{ body: 'late' }]);
+
+  // The backup of the restored node replaces the first one, although that has later times.
+  const restoredDir = await scratch.folder();
+  expect(await restored(restoredDir, ...atMoment(folder, earlyMs))).toMatchObject([{ body: 'early' }]);
+  const successor = await start({}, restoredDir);
+  await put(successor.url, 'restored');
+  await backedUp([successor.url]);
+  await successor.kill();
+  expect(await restored(await scratch.folder(), '--from', folder)).toMatchObject([{ body: 'restored' }]);
 });

@@ -19,6 +19,12 @@ export interface Stay {
   readonly untilMs?: number;
 }
 
+/** A cluster that was in the target before this one, and the time of its newest snapshot then. */
+export interface Predecessor {
+  readonly clusterId: string;
+  readonly snapshotMs: number;
+}
+
 /** The groups that a node has uploaded, and how far. Written after the entries, so that groups are restored to one moment. */
 export interface Checkpoint {
   readonly node: { readonly name: NodeName; readonly region: string };
@@ -27,6 +33,8 @@ export interface Checkpoint {
   /** From the node that uploads the meta group, as of the time `timeMs`. */
   readonly held?: { readonly timeMs: number; readonly stays: readonly Stay[] } | undefined;
   readonly retention?: RetentionTime | undefined;
+  /** From the node that uploads the meta group. */
+  readonly predecessors?: readonly Predecessor[] | undefined;
 }
 
 export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
@@ -36,7 +44,7 @@ export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
 export async function readCheckpoint(target: BackupTarget, key: string): Promise<Checkpoint> {
   const text = Buffer.from(await target.get(key)).toString();
   try {
-    const { format, node, groups, held, retention } = JSON.parse(text) as Checkpoint & {
+    const { format, node, groups, held, retention, predecessors } = JSON.parse(text) as Checkpoint & {
       readonly format: number;
     };
     if (format > 1) throw new BackupFormatUnsupported(key, format);
@@ -47,6 +55,7 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       ...(held?.stays.flatMap(({ group, fromMs, untilMs = 0 }) => [group, fromMs, untilMs]) ?? []),
       ...(retention ? [retention.timeMs] : []),
       ...(retention?.step ? [retention.step.byMs, retention.step.dueMs] : []),
+      ...(predecessors?.map(({ snapshotMs }) => snapshotMs) ?? []),
     ];
     if (
       typeof node.name !== 'string' ||
@@ -54,11 +63,27 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       !numbers.every(Number.isSafeInteger)
     )
       throw new Error('invalid checkpoint');
-    return { node, groups, held, retention };
+    return { node, groups, held, retention, predecessors };
   } catch (cause) {
     if (cause instanceof BackupFormatUnsupported) throw cause;
     throw new BackupCorruption(key, (cause as Error).message, { cause });
   }
+}
+
+/** Omits corrupt ones: their nodes replace them with the next upload. */
+export async function readIntactCheckpoints(
+  target: BackupTarget,
+  keys: readonly string[],
+): Promise<ReadonlyMap<string, Checkpoint>> {
+  const intact = new Map<string, Checkpoint>();
+  for (const key of keys) {
+    try {
+      intact.set(key, await readCheckpoint(target, key));
+    } catch (error) {
+      if (!(error instanceof BackupCorruption)) throw error;
+    }
+  }
+  return intact;
 }
 
 /** Several nodes may have uploaded the meta group, one after the other. */

@@ -15,10 +15,11 @@ export {
   encodeCheckpoint,
   heldAt,
   newestHeld,
-  readCheckpoint,
+  readIntactCheckpoints,
   type Checkpoint,
   type Mark,
 } from './checkpoint';
+export { clustersInOrder, predecessorsOf } from './cluster-order';
 export { BackupCorruption } from './errors';
 export { checkpointKey, nameDigest, removalKey, revisionAfter, segmentKey, type Revision } from './keys';
 export { openTarget, parseLocation, type Location } from './location';

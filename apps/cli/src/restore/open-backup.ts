@@ -1,6 +1,6 @@
 import path from 'node:path';
-import type { BackupTarget, RestorePoints, StoredCluster } from '#backup';
-import { META_GROUP, parseDurationMs, parseSwitch, unquoted } from '#contracts';
+import type { BackupTarget, RestorePoints } from '#backup';
+import { parseDurationMs, parseSwitch, unquoted } from '#contracts';
 import { CommandFailure } from '../terminal';
 
 /** The backups in a target, before any object is read. */
@@ -28,20 +28,13 @@ export async function openBackup(from: string, environment: NodeJS.ProcessEnv): 
   return { target, keys };
 }
 
-/**
- * Yields the clusters in the order in which a restore of a moment prefers them: by their newest snapshot that is not
- * after it. A restored cluster has a new id, so a target may contain several.
- */
+/** Yields the clusters in the order in which a restore of a moment prefers them. */
 export async function* clustersIn(
   { target, keys }: OpenedBackup,
   atMs = Infinity,
 ): AsyncGenerator<{ readonly clusterId: string; readonly points: RestorePoints }> {
-  const { RestorePoints, catalogOf } = await import('#backup');
-  const newestMs = ({ groups }: StoredCluster): number =>
-    groups.get(META_GROUP)?.snapshots.findLast(({ isComplete, createdMs }) => isComplete && createdMs <= atMs)
-      ?.createdMs ?? 0;
-  const clusters = catalogOf(keys).filter((cluster) => newestMs(cluster) > 0);
-  for (const cluster of clusters.sort((left, right) => newestMs(right) - newestMs(left)))
+  const { RestorePoints, clustersInOrder } = await import('#backup');
+  for (const cluster of await clustersInOrder(target, keys, atMs))
     yield { clusterId: cluster.clusterId, points: await RestorePoints.read(target, cluster) };
 }
 

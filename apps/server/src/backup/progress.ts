@@ -1,12 +1,12 @@
 import {
-  BackupCorruption,
   advanceRetentionTime,
   checkpointKey,
   encodeCheckpoint,
   heldAt,
   newestHeld,
+  predecessorsOf,
   putVerified,
-  readCheckpoint,
+  readIntactCheckpoints,
   catalogOf,
   type BackupTarget,
   type Checkpoint,
@@ -34,6 +34,7 @@ export class Progress {
   /** The checkpoints of all nodes, as of the time when this one last took over a group. */
   private all: readonly Checkpoint[] = [];
   private held: Checkpoint['held'];
+  private predecessors: Checkpoint['predecessors'];
   private known: readonly GroupId[] = [];
   private retention: { readonly time: RetentionTime; readonly atMs: number } | undefined;
 
@@ -57,19 +58,12 @@ export class Progress {
     const { target, clusterId, name } = this.options;
     if (own.some((group) => !this.known.includes(group))) {
       const [cluster] = catalogOf(await target.list(`${clusterId}/checkpoints/`));
-      const all: Checkpoint[] = [];
-      for (const key of cluster?.checkpoints ?? []) {
-        const checkpoint = await readCheckpoint(target, key).catch((error: unknown) => {
-          // A corrupt checkpoint must not stop the backup. Its node replaces it with the next upload.
-          if (error instanceof BackupCorruption) return undefined;
-          throw error;
-        });
-        if (checkpoint === undefined) continue;
-        all.push(checkpoint);
-        if (key === checkpointKey(clusterId, name)) this.marks = checkpoint.groups;
-      }
-      this.all = all;
-      this.held = newestHeld(all);
+      const intact = await readIntactCheckpoints(target, cluster?.checkpoints ?? []);
+      this.marks = intact.get(checkpointKey(clusterId, name))?.groups ?? this.marks;
+      this.all = [...intact.values()];
+      this.held = newestHeld(this.all);
+      this.predecessors ??= this.all.find(({ predecessors }) => predecessors)?.predecessors;
+      if (own.includes(META_GROUP)) this.predecessors ??= await predecessorsOf(clusterId, target);
     }
     this.known = own;
     if (own.length > 0) this.advanceRetention();
@@ -95,7 +89,13 @@ export class Progress {
     await putVerified(
       target,
       checkpointKey(clusterId, name),
-      encodeCheckpoint({ node, groups: marks, held, retention: this.retention?.time }),
+      encodeCheckpoint({
+        node,
+        groups: marks,
+        held,
+        retention: this.retention?.time,
+        predecessors: this.predecessors,
+      }),
     );
     this.marks = marks;
     this.held = held;
