@@ -1,19 +1,31 @@
 import { readdir } from 'node:fs/promises';
+import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { place } from '../launcher/namespace-admin';
+import { moment, restorableRanges } from '../launcher/restores/backups';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const NS = 'agent://us';
 
+const scratch = new Scratch();
+afterEach(() => scratch.clear());
+
 /**
- * Goal: a start without the volume costs no data, the printed command ends the wait, and a volume that returns after
- * that keeps its files. Method: real processes; the only replica of a group is in the second shard of a node.
+ * Goal: a start without the volume costs no data, the printed command ends the wait, the other groups' backups
+ * continue, and a volume that returns after that keeps its files.
+ * Method: real processes; the only replica of a group is in the second shard of a node.
  */
 test('a node without its volume waits until the volume is back or given up', async () => {
-  const environmentOf = (region: string) => ({ SHARDS: region === 'us' ? '2' : '1' });
+  const [eu, us] = [await scratch.folder(), await scratch.folder()];
+  const environmentOf = (region: string) => ({
+    SHARDS: region === 'us' ? '2' : '1',
+    BACKUP_INTERVAL: '1',
+    BACKUP_TARGETS: `eu=${eu},us=${us}`,
+  });
   await Cluster.with({ nodes: 3, regions: ['eu', 'eu', 'us'], environmentOf }, async (cluster) => {
     const [one, , last] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode];
     const groupsOfShard = () => readdir(`${last.dataDir}/shards/1/groups`).catch((): string[] => []);
@@ -40,6 +52,12 @@ test('a node without its volume waits until the volume is back or given up', asy
       async () => (await agentstate([...command.split(' '), '--endpoint', one.url])).code === 0,
     );
     await empty.started();
+    await takeSnapshot(one.url);
+    await until('the list', async () => (await fetch(`${last.url}/v1/namespaces`)).ok);
+    const afterMs = await moment();
+    await until('a later restore point', async () =>
+      (await restorableRanges(us)).some(({ untilMs }) => untilMs > afterMs),
+    );
 
     await last.kill();
     last.spawn();

@@ -69,6 +69,13 @@ export {
   type RestoredSelf,
 } from './restore/begin-alone';
 export { beginState } from './group/bootstrap';
-export { groupsInShards, groupsOf, homeGroupsIn, isOnlyNode, nodeNamed } from './restore/meta-queries';
+export {
+  groupsInShards,
+  groupsOf,
+  homeGroupsIn,
+  isOnlyNode,
+  nodeNamed,
+  snapshotGroupsOf,
+} from './restore/meta-queries';
 export { OverlaidStore } from './restore/overlaid-store';
 export { rollForward, type RolledState, type RollTarget } from './restore/roll-forward';

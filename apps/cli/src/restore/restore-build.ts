@@ -153,7 +153,7 @@ async function rollAll(
 ): Promise<Restored['rolled']> {
   const { target, seqGroup, dataDir, record } = plan;
   if (target.kind === 'snapshot') return [];
-  const { beginState, groupsOf, rollForward, withoutSkipped } = await import('#replication');
+  const { beginState, rollForward, snapshotGroupsOf, withoutSkipped } = await import('#replication');
   const { readApplied } = await import('#state-machine');
   const reader = await openNodeLog(dataDir);
   const rolled: (RolledState & { readonly group: GroupId })[] = [];
@@ -194,7 +194,7 @@ async function rollAll(
     if (seqGroup !== undefined) await rebuild(seqGroup);
     for (const [group, store] of ordered) await roll(group, store);
     const meta = opened.get(META_GROUP);
-    const documented = meta === undefined ? [] : groupsOf(meta);
+    const documented = meta === undefined ? [] : snapshotGroupsOf(meta);
     // In its first moments, a cluster has groups but no documents of them.
     for (const group of documented.length > 0 ? documented : reader.groups.keys()) await rebuild(group);
   } finally {

@@ -15,7 +15,8 @@ export function shareOf(
   const own: GroupId[] = [];
   const without: GroupId[] = [];
   for (const held of view.groups) {
-    const { group, regions } = held;
+    const { group, regions, isGivenUp } = held;
+    if (isGivenUp) continue;
     const holders = holdersOf(view, held);
     const isAllowed = regions?.includes(region) ?? true;
     const isFirstHere = holders.find((node) => node.region === region)?.member === view.member;
@@ -31,7 +32,7 @@ export function groupsIn({ nodes, groups }: ClusterView, region: string): readon
   const isHere = (member: number): boolean =>
     nodes.some((node) => node.member === member && node.region === region);
   return groups
-    .filter(({ regions }) => regions?.includes(region) ?? true)
+    .filter(({ regions, isGivenUp }) => !isGivenUp && (regions?.includes(region) ?? true))
     .filter(
       (one) =>
         one.replicas.some(({ member }) => isHere(member)) ||
@@ -65,7 +66,10 @@ export function lastToSave(
 /** Whether a replica is about to be deleted. A snapshot would lose its part. */
 export const hasLeavingReplicas = ({ groups }: ClusterView): boolean =>
   groups.some(
-    (one) => one.wanted !== undefined && one.replicas.some(({ member }) => !wantedOn(one).includes(member)),
+    (one) =>
+      one.wanted !== undefined &&
+      !one.isGivenUp &&
+      one.replicas.some(({ member }) => !wantedOn(one).includes(member)),
   );
 
 const wantedOn = ({ wanted }: GroupView): readonly number[] => [

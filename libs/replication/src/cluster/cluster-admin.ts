@@ -11,7 +11,7 @@ import type { TransferRequest } from './cluster-messages';
 import type { ClusterOperations, ClusterView, Handover } from './cluster-operations';
 import type { Directory, Versioned } from './directory';
 import { foundingNode, type NodeDocument } from './documents';
-import { hasEnded, isServing, wasEnded } from './groups-in-use';
+import { hasEnded, isGivenUp, isServing, wasEnded } from './groups-in-use';
 import type { FoundingMember } from './identity';
 import type { MetaWriter } from './meta-writer';
 import { allowedNodes } from './placement';
@@ -124,6 +124,7 @@ export class ClusterAdmin implements ClusterOperations {
             leader,
             replicas: held,
             wanted,
+            isGivenUp: isGivenUp(group, directory),
             namespaces,
             load,
             damage,

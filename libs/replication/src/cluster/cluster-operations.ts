@@ -24,6 +24,8 @@ export interface GroupView {
   readonly replicas: readonly (ReplicaStatus & { readonly member: MemberId })[];
   /** The planned members; `undefined` for the meta group, and until the documents have been read. */
   readonly wanted: Pick<GroupDocument, 'replicas' | 'voters' | 'learners' | 'forming'> | undefined;
+  /** Whether the group was given up with a lost node. */
+  readonly isGivenUp: boolean;
   /** Number of configured namespaces that the group serves. */
   readonly namespaces: number;
   /** Recent writes, as counted by the leader. */

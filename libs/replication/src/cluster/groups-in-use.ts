@@ -40,6 +40,12 @@ export function wasEnded({ founders }: Pick<GroupDocument, 'founders'>): boolean
   return founders.length === 0;
 }
 
+/** Such a group never responds again, so work that spans all groups leaves it out. */
+export function isGivenUp(group: GroupId, { groups }: Pick<Directory, 'groups'>): boolean {
+  const document = groups.get(group);
+  return document !== undefined && wasEnded(document);
+}
+
 /** Whether so many voters of a group were removed that it can never commit again. */
 export function hasLostQuorum(
   group: Pick<GroupDocument, 'voters' | 'forming' | 'founders'>,

@@ -8,6 +8,7 @@ import {
 } from '#contracts';
 import { homeGroupIds, nameInHome } from '../group/default-group';
 import type { Directory } from './directory';
+import { isGivenUp } from './groups-in-use';
 
 /** Maps namespaces to groups, and decides whether this node may serve them. */
 export interface Routing {
@@ -37,7 +38,7 @@ export class RouteTable implements Routing {
   constructor(
     private readonly directory: Pick<
       Directory,
-      'namespaces' | 'namespaceChanges' | 'unsettled' | 'homeOf' | 'homeGroups'
+      'namespaces' | 'namespaceChanges' | 'unsettled' | 'homeOf' | 'homeGroups' | 'groups'
     >,
     private readonly region: string,
     private readonly documents: {
@@ -57,7 +58,8 @@ export class RouteTable implements Routing {
   groupsWith(patterns: readonly NamespacePattern[]): ReadonlyMap<GroupId, string> {
     const groups = new Map(homeGroupIds(this.directory.homeGroups).map((home) => [home, nameInHome(home)]));
     for (const [ns, { group }] of this.directory.namespaces) {
-      if (!groups.has(group) && matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
+      if (groups.has(group) || isGivenUp(group, this.directory)) continue;
+      if (matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
     }
     return groups;
   }

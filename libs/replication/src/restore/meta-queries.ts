@@ -2,11 +2,17 @@ import type { GroupId, MemberId } from '#contracts';
 import type { StateReader } from '#state-machine';
 import { Directory } from '../cluster/directory';
 import type { NodeDocument } from '../cluster/documents';
+import { wasEnded } from '../cluster/groups-in-use';
 import { nodeOf } from '../cluster/shards';
 
 /** Returns the groups in a state of the meta group, including those that have ended. */
 export function groupsOf(meta: StateReader): readonly GroupId[] {
   return [...directoryOf(meta).groups.keys()];
+}
+
+/** Returns the groups that a snapshot with this state of the meta group contains. */
+export function snapshotGroupsOf(meta: StateReader): readonly GroupId[] {
+  return [...directoryOf(meta).groups.values()].filter((one) => !wasEnded(one)).map(({ group }) => group);
 }
 
 /** Whether a state of the meta group has no other active node: then no other node gives out commit positions. */
@@ -33,7 +39,7 @@ export function groupsInShards(meta: StateReader, node: string): readonly GroupI
   if (directory.activeByName(node)?.shards === undefined) return [];
   const isHere = (member: MemberId): boolean => nodeOf(directory.nodes.get(member)?.name ?? '') === node;
   return [...directory.groups.values()]
-    .filter(({ voters, forming }) => !forming && voters.some(isHere))
+    .filter((one) => !one.forming && !wasEnded(one) && one.voters.some(isHere))
     .map(({ group }) => group);
 }
 

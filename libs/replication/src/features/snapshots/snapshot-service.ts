@@ -39,7 +39,7 @@ export interface SnapshotServiceOptions {
   readonly archive: SnapshotArchive;
   readonly snapshots: NamedSnapshots;
   readonly peerParts: PeerParts;
-  /** Returns the groups of the cluster, as far as this node knows. */
+  /** Returns the groups that a snapshot contains. */
   readonly groups: () => Iterable<GroupId>;
   readonly wouldFreeDisk: () => boolean;
   /** Returns a unique snapshot id; ids sort by time. */
@@ -174,9 +174,7 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   private allGroups(): readonly GroupId[] {
-    const { driver, groups } = this.options;
-    const held = [...driver.all()].map(({ group }) => group);
-    return [...new Set([META_GROUP, ...groups(), ...held])].sort((left, right) => left - right);
+    return [...new Set([META_GROUP, ...this.options.groups()])].sort((left, right) => left - right);
   }
 
   private async name(group: GroupId, command: SnapshotCommand): Promise<void> {

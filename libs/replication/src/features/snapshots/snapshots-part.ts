@@ -1,4 +1,5 @@
 import type { GroupId, MemberId } from '#contracts';
+import { isGivenUp } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { NodeAddress } from '../../cluster/peer-book';
@@ -55,7 +56,7 @@ export function snapshotsPart(context: NodeContext, settings: SnapshotSettings):
 }
 
 function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSnapshots {
-  const { identity, directory, writer, gather } = context;
+  const { identity, driver, directory, writer, gather } = context;
   const { snapshots: archive, snapshotPolicy: policy, scratch, newSnapshotId, observer, address } = settings;
   const plannedHere = (group: GroupId): readonly MemberId[] => {
     const { voters = [], learners = [] } = directory.groups.get(group) ?? {};
@@ -67,7 +68,10 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
     policy,
     scratch,
     newSnapshotId,
-    groups: () => directory.groups.keys(),
+    groups: () =>
+      [...directory.groups.keys(), ...[...driver.all()].map(({ group }) => group)].filter(
+        (group) => !isGivenUp(group, directory),
+      ),
     holders: (group) => directory.holdersOf(group, identity.founders),
     nameOf: (member) => directory.nodes.get(member)?.name ?? `member ${member}`,
     isPlannedHere: (group) => plannedHere(group).length > 0 || context.damaged.has(group),
