@@ -132,10 +132,10 @@ function nodeObserver(context: NodeContext): NodeObserver {
 }
 
 function logClock(offsetMs: number, logger: Logger): void {
-  if (offsetMs === 0) return logger.info('clock agrees with the trusted time again');
+  if (offsetMs === 0) return logger.info('clock agrees with the trusted time and the other nodes again');
   logger.error(
     { alarm: 'clock_off', ahead_seconds: Math.round(offsetMs / 1_000) },
-    'clock differs from the trusted time; expiry ignores it until most nodes agree, or on a single node for a minute',
+    'clock differs from the trusted time or from all other nodes; expiry ignores it until most nodes agree, or on a single node for a minute',
   );
 }
 

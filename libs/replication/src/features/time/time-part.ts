@@ -4,7 +4,7 @@ import { handLeadershipOver } from '../../group/hand-over';
 import { newestLogTimeMs } from '../../group/log-time';
 import { PeerKind } from '../../protocol/peer-kinds';
 
-/** Each method gets the difference from the trusted clock when it exceeds the limit, and 0 when it no longer does. */
+/** Each method gets a difference of clocks when it exceeds the limit, and 0 when it no longer does. */
 export interface TimeObserver {
   clockOff?(aheadMs: number): void;
   logTimeAhead?(aheadMs: number): void;
@@ -50,7 +50,7 @@ export function timePart(
       if (!isOpened()) return;
       time.tick(operations.logMs());
       for (const replica of driver.all()) if (!replica.mayLead()) handLeadershipOver(replica);
-      report('clockOff', time.aheadMs());
+      report('clockOff', operations.wallAheadMs());
       report('logTimeAhead', operations.logAheadMs());
     },
   };
