@@ -30,6 +30,9 @@ export interface TestServer {
   watchers(): number;
   /** The rows of the group that serves namespaces without settings. */
   state(): StateReader;
+  /** Stores a time in that group's log, as a leader with a wrong clock did in earlier releases. */
+  storeTime(timeMs: number): Promise<unknown>;
+  groupOf(ns: string): number;
   /** Delays that group's commands of one kind, such as the steps of an index build, until the result is called. */
   holdCommands(kind: Command['kind']): () => void;
   /** Moves the engine's clock ahead, and resolves once the log has reached that time. Needs dev mode. */
@@ -125,6 +128,9 @@ export async function startTestServer(variables: NodeJS.ProcessEnv = {}): Promis
     commands,
     watchers: () => node.watchStats().clients,
     state: () => replica().store,
+    groupOf: (ns) => directory.homeOf(ns),
+    storeTime: (minTimeMs) =>
+      replica().proposals.submit({ command: { kind: 'expire', limit: 1 }, deadlineMs: Infinity, minTimeMs }),
     holdCommands: (kind) => {
       const { proposals } = replica();
       const submit = proposals.submit.bind(proposals);

@@ -53,3 +53,28 @@ test('the document of a revocation stays until all clocks have passed its end', 
   shift(0);
   await until('the removal', () => !access.all.has('of-an-earlier-release'));
 });
+
+test('data that expires is not copied or moved between groups with different times', async () => {
+  const server = await startTestServer({ RAFT_GROUPS: '2' });
+  const names = Array.from({ length: 20 }, (_, at) => `n${at}`);
+  const [ahead, ...others] = names.filter((ns) => server.groupOf(ns) === 1);
+  const [plain, expiring, fork] = names.filter((ns) => server.groupOf(ns) === 2);
+  const put = (ns: unknown, json: object) => server.send('PUT', `/v1/${String(ns)}/objects/a`, { json });
+  const post = async (path: string, json: object) => (await server.send('POST', path, { json })).json();
+  const gap = { code: 'conflict', detail: expect.stringMatching(/group 1 is 3\d{3} s ahead of group 2/) };
+  await put(ahead, { body: 0 });
+  await post(`/v1/${ahead}/fork`, { to: fork });
+  await put(fork, { body: 1, ttl_seconds: 600 });
+  await put(plain, { body: 2 });
+  await put(expiring, { body: 3, ttl_seconds: 600 });
+  await server.storeTime(realNow() + HOUR_MS);
+
+  expect(await post(`/v1/${expiring}/fork`, { to: others[0] })).toMatchObject(gap);
+  expect(await post(`/v1/${ahead}/merge`, { from: fork })).toMatchObject(gap);
+  expect(await post('/admin/cluster/move-namespace', { ns: expiring, group_id: 1 })).toMatchObject(gap);
+  expect(await post('/admin/cluster/move-namespace', { ns: ahead, group_id: 2 })).toMatchObject(gap);
+  await post(`/v1/${plain}/fork`, { to: others[0] });
+  expect((await server.send('GET', `/v1/${others[0]}/objects/a`)).json()).toMatchObject({ body: 2 });
+  const inNewGroup = await server.send('PUT', `/admin/namespaces/${ahead}`, { json: { replicas: 1 } });
+  expect(inNewGroup.json()).toMatchObject({ group_id: 3 });
+});

@@ -21,6 +21,7 @@ export { type PendingErasure, pendingErasures } from './erasure/pending-erasures
 export * from './erasure/snapshot-erasure';
 export { hasMatchingWrite } from './erasure/logged-writes';
 export { wasWritten } from './moves/written-namespace';
+export { entryExpires } from './forks/copy';
 export { isCompactedVersion } from './forks/unmerged-changes';
 export { hasIdempotencyRecord } from './batch/idempotency';
 export { Table, STATE_FORMAT_VERSION, UnknownStateFormat } from './store/format';

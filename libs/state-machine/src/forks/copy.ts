@@ -22,6 +22,8 @@ const PIECE_ROWS = 384;
 const PIECE_BYTES = 262_144;
 /** Rows of an object without those of its tags, and of an append. */
 const ENTRY_ROWS = 3;
+/** The kind, position and operation before the row of an object. */
+const OBJECT_HEAD_BYTES = 11;
 
 const EntryKind = { object: 1, append: 2, dropped: 3 } as const;
 
@@ -98,7 +100,7 @@ function* objectSteps(
       continue;
     }
     const { row } = version ?? readVersion(reader, namespace.number, head);
-    const writer = new ByteWriter(11 + row.length);
+    const writer = new ByteWriter(OBJECT_HEAD_BYTES + row.length);
     writer.u8(EntryKind.object);
     writer.u64(head.commitSeq);
     writer.u16(head.operation);
@@ -148,6 +150,15 @@ function streamEntry(kind: number, id: string, ...parts: readonly Uint8Array[]):
   writer.string(id);
   for (const part of parts) writer.sized(part);
   return writer.finish();
+}
+
+/** Whether the object or stream of an entry has a time of expiry. */
+export function entryExpires(entry: Uint8Array): boolean {
+  const reader = new ByteReader(entry);
+  const kind = reader.u8();
+  if (kind === EntryKind.object) return new ChangeRow(entry.subarray(OBJECT_HEAD_BYTES)).expiresAtMs !== 0;
+  reader.string();
+  return kind === EntryKind.append && decodeStream(reader.sized()).expiresAtMs !== 0;
 }
 
 /** A draft while a command adds entries to it. `ns` counts the objects. */

@@ -119,6 +119,7 @@ export class TimeController {
     response: MergeView,
     headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
     errors: [
+      'conflict',
       'merge_conflict',
       'compacted',
       'fence_stale',

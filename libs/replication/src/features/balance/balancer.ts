@@ -3,6 +3,7 @@ import type { ClusterAdmin } from '../../cluster/cluster-admin';
 import type { Handover } from '../../cluster/cluster-operations';
 import type { Directory } from '../../cluster/directory';
 import type { GroupDocument } from '../../cluster/documents';
+import { TIME_GAP_MS } from '../../cluster/group-times';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import { allowedNodes } from '../../cluster/placement';
@@ -46,9 +47,6 @@ const RESTING_CHECKS = 120;
 const EARLY_CHECKS = 3;
 const REPORTED_STEPS = 10;
 const REPORTED_HOMES = 100;
-
-/** No namespace moves while the time of a log is further ahead. */
-const LOG_AHEAD_MS = 5_000;
 
 /**
  * Places leaders and namespaces, on the leader of the meta group. It first brings them to their home regions, and then
@@ -191,7 +189,7 @@ export class Balancer {
     if (statuses.length < members.length) return 'waiting until all nodes respond';
     if (directory.commandLevel < SCALING_LEVEL) return 'waiting until all nodes are upgraded';
     // A move takes the later time of its two groups, which would expire the data of the other one.
-    const latestMs = this.options.time.nowMs() + LOG_AHEAD_MS;
+    const latestMs = this.options.time.nowMs() + TIME_GAP_MS;
     const ahead = statuses.flatMap(({ replicas }) => replicas).find(({ timeMs = 0 }) => timeMs > latestMs);
     if (ahead) return `waiting while the time of group ${ahead.group} is ahead of the clock`;
     const [unsettled] = directory.unsettled();

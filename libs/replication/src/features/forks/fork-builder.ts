@@ -6,11 +6,12 @@ import {
   type OperationResult,
   StateError,
 } from '#contracts';
-import { type Digest, NO_USAGE } from '#state-machine';
+import { type Digest, entryExpires, NO_USAGE } from '#state-machine';
 import type { Random } from '../../ports';
 import { FORK_RECORDS_LEVEL } from '../../protocol/levels';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import { exceededResource, quotaExceeded } from '../quotas/quota';
+import { type ExpiringDataOptions, refuseTimeGap } from './expiring-data';
 import { type ForkKeys, forkKeys, randomId } from './fork-keys';
 import type { Forked, ForkRequest, StepTimeout } from './fork-operations';
 import { type DefaultSettings, inheritedSettings } from './inherited-settings';
@@ -18,7 +19,7 @@ import { PastReads } from './past-reads';
 import { refuseLeavingPin } from './pinned-data';
 import type { Router } from '../../cluster/router';
 
-export interface ForksOptions extends DefaultSettings {
+export interface ForksOptions extends DefaultSettings, ExpiringDataOptions {
   readonly router: Pick<Router, 'commandLevel' | 'read' | 'write'>;
   readonly namespaces: NamespaceOperations;
   readonly random: Random;
@@ -102,6 +103,7 @@ export class ForkBuilder {
     const draft = { number, id };
     let cursor: string | undefined;
     let piece = 0;
+    let expires = false;
     do {
       const page = await retried(() => this.reads.read({ kind: 'copy', cursor, ...source }, 'page'));
       // An operator may pin the origin during the copy.
@@ -109,8 +111,10 @@ export class ForkBuilder {
         throw new StateError('not_ready', 'The region pin of the namespace has changed; try again.');
       const added = await this.step(to, { action: 'add', draft, piece: piece++ }, page.objects);
       this.refuseOverQuota(to, resultOf('draft', added).copied);
+      expires ||= page.objects.some(entryExpires);
       cursor = page.nextCursor;
     } while (cursor !== undefined);
+    if (expires) await refuseTimeGap(this.options, source.ns, to);
     const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
     return resultOf('forked', await this.step(to, last)).origin;
   }

@@ -27,14 +27,15 @@ export interface PlannedMerge {
 
 /**
  * Plans a three-way merge. The base is the fork itself at its creation or last merge, so only the fork needs its history.
- * The operations are conditional on the versions that were compared. `deletes` is set if the merge needs that permission.
+ * The operations are conditional on the versions that were compared. `deletes` is set if the merge needs that permission,
+ * and `expires` if a changed object has a time to live.
  * Until the cluster `copies`, a merge that has streams or times of expiry to keep must wait.
  */
 export async function planMerge(
   reads: PastReads,
   request: MergeRequest,
   copies: boolean,
-): Promise<PlannedMerge & { readonly deletes: boolean }> {
+): Promise<PlannedMerge & { readonly deletes: boolean; readonly expires: boolean }> {
   const { ns, from } = request;
   // Read first, so that the fork's position is not older than its last merge.
   const [link] = (await reads.read({ kind: 'forks', ns, from, limit: 1 }, 'forks')).forks;
@@ -62,9 +63,9 @@ export async function planMerge(
       plan.addStream(change);
   } else if ((await reads.read({ kind: 'streams', ns: from, limit: 1 }, 'streams')).ids.length > 0)
     throw upgradePending();
-  const { counts, conflicts, deletes } = plan;
+  const { counts, conflicts, deletes, expires } = plan;
   const merge = { link, seq: newest.seq, counts, ...(copies && { streams: plan.streams }) };
-  if (conflicts.length === 0) return { operations: plan.operations(copies), merge, deletes };
+  if (conflicts.length === 0) return { operations: plan.operations(copies), merge, deletes, expires };
   throw new StateError(
     'merge_conflict',
     `Both namespaces changed the same objects or streams (${counts.conflicts}); nothing was merged. Make them equal, or set on_conflict to ours or theirs.`,
@@ -108,6 +109,7 @@ async function compareAll(reads: PastReads, plan: MergePlan, changes: readonly D
 class MergePlan {
   readonly streams = { compared: [] as ComparedStream[], operations: [] as StreamOperation[] };
   deletes = false;
+  expires = false;
   readonly counts = { added: 0, changed: 0, removed: 0, conflicts: 0 };
   /** Only with `fail`. */
   readonly conflicts: NonNullable<ErrorExtras['conflicts']>[number][] = [];
@@ -124,10 +126,12 @@ class MergePlan {
   ) {}
 
   compare({ id, before: base, after: theirs }: Difference, ours: Uint8Array): void {
-    if (expiryOf(theirs) <= this.nowMs) return;
+    const expiryMs = expiryOf(theirs);
+    this.expires ||= expiryMs < Infinity;
+    if (expiryMs <= this.nowMs) return;
     if (hasSameContent(ours, theirs)) {
       // Objects that expire together rely on the renewals of the fork.
-      if (expiryOf(theirs) > expiryOf(ours)) this.add(id, ours, theirs);
+      if (expiryMs > expiryOf(ours)) this.add(id, ours, theirs);
       return;
     }
     if (isCompactedVersion(base)) throw compacted({ first_available: this.firstAvailable });
@@ -144,7 +148,7 @@ class MergePlan {
       if (this.request.onConflict !== 'theirs' || (isRenewal && ours.length > 0)) return;
     }
     // A time to live eventually deletes the object that it replaces.
-    this.deletes ||= theirs.length === 0 || (ours.length > 0 && expiryOf(theirs) < Infinity);
+    this.deletes ||= theirs.length === 0 || (ours.length > 0 && expiryMs < Infinity);
     this.add(id, ours, theirs);
   }
 

@@ -1,4 +1,5 @@
 import { type CommandOutcome, COPIES_LEVEL, StateError } from '#contracts';
+import { refuseTimeGap } from './expiring-data';
 import { type ForksOptions, isTransient } from './fork-builder';
 import type { MergeRequest, StepTimeout } from './fork-operations';
 import { type PlannedMerge, planMerge } from './merge-plan';
@@ -34,14 +35,16 @@ export async function merge(
 }
 
 async function permittedPlan(
-  { router, namespaces }: ForksOptions,
+  options: ForksOptions,
   request: MergeRequest,
   timeout: StepTimeout,
 ): Promise<PlannedMerge> {
+  const { router, namespaces } = options;
   await refuseLeavingPin(namespaces, request.from, request.ns);
   const reads = new PastReads(router, { consistency: { kind: 'linearizable' }, ...timeout });
-  const { deletes, ...plan } = await planMerge(reads, request, router.commandLevel >= COPIES_LEVEL);
+  const { deletes, expires, ...plan } = await planMerge(reads, request, router.commandLevel >= COPIES_LEVEL);
   if (deletes) request.authorizeDeletion(request.ns);
+  if (expires) await refuseTimeGap(options, request.from, request.ns);
   return plan;
 }
 

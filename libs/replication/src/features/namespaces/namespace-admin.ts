@@ -18,7 +18,8 @@ import {
   NO_SETTINGS,
 } from '../../cluster/documents';
 import { withScrubbing } from '../../cluster/earlier-groups';
-import { cannotBegin } from '../../cluster/groups-in-use';
+import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
+import { cannotBegin, isServing } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
@@ -26,23 +27,18 @@ import type { Routing } from '../../cluster/routing';
 import { onePerNode } from '../../cluster/shards';
 import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
-import type { Driver } from '../../group/driver';
 import type { Clock, Network } from '../../ports';
 import { REGIONS_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
-import type { NodeStatus } from '../../protocol/node-status';
 import type { NamespaceMover } from '../moves/namespace-mover';
 import type { NamespaceOperations, NamespaceView } from './namespace-operations';
 
-export interface NamespaceAdminOptions {
+export interface NamespaceAdminOptions extends GroupTimes {
   readonly member: MemberId;
-  readonly driver: Driver;
   readonly directory: Directory;
   readonly routing: Pick<Routing, 'groupOf'>;
   readonly writer: MetaWriter;
   readonly network: Pick<Network, 'connected'>;
   readonly clock: Clock;
-  /** Returns the status of all nodes that respond. */
-  readonly gather: () => Promise<readonly NodeStatus[]>;
   readonly cancelMove: NamespaceMover['cancel'];
 }
 
@@ -225,6 +221,10 @@ export class NamespaceAdmin implements NamespaceOperations {
         { retry_after: 1 },
       );
     }
+    // A move gives the target the later time of the two groups. Only a target without namespaces loses nothing by that.
+    const aheadMs = await timeAheadMs(this.options, group, document.group);
+    if (aheadMs > 0 || (aheadMs < 0 && isServing(group, this.options.directory)))
+      throw timeGap(aheadMs, group, document.group);
     const target = document.movingTo === undefined ? undefined : groups.get(document.movingTo);
     const isOnItsWay = target !== undefined && target.group !== group && !cannotBegin(target, nodes);
     if (known !== undefined && isOnItsWay) document = await this.options.cancelMove(known);

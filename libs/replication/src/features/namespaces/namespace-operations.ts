@@ -31,7 +31,7 @@ export interface NamespaceOperations {
    * Replaces the settings of a namespace. Resolves once the namespace is in the requested placement and all live nodes
    * have the settings, or after a timeout with `movingTo` set: the move then continues. Rejects with `invalid_request`,
    * `conflict` (the namespace was just handed over to another placement, or is still being erased in the requested
-   * one), `not_ready` (no node in its regions is connected), `no_leader` or `timeout`.
+   * one, or the times of the two groups differ), `not_ready` (no node in its regions is connected), `no_leader` or `timeout`.
    */
   set(ns: string, settings: NamespaceSettings): Promise<NamespaceView>;
   /** Replaces only the search settings of a namespace. Rejects as {@link set} does. */
