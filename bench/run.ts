@@ -3,9 +3,12 @@ import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { failoverBench } from './cluster/failover';
+import { largeBench } from './cluster/large-bench';
 import { moveBench } from './cluster/move-bench';
 import { consoleBench } from './console';
 import { conversationsBench } from './conversations';
+import { failuresBench } from './failures/failures-bench';
+import { FAULTS } from './failures/faults';
 import { forksBench } from './forks';
 import { nodeBench } from './many-objects';
 import { langgraphBench, runsBench } from './python';
@@ -62,6 +65,16 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   cluster: {
     about: 'the pause of writes after the leader of three nodes is killed, compared with etcd',
     run: failoverBench,
+  },
+  failures: {
+    about:
+      'the time until puts, gets and watches are normal while one node of three is sick, compared with etcd',
+    seconds: 21,
+    run: failuresBench,
+  },
+  large: {
+    about: 'three nodes with 50000 objects of 10 kB: storing, a new node, a snapshot and its restore',
+    run: ({ objects = 50_000, print }) => largeBench(objects, print),
   },
   scale: {
     about: '1, 3 and 5 nodes with 1, 2 and 4 shards',
@@ -129,13 +142,16 @@ ${Object.entries(BENCHES)
   .join('\n')}
 
   --rounds N    rounds of each comparison (default 3)
-  --seconds N   seconds of each run (default 5; sdk: 3; scale: 2)
+  --seconds N   seconds of each run (default 5; sdk: 3; scale: 2; failures: 21)
   --objects N   number of objects to store first, in benchmarks that do so
 
 Options of scale:
   --rows A,B        only these rows, for example 1x1,3x1
   --connections N   connections in total (default ${CONNECTIONS})
   --full            also compares a node with a million objects to one with few
+
+Options of failures:
+  --rows A,B        only these of ${Object.keys(FAULTS).join(', ')}
 
 Options of stalls:
   --rows A,B        only these of tags, objects, large, json, operands, streams, calls

@@ -47,7 +47,7 @@ async function takeIdle(server: Program, print: (line: string) => void): Promise
   const beforeMib = residentMib(server);
   let peakMib = beforeMib;
   const sampling = setInterval(() => (peakMib = Math.max(peakMib, residentMib(server))), SAMPLE_MS);
-  const { seconds, bytes } = await take(server);
+  const { seconds, bytes } = await takeSnapshot(server);
   clearInterval(sampling);
   print(
     `snapshot, idle            ${seconds.toFixed(1)} s (goal < 60), ${(bytes / 1_000_000).toFixed(0)} MB, ` +
@@ -64,7 +64,7 @@ async function takeUnderLoad(server: Program, print: (line: string) => void): Pr
   const before = await loadWhile(run, (nowMs) => nowMs < endMs);
   let isTaken = false;
   const load = loadWhile(run, () => !isTaken);
-  const taken = await take(server).finally(() => (isTaken = true));
+  const taken = await takeSnapshot(server).finally(() => (isTaken = true));
   const during = await load;
   const p95 = ({ latency }: LoadResult): number => latency.p95;
   print(row('PUT before', [before]));
@@ -76,7 +76,7 @@ async function takeUnderLoad(server: Program, print: (line: string) => void): Pr
   return taken.snapshotId;
 }
 
-async function take(
+export async function takeSnapshot(
   server: Program,
 ): Promise<{ readonly snapshotId: string; readonly seconds: number; readonly bytes: number }> {
   const startMs = performance.now();
@@ -128,7 +128,7 @@ interface CommandResult {
 }
 
 /** Runs `agentstate` and waits for its end; throws if it fails. */
-async function runCommand(args: readonly string[]): Promise<CommandResult> {
+export async function runCommand(args: readonly string[]): Promise<CommandResult> {
   const startMs = performance.now();
   const child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
   let out = '';

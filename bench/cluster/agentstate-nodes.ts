@@ -4,10 +4,12 @@ import { freePorts } from '../../tools/launcher/free-ports';
 import type { Program } from '../../tools/launcher/program';
 import { ServerProcess } from '../../tools/launcher/server-process';
 import { putObject } from '../workload';
-import { agreedLeader, type ThreeNodes } from './three-nodes';
+import { type Advertise, agreedLeader, type ThreeNodes } from './three-nodes';
 
 /** The group that holds the namespace of the workload. */
 const GROUP = 1;
+/** A node with an empty disk may have to copy gigabytes first. */
+const START_DEADLINE_MS = 900_000;
 
 interface ClusterView {
   readonly groups: readonly { readonly group_id: number; readonly leader: string | null }[];
@@ -18,14 +20,19 @@ export async function agentstateNodes(
   folder: string,
   environment: NodeJS.ProcessEnv = {},
   count = 3,
+  { advertise, regions }: { readonly advertise?: Advertise; readonly regions?: readonly string[] } = {},
 ): Promise<ThreeNodes> {
   const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`);
   const peerPorts = await freePorts(count);
-  const members = names.map((name, at) => `${name}=127.0.0.1:${peerPorts[at]}@local`).join(',');
+  const dialed = advertise ? await Promise.all(peerPorts.map(advertise)) : peerPorts;
+  const members = names
+    .map((name, at) => `${name}=127.0.0.1:${dialed[at]}@${regions?.[at] ?? 'local'}`)
+    .join(',');
   const secret = randomBytes(32).toString('base64');
   const start = (at: number): Promise<Program> =>
     ServerProcess.start({
       dataDir: path.join(folder, names[at] ?? ''),
+      deadlineMs: START_DEADLINE_MS,
       environment: {
         NODE_ID: names[at],
         PEER_HOST: '127.0.0.1',

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { freePorts } from '../../tools/launcher/free-ports';
 import { Program } from '../../tools/launcher/program';
 import { requestBody, type LoadRequest } from '../workload';
-import { agreedLeader, type ThreeNodes } from './three-nodes';
+import { type Advertise, agreedLeader, type ThreeNodes } from './three-nodes';
 
 /** Returns the installed version of etcd, or `undefined`. */
 export function etcdVersion(): string | undefined {
@@ -22,11 +22,12 @@ const put = (key: number): LoadRequest => ({
 });
 
 /** Starts three etcd nodes with default settings (heartbeat 100 ms, election 1 s) and their data under `folder`. */
-export async function etcdNodes(folder: string): Promise<ThreeNodes> {
+export async function etcdNodes(folder: string, advertise?: Advertise): Promise<ThreeNodes> {
   const ports = await freePorts(6);
   const names = ['etcd-1', 'etcd-2', 'etcd-3'];
   const clientPort = (at: number): number => ports[at] ?? NaN;
-  const peerUrl = (at: number): string => `http://127.0.0.1:${ports[at + 3]}`;
+  const dialed = advertise ? await Promise.all(ports.slice(3).map(advertise)) : ports.slice(3);
+  const peerUrl = (at: number): string => `http://127.0.0.1:${dialed[at]}`;
   const members = names.map((name, at) => `${name}=${peerUrl(at)}`).join(',');
   const start = (at: number): Promise<Program> => {
     const port = clientPort(at);
@@ -37,7 +38,7 @@ export async function etcdNodes(folder: string): Promise<ThreeNodes> {
       'data-dir': path.join(folder, name),
       'listen-client-urls': url,
       'advertise-client-urls': url,
-      'listen-peer-urls': peerUrl(at),
+      'listen-peer-urls': `http://127.0.0.1:${ports[at + 3]}`,
       'initial-advertise-peer-urls': peerUrl(at),
       'initial-cluster': members,
       'initial-cluster-state': 'new',

@@ -13,6 +13,12 @@ export interface ThreeNodes {
   kill(): Promise<void>;
 }
 
+/** Returns the port that peers dial to reach the port of the node with the index `at`. */
+export type Advertise = (port: number, at: number) => Promise<number>;
+
+export const urlsOf = ({ nodes }: ThreeNodes): string[] =>
+  nodes.map(({ port }) => `http://127.0.0.1:${port}`);
+
 const POLL_MS = 50;
 
 /** Queries all nodes until they report the same leader. */

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { Client, type PutObject } from '#client';
-import type { ThreeNodes } from '../cluster/three-nodes';
+import { type ThreeNodes, urlsOf } from '../cluster/three-nodes';
 import { Latencies } from '../percentiles';
 import { BODY_BYTES, CONNECTIONS, KEYS, NAMESPACE, requestBody } from '../workload';
 
@@ -35,13 +35,14 @@ export interface LoadClient {
 interface Etcd3 {
   put(key: string): { value(text: string): { exec(): Promise<unknown> } };
   get(key: string): { json(): Promise<unknown> };
+  watch(): { prefix(prefix: string): { watcher(): NodeJS.EventEmitter } };
   close(): void;
 }
+export type Etcd3Class = new (options: { readonly hosts: string | string[] }) => Etcd3;
 
 const run = promisify(execFile);
 const OBJECT = JSON.parse(requestBody(0)) as PutObject;
 const keysOf = (operation: Operation): number => (operation === 'put' ? KEYS : READ_KEYS);
-const urlsOf = ({ nodes }: ThreeNodes): string[] => nodes.map(({ port }) => `http://127.0.0.1:${port}`);
 /** etcd is fastest at its leader. */
 const leaderOf = async (cluster: ThreeNodes): Promise<string> =>
   urlsOf(cluster)[await cluster.leader()] ?? '';
@@ -53,7 +54,7 @@ export function sdkClient(cluster: ThreeNodes): LoadClient {
   return { name: 'AgentState, TypeScript SDK', cluster, run: runnerOf(calls) };
 }
 
-export async function etcdNodeClient(cluster: ThreeNodes, folder: string): Promise<LoadClient> {
+export async function installEtcd3(folder: string): Promise<Etcd3Class> {
   await run('npm', [
     'install',
     '--no-audit',
@@ -63,10 +64,12 @@ export async function etcdNodeClient(cluster: ThreeNodes, folder: string): Promi
     folder,
     ETCD_NODE_CLIENT,
   ]);
-  const library = createRequire(path.join(folder, 'main.js'))('etcd3') as {
-    Etcd3: new (options: object) => Etcd3;
-  };
-  const client = new library.Etcd3({ hosts: await leaderOf(cluster) });
+  return (createRequire(path.join(folder, 'main.js'))('etcd3') as { Etcd3: Etcd3Class }).Etcd3;
+}
+
+export async function etcdNodeClient(cluster: ThreeNodes, folder: string): Promise<LoadClient> {
+  const Etcd3 = await installEtcd3(folder);
+  const client = new Etcd3({ hosts: await leaderOf(cluster) });
   const calls = {
     put: (id: string) => client.put(id).value(JSON.stringify(OBJECT)).exec(),
     get: (id: string) => client.get(id).json(),
