@@ -21,9 +21,9 @@ export interface ConnectionEvents {
  * return. Each node dials every peer for the traffic it initiates, so the nodes never negotiate which link survives.
  *
  * Both sides count ping intervals without progress. They count intervals and not elapsed time, so that a process that
- * was suspended does not blame its peers. Any received byte is progress. On connections for large transfers a response
- * may be queued behind much data, so bytes accepted by the kernel are progress too. On `messages` they are not, because
- * a link that loses heartbeats must be detected quickly.
+ * was suspended does not blame its peers. Any received byte is progress. Pings may wait behind much data, so an
+ * acceptor that has received only other bytes sends a pong by itself. Acceptors of 0.2 don't, so on connections for large
+ * transfers, bytes accepted by the kernel are progress too.
  */
 export class Connection implements FrameSocketOwner {
   private readonly requests: RequestTable;
@@ -32,6 +32,7 @@ export class Connection implements FrameSocketOwner {
   private receivedBytes = 0;
   private writtenBytes = 0;
   private pingId = 0;
+  private wasPinged = false;
   private pingSentMs = 0;
   private inboundRequests = 0;
   private inboundRequestBytes = 0;
@@ -54,6 +55,11 @@ export class Connection implements FrameSocketOwner {
     frames.socket.setKeepAlive(true, limits.silenceTimeoutMs);
     this.cancelTick = clock.after(limits.pingIntervalMs, () => this.tick());
     this.ping();
+  }
+
+  /** Bytes that the kernel has not accepted yet. */
+  get queuedBytes(): number {
+    return this.frames.queue.bytes;
   }
 
   /** Returns false if the message was dropped: the queue is full, the body too large or the connection closed. */
@@ -89,7 +95,7 @@ export class Connection implements FrameSocketOwner {
 
   onFrame(type: number, kind: number, correlation: number, body: Buffer): void {
     if (this.closed) return;
-    if (type === FrameType.ping) this.push(FrameType.pong, 0, correlation, [], 0);
+    if (type === FrameType.ping) this.pong(correlation);
     else if (type === FrameType.pong) this.onPong(correlation);
     else if (type === FrameType.refusal) this.destroy('the peer ended the connection');
     else if (this.role === 'acceptor' && type === FrameType.message) this.onMessage(kind, body);
@@ -197,6 +203,8 @@ export class Connection implements FrameSocketOwner {
     }
     this.cancelTick = this.context.clock.after(this.context.limits.pingIntervalMs, () => this.tick());
     this.ping();
+    if (this.role === 'acceptor' && this.silentTicks === 0 && !this.wasPinged) this.pong(0);
+    this.wasPinged = false;
   }
 
   private hasProgressed(): boolean {
@@ -214,6 +222,11 @@ export class Connection implements FrameSocketOwner {
     this.pingId = (this.pingId + 1) >>> 0;
     this.pingSentMs = this.context.clock.monotonicMs();
     this.push(FrameType.ping, 0, this.pingId, [], 0);
+  }
+
+  private pong(correlation: number): void {
+    this.wasPinged = true;
+    this.push(FrameType.pong, 0, correlation, [], 0);
   }
 
   private onPong(correlation: number): void {

@@ -1,8 +1,10 @@
 import { memberId } from '#contracts';
+import type { Lane } from '#replication';
 import { SimClock } from '#testkit';
 
 import { LinkProxy } from '../testing/link-proxy';
 import { TestNode, until } from '../testing/test-node';
+import { FRAME_HEADER_BYTES, FrameType, writeDetachedHead } from './frame';
 import type { TransportOptions } from './options';
 
 // Goal: both ends detect a silently dead link, and never close a live one.
@@ -87,6 +89,31 @@ describe('liveness', () => {
       return two.faults.length === 2;
     });
     expect(two.faults).toEqual(['silent', 'silent']);
+  });
+
+  test('a link stays open while its pings wait behind a large frame', async () => {
+    const clock = new SimClock();
+    const received = { one: 0, two: 0 };
+    const counting = (node: keyof typeof received): Partial<TransportOptions> => ({
+      clock,
+      observer: { onBytes: (direction, bytes) => void (received[node] += direction === 'in' ? bytes : 0) },
+    });
+    const [one] = await startPair(counting('one'), counting('two'));
+    await until('both lanes', () => one.transport.hasBulkRoom(memberId(2)));
+    const echo = (lane: Lane) => one.transport.request(memberId(2), 1, Buffer.of(1), { timeoutMs: 1, lane });
+    await Promise.all([echo('messages'), echo('bulk')]);
+    proxy.holdDialer();
+    clock.advance(INTERVAL_MS);
+    const head = Buffer.alloc(FRAME_HEADER_BYTES);
+    writeDetachedHead(head, 0, { type: FrameType.message, kind: 1, correlation: 0 }, [Buffer.alloc(99)], 99);
+    for (const bytes of [head, ...Array.from({ length: 8 }, () => Buffer.of(0))]) {
+      const before = { ...received };
+      proxy.inject(bytes);
+      await until('the next bytes', () => received.two === before.two + 2 * bytes.length);
+      clock.advance(INTERVAL_MS);
+      await until('two pongs', () => received.one === before.one + 2 * FRAME_HEADER_BYTES);
+    }
+    expect(one.transport.connected(memberId(2))).toBe(true);
   });
 
   test('a restarted peer replaces its old connection before that one times out', async () => {

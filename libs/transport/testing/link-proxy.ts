@@ -28,6 +28,11 @@ export class LinkProxy {
     for (const socket of this.sockets) socket.pause();
   }
 
+  /** Stops reading from the dialer only, as if its frames waited behind much data. */
+  holdDialer(): void {
+    for (const socket of this.sockets) if (!this.outgoing.has(socket)) socket.pause();
+  }
+
   thaw(): void {
     this.frozen = false;
     for (const socket of this.sockets) socket.resume();
