@@ -104,9 +104,14 @@ export class SnapshotReceiver {
     const joiner = new RowJoiner();
     let chunk = await this.chunk(group, from, 0, 0);
     for (;;) {
-      into.write({ puts: joiner.join(chunk.rows), deletes: [] });
-      if (chunk.totalRows !== undefined) break;
-      chunk = await this.chunk(group, from, chunk.transfer, chunk.sequence + 1);
+      // The sender reads the next chunk while this one is stored.
+      const { rows, totalRows, transfer, sequence } = chunk;
+      const next = totalRows === undefined ? this.chunk(group, from, transfer, sequence + 1) : undefined;
+      next?.catch(() => undefined);
+      this.options.network.flush?.();
+      into.write({ puts: joiner.join(rows), deletes: [] });
+      if (next === undefined) break;
+      chunk = await next;
     }
     if (chunk.totalRows !== joiner.count) {
       throw new Error(`incomplete snapshot: received ${joiner.count} of ${chunk.totalRows} rows`);
