@@ -160,6 +160,11 @@ export class RawNode {
     appliedTo(this.core, index);
   }
 
+  /** Whether the appends to `member` belong on the connection for backlogs, where they delay no heartbeat. */
+  hasBacklog(member: MemberId): boolean {
+    return this.core.tracker.progress.get(member)?.hasBacklog === true;
+  }
+
   /** Must be called when the transport failed to deliver to `member`. */
   reportUnreachable(member: MemberId): void {
     reportUnreachable(this.core, member);

@@ -64,15 +64,13 @@ function sendPending(core: Core, member: MemberId, progress: Progress): void {
 function sendAppend(core: Core, to: MemberId, progress: Progress, evenEmpty: boolean): boolean {
   if (progress.isPaused()) return false;
   const { log } = core;
-  const lastIndex = log.lastIndex;
-  const hasEntries = progress.next <= lastIndex && progress.mayCarryEntries();
+  const hasEntries = progress.next <= log.lastIndex && progress.mayCarryEntries();
   if (!hasEntries && !evenEmpty) return false;
   const previous = (progress.next - 1) as LogIndex;
   const previousTerm = log.term(previous);
   if (previousTerm === undefined || progress.next < log.firstIndex) return sendSnapshot(core, to, progress);
-  const entries = hasEntries
-    ? log.entries(progress.next, (lastIndex + 1) as LogIndex, core.config.maxMessageBytes)
-    : NO_ENTRIES;
+  const entries = hasEntries ? nextEntries(core, to, progress) : NO_ENTRIES;
+  if (entries.length === 0 && !evenEmpty) return false;
   const append = core.draft(MessageType.append, to);
   append.index = previous;
   append.logTerm = previousTerm;
@@ -81,6 +79,15 @@ function sendAppend(core: Core, to: MemberId, progress: Progress, evenEmpty: boo
   core.send(append);
   progress.sentAppend(entries.length, entriesBytes(entries), log.committed);
   return true;
+}
+
+/** Returns the entries of the next append, or none if they must wait for their connection. */
+function nextEntries({ log, config }: Core, to: MemberId, progress: Progress): readonly LogEntry[] {
+  const hasRoom = (): boolean => !progress.hasBacklog || config.hasBacklogRoom?.(to) !== false;
+  if (!hasRoom()) return NO_ENTRIES;
+  const entries = log.entries(progress.next, (log.lastIndex + 1) as LogIndex, config.maxMessageBytes);
+  const hasLane = progress.chooseLane(entriesBytes(entries), config.maxDirectBytes ?? Infinity);
+  return hasLane && hasRoom() ? entries : NO_ENTRIES;
 }
 
 /** Handles an append on a follower (section 3.5). */
@@ -148,8 +155,7 @@ export function handleAppendResponse(core: Core, message: Message): void {
     // After any snapshot, replication continues from the log if the log still has the following entries.
     if (progress.match + 1 >= core.log.firstIndex) progress.becomeReplicate();
   } else {
-    progress.inflights.freeTo(message.index);
-    progress.resume();
+    progress.freeTo(message.index);
   }
   maybeCommit(core);
   if (progress.next <= core.log.lastIndex || progress.canAdvanceCommit(core.log.committed))

@@ -151,6 +151,11 @@ export class Progress {
   private flowPaused = false;
   /** Highest commit index sent; the follower may have missed it if the message was lost. */
   private sentCommit = 0;
+  /**
+   * The connection of the appends in flight. It only changes while there are none, because a follower rejects an append
+   * that has overtaken another one. While `draining`, a backlog waits for that moment.
+   */
+  private lane: 'direct' | 'draining' | 'backlog' = 'direct';
 
   constructor(options: ProgressOptions) {
     this.match = options.match;
@@ -168,6 +173,7 @@ export class Progress {
     copy.acknowledgedRound = this.acknowledgedRound;
     copy.flowPaused = this.flowPaused;
     copy.sentCommit = this.sentCommit;
+    copy.lane = this.lane;
     return copy;
   }
 
@@ -196,6 +202,7 @@ export class Progress {
     this.flowPaused = false;
     this.pendingSnapshot = 0 as LogIndex;
     this.inflights.reset();
+    this.lane = 'direct';
   }
 
   isPaused(): boolean {
@@ -212,7 +219,27 @@ export class Progress {
 
   /** A pipeline with a full window may still send an empty append after a heartbeat response. */
   mayCarryEntries(): boolean {
-    return this.state !== 'replicate' || !this.inflights.isFull();
+    return this.state !== 'replicate' || (!this.inflights.isFull() && this.lane !== 'draining');
+  }
+
+  get hasBacklog(): boolean {
+    return this.lane === 'backlog';
+  }
+
+  /** Chooses the connection for entries of this size. Returns false if they must wait. */
+  chooseLane(bytes: number, maxDirectBytes: number): boolean {
+    if (this.hasBacklog || this.inflights.bytes + bytes <= maxDirectBytes) return true;
+    // A probe is repeated after each heartbeat.
+    if (this.state !== 'replicate') return false;
+    this.lane = this.inflights.count === 0 ? 'backlog' : 'draining';
+    return this.hasBacklog;
+  }
+
+  /** Removes the appends up to an acknowledged index from the window. */
+  freeTo(index: LogIndex): void {
+    this.inflights.freeTo(index);
+    this.flowPaused = false;
+    if (this.inflights.count === 0) this.lane = 'direct';
   }
 
   /** Records a sent append with `entryCount` entries of `bytes` in total, and the commit index that it contained. */

@@ -157,6 +157,13 @@ export interface RaftConfig {
   readonly maxMessageBytes: number;
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
+  /**
+   * Appends share a connection with heartbeats up to this many bytes in flight to one follower. More are a backlog, which the
+   * host sends on another one; see `RawNode.hasBacklog`. Without it, there is no backlog.
+   */
+  readonly maxDirectBytes?: number;
+  /** Whether the connection for the backlog of a follower accepts more. */
+  readonly hasBacklogRoom?: (member: MemberId) => boolean;
   /** Above this limit a leader rejects proposals. One proposal is always accepted when none is pending. */
   readonly maxUncommittedBytes: number;
   /** Maximum size of committed entries in one `ready()`. */

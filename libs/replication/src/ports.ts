@@ -209,6 +209,8 @@ export type Lane = 'messages' | 'bulk';
 export interface Network {
   /** Queues one frame made of `parts`; returns `false` if it was dropped at once. Never blocks or throws. */
   send(to: MemberId, kind: number, parts: readonly Uint8Array[], lane?: Lane): boolean;
+  /** Whether the lane `bulk` to a peer is connected, and has little queued. */
+  hasBulkRoom?(to: MemberId): boolean;
   /** Sends the queued frames now. Otherwise they may wait until the caller's task ends. */
   flush?(): void;
   request(

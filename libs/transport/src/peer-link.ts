@@ -11,6 +11,7 @@ export class PeerLink {
   private failures = 0;
   private loggedReason: string | undefined;
   private stopped = false;
+  private isWaiting = false;
 
   constructor(
     private readonly context: TransportContext,
@@ -25,12 +26,20 @@ export class PeerLink {
   }
 
   start(): void {
+    this.isWaiting = false;
     const { host, port, member, name } = this.address;
     this.cancelPending = dial(
       this.context,
       { host, port, shard: shardOf(name), lane: this.lane, expected: member },
       (outcome) => this.onDialed(outcome),
     );
+  }
+
+  /** Ends the wait for the next attempt, because the peer is known to be reachable. */
+  hurry(): void {
+    if (!this.isWaiting || this.stopped) return;
+    this.cancelPending();
+    this.start();
   }
 
   /** Stops permanently. Queued frames are still sent. */
@@ -71,6 +80,7 @@ export class PeerLink {
     const { limits, clock, random } = this.context;
     const ceilingMs = Math.min(limits.backoffMaxMs, limits.backoffMinMs * 2 ** Math.min(this.failures, 30));
     this.failures++;
+    this.isWaiting = true;
     this.cancelPending = clock.after(1 + random.below(ceilingMs), () => this.start());
   }
 

@@ -29,6 +29,9 @@ import { shardMark } from './shard-mark';
 import { suspensionMeter } from './suspension';
 
 /** The system clocks, timers and event loop. */
+/** Enough to keep a link busy until the sender's next turn. */
+const BULK_QUEUE_BYTES = 2_097_152;
+
 export const SYSTEM_CLOCK: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => performance.now(),
@@ -151,6 +154,10 @@ class SocketTransport implements Transport {
     if (connection !== undefined) return connection.send(kind, parts);
     this.context.observer.onDropped?.(to, lane, 'not_connected');
     return false;
+  }
+
+  hasBulkRoom(to: MemberId): boolean {
+    return (this.links.bulk.get(to)?.connection?.queuedBytes ?? Infinity) < BULK_QUEUE_BYTES;
   }
 
   flush(): void {
@@ -283,7 +290,9 @@ class SocketTransport implements Transport {
     for (const peer of wanted.values()) {
       const link = new PeerLink(this.context, peer, lane, (connected) => {
         this.context.observer.onConnected?.(peer.member, lane, connected);
-        if (lane === 'messages') this.handlers?.onPeer(peer.member, connected);
+        if (lane !== 'messages') return;
+        if (connected) this.links.bulk.get(peer.member)?.hurry();
+        this.handlers?.onPeer(peer.member, connected);
       });
       links.set(peer.member, link);
       link.start();

@@ -249,6 +249,7 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
       maxMessageBytes: 1_048_576,
       maxInflightMessages: 256,
       maxInflightBytes: 16_777_216,
+      maxDirectBytes: 262_144,
       maxUncommittedBytes: uncommittedBytes,
       maxCommittedBytes: 262_144,
       preVote: true,

@@ -330,6 +330,11 @@ export class Replica {
     this.options.onWork(this);
   }
 
+  /** See {@link RawNode.hasBacklog}. */
+  hasBacklog(member: MemberId): boolean {
+    return this.raft.hasBacklog(member);
+  }
+
   /** See {@link RawNode.advanceTerm}. */
   advanceTerm(term: Term): void {
     this.raft.advanceTerm(term);

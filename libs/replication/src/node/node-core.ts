@@ -7,7 +7,7 @@ import {
   NO_MEMBER,
   StateError,
 } from '#contracts';
-import type { Message } from '#raft';
+import { type Message, MessageType } from '#raft';
 import { Admission } from '../admission/admission';
 import { ClusterAdmin } from '../cluster/cluster-admin';
 import { Directory } from '../cluster/directory';
@@ -243,7 +243,7 @@ export class NodeCore implements NodePart {
         clock,
         time,
         random,
-        raft,
+        raft: { ...raft, hasBacklogRoom: (member) => this.settings.network.hasBulkRoom?.(member) ?? true },
         digest,
         limits: replicaLimits,
         homeGroups: directory.homeGroups,
@@ -292,7 +292,9 @@ export class NodeCore implements NodePart {
       // Nothing of a pinned group leaves its regions, even if its configuration has members elsewhere.
       if (!this.context.regionPolicy.allows(replica.group, message.to)) continue;
       if (message.snapshot !== undefined) this.sender.offered(replica.group, message.to);
-      outbox.add(replica.group, message);
+      if (message.type === MessageType.append && replica.hasBacklog(message.to))
+        outbox.sendBacklog(replica.group, message);
+      else outbox.add(replica.group, message);
     }
   }
 

@@ -56,8 +56,8 @@ export function* readRaftFrame(
 }
 
 /**
- * A frame that has reached this size is sent at once. For a peer that is far behind, one turn produces a whole window
- * of appends, which is more than a link accepts in one frame. A single message exceeds this size by at most one entry.
+ * A frame that has reached this size is sent at once. With many groups, one turn may produce
+ * more than a link accepts in one frame. A single message exceeds this size by at most one entry.
  */
 const FULL_BYTES = 1_048_576;
 
@@ -77,6 +77,13 @@ export class Outbox {
     if (frame.bytes < FULL_BYTES) return;
     this.frames.delete(message.to);
     this.network.send(message.to, PeerKind.raft, frame.finish());
+  }
+
+  /** Sends an append on the lane `bulk`, so that it delays neither heartbeats nor other groups. */
+  sendBacklog(group: GroupId, message: Message): void {
+    const frame = new RaftFrame();
+    frame.add(group, message);
+    this.network.send(message.to, PeerKind.raft, frame.finish(), 'bulk');
   }
 
   flush(): void {

@@ -61,6 +61,7 @@ export function raftSettings(random: SeededStream): Omit<RaftConfig, 'id' | 'ran
     maxMessageBytes: 1_024,
     maxInflightMessages: 8,
     maxInflightBytes: 8_192,
+    maxDirectBytes: 900,
     maxUncommittedBytes: 16_384,
     maxCommittedBytes: 2_048,
     preVote: !random.chance(0.1),
