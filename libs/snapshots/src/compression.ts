@@ -16,6 +16,21 @@ export const POOL_COMPRESSION: Compression = {
     }),
 };
 
+/** Most bytes of a block without compression (RFC 1951, section 3.2.4). */
+const STORED_BLOCK_BYTES = 65_535;
+
+/** Returns the bytes as raw DEFLATE without compression. zlib's level 0 would set up a compressor for each call. */
+export function withoutCompression(bytes: Uint8Array): Uint8Array {
+  const blocks: Uint8Array[] = [];
+  for (let at = 0, isLast = false; !isLast; at += STORED_BLOCK_BYTES) {
+    const block = bytes.subarray(at, at + STORED_BLOCK_BYTES);
+    const { length } = block;
+    isLast = at + length === bytes.length;
+    blocks.push(Uint8Array.of(Number(isLast), length, length >> 8, ~length, ~length >> 8), block);
+  }
+  return Buffer.concat(blocks);
+}
+
 /** Throws unless the bytes inflate to exactly `rawBytes`. */
 export function inflate(stored: Uint8Array, rawBytes: number): Uint8Array {
   const raw = inflateRawSync(stored, { maxOutputLength: Math.max(1, rawBytes) });

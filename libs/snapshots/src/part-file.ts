@@ -1,11 +1,18 @@
 import type { PartWriter, SnapshotPart } from '#replication';
 import type { StatePiece } from '#state-machine';
-import type { Compression } from './compression';
+import { type Compression, withoutCompression } from './compression';
 import { BlockKind, encodeBlockHeader, encodePreamble, encodeTrailer } from './part-format';
 import { completed, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
 
 /** Bytes between two syncs, so that a sync of the log never queues behind a whole snapshot. */
 const SYNC_EVERY_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Random text, such as an image in base64, shrinks by only a quarter, and that takes most of the time of a snapshot. After a
+ * piece that keeps more than this share of its size, some pieces are stored as they are.
+ */
+const POOR_RATIO = 0.7;
+const UNCOMPRESSED_PIECES = 32;
 
 export interface PartFileOptions {
   readonly disk: SnapshotDisk;
@@ -24,6 +31,7 @@ export class PartFile implements PartWriter {
   private syncedTo = 0;
   private pending: Promise<void> = Promise.resolve();
   private isOpen = true;
+  private piecesToStore = 0;
 
   /** Throws when the file exists or cannot be created. */
   constructor(private readonly options: PartFileOptions) {
@@ -32,7 +40,7 @@ export class PartFile implements PartWriter {
 
   async write(piece: StatePiece): Promise<void> {
     const before = this.pending;
-    const compressed = this.options.compression.deflate(piece.bytes);
+    const compressed = this.compress(piece.bytes);
     this.pending = before.then(async () => {
       const stored = await compressed;
       const header = {
@@ -68,6 +76,13 @@ export class PartFile implements PartWriter {
     this.isOpen = false;
     await this.pending.catch(() => undefined);
     this.file.close();
+  }
+
+  private async compress(bytes: Uint8Array): Promise<Uint8Array> {
+    if (this.piecesToStore-- > 0) return withoutCompression(bytes);
+    const stored = await this.options.compression.deflate(bytes);
+    if (stored.length > POOR_RATIO * bytes.length) this.piecesToStore = UNCOMPRESSED_PIECES;
+    return stored;
   }
 
   private async append(parts: readonly Uint8Array[]): Promise<void> {
