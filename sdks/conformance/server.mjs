@@ -2,6 +2,7 @@
 // requests and their differences from the script. README.md describes the format.
 //
 // It prints one line, {"control": "http://127.0.0.1:port"}, and exits when its standard input closes.
+import { EventEmitter, once } from 'node:events';
 import http from 'node:http';
 import { CALLS_TYPE, resultsText } from './calls.mjs';
 import { mismatch } from './expectations.mjs';
@@ -10,6 +11,7 @@ import { FaultyStream } from './stream-model.mjs';
 const FLOOD = Buffer.alloc(64 * 1024, 'x');
 const NAMESPACE = 'agent://demo';
 const TIME = '2026-11-23T09:00:00.000Z';
+const PROBES = new Set(['/health', '/ready']);
 const scripts = new Map();
 
 /** Listens on a free loopback port. */
@@ -30,9 +32,12 @@ async function bodyOf(request) {
 
 /** A running script: its servers, its next step and its report. */
 class Script {
-  constructor({ servers = 1, down = [], steps = [], faulty_stream: seed }) {
+  constructor({ servers = 1, down = [], not_ready: notReady = [], steps = [], faulty_stream: seed }) {
     this.count = servers;
     this.down = new Set(down);
+    this.notReady = new Set(notReady);
+    this.frozen = new Set();
+    this.probes = new EventEmitter();
     this.steps = steps;
     this.faultyStream = seed === undefined ? undefined : new FaultyStream(seed);
     this.next = 0;
@@ -69,6 +74,7 @@ class Script {
   async handle(at, request, response) {
     const content = await bodyOf(request);
     const { method, url, headers } = request;
+    if (PROBES.has(url)) return this.probe(at, url, response);
     const seen = { server: at, method, url, headers, body: content.toString('utf8') };
     this.requests.push(seen);
     if (this.faultyStream) {
@@ -91,7 +97,17 @@ class Script {
       response.end(JSON.stringify({ status: 400, code: 'invalid_request', detail: `scripted: ${problem}` }));
       return;
     }
-    await this.respond(step.answer ?? { object: {} }, request, response);
+    const answer = step.answer ?? { object: {} };
+    if (answer.freezes) this.frozen.add(at);
+    for (let count = 0; count < (answer.after_probes ?? 0); count++) await once(this.probes, `${at} /health`);
+    await this.respond(answer, request, response);
+  }
+
+  /** Probes are no steps, because their number depends on time. */
+  probe(at, url, response) {
+    if (this.frozen.has(at)) return;
+    response.writeHead(url === '/ready' && this.notReady.has(at) ? 503 : 200).end();
+    this.probes.emit(`${at} ${url}`);
   }
 
   async respond(answer, request, response) {

@@ -216,6 +216,19 @@ export class ResyncRequired extends AgentStateError {
   }
 }
 
+const TOKEN_FAILURES = new WeakSet<object>();
+
+/** Marks an error of the program's token function. Calls throw it unchanged. */
+export function tokenFailure(thrown: unknown): unknown {
+  const isObject = typeof thrown === 'object' && thrown !== null;
+  const error = isObject ? thrown : new Error('the token function failed', { cause: thrown });
+  TOKEN_FAILURES.add(error);
+  return error;
+}
+
+/** Whether the program's token function has thrown the error. */
+export const isTokenFailure = (error: unknown): error is Error => TOKEN_FAILURES.has(error as object);
+
 type ApiErrorClass = new (problem: Problem) => ApiError;
 
 const BY_CODE: Readonly<Record<string, ApiErrorClass>> = {

@@ -3,6 +3,7 @@ import { checkDeletion, checkFilter, checkOperations, checkReadFilter } from './
 import {
   CHECK_ENDPOINT,
   ConfigurationError,
+  ConflictError,
   LeaseHeldError,
   PayloadTooLargeError,
   ProtocolError,
@@ -55,6 +56,7 @@ import {
   type Timeline,
 } from './time.js';
 import type { JsonAnswer, Sender } from './transport/sender.js';
+import type { OutgoingRequest } from './transport/transport.js';
 import { reasonOf, unlessAborted, wait } from './transport/waiting.js';
 import type { AppendWindow } from './streams/append-window.js';
 import { Stream, type StreamOptions } from './streams/stream.js';
@@ -63,7 +65,14 @@ import type { BookmarkEvent, ChangeEvent, ResyncEvent } from './watch/events.js'
 import type { WatchOptions } from './watch/options.js';
 import type { SharedConnection } from './watch/shared.js';
 import { type VersionSource, Watch } from './watch/watch.js';
-import { type Claimed, type ClaimOptions, work, type WorkHandler, type WorkOptions } from './work.js';
+import {
+  type Claimed,
+  type ClaimOptions,
+  type ClaimRecord,
+  work,
+  type WorkHandler,
+  type WorkOptions,
+} from './work.js';
 import type { Erasure, ErasureOptions } from './erasure.js';
 
 /** Longest delay between two attempts to acquire a held lease, whose holder may release it early. */
@@ -417,7 +426,10 @@ export class Namespace<Body = unknown> {
       const requestedMs = performance.now();
       try {
         const body = { key, owner, ttl: ttlSeconds };
-        const record = await this.write<LeaseRecord>('POST', '/lease/acquire', body, options);
+        let hasTimedOut = false;
+        const observed = { ...options, onTimeout: () => (hasTimedOut = true) };
+        const record = await this.write<LeaseRecord>('POST', '/lease/acquire', body, observed);
+        if (hasTimedOut) return await this.acquireAgain(record, ttlSeconds, signal);
         return new Lease(record, this.leaseRequests(), ttlSeconds, requestedMs);
       } catch (error) {
         if (!(error instanceof LeaseHeldError) || performance.now() >= deadlineMs) throw error;
@@ -468,9 +480,12 @@ export class Namespace<Body = unknown> {
       ...(options.fair && { fair: true }),
       wait_seconds: Math.ceil(waitMs / 1_000),
     };
-    const answer = await this.send('POST', '/claim', body, writeHeaders(options), { ...options, waitMs });
+    let hasTimedOut = false;
+    const observed = { ...options, waitMs, onTimeout: () => (hasTimedOut = true) };
+    const answer = await this.send('POST', '/claim', body, writeHeaders(options), observed);
     if (answer.json === undefined) return [];
-    const { items } = pageOf<{ readonly object: StoredObject<Body>; readonly lease: LeaseRecord }>(answer);
+    const { items } = pageOf<ClaimRecord<Body>>(answer);
+    if (hasTimedOut) return this.claimAgain(items, ttlSeconds, options.signal);
     // The leases began at an unknown moment of the wait. After a long one, they are renewed at once.
     const renewalMs = (ttlSeconds * 1_000) / RENEWALS_PER_TTL;
     const sinceMs = Math.max(requestedMs, performance.now() - renewalMs);
@@ -570,10 +585,51 @@ export class Namespace<Body = unknown> {
     });
   }
 
+  /**
+   * Replaces a lease whose request had an attempt that timed out. That attempt may have used up most of the TTL. The new
+   * fencing token also protects a claim: a frozen node that recovers releases the leases of abandoned claims.
+   */
+  private async acquireAgain(
+    { key, owner }: LeaseRecord,
+    ttl: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Lease> {
+    const requestedMs = performance.now();
+    const record = await this.write<LeaseRecord>(
+      'POST',
+      '/lease/acquire',
+      { key, owner, ttl },
+      signal && { signal },
+    );
+    return new Lease(record, this.leaseRequests(), ttl, requestedMs);
+  }
+
+  private async claimAgain(
+    items: readonly ClaimRecord<Body>[],
+    ttl: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Claimed<Body>[]> {
+    const kept: Claimed<Body>[] = [];
+    for (const { object, lease } of items) {
+      const { key, owner, token } = lease;
+      try {
+        // The renewal proves that no other worker has had the object.
+        await this.write('POST', '/lease/renew', { key, owner, token, ttl }, signal && { signal });
+        kept.push({ object, lease: await this.acquireAgain(lease, ttl, signal) });
+      } catch (error) {
+        if (error instanceof ConflictError) continue;
+        for (const one of kept) one.lease.letExpire();
+        throw error;
+      }
+    }
+    return kept;
+  }
+
   private leaseRequests(): ConstructorParameters<typeof Lease>[1] {
     return {
-      renew: ({ key, owner, token }, ttl, signal) =>
-        this.write('POST', '/lease/renew', { key, owner, token, ttl }, { signal }),
+      held: this.client.sender.tokens.leases,
+      renew: ({ key, owner, token }, ttl, limits) =>
+        this.write('POST', '/lease/renew', { key, owner, token, ttl }, limits),
       release: async ({ key, owner, token }) => {
         await this.send('POST', '/lease/release', { key, owner, token }, writeHeaders(undefined));
       },
@@ -637,7 +693,7 @@ export class Namespace<Body = unknown> {
     path: string,
     body: object | string | undefined,
     headers: Record<string, string>,
-    options?: CallOptions & { readonly waitMs?: number },
+    options?: CallOptions & Pick<OutgoingRequest, 'waitMs' | 'attemptMs' | 'onTimeout'>,
     operation?: Operation,
   ): Promise<JsonAnswer> {
     if (options?.signal?.aborted) throw reasonOf(options.signal);
@@ -648,6 +704,8 @@ export class Namespace<Body = unknown> {
       headers,
       ...(body !== undefined && { body: typeof body === 'string' ? body : wellFormedJson(body) }),
       ...(options?.waitMs !== undefined && { waitMs: options.waitMs }),
+      ...(options?.attemptMs !== undefined && { attemptMs: options.attemptMs }),
+      ...(options?.onTimeout && { onTimeout: options.onTimeout }),
     };
     const { sender, requests, session } = this.client;
     const signal = options?.signal;

@@ -1,4 +1,4 @@
-import { ConfigurationError } from './errors.js';
+import { ConfigurationError, tokenFailure } from './errors.js';
 import { parseJson } from './json.js';
 
 /** The address and region of a node. The client also learns regions from responses. */
@@ -182,11 +182,19 @@ function actorOf(name: string | undefined): string | undefined {
 
 function tokenOf(given: ClientOptions['token']): Settings['token'] {
   if (given === null) return () => undefined;
-  if (typeof given === 'function') return async () => checkedToken(await given());
+  if (typeof given === 'function') return () => tokenFrom(given).then(checkedToken);
   const token = given ?? (environment('AGENTSTATE_TOKEN') || environment('AGENTSTATE_API_KEY'));
   if (token === undefined || token === '') return () => undefined;
   const checked = checkedToken(token);
   return () => checked;
+}
+
+async function tokenFrom(tokenFunction: () => string | Promise<string>): Promise<string> {
+  try {
+    return await tokenFunction();
+  } catch (error) {
+    throw tokenFailure(error);
+  }
 }
 
 /** `fetch` rejects the same tokens, but its error contains them. */

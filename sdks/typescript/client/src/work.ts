@@ -1,7 +1,7 @@
 import { checkFilter } from './conditions.js';
 import { ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError } from './errors.js';
 import type { Fence } from './lease/fence.js';
-import type { Lease } from './lease/lease.js';
+import type { Lease, LeaseRecord } from './lease/lease.js';
 import { TASK_VERSIONS, TaskVersion } from './lease/task-version.js';
 import type { BatchOperation, Filter, MergePatch, StoredObject, Version } from './objects.js';
 import type { PageOptions, Pages } from './pages.js';
@@ -33,6 +33,12 @@ export interface Claimed<Body = unknown> {
   readonly object: StoredObject<Body>;
   /** The lease, renewed until it is released. */
   readonly lease: Lease;
+}
+
+/** A claimed object as the server returns it. */
+export interface ClaimRecord<Body> {
+  readonly object: StoredObject<Body>;
+  readonly lease: LeaseRecord;
 }
 
 /** The result of a handler: see {@link WorkHandler}. */

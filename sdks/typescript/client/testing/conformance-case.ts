@@ -57,9 +57,14 @@ export function clientOf(
   { client = {} }: ConformanceCase,
   urls: readonly string[],
 ): Client {
-  const { max_retries: maxRetries, regions, ...rest } = client;
+  const { max_retries: maxRetries, regions, token_failures: tokenFailures, ...rest } = client;
+  let tokens = 0;
+  const token = (): string => {
+    if ((tokenFailures as readonly number[]).includes(++tokens)) throw new Error('no identity provider');
+    return 'token';
+  };
   return new Class({
-    token: null,
+    token: tokenFailures === undefined ? null : token,
     ...(camelCased(rest) as ClientOptions),
     endpoints: urls.map((url, at) => {
       const region = (regions as readonly string[] | undefined)?.[at];

@@ -1,5 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { ApiError, ConflictError, LeaseLostError } from '../errors.js';
+import { isTransient } from '../transport/sender.js';
 import { wait } from '../transport/waiting.js';
 import type { Fence } from './fence.js';
 
@@ -17,12 +18,20 @@ export interface LeaseRecord {
 
 /** The requests that renew and release a lease. */
 export interface LeaseRequests {
-  renew(lease: LeaseRecord, ttlSeconds: number, signal: AbortSignal): Promise<LeaseRecord>;
+  /** The leases that the client holds. */
+  readonly held: Set<object>;
+  renew(
+    lease: LeaseRecord,
+    ttlSeconds: number,
+    limits: { readonly signal: AbortSignal; readonly attemptMs: number },
+  ): Promise<LeaseRecord>;
   release(lease: LeaseRecord): Promise<void>;
 }
 
 /** A renewal after a third of the TTL leaves time to retry it. */
 export const RENEWALS_PER_TTL = 3;
+/** An endpoint gets a fifth of the TTL for a renewal, so that the next one still has time. */
+const ATTEMPTS_PER_TTL = 5;
 const RETRY_MS = 250;
 
 /**
@@ -44,6 +53,7 @@ export class Lease implements Fence, AsyncDisposable {
     /** The time at which the acquiring request was sent, by `performance.now()`. */
     requestedMs: number,
   ) {
+    requests.held.add(this);
     this.renewals = this.renewUntilStopped(requestedMs);
   }
 
@@ -87,11 +97,14 @@ export class Lease implements Fence, AsyncDisposable {
       await this.requests.release(this.record);
     } catch (error) {
       if (!(error instanceof ConflictError)) throw error;
+    } finally {
+      this.requests.held.delete(this);
     }
   }
 
   /** Stops the renewals without a release, so that the key stays leased until the lease expires. @internal */
   letExpire(): void {
+    this.requests.held.delete(this);
     this.releaseController.abort(new Error('the lease is no longer renewed'));
   }
 
@@ -104,6 +117,7 @@ export class Lease implements Fence, AsyncDisposable {
     const ttlMs = this.ttlSeconds * 1_000;
     this.expiresAtMs = requestedMs + ttlMs;
     let renewAtMs = requestedMs + ttlMs / RENEWALS_PER_TTL;
+    let lastDurationMs = 0;
     const { signal } = this.releaseController;
     while (!signal.aborted) {
       try {
@@ -116,8 +130,14 @@ export class Lease implements Fence, AsyncDisposable {
       // The renewal is aborted when the lease expires, because its response would come too late.
       const timeout = new AbortController();
       const timer = setTimeout(() => timeout.abort(expiredError(this.record.key)), this.expiresAtMs - sentMs);
+      // If the whole cluster is slow, another endpoint is no faster.
+      const attemptMs = Math.ceil(Math.max(ttlMs / ATTEMPTS_PER_TTL, 2 * lastDurationMs));
       try {
-        this.record = await this.requests.renew(this.record, this.ttlSeconds, timeout.signal);
+        this.record = await this.requests.renew(this.record, this.ttlSeconds, {
+          signal: timeout.signal,
+          attemptMs,
+        });
+        lastDurationMs = performance.now() - sentMs;
         this.expiresAtMs = sentMs + ttlMs;
         renewAtMs = sentMs + ttlMs / RENEWALS_PER_TTL;
       } catch (error) {
@@ -130,11 +150,10 @@ export class Lease implements Fence, AsyncDisposable {
   }
 
   private lose(error: Error): void {
+    this.requests.held.delete(this);
     this.lostController.abort(error);
   }
 }
-
-const isTransient = ({ status }: ApiError): boolean => status === 408 || status === 429 || status >= 500;
 
 const expiredError = (key: string): LeaseLostError =>
   new LeaseLostError({

@@ -55,7 +55,7 @@ export class SharedRequests {
     }
     if (support.maxCalls === 0) return sender.send(alone(), { signal });
 
-    const pending = this.settings.token();
+    const pending = sender.tokens.get(signal);
     const token = typeof pending === 'object' ? await pending : pending;
     if (signal?.aborted) throw reasonOf(signal);
     const outcome = await this.join({ ns, kind: kindOf(operation), token }, operation, request, signal);

@@ -1,7 +1,7 @@
 import { TimeoutError } from '../errors.js';
 import { reasonOf } from './waiting.js';
 
-/** Ends an attempt after a timeout or with the caller's signal. Much cheaper than an `AbortController`. */
+/** Ends an attempt after a timeout, with the caller's signal, or on demand. Much cheaper than an `AbortController`. */
 export class Deadline {
   /** The error of the attempt, once it has ended early. */
   reason: Error | undefined;
@@ -29,7 +29,7 @@ export class Deadline {
     if (!isStreaming) this.signal?.removeEventListener('abort', this.onAbort);
   }
 
-  private end(reason: Error): void {
+  end(reason: Error): void {
     this.reason ??= reason;
     this.onEnd?.(reason);
   }

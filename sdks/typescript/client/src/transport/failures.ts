@@ -1,7 +1,7 @@
 import { AgentStateError, apiError, ConnectionError, ProtocolError } from '../errors.js';
 import type { Settings } from '../options.js';
 import { certificateError } from './certificates.js';
-import type { PooledEndpoint } from './endpoint-pool.js';
+import type { Destination } from './endpoint-pool.js';
 import { type HttpResponse, isRedirect, isSuccess, type OutgoingRequest } from './transport.js';
 import { problemOf } from './problems.js';
 import { textOf, tooLargeError } from './response-body.js';
@@ -19,7 +19,7 @@ export class RedirectError extends ProtocolError {
  * Redirects are not followed: nodes never send them, and the token must not reach another server.
  */
 export function checkedResponse(
-  endpoint: PooledEndpoint,
+  endpoint: Destination,
   request: OutgoingRequest,
   response: HttpResponse,
   settings: Settings,
@@ -48,7 +48,7 @@ export function connectionError(url: string, error: unknown): Error {
   );
 }
 
-function redirectMessage(endpoint: PooledEndpoint, response: HttpResponse): string {
+function redirectMessage(endpoint: Destination, response: HttpResponse): string {
   const location = response.headers.get('location');
   let target = '';
   try {

@@ -1,8 +1,8 @@
 import { ApiError, UnknownRouteError } from '../errors.js';
 import type { Settings } from '../options.js';
-import { Deadline } from './deadline.js';
-import type { PooledEndpoint } from './endpoint-pool.js';
-import { healthRequest, type OutgoingRequest, type ResponseHeaders, type Transport } from './transport.js';
+import type { Destination } from './endpoint-pool.js';
+import type { Probes } from './probes.js';
+import type { OutgoingRequest, ResponseHeaders } from './transport.js';
 import { WorkingRoutes } from './working-routes.js';
 
 /** Time that a leader's address gets to respond, before the client uses its endpoints again. */
@@ -17,7 +17,7 @@ const ORIGIN = /^https?:\/\/[\w.:[\]-]{1,260}$/;
 const ROUTE_FAILURES = new Set([401, 403, 408, 451, 502, 503, 504]);
 
 /** A leader that a response has named. */
-export interface Leader extends PooledEndpoint {
+export interface Leader extends Destination {
   readonly instance: string;
   /** Whether it may be in another region than the node that named it. */
   readonly isAnyRegion: boolean;
@@ -36,7 +36,7 @@ export class Leaders {
 
   constructor(
     private readonly settings: Pick<Settings, 'followLeader' | 'endpoints' | 'region'>,
-    private readonly transport: Transport,
+    private readonly probes: Probes,
   ) {}
 
   /** Returns the verified leader for a request. Never waits: verification runs in the background. */
@@ -55,7 +55,7 @@ export class Leaders {
   }
 
   /** Records the leader that a successful response names. */
-  learn(request: OutgoingRequest, from: PooledEndpoint, headers: ResponseHeaders): void {
+  learn(request: OutgoingRequest, from: Destination, headers: ResponseHeaders): void {
     if (!this.settings.followLeader || !suitsLeader(request)) return;
     const ns = namespaceOf(request);
     const url = headers.get('x-agentstate-leader') ?? '';
@@ -87,6 +87,13 @@ export class Leaders {
     return true;
   }
 
+  /** Requires a new verification of each address. A frozen node has one for each shard, and each would cost a timeout. */
+  verifyAgain(): void {
+    for (const leader of this.byHint.values()) {
+      if (leader.verifiedUntilMs > 0) leader.verifiedUntilMs = leader.verifyAtMs = 0;
+    }
+  }
+
   /** Whether the user has allowed the client to send any request to this address. */
   private isListed(url: string): boolean {
     const { region, endpoints } = this.settings;
@@ -94,25 +101,16 @@ export class Leaders {
   }
 
   private async isReached({ url, instance, region, isAnyRegion }: Leader): Promise<boolean> {
-    const deadline = new Deadline(url, LEADER_TIMEOUT_MS, undefined);
-    try {
-      const { headers, bytes } = await this.transport.handleRequest(healthRequest(url, deadline));
-      return (
-        bytes !== undefined &&
-        headers.get('x-agentstate-instance') === instance &&
-        (isAnyRegion || headers.get('x-agentstate-region') === region)
-      );
-    } catch {
-      return false;
-    } finally {
-      deadline.clear({ isStreaming: false });
-    }
+    const response = await this.probes.send(url, '/health', LEADER_TIMEOUT_MS);
+    return (
+      response?.bytes !== undefined &&
+      response.headers.get('x-agentstate-instance') === instance &&
+      (isAnyRegion || response.headers.get('x-agentstate-region') === region)
+    );
   }
 }
 
 const UNVERIFIED = {
-  failures: 0,
-  cooldownEndsMs: 0,
   ordinaryPathsUntilMs: 0,
   writes: 0,
   verifyAtMs: 0,

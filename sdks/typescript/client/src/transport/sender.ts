@@ -3,20 +3,25 @@ import {
   CertificateError,
   CHECK_ENDPOINT,
   ConnectionError,
+  isTokenFailure,
   ProtocolError,
   RegionNotAllowedError,
+  TimeoutError,
   UnavailableError,
 } from '../errors.js';
 import type { Settings } from '../options.js';
 import { Deadline } from './deadline.js';
-import { EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
+import { type Destination, EndpointPool, type PooledEndpoint } from './endpoint-pool.js';
 import { checkedResponse, connectionError } from './failures.js';
-import { LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
+import { type Leader, LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
 import { Outage } from './outage.js';
+import { Probes } from './probes.js';
 import { textOf } from './response-body.js';
 import { sendWithTildePath } from './tilde-paths.js';
+import { TokenSource } from './token-source.js';
 import type { HeaderLookup, HttpRequest, HttpResponse, OutgoingRequest, Transport } from './transport.js';
 import { backoffMs, wait } from './waiting.js';
+import { Watchdog } from './watchdog.js';
 
 /** A successful response. */
 export interface Answer {
@@ -46,6 +51,8 @@ export interface OpenStream {
   readonly response: HttpResponse;
   /** Reports that the connection failed or the node closed the stream, so that other nodes are tried first. */
   readonly failed: () => void;
+  /** Ends a read when the node becomes silent; `undefined` if there is no other endpoint. */
+  readonly watchdog: Watchdog | undefined;
 }
 
 interface SendOptions {
@@ -63,9 +70,17 @@ interface Delivery extends SendOptions {
   readonly streams?: boolean;
   /** Replaces `maxResponseBytes`. */
   readonly maxBytes?: number;
-  readonly onEndpoint?: (endpoint: PooledEndpoint) => void;
+  /** Receives the address that has responded with success. */
+  readonly onSuccess?: (url: string) => void;
   /** Receives the error of each attempt, and returns the error to continue with. */
   readonly onFailure?: (error: unknown) => unknown;
+}
+
+/** The limits of one attempt. */
+interface Limits {
+  readonly timeoutMs: number;
+  /** Whether the attempt ends when its address becomes silent. */
+  readonly mayLeave: boolean;
 }
 
 const EMPTY = new Uint8Array();
@@ -80,18 +95,23 @@ const OVERLOAD_PATIENCE_MS = 600_000;
 export class Sender {
   /** The most calls that may share a request, as the nodes have announced it. */
   maxCalls = 0;
+  readonly tokens: TokenSource;
   /** The number of requests that have succeeded. */
   private successes = 0;
   private readonly pool: EndpointPool;
   private readonly leaders: Leaders;
   private readonly outage: Outage;
+  private readonly probes: Probes;
+  private readonly watchdogs = new Map<string, Watchdog>();
 
   constructor(
     private readonly settings: Settings,
     private readonly transport: Transport,
   ) {
-    this.pool = new EndpointPool(settings.endpoints, settings.region);
-    this.leaders = new Leaders(settings, transport);
+    this.tokens = new TokenSource(settings);
+    this.probes = new Probes(transport);
+    this.pool = new EndpointPool(settings.endpoints, settings.region, this.probes);
+    this.leaders = new Leaders(settings, this.probes);
     this.outage = new Outage(settings.warn);
   }
 
@@ -135,56 +155,72 @@ export class Sender {
 
   /** Opens a stream. The caller reads it and reopens it after a failure. */
   async open(request: OutgoingRequest, signal: AbortSignal): Promise<OpenStream> {
-    let usedEndpoint: PooledEndpoint | undefined;
-    const failed = (): void => {
-      if (usedEndpoint) this.pool.failed(usedEndpoint);
-    };
-    const onEndpoint = (endpoint: PooledEndpoint): void => void (usedEndpoint = endpoint);
-    return { response: await this.run({ request, signal, streams: true, onEndpoint }), failed };
+    let url = '';
+    const response = await this.run({ request, signal, streams: true, onSuccess: (used) => (url = used) });
+    const watchdog = this.pool.size > 1 ? this.watchdogOf(url) : undefined;
+    return { response, watchdog, failed: () => this.pool.failed(url) };
   }
 
   /** Sends a request until it succeeds or may not be retried. */
   async run(delivery: Delivery): Promise<HttpResponse> {
-    const { retry } = this.settings;
+    const { request, signal } = delivery;
+    const failovers = Math.min(this.pool.size - 1, this.settings.retry.maxRetries);
+    const isUrgent = request.attemptMs !== undefined;
+    const maxRetries = isUrgent ? failovers : this.settings.retry.maxRetries;
     const rejectedBy = new Set<PooledEndpoint>();
     let allowedRegions: readonly string[] | undefined;
     let { retries = 0, token } = delivery;
+    let timeouts = 0;
     const startMs = Date.now();
     let knownSuccesses = this.successes;
     for (;;) {
-      // If no endpoint qualifies, the best of all is used.
-      const endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
       // A token function may have renewed the token since the last attempt.
-      const authorized = this.authorized(delivery.request, token ?? (await this.settings.token()));
+      token ??= await this.tokens.get(signal, isUrgent ? 0 : maxRetries);
+      const attempt = { ...delivery, request: this.authorized(request, token) };
       token = undefined;
+      // A request that makes each node silent in turn, by its size for example, gets its whole timeout in the end.
+      const mayLeave = timeouts < failovers;
+      const leader = this.leaders.pick(request);
+      let endpoint: PooledEndpoint | undefined;
       try {
-        const result = await this.attemptLeaderFirst(endpoint, { ...delivery, request: authorized });
-        delivery.onEndpoint?.(endpoint);
+        let response = leader && (await this.attemptLeader(leader, attempt));
+        if (response === undefined) {
+          // If no endpoint qualifies, the best of all is used.
+          endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
+          const timeoutMs = this.timeoutMs(request, retries);
+          response = await this.attemptOnce(endpoint, attempt, { timeoutMs, mayLeave });
+        }
         this.outage.end();
         this.successes++;
-        return result;
+        return response;
       } catch (error) {
-        this.recordFailure(endpoint, error);
-        if (error instanceof RegionNotAllowedError || error instanceof CertificateError) {
+        if (endpoint && (error instanceof RegionNotAllowedError || error instanceof CertificateError)) {
           // This node fails again, but another one may serve the request: retry there without a delay.
           rejectedBy.add(endpoint);
           if (error instanceof RegionNotAllowedError) allowedRegions = error.problem.allowed_regions;
           if (this.pool.pick(rejectedBy, allowedRegions) === undefined) throw error;
           continue;
         }
+        if (error instanceof TimeoutError) timeouts++;
         // A client that sends more than a node can take is slowed down: its calls wait while others succeed.
         const isQueued =
           isOverloaded(error) &&
           this.successes > knownSuccesses &&
           Date.now() - startMs < OVERLOAD_PATIENCE_MS;
         knownSuccesses = this.successes;
-        if (!isRetried(error) || (retries >= retry.maxRetries && !(isQueued && retries > 0))) throw error;
+        if (!isRetried(error) || (retries >= maxRetries && !(isQueued && retries > 0))) throw error;
         const delayMs = this.delayMs(error, retries);
         if (delayMs === undefined) throw error;
         retries++;
-        await this.outage.pause(delayMs, { error, url: endpoint.url, startMs }, delivery.signal);
+        await this.outage.pause(delayMs, { error, url: (endpoint ?? this.pool.first).url, startMs }, signal);
       }
     }
+  }
+
+  private timeoutMs({ attemptMs }: OutgoingRequest, retries: number): number {
+    const { timeoutMs } = this.settings;
+    if (attemptMs === undefined || this.pool.size === 1) return timeoutMs;
+    return Math.min(timeoutMs, attemptMs * 2 ** retries);
   }
 
   private authorized(request: OutgoingRequest, token: string | undefined): OutgoingRequest {
@@ -212,33 +248,50 @@ export class Sender {
       : Math.max(retryAfterMs, backoff) + Math.random() * 50;
   }
 
-  private recordFailure(endpoint: PooledEndpoint, error: unknown): void {
+  private recordFailure(url: string, error: unknown): void {
     // After 504, the node may be cut off from its cluster.
     const isUnavailable = error instanceof ApiError && (error.status === 502 || error.status === 504);
     if (error instanceof ConnectionError || error instanceof UnavailableError || isUnavailable)
-      this.pool.failed(endpoint);
+      this.pool.failed(url);
+    if (error instanceof TimeoutError) this.leaders.verifyAgain();
   }
 
-  /** Falling back from the leader to the endpoint is part of one attempt, so a leader's address never fails a write. */
-  private async attemptLeaderFirst(endpoint: PooledEndpoint, delivery: Delivery): Promise<HttpResponse> {
-    const { timeoutMs } = this.settings;
-    const leader = this.leaders.pick(delivery.request);
-    if (leader !== undefined) {
-      try {
-        return await this.attemptOnce(leader, delivery, Math.min(timeoutMs, LEADER_TIMEOUT_MS));
-      } catch (error) {
-        if (delivery.signal?.aborted || !this.leaders.dropAfter(leader, error)) throw error;
-      }
+  private watchdogOf(url: string): Watchdog {
+    let watchdog = this.watchdogs.get(url);
+    if (watchdog === undefined) {
+      const isSilent = (): Promise<boolean> => this.probes.isSilent(url, this.pool.others(url));
+      watchdog = new Watchdog(url, isSilent, () => {
+        this.pool.failed(url, { isSilent: true });
+        this.leaders.verifyAgain();
+      });
+      this.watchdogs.set(url, watchdog);
     }
-    return this.attemptOnce(endpoint, delivery, timeoutMs);
+    return watchdog;
+  }
+
+  /** Returns `undefined` if the request needs an endpoint. That is no retry, so a leader's address never fails a write. */
+  private async attemptLeader(leader: Leader, delivery: Delivery): Promise<HttpResponse | undefined> {
+    const { attemptMs = Infinity, waitMs = 0 } = delivery.request;
+    const timeoutMs = Math.min(this.settings.timeoutMs, LEADER_TIMEOUT_MS, attemptMs);
+    // Without a wait, the timeout ends the attempt sooner than probes would.
+    const mayLeave = waitMs > 0 && this.pool.others(leader.url).length > 0;
+    try {
+      return await this.attemptOnce(leader, delivery, { timeoutMs, mayLeave });
+    } catch (error) {
+      if (delivery.signal?.aborted || !this.leaders.dropAfter(leader, error)) throw error;
+      return undefined;
+    }
   }
 
   private async attemptOnce(
-    endpoint: PooledEndpoint,
-    { request, signal, streams = false, maxBytes = this.settings.maxResponseBytes, onFailure }: Delivery,
-    limitMs: number,
+    endpoint: Destination,
+    delivery: Delivery,
+    { timeoutMs, mayLeave }: Limits,
   ): Promise<HttpResponse> {
-    const deadline = new Deadline(endpoint.url, limitMs + (request.waitMs ?? 0), signal);
+    const { request, signal, streams = false, maxBytes = this.settings.maxResponseBytes } = delivery;
+    const deadline = new Deadline(endpoint.url, timeoutMs + (request.waitMs ?? 0), signal);
+    const watchdog = mayLeave ? this.watchdogOf(endpoint.url) : undefined;
+    watchdog?.begin(deadline);
     let isStreaming = false;
     try {
       const { method, path, headers, body } = request;
@@ -258,18 +311,25 @@ export class Sender {
         });
       });
       isStreaming = streams;
-      this.pool.succeeded(endpoint, response.headers.get('x-agentstate-region'));
+      watchdog?.end(deadline, true);
+      endpoint.region = response.headers.get('x-agentstate-region') ?? endpoint.region;
+      this.pool.succeeded(baseUrl);
       this.leaders.learn(request, endpoint, response.headers);
+      delivery.onSuccess?.(baseUrl);
       return response;
-    } catch (error) {
-      throw onFailure ? onFailure(error) : error;
+    } catch (cause) {
+      watchdog?.end(deadline, cause instanceof ApiError);
+      if (cause instanceof TimeoutError) request.onTimeout?.();
+      const error = delivery.onFailure ? delivery.onFailure(cause) : cause;
+      this.recordFailure(endpoint.url, error);
+      throw error;
     } finally {
       deadline.clear({ isStreaming });
     }
   }
 
   /** Passes a request to the transport. Resolves with a 2xx response, and throws the error for any other outcome. */
-  private async handOver(endpoint: PooledEndpoint, request: HttpRequest): Promise<HttpResponse> {
+  private async handOver(endpoint: Destination, request: HttpRequest): Promise<HttpResponse> {
     const { deadline } = request;
     if (deadline.reason !== undefined) throw deadline.reason;
     const response = await this.transport.handleRequest(request).catch((error: unknown) => {
@@ -283,6 +343,7 @@ export class Sender {
 
 /** Whether a later attempt may succeed although all retries have failed. Watches, workers and live reads then continue. */
 export const isTransient = (error: unknown): boolean =>
+  isTokenFailure(error) ||
   (error instanceof ConnectionError && !(error instanceof CertificateError)) ||
   (error instanceof ApiError && (error.status === 408 || error.status === 429 || error.status >= 500));
 

@@ -1,5 +1,5 @@
 import { ConfigurationError, ProtocolError, UnknownRouteError } from '../errors.js';
-import type { PooledEndpoint } from './endpoint-pool.js';
+import type { Destination } from './endpoint-pool.js';
 import type { HttpResponse } from './transport.js';
 import { isOlderNodesUnknownRoute } from './problems.js';
 
@@ -25,7 +25,7 @@ export function tildePath(path: string): string {
  * never comes first: after a gateway has changed it, it can name another object.
  */
 export async function sendWithTildePath(
-  endpoint: PooledEndpoint,
+  endpoint: Destination,
   { method, path }: { readonly method: string; readonly path: string },
   send: (path: string) => Promise<HttpResponse>,
 ): Promise<HttpResponse> {

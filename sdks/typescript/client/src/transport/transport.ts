@@ -32,6 +32,13 @@ export interface OutgoingRequest {
   readonly body?: string | Uint8Array | undefined;
   /** Time that the server may wait before it responds, in addition to the timeout. */
   readonly waitMs?: number;
+  /**
+   * Marks an urgent request, which its caller repeats. It tries each endpoint once. If there are several, this is the
+   * timeout of the first attempt, which doubles with each retry.
+   */
+  readonly attemptMs?: number;
+  /** Called when an attempt is abandoned. Its node may still execute it. */
+  readonly onTimeout?: () => void;
   /** Marks a read that is cheapest at the leader. */
   readonly prefersLeader?: boolean;
 }
@@ -57,13 +64,12 @@ export interface HttpResponse {
 
 /** Limit for the body of an error response. Nodes send far less. */
 const MAX_PROBLEM_BYTES = 1024 * 1024;
-const MAX_HEALTH_BYTES = 1_024;
+const MAX_PROBE_BYTES = 65_536;
 
 /** A request that has no token and no effect, for an address that is not verified yet. */
-export function healthRequest(baseUrl: string, deadline: Deadline, query = ''): HttpRequest {
-  const path = `/health${query}`;
+export function probeRequest(baseUrl: string, path: string, deadline: Deadline): HttpRequest {
   const url = baseUrl + path;
-  return { baseUrl, url, method: 'GET', path, headers: {}, deadline, maxBytes: MAX_HEALTH_BYTES };
+  return { baseUrl, url, method: 'GET', path, headers: {}, deadline, maxBytes: MAX_PROBE_BYTES };
 }
 
 export const isSuccess = (status: number): boolean => status >= 200 && status < 300;

@@ -15,7 +15,10 @@ export function wait(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /** Like `promise`, but rejects with the signal's reason if that is aborted first. */
-export function unlessAborted(promise: Promise<unknown>, signal: AbortSignal | undefined): Promise<unknown> {
+export function unlessAborted<Value>(
+  promise: Promise<Value>,
+  signal: AbortSignal | undefined,
+): Promise<Value> {
   if (signal === undefined) return promise;
   if (signal.aborted) return Promise.reject(reasonOf(signal));
   return new Promise((resolve, reject) => {

@@ -1,7 +1,8 @@
 import { CHECK_ENDPOINT, ConnectionError, ProtocolError } from '../errors.js';
 import type { OutgoingRequest } from '../transport/transport.js';
-import type { Sender } from '../transport/sender.js';
+import type { OpenStream, Sender } from '../transport/sender.js';
 import { reasonOf } from '../transport/waiting.js';
+import type { Wait } from '../transport/watchdog.js';
 import { wellFormedJson } from '../unicode.js';
 import { EventStreamParser, type StreamEvent } from './event-stream.js';
 import type { WatchFilter } from './options.js';
@@ -60,7 +61,7 @@ export class EventConnection {
   private readonly closeController = new AbortController();
   private readonly onAbort = (): void => this.closeController.abort(this.signal.reason);
   private reader: ReadableStreamDefaultReader<Uint8Array> | undefined;
-  private reportFailure: (() => void) | undefined;
+  private stream: OpenStream | undefined;
   private readonly parser: EventStreamParser;
 
   constructor(
@@ -75,8 +76,8 @@ export class EventConnection {
 
   async open({ headers, ...request }: OutgoingRequest): Promise<void> {
     const accepting = { ...request, headers: { ...headers, accept: 'text/event-stream' } };
-    const { response, failed } = await this.sender.open(accepting, this.closeController.signal);
-    this.reportFailure = failed;
+    this.stream = await this.sender.open(accepting, this.closeController.signal);
+    const { response } = this.stream;
     const type = response.headers.get('content-type') ?? '';
     if (!type.startsWith('text/event-stream') || !response.stream) {
       throw new ProtocolError(`the response to a watch is not an event stream; ${CHECK_ENDPOINT}`);
@@ -89,20 +90,23 @@ export class EventConnection {
     const { reader } = this;
     if (reader === undefined) throw new Error('the connection must be opened before it is read');
     const { silenceMs } = this.options;
+    const watchdog = this.stream?.watchdog;
     for (;;) {
-      let timer: ReturnType<typeof setTimeout> | undefined;
-      const silence = new Promise<never>((_, reject) => {
-        timer = setTimeout(
-          () => reject(new ConnectionError(`no data on the watch connection for ${silenceMs} ms`)),
-          silenceMs,
-        );
-      });
+      const wait: Wait = { end: () => undefined };
+      const silence = new Promise<never>((_, reject) => (wait.end = reject));
+      const timer = setTimeout(
+        () => wait.end(new ConnectionError(`no data on the watch connection for ${silenceMs} ms`)),
+        silenceMs,
+      );
+      watchdog?.begin(wait);
       try {
         const { done, value } = await Promise.race([reader.read(), silence]);
+        watchdog?.end(wait, true);
         if (done) return undefined;
         const events = this.parser.push(value);
         if (events.length > 0) return events;
       } catch (error) {
+        watchdog?.end(wait, false);
         if (this.signal.aborted) throw reasonOf(this.signal);
         if (error instanceof ConnectionError || error instanceof ProtocolError) throw error;
         throw new ConnectionError('the watch connection failed', { cause: error });
@@ -126,7 +130,7 @@ export class EventConnection {
   }
 
   avoidNode(): void {
-    this.reportFailure?.();
+    this.stream?.failed();
   }
 
   close(): void {

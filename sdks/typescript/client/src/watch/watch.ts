@@ -2,6 +2,7 @@ import { checkReadFilter } from '../conditions.js';
 import {
   CompactedError,
   ConnectionError,
+  isTokenFailure,
   PermissionDeniedError,
   RegionNotAllowedError,
   ResyncRequired,
@@ -34,6 +35,8 @@ import { RECONNECTED, SEPARATED, type SharedConnection } from './shared.js';
 
 /** Longest delay before a reconnect. */
 const MAX_RECONNECT_DELAY_MS = 10_000;
+/** Before the first connection, more failures of the token function suggest a mistake in it. */
+const FIRST_TOKEN_RETRIES = 5;
 
 /** Reads an object as of a commit position. */
 export type VersionSource = (id: string, atSeq: number, signal: AbortSignal) => Promise<StoredObject>;
@@ -242,8 +245,9 @@ export class Watch {
       this.isSeparate = true;
       return;
     }
+    const mayRetry = this.hasConnected || (isTokenFailure(error) && this.failures < FIRST_TOKEN_RETRIES);
     // 410 requires a resync; other rejections end the watch.
-    if (!isTransient(error) || !this.hasConnected) throw error;
+    if (!isTransient(error) || !mayRetry) throw error;
     this.failures++;
     this.options.onDisconnect?.(error);
   }

@@ -1,7 +1,7 @@
 // Opens the connection of a channel. See docs/adr/0185-channels.md.
 import { randomId } from '../../ids.js';
 import { Deadline } from '../deadline.js';
-import { healthRequest, type Transport } from '../transport.js';
+import { probeRequest, type Transport } from '../transport.js';
 import { nodeModule, type NodeSocket } from './runtime.js';
 
 const OPENING_MS = 5_000;
@@ -57,7 +57,7 @@ export async function openChannel(origin: string, http: Transport): Promise<Node
 async function peerOf(origin: string, http: Transport): Promise<Peer | undefined> {
   const diagnostics = nodeModule('node:diagnostics_channel');
   const deadline = new Deadline(origin, OPENING_MS, undefined);
-  const probe = healthRequest(origin, deadline, `?${randomId()}`);
+  const probe = probeRequest(origin, `/health?${randomId()}`, deadline);
   let used: NodeSocket | undefined;
   const onSend = ({ request, socket }: { request: { path: string }; socket: NodeSocket }): void => {
     if (request.path === probe.path) used = socket;
