@@ -7,6 +7,7 @@ import os
 import random
 import secrets
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -64,6 +65,16 @@ class Node:
         self._process.wait()
         self._log.close()
         self._process = self._log = None
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Stops the process during the context. Its connections stay open, as with a stalled machine."""
+        assert self._process is not None
+        self._process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self._process.send_signal(signal.SIGCONT)
 
     def wait_ready(self) -> None:
         """Waits until every group has a leader and this node has caught up."""

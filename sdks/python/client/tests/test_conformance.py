@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
@@ -54,7 +55,14 @@ def client_options(case: Values, urls: list[str]) -> Values:
     endpoints = [
         agentstate.Endpoint(url, regions[at] if at < len(regions) else None) for at, url in enumerate(urls)
     ]
-    return {"token": False, "endpoints": endpoints, "retry": retry, **options}
+    token_failures, tokens = options.pop("token_failures", None), itertools.count(1)
+
+    def token() -> str:
+        if next(tokens) in token_failures:
+            raise OSError("no identity provider")
+        return "token"
+
+    return {"token": token if token_failures else False, "endpoints": endpoints, "retry": retry, **options}
 
 
 class Caller:

@@ -6,7 +6,7 @@ import email.utils
 import json
 import ssl
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import urljoin, urlsplit
 
@@ -59,6 +59,15 @@ class Delivery:
         return error
 
 
+class Urgency(NamedTuple):
+    """The limits of a request that its caller repeats. It tries each endpoint once."""
+
+    attempt: float
+    """With several endpoints, the timeout of the first attempt in seconds. It doubles with each retry."""
+    deadline: float
+    """The end of all attempts, by ``time.monotonic``."""
+
+
 class Request(NamedTuple):
     """A request without its endpoint."""
 
@@ -75,6 +84,10 @@ class Request(NamedTuple):
     """Whether channels serve its route."""
     delivery: Delivery | None = None
     """Only a shared request has one."""
+    urgency: Urgency | None = None
+    """Only the renewal of a lease has one."""
+    on_timeout: Callable[[], object] | None = None
+    """Called when an attempt is abandoned. Its node may still execute it."""
 
 
 class Answer(NamedTuple):

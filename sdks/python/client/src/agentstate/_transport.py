@@ -36,6 +36,7 @@ class _Layers:
         support = Support()
         self._chains = chains
         self._retries = Retries(settings, chains, support.learn)
+        self.leases = self._retries.tokens.leases
         self._sharing = Sharing(settings, support, self._retries, chains)
 
     def _parse(self, call: Call[Result], response: Answer) -> Result:
@@ -60,13 +61,9 @@ class Transport(_Layers):
         """Returns the successful response to a request."""
         return complete(self._sharing.send(request))
 
-    def once(self, request: Request, timeout: float) -> Answer:
-        """Sends a request to one node, once, with a timeout in seconds."""
-        return complete(self._retries.once(request, timeout))
-
     def open(self, request: Request, silence: float) -> OpenStream:
         """Opens a stream. The caller reads it and reopens it after a failure."""
-        return OpenStream(*complete(self._retries.open(request, silence)))
+        return OpenStream(complete(self._retries.open(request, silence)))
 
     def close(self) -> None:
         """Closes the connections, unless the caller provided the HTTP client."""
@@ -92,11 +89,8 @@ class AsyncTransport(_Layers):
     async def send(self, request: Request) -> Answer:
         return await self._sharing.send(request)
 
-    async def once(self, request: Request, timeout: float) -> Answer:
-        return await self._retries.once(request, timeout)
-
     async def open(self, request: Request, silence: float) -> AsyncOpenStream:
-        return AsyncOpenStream(*await self._retries.open(request, silence))
+        return AsyncOpenStream(await self._retries.open(request, silence), self.runtime)
 
     async def close(self) -> None:
         await self._chains.close()

@@ -7,21 +7,27 @@ import random
 import threading
 import time
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from types import TracebackType
+from typing import TypeVar
 
 from . import _calls
+from ._answers import Urgency
 from ._concurrency.per_loop import Background, Signal, has_running_loop
 from ._concurrency.per_process import current_process
 from ._concurrency.runtimes import complete, result_of
+from ._retries.attempts import is_transient
 from ._transport import AsyncTransport, Transport
 from .errors import AgentStateError, ApiError, ConfigurationError, ConflictError, LeaseHeldError, LeaseLostError
-from .models import ClaimRecord, LeaseRecord, StoredObject
+from .models import LeaseRecord, StoredObject
 from .options import ClaimOptions, LeaseOptions
 
+Result = TypeVar("Result")
 # A renewal after a third of the TTL leaves time to retry it.
 _RENEWALS_PER_TTL = 3
+# An endpoint gets a fifth of the TTL for a renewal, so that the next one still has time.
+_ATTEMPTS_PER_TTL = 5
 _RETRY_SECONDS = 0.25
 # Longest delay between two attempts to acquire a held lease, whose holder may release it early.
 _POLL_SECONDS = 1.0
@@ -35,6 +41,7 @@ class _Held:
         self._ttl = ttl_seconds
         self._expires = requested + ttl_seconds
         self._next_renewal = requested + ttl_seconds / _RENEWALS_PER_TTL
+        self._last_duration = 0.0
         self.lost: AgentStateError | None = None
         self.is_released = False
         self._process = current_process()
@@ -59,15 +66,20 @@ class _Held:
         """Returns the seconds until the lease expires unless it is renewed."""
         return self._expires - time.monotonic()
 
+    def urgency(self) -> Urgency:
+        """Returns the limits of a renewal. If the last one was slow, another endpoint may be no faster."""
+        return Urgency(max(self._ttl / _ATTEMPTS_PER_TTL, 2 * self._last_duration), self._expires)
+
     def renewed(self, record: LeaseRecord, sent: float) -> None:
         """Records a renewal. ``sent`` is the time at which its request was sent."""
         self.record = record
+        self._last_duration = time.monotonic() - sent
         self._expires = sent + self._ttl
         self._next_renewal = sent + self._ttl / _RENEWALS_PER_TTL
 
-    def renewal_failed(self, error: AgentStateError) -> None:
+    def renewal_failed(self, error: Exception) -> None:
         """Records a failed renewal. Transient errors are retried until the lease expires; others lose the lease."""
-        if isinstance(error, ApiError) and error.status not in (408, 429) and error.status < 500:
+        if isinstance(error, ApiError) and not is_transient(error):
             self.lost = error
         self._next_renewal = time.monotonic() + _RETRY_SECONDS
 
@@ -85,6 +97,7 @@ class _LeaseView:
         self._ns = ns
         self._held = held
         self._ttl = ttl_seconds
+        transport.leases.add(held)
 
     @property
     def key(self) -> str:
@@ -122,21 +135,27 @@ class _LeaseView:
         """Resumes renewals that have stopped. Those of a thread never do."""
 
     async def _renew_once(self) -> None:
-        """Makes a single attempt that ends before the lease does. The loop of the caller retries it."""
+        """Tries each endpoint once, and ends before the lease does. The loop of the caller retries it."""
         held, sent = self._held, time.monotonic()
-        if (remaining := held.remaining()) <= 0:
+        if held.remaining() <= 0:
             held.expire()
-            return
-        try:
-            call = _calls.renew(self._ns, held.record, self._ttl)
-            held.renewed(call.parse(await result_of(self._transport.once(call.request, remaining))), sent)
-        except AgentStateError as error:
-            held.renewal_failed(error)
+        else:
+            try:
+                call = _calls.renew(self._ns, held.record, self._ttl)
+                response = await result_of(self._transport.send(call.request._replace(urgency=held.urgency())))
+                held.renewed(call.parse(response), sent)
+            except Exception as error:  # A token function can raise any error.
+                held.renewal_failed(error)
+        if held.lost is not None:
+            self._transport.leases.discard(held)
 
     async def _send_release(self) -> None:
-        if self._held.lost is None:
-            with suppress(ConflictError):  # The lease was already lost.
-                await result_of(self._transport.run(_calls.release(self._ns, self._held.record)))
+        try:
+            if self._held.lost is None:
+                with suppress(ConflictError):  # The lease was already lost.
+                    await result_of(self._transport.run(_calls.release(self._ns, self._held.record)))
+        finally:
+            self._transport.leases.discard(self._held)
 
 
 class Lease(_LeaseView):
@@ -248,6 +267,25 @@ def _seconds_until(moment: str | None) -> float:
         return _POLL_SECONDS
 
 
+async def _send(transport: Transport | AsyncTransport, call: _calls.Call[Result]) -> tuple[Result, bool]:
+    """Returns the result of a call, and whether one of its attempts has timed out."""
+    timeouts: list[None] = []
+    request = call.request._replace(on_timeout=lambda: timeouts.append(None))
+    return await result_of(transport.run(replace(call, request=request))), bool(timeouts)
+
+
+async def _acquire_again(
+    transport: Transport | AsyncTransport, ns: str, record: LeaseRecord, ttl_seconds: float
+) -> _Held:
+    """Replaces a lease whose request had an attempt that timed out. That attempt may have used up most of the TTL.
+
+    The new fencing token also protects a claim: a frozen node that recovers releases the leases of abandoned claims.
+    """
+    requested = time.monotonic()
+    call = _calls.acquire(ns, record.key, record.owner, {"ttl_seconds": ttl_seconds})
+    return _Held(await result_of(transport.run(call)), ttl_seconds, requested)
+
+
 async def _acquire(transport: Transport | AsyncTransport, ns: str, key: str, options: LeaseOptions) -> _Held:
     """Raises ``LeaseHeldError`` if another client still holds the lease after the ``wait`` option's time."""
     owner = options.get("owner") or _calls.random_name()
@@ -255,7 +293,9 @@ async def _acquire(transport: Transport | AsyncTransport, ns: str, key: str, opt
     while True:
         requested = time.monotonic()
         try:
-            record: LeaseRecord = await result_of(transport.run(_calls.acquire(ns, key, owner, options)))
+            record, has_timed_out = await _send(transport, _calls.acquire(ns, key, owner, options))
+            if has_timed_out:
+                return await _acquire_again(transport, ns, record, _calls.ttl_of(options))
             return _Held(record, _calls.ttl_of(options), requested)
         except LeaseHeldError as error:
             if (remaining := deadline - time.monotonic()) <= 0:
@@ -295,22 +335,31 @@ class AsyncClaimed:
     """Its lease, renewed until it is released. The key is the id of the object."""
 
 
-def _claimed(record: ClaimRecord, ttl: float, requested: float) -> _Held:
-    """The leases began at an unknown moment of the wait. After a long one, they are renewed at once."""
-    return _Held(record.lease, ttl, max(requested, time.monotonic() - ttl / _RENEWALS_PER_TTL))
+async def _claim(
+    transport: Transport | AsyncTransport, ns: str, options: ClaimOptions
+) -> list[tuple[StoredObject, _Held]]:
+    requested, ttl = time.monotonic(), _calls.ttl_of(options)
+    records, has_timed_out = await _send(transport, _calls.claim(ns, options))
+    if not has_timed_out:
+        # The leases began at an unknown moment of the wait. After a long one, they are renewed at once.
+        since = max(requested, time.monotonic() - ttl / _RENEWALS_PER_TTL)
+        return [(one.object, _Held(one.lease, ttl, since)) for one in records]
+    kept: list[tuple[StoredObject, _Held]] = []
+    for one in records:
+        with suppress(ConflictError):
+            # The renewal proves that no other worker has had the object.
+            await result_of(transport.run(_calls.renew(ns, one.lease, ttl)))
+            kept.append((one.object, await _acquire_again(transport, ns, one.lease, ttl)))
+    return kept
 
 
 def claim(transport: Transport, ns: str, options: ClaimOptions) -> list[Claimed]:
     """Claims free objects, and renews their leases."""
-    requested = time.monotonic()
-    ttl = _calls.ttl_of(options)
-    records = transport.run(_calls.claim(ns, options))
-    return [Claimed(one.object, Lease(transport, ns, _claimed(one, ttl, requested), ttl)) for one in records]
+    claimed, ttl = complete(_claim(transport, ns, options)), _calls.ttl_of(options)
+    return [Claimed(task, Lease(transport, ns, held, ttl)) for task, held in claimed]
 
 
 async def claim_async(transport: AsyncTransport, ns: str, options: ClaimOptions) -> list[AsyncClaimed]:
     """Claims free objects, and renews their leases."""
-    requested = time.monotonic()
-    ttl = _calls.ttl_of(options)
-    records = await transport.run(_calls.claim(ns, options))
-    return [AsyncClaimed(one.object, AsyncLease(transport, ns, _claimed(one, ttl, requested), ttl)) for one in records]
+    claimed, ttl = await _claim(transport, ns, options), _calls.ttl_of(options)
+    return [AsyncClaimed(task, AsyncLease(transport, ns, held, ttl)) for task, held in claimed]

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from typing_extensions import TypedDict
 
+from ._token_failures import token_from
 from .checkpoint import Checkpoint
 from .errors import ConfigurationError
 from .models import Filter, StoredObject
@@ -363,7 +364,7 @@ def _token_of(given: Token) -> Callable[[], str | None]:
     if given is False:
         return lambda: None
     if callable(given):
-        return lambda: _checked_token(given())
+        return lambda: _checked_token(token_from(given))
     token = given or os.environ.get("AGENTSTATE_TOKEN") or os.environ.get("AGENTSTATE_API_KEY")
     if not token:
         return lambda: None

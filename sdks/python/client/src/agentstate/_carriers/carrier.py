@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple, Protocol
 
 from .._answers import Answer, Request
+from .._concurrency.waits import Wait
 
 
 class Attempt(NamedTuple):
@@ -20,6 +21,8 @@ class Attempt(NamedTuple):
     """The limit for the body of a successful response."""
     timeout: float
     """In seconds."""
+    wait: Wait | None = None
+    """Ends the attempt early, if its endpoint becomes silent."""
 
 
 class Carrier(Protocol):

@@ -34,11 +34,13 @@ class ChannelCarrier:
         origin = self._direct.origin(attempt.endpoint)
         if origin is None or not origin.is_busy_node or (frame := _frame_of(attempt)) is None:
             return await self._direct.handle_request(attempt)
-        channel = self._idle.take(origin) or await self._open(origin, min(attempt.timeout, _OPENING_SECONDS))
+        channel = self._idle.take(origin) or await self._open(origin, attempt)
         if channel is None:
             return await self._direct.handle_request(attempt)
         reader = FrameReader(attempt.max_bytes)
         try:
+            if attempt.wait is not None:
+                attempt.wait.on_end(channel.interrupt)
             return await channel.round_trip(frame, reader, attempt.timeout)
         except OSError as error:
             raise socket_error(attempt, error) from error
@@ -49,12 +51,14 @@ class ChannelCarrier:
         self._idle.close()
         self._direct.close()
 
-    async def _open(self, origin: Origin, timeout: float) -> Connection | None:
+    async def _open(self, origin: Origin, attempt: Attempt) -> Connection | None:
         connection = self._direct.take_busy(origin) if time.monotonic() >= origin.no_channels_until else None
         if connection is None:
             return None
-        is_open = False
+        is_open, timeout = False, min(attempt.timeout, _OPENING_SECONDS)
         try:
+            if attempt.wait is not None:
+                attempt.wait.on_end(connection.interrupt)
             probed = await connection.round_trip(origin.probe(connection.address), ResponseReader("HEAD", 0), timeout)
             # A gateway could forward `CONNECT` past its rules, so it is sent only after a node has confirmed the probe.
             if probed.headers.get("x-agentstate-direct") == "1":

@@ -75,6 +75,12 @@ class BlockingConnection:
             connection.settimeout(remaining)
         return response
 
+    def interrupt(self) -> None:
+        """Makes a round trip fail, from another thread."""
+        with contextlib.suppress(OSError):  # The socket is already closed.
+            # The method of a TLS socket would also remove the encryption, while the other thread may still send.
+            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
     def close(self) -> None:
         self._socket.close()
 
@@ -144,6 +150,10 @@ class AsyncConnection(asyncio.Protocol):
         finally:
             timer.cancel()
             self._pending = None
+
+    def interrupt(self) -> None:
+        """Makes a round trip fail."""
+        self.close()
 
     def close(self) -> None:
         if self._is_open:

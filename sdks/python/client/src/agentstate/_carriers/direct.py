@@ -7,6 +7,7 @@ import ssl
 import httpx2
 
 from .._answers import Answer, connection_error, timeout_error
+from .._concurrency.runtimes import Runtime
 from ..errors import ConnectionError
 from .carrier import Attempt, Carrier
 from .connections import Connection, IdleConnections
@@ -21,7 +22,8 @@ _REQUESTS_OF_A_BUSY_CONNECTION = 16
 class DirectCarrier:
     """Sends HTTP/1.1. Passes on a request that needs a proxy, cookies or escapes."""
 
-    def __init__(self, kind: type[Connection], tls: ssl.SSLContext, fallback: Carrier) -> None:
+    def __init__(self, kind: type[Connection], runtime: Runtime, tls: ssl.SSLContext, fallback: Carrier) -> None:
+        self._runtime = runtime
         self._kind = kind
         self._tls = tls
         self._fallback = fallback
@@ -35,7 +37,7 @@ class DirectCarrier:
         if origin is None or message is None:
             return await self._fallback.handle_request(attempt)
         try:
-            return await self._send(origin, message, ResponseReader(request.method, attempt.max_bytes), attempt.timeout)
+            return await self._send(origin, message, attempt)
         except OSError as error:
             raise socket_error(attempt, error) from error
 
@@ -57,11 +59,17 @@ class DirectCarrier:
     def close(self) -> None:
         self._idle.close()
 
-    async def _send(self, origin: Origin, message: bytes, reader: ResponseReader, timeout: float) -> Answer:
+    async def _send(self, origin: Origin, message: bytes, attempt: Attempt) -> Answer:
+        reader, timeout, wait = ResponseReader(attempt.request.method, attempt.max_bytes), attempt.timeout, attempt.wait
         connection = self._idle.take(origin)
         if connection is None:
-            connection, timeout = await self._kind.open(origin, self._tls, timeout)
+            opening = self._kind.open(origin, self._tls, timeout)
+            connection, timeout = await (
+                opening if wait is None else self._runtime.during(wait, opening, lambda late: late[0].close())
+            )
         try:
+            if wait is not None:
+                wait.on_end(connection.interrupt)
             response = await connection.round_trip(message, reader, timeout)
         except BaseException:
             connection.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -58,15 +58,22 @@ class HttpxCarrier:
 
     async def handle_request(self, attempt: Attempt) -> Answer:
         async def fetch() -> Answer:
-            return await self.read(attempt, await self.open(attempt))
+            return await self.read(attempt, await self._open(attempt))
 
+        fetching = self._runtime.within(attempt.timeout, fetch())
         try:
-            return await self._runtime.within(attempt.timeout, fetch())
+            return await (fetching if attempt.wait is None else self._runtime.during(attempt.wait, fetching))
         except TimeoutError as error:
             raise timeout_error(attempt.endpoint, attempt.timeout) from error
 
     async def open(self, attempt: Attempt) -> httpx2.Response:
         """Returns a response whose body is unread."""
+        opening = self._open(attempt)
+        return await (
+            opening if attempt.wait is None else self._runtime.during(attempt.wait, opening, httpx2.Response.close)
+        )
+
+    async def _open(self, attempt: Attempt) -> httpx2.Response:
         request, url = attempt.request, attempt.endpoint + attempt.path
         timeout = httpx2.Timeout(min(self._connect_timeout, attempt.timeout), read=attempt.timeout)
         # The key of a lease may have any characters.
@@ -106,12 +113,17 @@ class HttpxCarrier:
             await self._close(response)
         return Answer(response.status_code, response.headers, bytes(content))
 
-    async def probe(self, url: str, timeout: float) -> Mapping[str, str]:
-        """Returns the headers of the response to a request that has neither a token nor the HTTP client's headers."""
+    async def probe(self, url: str, timeout: float) -> Answer:
+        """Returns the status and headers for a request that has neither a token nor the HTTP client's headers."""
         request = httpx2.Request("GET", url, extensions={"timeout": httpx2.Timeout(timeout).as_dict()})
         response = await self._send(request)
-        await self._close(response)
-        return response.headers
+        try:
+            # The next probe can use the connection only if the body of `/health` was read.
+            if response.headers.get("content-length") == str(len("ok")):
+                await result_of(response.aread() if isinstance(self.http, httpx2.AsyncClient) else response.read())
+        finally:
+            await self._close(response)
+        return Answer(response.status_code, response.headers, b"")
 
     async def close(self) -> None:
         await self._close(self.http)

@@ -7,14 +7,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
+import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine
+from concurrent.futures import Future
 from typing import Any, TypeVar, cast
 
 from .per_loop import PerLoop, within
 from .per_process import PerProcess
 from .waiters import AsyncWaiter, Waiter
+from .waits import Wait
 
 Value = TypeVar("Value")
 
@@ -46,11 +50,50 @@ class Blocking:
         """A thread can't be cancelled, so it relies on the timeouts of its sockets."""
         return await work
 
+    async def during(
+        self, wait: Wait, work: Coroutine[Any, Any, Value], discard: Callable[[Value], object] | None = None
+    ) -> Value:
+        """Returns the result of work that offers no socket to interrupt. Raises ``TimeoutError`` if the wait ends.
+
+        The work then continues in its own thread until its timeout, and ``discard`` receives a late result.
+        """
+        result: Future[Value] = Future()
+        over = threading.Event()
+
+        def run() -> None:
+            try:
+                result.set_result(complete(work))
+            except BaseException as error:
+                result.set_exception(error)
+            over.set()
+
+        context = contextvars.copy_context()
+        try:
+            threading.Thread(target=context.run, args=[run], name="agentstate-request", daemon=True).start()
+        except RuntimeError:  # No thread can start while the interpreter shuts down.
+            return await work
+        try:
+            wait.on_end(over.set)
+            over.wait()
+            if wait.is_ended:
+                raise TimeoutError
+        except BaseException:
+            if discard is not None:
+                result.add_done_callback(lambda late: late.exception() or discard(late.result()))
+            raise
+        return result.result()
+
     def start(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Runs work in the background."""
+        self.start_after(0.0, work)
+
+    def start_after(self, seconds: float, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Runs work in the background, after a delay."""
+        timer = threading.Timer(seconds, lambda: complete(work()))
+        timer.name, timer.daemon = "agentstate-background", True
         # No thread can start while the interpreter shuts down.
         with contextlib.suppress(RuntimeError):
-            threading.Thread(target=lambda: complete(work()), name="agentstate-background", daemon=True).start()
+            timer.start()
 
 
 class Asyncio:
@@ -69,6 +112,29 @@ class Asyncio:
         task, tasks = asyncio.create_task(work()), self._tasks.get()
         tasks.add(task)
         task.add_done_callback(tasks.discard)
+
+    def start_after(self, seconds: float, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Runs work in the background, after a delay. Until then it is no task, so the loop can close at any time."""
+        asyncio.get_running_loop().call_later(seconds, self.start, work)
+
+    async def during(self, wait: Wait, work: Awaitable[Value], discard: object = None) -> Value:
+        """Returns the result of the work. If the wait ends first, cancels the work and raises ``TimeoutError``."""
+        task = asyncio.current_task()
+        assert task is not None
+        if sys.version_info >= (3, 11):
+            earlier = task.cancelling()
+        wait.on_end(task.cancel)
+        try:
+            return await work
+        except asyncio.CancelledError:
+            if not wait.is_ended:
+                raise
+            # As in `asyncio.timeout`, a cancellation by the program takes precedence.
+            if sys.version_info >= (3, 11) and task.uncancel() > earlier:
+                raise
+            raise TimeoutError from None
+        finally:
+            wait.on_end(lambda: None)
 
     async def close(self) -> None:
         """Cancels the background work of the running loop."""

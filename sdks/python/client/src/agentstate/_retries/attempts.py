@@ -6,7 +6,9 @@ import random
 import time
 from collections.abc import Collection, Iterator
 
-from ..errors import ApiError, CertificateError, ConnectionError, RegionNotAllowedError, UnavailableError
+from .._answers import Urgency
+from .._token_failures import is_token_failure
+from ..errors import ApiError, CertificateError, ConnectionError, RegionNotAllowedError, TimeoutError
 from ..options import Retry
 from .endpoint_pool import EndpointPool, PooledEndpoint
 from .outage import Outage
@@ -28,6 +30,8 @@ def is_transient(error: Exception) -> bool:
 
     Watches, workers and live reads then continue.
     """
+    if is_token_failure(error):
+        return True
     return (isinstance(error, ConnectionError) and not isinstance(error, CertificateError)) or (
         isinstance(error, ApiError) and (error.status in (408, 429) or error.status >= 500)
     )
@@ -36,10 +40,13 @@ def is_transient(error: Exception) -> bool:
 class Attempts:
     """The attempts of one request."""
 
-    def __init__(self, pool: EndpointPool, retry: Retry) -> None:
+    def __init__(self, pool: EndpointPool, retry: Retry, urgency: Urgency | None) -> None:
         self._pool = pool
         self._retry = retry
+        self._urgency = urgency
+        self._failovers = min(len(pool) - 1, retry.max_retries)
         self._retries = 0
+        self._timeouts = 0
         self._started = time.monotonic()
         self._known_successes = pool.successes
         self._rejected_by: set[PooledEndpoint] = set()
@@ -51,16 +58,28 @@ class Attempts:
         qualified = self._pool.pick(self._rejected_by, self._allowed_regions) if self._rejected_by else None
         return qualified or self._pool.best()
 
+    def may_leave(self) -> bool:
+        """Whether the next attempt ends when its endpoint becomes silent.
+
+        A request that makes each node silent in turn, by its size for example, gets its whole timeout in the end.
+        """
+        return self._timeouts < self._failovers
+
+    def timeout(self, longest: float, *, has_fallback: bool = False) -> float:
+        """Returns the seconds for the next attempt."""
+        if self._urgency is None:
+            return longest
+        if has_fallback or len(self._pool) > 1:
+            longest = min(longest, self._urgency.attempt * 2.0 ** min(self._retries, 30))
+        # For a socket, a timeout of 0 has another meaning.
+        return max(0.001, min(longest, self._urgency.deadline - time.monotonic()))
+
     def pauses(self, endpoint: PooledEndpoint, error: Exception, outage: Outage) -> Iterator[float]:
         """Like ``failed``, but returns the delay in parts, so that a warning can appear between them."""
         return outage.pauses(self.failed(endpoint, error), error, endpoint.url, self._started)
 
     def failed(self, endpoint: PooledEndpoint, error: Exception) -> float:
         """Returns the seconds until the next attempt, or raises the error if it is final."""
-        if isinstance(error, (ConnectionError, UnavailableError)) or (
-            isinstance(error, ApiError) and error.status in (502, 504)
-        ):
-            self._pool.failed(endpoint)
         if isinstance(error, (RegionNotAllowedError, CertificateError)):
             # This node fails again, but another one may serve the request: retry there without a delay.
             self._rejected_by.add(endpoint)
@@ -71,9 +90,13 @@ class Attempts:
             return 0.0
         is_retried = isinstance(error, ConnectionError) or (isinstance(error, ApiError) and error.status in _RETRIED)
         is_queued = self._is_queued(error)
-        if not is_retried or (self._retries >= self._retry.max_retries and not (is_queued and self._retries > 0)):
+        max_retries = self._retry.max_retries if self._urgency is None else self._failovers
+        if not is_retried or (self._retries >= max_retries and not (is_queued and self._retries > 0)):
             raise error
         delay = self._delay(error)
+        if self._urgency is not None and time.monotonic() + delay >= self._urgency.deadline:
+            raise error
+        self._timeouts += isinstance(error, TimeoutError)
         self._retries += 1
         return delay
 

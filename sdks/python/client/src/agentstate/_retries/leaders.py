@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from .._answers import Request
 from ..errors import ApiError, UnknownRouteError
 from ..options import Settings
-from .endpoint_pool import PooledEndpoint
+from .endpoint_pool import Destination
 
 # Seconds that a leader's address gets to respond, before the client uses its endpoints again.
 LEADER_TIMEOUT = 2.0
@@ -25,7 +25,7 @@ _ROUTE_FAILURES = frozenset({401, 403, 408, 451, 502, 503, 504})
 
 
 @dataclass(eq=False)
-class Leader(PooledEndpoint):
+class Leader(Destination):
     """A leader that a response has named. Its ``region`` is that of the node that named it."""
 
     instance: str = ""
@@ -79,7 +79,16 @@ class Leaders:
             self._verify(leader)
         return leader if now < leader.verified_until else None
 
-    def learn(self, request: Request, source: PooledEndpoint, headers: Mapping[str, str]) -> None:
+    def verify_again(self) -> None:
+        """Requires a new verification of each address.
+
+        A frozen node has one for each shard, and each would cost a timeout.
+        """
+        for leader in self._by_hint.copy().values():
+            if leader.verified_until:
+                leader.verified_until = leader.verify_at = 0.0
+
+    def learn(self, request: Request, source: Destination, headers: Mapping[str, str]) -> None:
         """Records the leader that a successful response names."""
         may_change = self._by_namespace or "x-agentstate-leader" in headers
         if not may_change or not self._is_enabled or not _is_write(request):

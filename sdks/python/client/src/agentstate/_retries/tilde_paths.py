@@ -7,7 +7,7 @@ import time
 
 from .._answers import Request, is_older_nodes_unknown_route
 from ..errors import AgentStateError, ConfigurationError, ProtocolError, UnknownRouteError
-from .endpoint_pool import PooledEndpoint
+from .endpoint_pool import Destination
 
 _DOT_SEGMENT = re.compile(r"[^?]*/(?:\.|%2e){1,2}(?:[/?]|$)", re.IGNORECASE)
 _DOTS = re.compile(r"/\.\.?(?=/|$)")
@@ -33,7 +33,7 @@ def tilde_path(path: str) -> str:
     return f"{route[:start]}/~{escaped}{mark}{query}"
 
 
-def first_path(endpoint: PooledEndpoint, request: Request) -> str:
+def first_path(endpoint: Destination, request: Request) -> str:
     """Returns the tilde path, or the ordinary one for a node that has proved too old for that.
 
     The ordinary path never comes first otherwise: after a gateway has changed it, it can name another object.
@@ -43,7 +43,7 @@ def first_path(endpoint: PooledEndpoint, request: Request) -> str:
     return request.path if is_older else tilde_path(request.path)
 
 
-def next_path(endpoint: PooledEndpoint, request: Request, failed_path: str, error: AgentStateError) -> str:
+def next_path(endpoint: Destination, request: Request, failed_path: str, error: AgentStateError) -> str:
     """Returns the ordinary path if the error shows that the node is too old for tilde paths. Raises otherwise."""
     if failed_path == request.path:
         if isinstance(error, (UnknownRouteError, ProtocolError)):

@@ -57,9 +57,10 @@ class Sharing:
         part = None if self._chains.instrumentation.is_active() else part_of(request)
         if part is None:
             return None
+        token = await self._retries.tokens.get()
         waiter = self._chains.runtime.Waiter()
         member.part, member.wake = part, waiter.wake
-        group = gathering.join(member, self._settings.token(), self._support.max_calls)
+        group = gathering.join(member, token, self._support.max_calls)
         while not member.is_done:
             if group.members[0] is not member:
                 await waiter.wait()

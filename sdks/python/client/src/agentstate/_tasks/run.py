@@ -18,6 +18,7 @@ from .._concurrency.runtimes import result_of
 from .._concurrency.signals import raise_if_from_signal
 from .._input.unicode import beginning_of
 from .._retries.attempts import backoff
+from .._token_failures import is_call_failure
 from ..errors import AgentStateError, ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError
 from ..lease import AsyncClaimed, Claimed
 from ..models import LeaseRecord, StoredObject, Version
@@ -154,7 +155,9 @@ class TaskRun:
                 await self._reset_attempts()
         except NotFoundError:
             pass  # The task was deleted.
-        except AgentStateError as error:
+        except Exception as error:
+            if not is_call_failure(error):
+                raise
             # After a release, the next claim would return the task at once.
             self._lease._held.expire()
             self._report("the failure was not recorded", error)
@@ -184,7 +187,9 @@ class TaskRun:
     async def _release(self) -> None:
         try:
             await result_of(self._lease.release())
-        except AgentStateError as error:
+        except Exception as error:
+            if not is_call_failure(error):
+                raise
             # The lease expires on its own.
             self._report(None, error)
 

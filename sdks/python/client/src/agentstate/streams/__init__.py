@@ -70,7 +70,7 @@ class _Reader:
         """Returns none after a failure that the next call retries."""
         try:
             response: Answer = await result_of(self._transport.send(reading.request()))
-        except AgentStateError as error:
+        except Exception as error:
             await self._transport.runtime.sleep(reading.pause(error))
             return ()
         return reading.chunks(response)

@@ -10,8 +10,9 @@ from types import TracebackType
 from .._carriers.open_streams import OpenStream
 from .._concurrency.per_loop import PerLoop
 from .._concurrency.per_process import PerProcess
+from .._token_failures import is_call_failure
 from .._transport import AsyncTransport, Transport
-from ..errors import AgentStateError, ConnectionError
+from ..errors import ConnectionError
 from ..models import LeaveEvent, WatchEvent
 from ..options import WatchOptions
 from ._core import Copy, WatchCore, with_version
@@ -68,8 +69,8 @@ class Watch:
                     yield resync
                 try:
                     yield from self._connection()
-                except AgentStateError as error:
-                    if self._is_closed:
+                except Exception as error:
+                    if self._is_closed and is_call_failure(error):
                         return
                     core.handle_error(error)
                 self._wake.get().wait(core.pause())
@@ -103,7 +104,9 @@ class Watch:
         while (call := self._core.lookup(event)) is not None:
             try:
                 return with_version(event, self._transport.run(call))
-            except AgentStateError as error:
+            except Exception as error:
+                if not is_call_failure(error):
+                    raise
                 failures += 1
                 pause = self._core.lookup_failed(error, failures)
                 if pause is None:
@@ -165,7 +168,7 @@ class AsyncWatch:
                         raise
                     finally:
                         await stream.close()
-                except AgentStateError as error:
+                except Exception as error:
                     core.handle_error(error)
                 await asyncio.sleep(core.pause())
         finally:
@@ -176,7 +179,9 @@ class AsyncWatch:
         while (call := self._core.lookup(event)) is not None:
             try:
                 return with_version(event, await self._transport.run(call))
-            except AgentStateError as error:
+            except Exception as error:
+                if not is_call_failure(error):
+                    raise
                 failures += 1
                 pause = self._core.lookup_failed(error, failures)
                 if pause is None:

@@ -15,6 +15,7 @@ from .._calls import Call
 from .._input.conditions import check_read_filter
 from .._input.unicode import well_formed
 from .._retries.attempts import backoff, is_transient
+from .._token_failures import is_token_failure
 from ..checkpoint import CheckpointWriter
 from ..errors import (
     AgentStateError,
@@ -61,6 +62,8 @@ _WIRE: TypeAdapter[_Wire] = TypeAdapter(Annotated[_Wire, Field(discriminator="ty
 _KNOWN = frozenset({"PUT", "LEAVE", "DELETE", "BOOKMARK", "OVERFLOW", "END"})
 # Longest delay before a reconnect, in seconds.
 _MAX_RECONNECT_DELAY = 10.0
+# Before the first connection, more failures of the token function suggest a mistake in it.
+_FIRST_TOKEN_RETRIES = 5
 
 
 class _Overflowed(AgentStateError):
@@ -176,7 +179,7 @@ class WatchCore:
             return None
         return _calls.get(self._ns, event.id, {"at_seq": event.commit_seq - 1}, None)
 
-    def lookup_failed(self, error: AgentStateError, failures: int) -> float | None:
+    def lookup_failed(self, error: Exception, failures: int) -> float | None:
         """Returns the seconds until the request is repeated; ``None`` if the version can't be read."""
         if isinstance(error, PermissionDeniedError):
             self._may_read = False
@@ -193,14 +196,15 @@ class WatchCore:
         self._overflow_delay = wire.retry_after_ms / 1000
         raise _Overflowed
 
-    def handle_error(self, error: AgentStateError) -> None:
+    def handle_error(self, error: Exception) -> None:
         """Returns if a reconnect may help; raises the error otherwise."""
         if isinstance(error, _Overflowed):
             return self._require_resync("overflow")
         if isinstance(error, CompactedError):
             self._require_resync("compacted", error.first_available)
             return self._progress.start_over()
-        if not is_transient(error) or not self._has_connected:
+        may_retry = self._has_connected or (is_token_failure(error) and self._failures < _FIRST_TOKEN_RETRIES)
+        if not is_transient(error) or not may_retry:
             raise error
         self._failures += 1
         if "on_disconnect" in self._options:
