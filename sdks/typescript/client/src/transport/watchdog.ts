@@ -14,7 +14,7 @@ export interface Wait {
  */
 export class Watchdog {
   private readonly waits = new Set<Wait>();
-  /** Stays true after a wait has ended without a response, because callers may give up before the first probe. */
+  /** Stays true after a wait has ended without a response, because callers may abort before the first probe. */
   private isOwing = false;
   private quietSinceMs = 0;
   private isArmed = false;

@@ -7,6 +7,9 @@ from typing import NamedTuple, Protocol
 from .._answers import Answer, Request
 from .._concurrency.waits import Wait
 
+# A thread can't be interrupted while it connects. A node that needs more seconds for that would miss its probes too.
+_CONNECT_SECONDS = 4.0
+
 
 class Attempt(NamedTuple):
     """A request on its way to one endpoint."""
@@ -23,6 +26,11 @@ class Attempt(NamedTuple):
     """In seconds."""
     wait: Wait | None = None
     """Ends the attempt early, if its endpoint becomes silent."""
+
+    @property
+    def connect_timeout(self) -> float:
+        """The seconds for opening a connection."""
+        return self.timeout if self.wait is None else min(self.timeout, _CONNECT_SECONDS)
 
 
 class Carrier(Protocol):

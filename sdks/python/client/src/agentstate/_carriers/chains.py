@@ -59,7 +59,7 @@ class _Chain:
         self._channels: ChannelCarrier | None = None
         if http is None:
             kind = AsyncConnection if is_async else BlockingConnection
-            self._channels = ChannelCarrier(DirectCarrier(kind, runtime, _certificates(), self.httpx))
+            self._channels = ChannelCarrier(DirectCarrier(kind, _certificates(), self.httpx))
         self.first: Carrier = self._channels or self.httpx
 
     async def close(self) -> None:

@@ -20,6 +20,7 @@ from .._concurrency.per_loop import within
 from .._concurrency.signals import raise_if_from_signal
 from .._concurrency.threads import THREADS
 from .messages import Origin
+from .sockets import shut_down
 
 _MAX_IDLE_CONNECTIONS = 20
 # A gateway or NAT may drop a connection that is idle for longer, without notice.
@@ -77,9 +78,7 @@ class BlockingConnection:
 
     def interrupt(self) -> None:
         """Makes a round trip fail, from another thread."""
-        with contextlib.suppress(OSError):  # The socket is already closed.
-            # The method of a TLS socket would also remove the encryption, while the other thread may still send.
-            socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+        shut_down(self._socket)
 
     def close(self) -> None:
         self._socket.close()

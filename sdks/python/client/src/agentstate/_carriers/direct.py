@@ -7,7 +7,6 @@ import ssl
 import httpx2
 
 from .._answers import Answer, connection_error, timeout_error
-from .._concurrency.runtimes import Runtime
 from ..errors import ConnectionError
 from .carrier import Attempt, Carrier
 from .connections import Connection, IdleConnections
@@ -22,8 +21,7 @@ _REQUESTS_OF_A_BUSY_CONNECTION = 16
 class DirectCarrier:
     """Sends HTTP/1.1. Passes on a request that needs a proxy, cookies or escapes."""
 
-    def __init__(self, kind: type[Connection], runtime: Runtime, tls: ssl.SSLContext, fallback: Carrier) -> None:
-        self._runtime = runtime
+    def __init__(self, kind: type[Connection], tls: ssl.SSLContext, fallback: Carrier) -> None:
         self._kind = kind
         self._tls = tls
         self._fallback = fallback
@@ -60,16 +58,17 @@ class DirectCarrier:
         self._idle.close()
 
     async def _send(self, origin: Origin, message: bytes, attempt: Attempt) -> Answer:
-        reader, timeout, wait = ResponseReader(attempt.request.method, attempt.max_bytes), attempt.timeout, attempt.wait
+        reader, timeout = ResponseReader(attempt.request.method, attempt.max_bytes), attempt.timeout
         connection = self._idle.take(origin)
         if connection is None:
-            opening = self._kind.open(origin, self._tls, timeout)
-            connection, timeout = await (
-                opening if wait is None else self._runtime.during(wait, opening, lambda late: late[0].close())
-            )
+            try:
+                connection, rest = await self._kind.open(origin, self._tls, attempt.connect_timeout)
+            except TimeoutError as error:
+                raise timeout_error(attempt.endpoint, attempt.connect_timeout) from error
+            timeout -= attempt.connect_timeout - rest
         try:
-            if wait is not None:
-                wait.on_end(connection.interrupt)
+            if attempt.wait is not None:
+                attempt.wait.on_end(connection.interrupt)
             response = await connection.round_trip(message, reader, timeout)
         except BaseException:
             connection.close()

@@ -17,6 +17,7 @@ from .._concurrency.per_process import current_process
 from .._concurrency.runtimes import Runtime, result_of
 from ..errors import ConfigurationError, ConnectionError
 from .carrier import Attempt
+from .sockets import HttpxSockets
 
 HttpClient = httpx2.Client | httpx2.AsyncClient
 
@@ -55,33 +56,31 @@ class HttpxCarrier:
         self.http = http
         self._runtime = runtime
         self._connect_timeout = connect_timeout
+        self._sockets = HttpxSockets() if isinstance(http, httpx2.Client) else None
 
     async def handle_request(self, attempt: Attempt) -> Answer:
         async def fetch() -> Answer:
-            return await self.read(attempt, await self._open(attempt))
+            return await self._runtime.during(attempt.wait, self.read(attempt, await self.open(attempt)))
 
-        fetching = self._runtime.within(attempt.timeout, fetch())
         try:
-            return await (fetching if attempt.wait is None else self._runtime.during(attempt.wait, fetching))
+            return await self._runtime.within(attempt.timeout, fetch())
         except TimeoutError as error:
             raise timeout_error(attempt.endpoint, attempt.timeout) from error
 
     async def open(self, attempt: Attempt) -> httpx2.Response:
         """Returns a response whose body is unread."""
-        opening = self._open(attempt)
-        return await (
-            opening if attempt.wait is None else self._runtime.during(attempt.wait, opening, httpx2.Response.close)
-        )
-
-    async def _open(self, attempt: Attempt) -> httpx2.Response:
         request, url = attempt.request, attempt.endpoint + attempt.path
-        timeout = httpx2.Timeout(min(self._connect_timeout, attempt.timeout), read=attempt.timeout)
+        connect = min(self._connect_timeout, attempt.connect_timeout)
+        timeout = httpx2.Timeout(min(self._connect_timeout, attempt.timeout), connect=connect, read=attempt.timeout)
         # The key of a lease may have any characters.
         headers = httpx2.Headers(attempt.headers, encoding="utf-8")
         try:
-            return await self._send(
-                self.http.build_request(request.method, url, headers=headers, content=request.content, timeout=timeout)
+            sent = self.http.build_request(
+                request.method, url, headers=headers, content=request.content, timeout=timeout
             )
+            if self._sockets and attempt.wait:
+                sent.extensions["trace"] = self._sockets.tracer(sent.url, attempt.wait)
+            return await self._runtime.during(attempt.wait, self._send(sent))
         except httpx2.HTTPError as error:
             raise _failure(attempt, error) from error
         except RuntimeError as error:
@@ -129,7 +128,12 @@ class HttpxCarrier:
         await self._close(self.http)
 
     async def _send(self, request: httpx2.Request) -> httpx2.Response:
-        return await result_of(self.http.send(request, stream=True, follow_redirects=False, auth=None))
+        response: httpx2.Response = await result_of(
+            self.http.send(request, stream=True, follow_redirects=False, auth=None)
+        )
+        if self._sockets:
+            self._sockets.add(request.url, response.extensions.get("network_stream"))
+        return response
 
     async def _close(self, closable: Any) -> None:
         await result_of(closable.aclose() if isinstance(self.http, httpx2.AsyncClient) else closable.close())

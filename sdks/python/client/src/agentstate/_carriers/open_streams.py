@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from typing import Any, NamedTuple
 
@@ -13,6 +12,7 @@ from .._concurrency.runtimes import Runtime, complete
 from .._concurrency.signals import raise_if_from_signal
 from .._concurrency.waits import Wait
 from ..errors import ConnectionError
+from .sockets import shut_down
 
 
 class Opened(NamedTuple):
@@ -60,10 +60,7 @@ class OpenStream:
         network = self._response.extensions.get("network_stream")
         raw = network.get_extra_info("socket") if network is not None else None
         if raw is not None:
-            try:
-                raw.shutdown(socket.SHUT_RDWR)
-            except OSError:
-                pass  # The socket is already closed.
+            shut_down(raw)
 
     def close(self) -> None:
         """Closes the stream and frees its connection."""

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import contextvars
 import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable, Coroutine
-from concurrent.futures import Future
 from typing import Any, TypeVar, cast
 
 from .per_loop import PerLoop, within
@@ -50,38 +48,9 @@ class Blocking:
         """A thread can't be cancelled, so it relies on the timeouts of its sockets."""
         return await work
 
-    async def during(
-        self, wait: Wait, work: Coroutine[Any, Any, Value], discard: Callable[[Value], object] | None = None
-    ) -> Value:
-        """Returns the result of work that offers no socket to interrupt. Raises ``TimeoutError`` if the wait ends.
-
-        The work then continues in its own thread until its timeout, and ``discard`` receives a late result.
-        """
-        result: Future[Value] = Future()
-        over = threading.Event()
-
-        def run() -> None:
-            try:
-                result.set_result(complete(work))
-            except BaseException as error:
-                result.set_exception(error)
-            over.set()
-
-        context = contextvars.copy_context()
-        try:
-            threading.Thread(target=context.run, args=[run], name="agentstate-request", daemon=True).start()
-        except RuntimeError:  # No thread can start while the interpreter shuts down.
-            return await work
-        try:
-            wait.on_end(over.set)
-            over.wait()
-            if wait.is_ended:
-                raise TimeoutError
-        except BaseException:
-            if discard is not None:
-                result.add_done_callback(lambda late: late.exception() or discard(late.result()))
-            raise
-        return result.result()
+    async def during(self, wait: Wait | None, work: Awaitable[Value]) -> Value:
+        """A thread can't be cancelled, so the work lets the wait shut down its socket."""
+        return await work
 
     def start(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Runs work in the background."""
@@ -117,10 +86,10 @@ class Asyncio:
         """Runs work in the background, after a delay. Until then it is no task, so the loop can close at any time."""
         asyncio.get_running_loop().call_later(seconds, self.start, work)
 
-    async def during(self, wait: Wait, work: Awaitable[Value], discard: object = None) -> Value:
+    async def during(self, wait: Wait | None, work: Awaitable[Value]) -> Value:
         """Returns the result of the work. If the wait ends first, cancels the work and raises ``TimeoutError``."""
-        task = asyncio.current_task()
-        assert task is not None
+        if wait is None or (task := asyncio.current_task()) is None:
+            return await work
         if sys.version_info >= (3, 11):
             earlier = task.cancelling()
         wait.on_end(task.cancel)

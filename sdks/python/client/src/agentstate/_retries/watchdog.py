@@ -32,7 +32,7 @@ class Watchdog:
         self._on_silence = on_silence
         self._waits: set[Wait] = set()
         self._is_owing = False
-        """Stays true after a wait has ended without a response, because callers may give up before the first probe."""
+        """Stays true after a wait has ended without a response, because callers may abort before the first probe."""
         self._quiet_since = 0.0
         self._armed = threading.Lock()
         """An atomic flag. No thread waits for it."""
