@@ -7,12 +7,11 @@ long that only probes can end a wait. They run at the same time, because each wa
 from __future__ import annotations
 
 import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from concurrent.futures import Future
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import httpx2
-import pytest
 from blocking import either
 from nodes import cluster_of, until
 
@@ -67,14 +66,23 @@ def test_calls_leave_a_frozen_node_and_return_to_it() -> None:
                     assert other.lease_holder(ns, "after").token == claimed.lease.token
                     claimed.lease.release()
 
-        threads = ThreadPoolExecutor(len(uses))
-        results = [threads.submit(run, f"ns-{at}", *use) for at, use in enumerate(uses)]
-        try:
+        def start(*arguments: Any) -> Future[None]:
+            """Uses a daemon thread, so that a client that hangs fails only this test."""
+            result: Future[None] = Future()
+
+            def settle() -> None:
+                try:
+                    result.set_result(run(*arguments))
+                except Exception as error:
+                    result.set_exception(error)
+
+            threading.Thread(target=settle, daemon=True).start()
+            return result
+
+        results = {use: start(f"ns-{at}", *use) for at, use in enumerate(uses)}
+        with suppress(threading.BrokenBarrierError):
             prepared.wait()
             with sick.frozen():
                 frozen.wait()
                 served.wait()
-        except threading.BrokenBarrierError:
-            pytest.fail(f"unfinished: {[(*use, one) for use, one in zip(uses, results, strict=True)]}")
-        for result in results:
-            result.result()
+        assert {use: error for use, result in results.items() if (error := result.exception(90))} == {}

@@ -89,3 +89,13 @@ def test_a_model_can_be_written_and_read_as_a_body() -> None:
     assert call.request.content is not None and b'"commit_seq":1' in call.request.content
     stored = agentstate.StoredObject(id="a", ns="n", commit_seq=1, body={"id": "x", "ns": "n", "commit_seq": 5})
     assert stored.body_as(Task).commit_seq == 5
+
+
+def test_a_call_without_a_lease_raises_the_error_of_the_token_function_at_once() -> None:
+    errors = [KeyError("no user")]
+
+    def token() -> str:
+        raise errors.pop()
+
+    with pytest.raises(KeyError, match="no user"):
+        agentstate.Client("http://unreachable.invalid", token=token).get("ns", "id")

@@ -47,6 +47,13 @@ describe('options', () => {
     },
   );
 
+  test('a call without a lease throws the error of the token function at once', async () => {
+    const error = new Error('no user');
+    const token = jest.fn(() => Promise.reject(error));
+    await expect(new Client('http://unreachable.invalid', { token }).get('ns', 'id')).rejects.toBe(error);
+    expect(token).toHaveBeenCalledTimes(1);
+  });
+
   test('an invalid token is rejected with an error that does not contain it', async () => {
     expect(() => new Client({ token: 's3cret\n' })).toThrow(ConfigurationError);
     expect(() => new Client({ token: 's3cret\n' })).not.toThrow(/s3cret/);
