@@ -18,6 +18,9 @@ import { sendClaimed } from '../responses/responses';
 import { type Done, doneOf, writeOptions } from '../writes/engine-writes';
 import type { ClaimDto } from './claim.dto';
 
+/** After a longer delay, for example of a frozen node, the client may have got the leases through a retry elsewhere. */
+const RELEASE_WITHIN_MS = 1_000;
+
 /** Converts claims for the engine, and limits how many of them wait. */
 @Injectable()
 export class ClaimsService {
@@ -59,9 +62,9 @@ export class ClaimsService {
     reply.raw.on('close', () => ended.abort());
     revoked?.addEventListener('abort', () => ended.abort());
     try {
-      const { commitSeq, results } = await this.request(request, reply, claim, ended.signal);
+      const { commitSeq, results, replayed } = await this.request(request, reply, claim, ended.signal);
       if (!ended.signal.aborted) return sendClaimed(reply, results, commitSeq);
-      await this.release(ns, results);
+      if (!replayed) await this.release(claim, results);
       revoked?.throwIfAborted();
     } finally {
       leave?.();
@@ -84,10 +87,11 @@ export class ClaimsService {
   }
 
   /** Releases objects that were claimed for a client that disconnected or lost its permission in the meantime. */
-  private async release(ns: string, results: readonly OperationResult[]): Promise<void> {
+  private async release({ ns, ttlMs }: ClaimRequest, results: readonly OperationResult[]): Promise<void> {
     for (const result of results) {
       if (result.kind !== 'lease') continue;
-      const { key, owner, token } = result.lease;
+      const { key, owner, token, expiresAtMs } = result.lease;
+      if (this.engine.time.nowMs() > expiresAtMs - ttlMs + RELEASE_WITHIN_MS) return;
       const command = { kind: 'lease', action: 'release', ns, key, owner, token } as const;
       // If this fails, the lease expires on its own.
       await this.engine.write(command, writeOptions({ ns })).catch(() => undefined);
