@@ -81,6 +81,8 @@ export interface ErrorExtras {
   readonly indexed_seq?: number;
   /** Only between nodes: the group doesn't serve the namespace, and the sender must look up its route again. */
   readonly moved?: true;
+  /** Only between nodes: the replica can't stay current, and the sender should prefer another one for a while. */
+  readonly unhealthy?: true;
   /** In seconds; sent as the `Retry-After` header. */
   readonly retry_after?: number;
 }

@@ -84,6 +84,18 @@ export function noLeader(): StateError {
   });
 }
 
+/** The replica on this node can't stay current. `cause` is the text of its health. */
+export function notCurrent(cause: string, code: 'not_ready' | 'no_leader' = 'not_ready'): StateError {
+  return new StateError(code, `This node is not up to date (${cause}); use another one.`, {
+    retry_after: 1,
+    unhealthy: true,
+  });
+}
+
+export function isNotCurrent(error: unknown): boolean {
+  return error instanceof StateError && error.extras.unhealthy === true;
+}
+
 export function drainingError(): StateError {
   return new StateError('draining', 'This node is shutting down; use another one, or retry shortly.', {
     retry_after: 1,

@@ -20,6 +20,7 @@ export { NODE_TUNING, type NodeObserver, type NodeOptions, type NodeTuning } fro
 export type { DerivedData } from './features/erasure/derived-data';
 export type { BackupPort } from './features/snapshots/backup-port';
 export type { SnapshotPolicy } from './features/snapshots/node-snapshots';
+export { describeHealth, type Health, HEALTH_CAUSES } from './protocol/health';
 export type { ReplicaStatus } from './protocol/node-status';
 export {
   Formation,

@@ -22,7 +22,8 @@ export interface WatchRequest {
 }
 
 /** The reason in an `END` event. */
-export type WatchEndReason = 'token_expired' | 'token_revoked' | 'draining' | 'region_changed';
+export type WatchEndReason =
+  'token_expired' | 'token_revoked' | 'draining' | 'region_changed' | 'unavailable';
 
 /**
  * Why the hub dropped a watcher: its buffer was full (`overflow`), its sink accepted nothing for too long

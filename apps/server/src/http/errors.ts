@@ -54,7 +54,12 @@ export function problemOf(error: StateError, requestId: string): Problem {
     detail: error.message,
     code: error.code,
     request_id: requestId,
-    ...({ ...error.extras, retry_after: undefined, moved: undefined } satisfies ErrorExtras),
+    ...({
+      ...error.extras,
+      retry_after: undefined,
+      moved: undefined,
+      unhealthy: undefined,
+    } satisfies ErrorExtras),
   });
   return { status, headers, json };
 }

@@ -4,6 +4,7 @@ import { noLeader } from '../errors';
 import type { Driver } from '../group/driver';
 import type { Replica } from '../group/replica';
 import type { Clock, LogStore, Network } from '../ports';
+import { hasDiskFault } from '../protocol/health';
 import { decodeBody, encodeBody } from '../protocol/json-bodies';
 import type { NodeStatus, ReplicaStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
@@ -54,11 +55,14 @@ export class ClusterAdmin implements ClusterOperations {
   status(request = NO_BODY): NodeStatus {
     const { member, region, programVersion, driver, log, clock, reports } = this.options;
     const replicas = this.replicas();
-    const space = driver.isDiskHung || driver.isDiskFull ? 'low' : log.space();
     const chosen = [...this.chosenUntilMs].flatMap(([group, ms]) =>
       clock.monotonicMs() < ms ? [group] : [],
     );
     const { scrubbed, rounds, forgetting = true, awaitsSnapshot, ...others } = reports(request);
+    // A slow disk can still store the snapshot that an erasure needs, and `low` would prevent that snapshot.
+    const isUnfit = ({ health }: Replica): boolean =>
+      health === 'disk_slow' ? awaitsSnapshot !== true : hasDiskFault(health);
+    const space = [...driver.all()].some(isUnfit) ? 'low' : log.space();
     return {
       member,
       region,
@@ -322,6 +326,7 @@ function statusOf(
     term,
     commit,
     applied,
+    health: replica.health,
     floor,
     last: replica.lacksEntries ? replica.guard?.needed : replica.lastEntry,
     commitSeq: replica.commitSeq,

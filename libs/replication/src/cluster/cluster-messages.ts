@@ -54,6 +54,14 @@ export interface TransferRequest {
   readonly to: MemberId;
 }
 
+/** Requests that a voter takes a group over from a leader that the sender doesn't reach (`PeerKind.takeOver`). */
+export interface TakeOverRequest {
+  readonly group: GroupId;
+  readonly leader: MemberId;
+  /** The voters that the sender reaches. */
+  readonly reached: readonly MemberId[];
+}
+
 /** The response to `PeerKind.nodes`: the documents of all nodes, from the responding node's copy. */
 export interface KnownNodes {
   readonly nodes: readonly NodeDocument[];

@@ -7,11 +7,11 @@ import {
   type ReadRequest,
   StateError,
 } from '#contracts';
-import { drainingError, isMoved, overloaded, upgradePending } from '../errors';
+import { drainingError, isMoved, noLeader, overloaded, upgradePending } from '../errors';
 import { fitCommand } from '../group/command-rules';
 import type { Driver } from '../group/driver';
 import { isLeaderless } from '../group/leader-patience';
-import { readFrom } from '../group/replica-reads';
+import { needsLeader, readFrom } from '../group/replica-reads';
 import { isUnreadable, Unreadable } from '../group/state-corruption';
 import type { Forwarding } from '../peers/forwarding';
 import type { Clock } from '../ports';
@@ -109,7 +109,11 @@ export class Router {
     routing.refuseOutside(request.ns);
     if (options.consistency.kind === 'linearizable') this.noteCall(request.ns);
     const replica = driver.get(routing.groupOf(request.ns));
-    if (replica?.ownership.mayRead(request.ns) === true && routing.knows(request.ns)) {
+    if (
+      replica?.ownership.mayRead(request.ns) === true &&
+      routing.knows(request.ns) &&
+      !needsLeader(replica, options)
+    ) {
       try {
         return await readFrom(replica, request, options, this.options);
       } catch (error) {
@@ -121,9 +125,11 @@ export class Router {
       const holder = driver.get(group);
       // An older node would return expiries as deletions.
       const isForMerge = request.kind === 'differences' && request.isForMerge;
-      if (!holder && isForMerge && directory.commandLevel < FORK_RECORDS_LEVEL) throw upgradePending();
+      const isElsewhere = holder === undefined || needsLeader(holder, options);
+      if (isElsewhere && holder?.leader === NO_MEMBER) throw noLeader();
+      if (isElsewhere && isForMerge && directory.commandLevel < FORK_RECORDS_LEVEL) throw upgradePending();
       const forward = (): Promise<ReadResponse> => forwarding.read(group, request, left);
-      if (holder === undefined) return forward();
+      if (isElsewhere) return forward();
       return readFrom(holder, request, left, this.options).catch((error: unknown) => {
         if (isUnreadable(error)) return forward();
         throw error;

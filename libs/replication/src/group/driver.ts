@@ -4,6 +4,7 @@ import type { QueueOptions } from '../admission/waiting-room';
 import type { Clock, LogStore, LogWrite } from '../ports';
 import { PageTurns } from './page-turns';
 import type { Replica } from './replica';
+import { SyncMeter } from './sync-meter';
 
 export interface DriverOptions {
   readonly log: LogStore;
@@ -14,6 +15,10 @@ export interface DriverOptions {
   readonly readRetryMs: number;
   /** A log write that takes longer than this means that the disk hangs. */
   readonly diskPatienceMs: number;
+  /** The number of ticks over which syncs are measured. */
+  readonly syncWindowTicks: number;
+  /** Whether an idle log is synced to measure a disk that seems slow. */
+  readonly probesDisk: boolean;
   /** The disk hangs, or responds again. */
   readonly onDiskHung: (isHung: boolean) => void;
   /** Queues a group's messages for its peers; the order for each peer is kept. */
@@ -42,6 +47,7 @@ interface HandedOut {
  */
 export class Driver {
   readonly pageTurns: PageTurns;
+  readonly syncs: SyncMeter;
   private readonly replicas = new Map<GroupId, Replica>();
   private dirty = new Set<Replica>();
   /** Replicas that apply nothing more before the event loop has handled its input. */
@@ -58,6 +64,7 @@ export class Driver {
 
   constructor(private readonly options: DriverOptions) {
     this.pageTurns = new PageTurns(options.queues);
+    this.syncs = new SyncMeter(options.syncWindowTicks);
     this.scheduleTick();
   }
 
@@ -170,11 +177,19 @@ export class Driver {
     let entryCount = 0;
     for (const { entries } of writes) entryCount += entries.length;
     if (entryCount > 0) this.wasLastEntryAlone = entryCount === 1 && this.appendsUnderWay === 0;
-    this.appendsUnderWay += 1;
     // Append even without writes: the log calls back in order, so these messages wait for the state that they confirm.
-    this.options.log.append(writes, () => this.durable(handedOut));
+    this.append(writes, handedOut, nowMs);
     for (const { group, entries } of writes)
       if (entries.length === 1) this.replicas.get(group)?.prepare(entries[0] as LogEntry);
+  }
+
+  private append(writes: readonly LogWrite[], handedOut: readonly HandedOut[], nowMs: number): void {
+    const { log, clock } = this.options;
+    this.appendsUnderWay += 1;
+    log.append(writes, () => {
+      this.syncs.synced(nowMs, clock.monotonicMs());
+      this.durable(handedOut);
+    });
   }
 
   private durable(handedOut: readonly HandedOut[]): void {
@@ -200,22 +215,38 @@ export class Driver {
   }
 
   private scheduleTick(): void {
-    this.cancelTick = this.options.clock.after(this.options.tickMs, () => {
-      this.options.clock.soon(() => this.tick());
+    const { clock, tickMs } = this.options;
+    const dueMs = clock.monotonicMs() + tickMs;
+    this.cancelTick = clock.after(tickMs, () => {
+      clock.soon(() => this.tick(dueMs));
       if (this.running) this.scheduleTick();
     });
   }
 
-  private tick(): void {
+  private tick(dueMs: number): void {
     if (!this.running) return;
     const { clock, log, readRetryMs, diskPatienceMs, onDiskHung } = this.options;
     const nowMs = clock.monotonicMs();
-    const isHung = log.stats().pendingMs > diskPatienceMs;
+    const { pendingMs } = log.stats();
+    this.syncs.tick(pendingMs, Math.max(0, nowMs - dueMs));
+    const isHung = pendingMs > diskPatienceMs;
     if (isHung !== this.isHung) onDiskHung(isHung);
     this.isHung = isHung;
     this.guard(() => {
       for (const replica of this.replicas.values()) replica.tick(nowMs, readRetryMs, isHung);
+      if (this.options.probesDisk && this.appendsUnderWay === 0) this.probeDisk(nowMs);
     });
+  }
+
+  /** Without writes, a slow disk would be found late, and its recovery never. Writing a hard state again changes nothing. */
+  private probeDisk(nowMs: number): void {
+    const { log } = this.options;
+    const { isUndecided } = this.syncs;
+    for (const { group, health, isOnlyVoter } of this.replicas.values()) {
+      const isWanted = health === 'disk_slow' || (isUndecided && !isOnlyVoter);
+      const hardState = isWanted && log.space() === 'ok' ? log.state(group)?.hardState : undefined;
+      if (hardState !== undefined) return this.append([{ group, hardState, entries: [] }], [], nowMs);
+    }
   }
 
   private guard(work: () => void): void {

@@ -26,6 +26,12 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'commits',
 ]);
 
+/** Whether a read would wait for a follower that can't stay current. The leader must serve it instead. */
+export function needsLeader(replica: Replica, { consistency }: Pick<ReadOptions, 'consistency'>): boolean {
+  if (replica.judgement.isCurrent || replica.isLeader) return false;
+  return consistency.kind === 'linearizable' || (consistency.minSeq ?? 0) > replica.commitSeq;
+}
+
 /** Serves a read from a replica on this node, as fresh as required. */
 export async function readFrom(
   replica: Replica,

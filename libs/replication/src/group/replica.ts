@@ -24,8 +24,9 @@ import {
   type Status,
 } from '#raft';
 import { readApplied, readOwnerships, type StateReader } from '#state-machine';
-import { diskFull, dropped, overloaded, tooLarge } from '../errors';
+import { diskFull, dropped, noLeader, notCurrent, overloaded, tooLarge } from '../errors';
 import type { LogStore, StateStore } from '../ports';
+import { appliesNothing, describeHealth, type Health } from '../protocol/health';
 import type { EntryId } from '../protocol/node-status';
 import { type AppliedRun, AppliedState, type StateFollower } from './applied-state';
 import { Applier } from './applier';
@@ -64,6 +65,13 @@ export interface ReplicaOptions extends ReplicaSettings {
   readonly onStalled: (group: GroupId, error: Error) => void;
   /** A proposal was refused or abandoned. */
   readonly onProposalFailed: (group: GroupId, reason: ErrorCode) => void;
+}
+
+/** The result of comparing a replica with its peers. */
+export interface Judgement {
+  readonly verdict: Extract<Health, 'disk_slow' | 'cut_off' | 'no_leader' | 'behind'> | undefined;
+  /** Whether clients may wait for changes here. If not, they must use another replica. */
+  readonly isCurrent: boolean;
 }
 
 /** After this many election timeouts without a leader, a group has probably lost its majority. */
@@ -106,6 +114,8 @@ export class Replica {
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
   private leaderNow: MemberId;
   private leaderlessTicks = 0;
+  private isDiskHung = false;
+  private judged: Judgement = { verdict: undefined, isCurrent: true };
 
   constructor(private readonly options: ReplicaOptions) {
     this.group = options.group;
@@ -159,7 +169,8 @@ export class Replica {
         mayLead: () =>
           !this.lease.isPromised &&
           this.guard?.mayElect(this.lastEntry) !== false &&
-          ((this.mayLead() && !this.isStalled && !this.applier.isDiskFull) || this.isLeaderless),
+          ((this.mayLead() && !appliesNothing(this.health) && this.health !== 'disk_slow') ||
+            this.isLeaderless),
         hostHoldsLease: () => this.lease.isHeld,
       },
       new GroupLogView(options.log, options.group, () => this.state.snapshot()),
@@ -231,6 +242,36 @@ export class Replica {
 
   get isStalled(): boolean {
     return this.stall !== undefined;
+  }
+
+  /** The one state that leadership, the balancer, readiness and all reports use. */
+  get health(): Health {
+    if (this.isStalled) return 'stalled';
+    if (this.applier.isDiskFull) return 'disk_full';
+    if (this.isDiskHung) return 'disk_hung';
+    if (this.judged.verdict !== undefined) return this.judged.verdict;
+    if (this.options.log.space() === 'low') return 'disk_nearly_full';
+    return this.hasCaughtUp ? 'ok' : 'starting';
+  }
+
+  get judgement(): Judgement {
+    return this.judged;
+  }
+
+  setJudgement(next: Judgement): void {
+    // The router then forwards these reads.
+    if (this.judged.isCurrent && !next.isCurrent && !this.isLeader) this.reads.rejectAll(noLeader);
+    this.judged = next;
+  }
+
+  /** Throws 503 if clients must not wait for changes here. */
+  refuseUnlessCurrent(): void {
+    if (!this.judged.isCurrent) throw notCurrent(describeHealth(this.health));
+  }
+
+  get isOnlyVoter(): boolean {
+    const { voters, votersOutgoing } = this.state.configuration;
+    return voters.length === 1 && voters[0] === this.options.member && votersOutgoing.length === 0;
   }
 
   get leader(): MemberId {
@@ -314,6 +355,12 @@ export class Replica {
     return isCurrent ? Promise.resolve().then(evaluate) : Promise.reject(new Unreadable());
   }
 
+  /** Calls `confirmed` once the state contains every write acknowledged before this call, unless it takes too long. */
+  probe(timeoutMs: number, confirmed: () => void): void {
+    this.reads.addProbe(this.options.clock.monotonicMs() + timeoutMs, confirmed);
+    this.options.onWork(this);
+  }
+
   /** Resolves once this replica has applied the change at `seq`. */
   whenReached(seq: CommitSeq, deadlineMs: number): Promise<void> {
     return this.reads.whenReached(seq, deadlineMs);
@@ -367,6 +414,7 @@ export class Replica {
   }
 
   tick(nowMs: number, readRetryMs: number, isDiskHung: boolean): void {
+    this.isDiskHung = isDiskHung;
     this.leaderlessTicks = this.leaderNow === NO_MEMBER ? this.leaderlessTicks + 1 : 0;
     // A group's only voter continues to lead: it still serves reads, and no other member could take over.
     this.raft.tick(!isDiskHung || this.configuration.voters.length < 2);

@@ -37,6 +37,7 @@ export class WaitingReads {
   private readonly positions = new PendingPositions();
   private hasReadInTurn = false;
   private hasRun = false;
+  private probes = 0;
 
   constructor(private readonly options: WaitingReadsOptions) {
     const contextBase = options.random.below(0x10_0000) * 0x1_0000_0000;
@@ -45,8 +46,9 @@ export class WaitingReads {
     this.both = [this.byQuorum, this.byLease];
   }
 
+  /** The number of waiting reads, without probes. */
   get size(): number {
-    return this.byQuorum.size + this.byLease.size + this.positions.size;
+    return this.byQuorum.size + this.byLease.size + this.positions.size - this.probes;
   }
 
   /** Whether any linearizable read has run. */
@@ -88,6 +90,17 @@ export class WaitingReads {
   /** Calls `renewed` once a quorum has confirmed the next round. */
   addRenewal(deadlineMs: number, renewed: () => void): void {
     this.byQuorum.add(deadlineMs, renewed, () => undefined);
+  }
+
+  /** Calls `confirmed` when a linearizable read could run, unless that read would fail. No client waits for it. */
+  addProbe(deadlineMs: number, confirmed: () => void): void {
+    const end = (): void => void (this.probes -= 1);
+    const run = (): void => {
+      end();
+      confirmed();
+    };
+    this.probes += 1;
+    this.byQuorum.add(deadlineMs, run, end);
   }
 
   /** Called at the start of each turn. */

@@ -51,6 +51,8 @@ export type CoreSettings = NodeOptions & NodeTuning;
 type CoreContext = NodeContext & { readonly forwarding: PeerService };
 
 const NOTHING = new Uint8Array(0);
+/** A disk counts as slow after half of this many election timeouts, so one stall of a second or two doesn't count. */
+const SYNC_WINDOW_ELECTIONS = 5;
 
 /** Connects the tiers below the features: replicas, peer links, documents and routes. It is the first part of a node. */
 export class NodeCore implements NodePart {
@@ -211,6 +213,8 @@ export class NodeCore implements NodePart {
       tickMs: settings.tickMs,
       readRetryMs: electionTimeoutMs(settings),
       diskPatienceMs: leaderPatienceMs(settings),
+      syncWindowTicks: SYNC_WINDOW_ELECTIONS * settings.raft.electionTimeoutTicks,
+      probesDisk: settings.judgesHealth,
       onDiskHung: (isHung) => settings.observer.diskHung?.(isHung),
       send: (replica, messages) => this.send(outbox, replica, messages),
       flushSent: () => outbox.flush(),

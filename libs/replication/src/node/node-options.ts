@@ -9,6 +9,7 @@ import type { IdentityStore, NodeIdentity } from '../cluster/identity';
 import type { NodeAddress } from '../cluster/peer-book';
 import type { BalancerTuning } from '../features/balance/balancer';
 import type { WatchBus } from '../features/changes/watch-bus';
+import type { HealthObserver } from '../features/health/health-part';
 import type { RemovalDrain } from '../features/membership/removal-drain';
 import type { RegionTuning } from '../features/regions/regions-part';
 import type { RepairEvents } from '../features/repair/repair-part';
@@ -89,7 +90,7 @@ export interface NodeOptions {
 }
 
 /** Receives the events of a node. Calls come from the engine's event loop: they must be cheap and must not throw. */
-export interface NodeObserver extends TimeObserver, SnapshotEvents, RepairEvents {
+export interface NodeObserver extends HealthObserver, TimeObserver, SnapshotEvents, RepairEvents {
   readonly waits?: WaitObserver;
   /** Names the callers whose work the node refuses. Called at most every ten seconds. */
   overloaded?(callers: readonly HeavyCaller[]): void;
@@ -119,6 +120,8 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
   /** Whether the node keeps the promises that leases of leaders rely on. Only simulated nodes may not. */
   readonly grantsLeases: boolean;
+  /** Whether the node compares its replicas with their peers. Only simulated nodes may not. */
+  readonly judgesHealth: boolean;
   /** Time between two ticks of the parts. */
   readonly housekeepingMs: number;
   /** Maximum number of objects or rows that one step of building or removing indexes processes. */
@@ -147,6 +150,7 @@ export const NODE_TUNING: NodeTuning = {
   busyWritesPerSecond: 1_000,
   distantMs: 10,
   grantsLeases: true,
+  judgesHealth: true,
   snapshotChunkBytes: 262_144,
   snapshotIdleMs: 10_000,
   snapshotChunkTimeoutMs: 5_000,

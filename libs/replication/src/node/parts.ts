@@ -8,6 +8,7 @@ import { diskReliefPart } from '../features/disk-relief/disk-relief-part';
 import { erasurePart } from '../features/erasure/erasure-part';
 import { fairnessPart } from '../features/fairness/fairness-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
+import { healthPart } from '../features/health/health-part';
 import { indexesPart } from '../features/indexes/indexes-part';
 import { membershipPart } from '../features/membership/membership-part';
 import { removalDrainPart } from '../features/membership/removal-drain';
@@ -20,7 +21,7 @@ import { retentionPart } from '../features/retention/retention-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
 import { type TimeOperations, timePart } from '../features/time/time-part';
-import type { NodeOptions, NodeTuning } from './node-options';
+import { electionTimeoutMs, type NodeOptions, type NodeTuning } from './node-options';
 
 export interface Features {
   /** In the order in which the node calls them, and in which proposals pass their stages. */
@@ -78,6 +79,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
         regions: regions.planner,
       }),
       erasurePart(context, settings, snapshots),
+      healthPart(context, { ...settings, electionTimeoutMs: electionTimeoutMs(settings) }),
       diskReliefPart(context),
       repair,
     ],

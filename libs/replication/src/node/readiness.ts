@@ -2,6 +2,7 @@ import { NO_MEMBER } from '#contracts';
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart, ReadinessCheck } from '../cluster/node-part';
 import type { Replica } from '../group/replica';
+import { describeHealth, type Health, HEALTH_CAUSES } from '../protocol/health';
 
 /** Returns the checks of a node's storage, of its parts and of its groups. */
 export function readinessOf(context: NodeContext, parts: readonly NodePart[]): readonly ReadinessCheck[] {
@@ -23,14 +24,14 @@ function logReadiness({ log, driver }: NodeContext): ReadinessCheck {
   if (driver.isDiskHung) {
     // A single node that only serves reads is better than no node at all.
     const hasPeers = [...driver.all()].some(({ configuration }) => configuration.voters.length > 1);
-    return { name: 'wal', ok: !hasPeers, detail: 'the disk does not respond' };
+    return { name: 'wal', ok: !hasPeers, detail: HEALTH_CAUSES.disk_hung };
   }
-  const detail = log.space() === 'ok' ? 'open' : 'disk nearly full: writes are refused';
+  const detail = log.space() === 'ok' ? 'open' : HEALTH_CAUSES.disk_nearly_full;
   return { name: 'wal', ok: true, detail };
 }
 
-/** A replica this close to the commit index counts as caught up. */
-const CAUGHT_UP_ENTRIES = 10_000;
+/** These causes also count while the group has no leader. A hung disk and a stalled replica have checks of their own. */
+const UNREADY: readonly Health[] = ['disk_full', 'disk_slow', 'cut_off'];
 
 /**
  * A group without a leader doesn't make a node unready that serves other groups. After a start, the node first waits
@@ -40,12 +41,12 @@ function groupReadiness(replica: Replica, isServing: boolean): ReadinessCheck {
   const name = `group_${replica.group}`;
   const { commit, applied } = replica.status();
   const behind = commit - applied;
-  if (replica.applier.isDiskFull) return { name, ok: false, detail: 'disk full: no entries are applied' };
+  if (UNREADY.includes(replica.health)) return { name, ok: false, detail: describeHealth(replica.health) };
   if (replica.leader === NO_MEMBER) {
     const ok = isServing && (replica.hasCaughtUp || replica.isLeaderless);
-    return { name, ok, detail: 'no leader known' };
+    return { name, ok, detail: HEALTH_CAUSES.no_leader };
   }
-  if (!replica.hasCaughtUp) return { name, ok: false, detail: 'catching up since the start' };
-  const detail = behind === 0 ? 'caught up' : `${behind} entries behind`;
-  return { name, ok: behind < CAUGHT_UP_ENTRIES, detail };
+  if (!replica.judgement.isCurrent) return { name, ok: false, detail: describeHealth(replica.health) };
+  if (!replica.hasCaughtUp) return { name, ok: false, detail: HEALTH_CAUSES.starting };
+  return { name, ok: true, detail: behind === 0 ? 'caught up' : `${behind} entries behind` };
 }

@@ -11,16 +11,17 @@ import {
 } from '#contracts';
 import type { Message } from '#raft';
 import type { Admission } from '../admission/admission';
-import { isMoved, moved, noLeader } from '../errors';
+import { isMoved, isNotCurrent, moved, noLeader, notCurrent } from '../errors';
 import { encodeWithinLimit, ruleOf } from '../group/command-rules';
 import type { Driver } from '../group/driver';
 import { isLeaderless } from '../group/leader-patience';
 import { outcomeUnknown } from '../group/pending-requests';
 import type { Replica } from '../group/replica';
-import { readFrom } from '../group/replica-reads';
+import { needsLeader, readFrom } from '../group/replica-reads';
 import { StateCorruption, Unreadable } from '../group/state-corruption';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Clock, Network } from '../ports';
+import { describeHealth } from '../protocol/health';
 import { SUBJECTS_LEVEL } from '../protocol/levels';
 import type { NodeStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
@@ -72,13 +73,15 @@ export interface PeerServiceOptions {
 export const MAX_HOPS = 2;
 /** A replica that takes longer to apply a forwarded write is catching up, and must not hold up further ones. */
 const APPLY_PATIENCE_MS = 1_000;
+/** Reads skip a holder for this long after it has reported that it is not current. */
+const SKIPPED_MS = 5_000;
 
 /** This node's side of the peer links: handles the messages of peers, and forwards requests to other nodes. */
 export class PeerService implements Forwarding {
   readonly pending: PendingForwards;
   private readonly remoteLeaders: RemoteLeaders;
   /** The holder that could not serve the last read of a group, for example during a repair. The next read skips it. */
-  private readonly refusers = new Map<GroupId, MemberId>();
+  private readonly refusers = new Map<GroupId, { readonly member: MemberId; readonly untilMs: number }>();
 
   constructor(private readonly options: PeerServiceOptions) {
     this.remoteLeaders = new RemoteLeaders({
@@ -127,7 +130,7 @@ export class PeerService implements Forwarding {
       applied:
         replica &&
         (async (done) =>
-          done.kind === 'done'
+          done.kind === 'done' && replica.judgement.isCurrent
             ? replica
                 .whenReached(done.commitSeq, clock.monotonicMs() + APPLY_PATIENCE_MS)
                 .catch(() => undefined)
@@ -170,12 +173,7 @@ export class PeerService implements Forwarding {
 
   async read(group: GroupId, request: ReadRequest, options: ReadOptions): Promise<ReadResponse> {
     const { consistency, timeoutMs, subject } = options;
-    const { holders, isDistant } = this.options;
-    const nearest = this.nearestHolder(group, this.refusers.get(group));
-    this.refusers.delete(group);
-    // A distant follower would add its own round trip to the leader.
-    const isForLeader = consistency.kind === 'linearizable' && holders(group).some(isDistant);
-    const to = (isForLeader ? this.remoteLeaders.get(group) : undefined) ?? nearest;
+    const to = this.serverOfRead(group, options);
     if (to === undefined) throw noLeader();
     this.refuseBeyond(group, to);
     const body = encodeForwardedRead({
@@ -193,9 +191,25 @@ export class PeerService implements Forwarding {
         isLeaderless(error) ||
         (error instanceof StateError && error.code === 'not_ready' && !isMoved(error))
       )
-        this.refusers.set(group, to);
+        this.refusers.set(group, {
+          member: to,
+          untilMs: isNotCurrent(error) ? this.options.clock.monotonicMs() + SKIPPED_MS : -Infinity,
+        });
       throw error;
     }
+  }
+
+  private serverOfRead(group: GroupId, options: ReadOptions): MemberId | undefined {
+    const { holders, isDistant, driver, clock, network } = this.options;
+    const refuser = this.refusers.get(group);
+    if (refuser !== undefined && clock.monotonicMs() >= refuser.untilMs) this.refusers.delete(group);
+    const replica = driver.get(group);
+    if (replica !== undefined && needsLeader(replica, options) && network.connected(replica.leader))
+      return replica.leader;
+    // A distant follower would add its own round trip to the leader.
+    const isForLeader = options.consistency.kind === 'linearizable' && holders(group).some(isDistant);
+    const leader = isForLeader ? this.remoteLeaders.get(group) : undefined;
+    return leader ?? this.nearestHolder(group, refuser?.member);
   }
 
   /** Requests for a pinned group only travel between nodes in its regions, even if a stale route has led here. */
@@ -214,12 +228,13 @@ export class PeerService implements Forwarding {
     if (ruleOf(readForwarded(command)).sender !== 'node') throw moved();
   }
 
-  /** Returns the status of the nearest node with a replica that responds. */
+  /** Returns the status of the nearest node with a replica that responds, and is not cut off. */
   private async askHolders(group: GroupId): Promise<NodeStatus | undefined> {
     const { holders, member, ask } = this.options;
     for (const holder of holders(group)) {
       const status = holder === member ? undefined : await ask(holder);
-      if (status !== undefined) return status;
+      const health = status?.replicas.find((one) => one.group === group)?.health;
+      if (status !== undefined && health !== 'cut_off' && health !== 'no_leader') return status;
     }
     return undefined;
   }
@@ -278,6 +293,8 @@ export class PeerService implements Forwarding {
     this.refuseBeyond(read.group, from);
     const replica = this.options.driver.get(read.group);
     if (replica === undefined) throw noLeader();
+    // Nodes of all releases repeat a read at another holder after this code.
+    if (needsLeader(replica, read)) throw notCurrent(describeHealth(replica.health), 'no_leader');
     return encodeReadResponse(await readFrom(replica, read.request, read, this.options));
   }
 }

@@ -1,6 +1,7 @@
 import type { CommitSeq, GivenUp, GroupId, LogIndex, MemberId, Term } from '#contracts';
 import type { ConfState, Role } from '#raft';
 import type { BalanceStatus } from './balance-reports';
+import type { Health } from './health';
 import type { RegionStatus } from './region-reports';
 
 export interface EntryId {
@@ -40,6 +41,10 @@ export interface ReplicaStatus {
   readonly clearedTo?: LogIndex;
   /** The entry that opened the last round of erasures that the node has completed. Absent from older nodes. */
   readonly erasedTo?: LogIndex;
+  /** Absent from older nodes. */
+  readonly health?: Health;
+  /** The replica has all writes that are older than this. Absent from older nodes. */
+  readonly lagMs?: number;
   /** The highest log index known to match on each member; on the leader only. */
   readonly matches: readonly { readonly member: MemberId; readonly match: LogIndex }[];
 }
@@ -82,10 +87,27 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly heavyCallers?: readonly HeavyCaller[];
   /** Whether it is leaving, and load balancers may still send it requests. */
   readonly delaysRemoval?: boolean;
-  /** Whether its disk has room for writes that grow the data. */
+  /** `low` if its disk has no room for writes that grow the data, hangs or is slow. */
   readonly space: 'ok' | 'low';
+  /** The upper quartile of the recent syncs of its log. Absent from older nodes. */
+  readonly syncMs?: number;
+  /** Whether a replica lags, or its disk has recovered only recently. Absent from older nodes. */
+  readonly avoidsLeading?: boolean;
+  /** The leaders that it has recently failed to reach while other voters reached them. Absent from older nodes. */
+  readonly brokenLinks?: readonly MemberId[];
 }
 
-/** A node whose disk is nearly full, or that is stopping, hands its groups over, so it must not get any. */
-export const acceptsLoad = ({ space, isStopping }: NodeStatus): boolean =>
-  space === 'ok' && isStopping !== true;
+/** A node that is unhealthy or stopping hands its groups over, so it must not get any. */
+export const acceptsLoad = ({ space, isStopping, avoidsLeading }: NodeStatus): boolean =>
+  space === 'ok' && isStopping !== true && avoidsLeading !== true;
+
+/** Sets `avoidsLeading` at both ends of each broken link. Only one end reports it, and only running ends count. */
+export function withBrokenLinks(statuses: readonly NodeStatus[]): readonly NodeStatus[] {
+  const running = new Set(statuses.map(({ member }) => member));
+  const ends = statuses.flatMap(({ member, brokenLinks = [] }) =>
+    brokenLinks.flatMap((other) => (running.has(other) ? [member, other] : [])),
+  );
+  return statuses.map((status) =>
+    ends.includes(status.member) ? { ...status, avoidsLeading: true } : status,
+  );
+}

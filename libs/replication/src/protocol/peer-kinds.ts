@@ -33,6 +33,8 @@ export const PeerKind = {
   /** For an erasure: its leader has a node rewrite its named snapshots, and the node reads the filter and the marks. */
   rewriteSnapshots: 35,
   erasureFilter: 36,
+  /** From a member that doesn't reach its leader, to a voter that does. */
+  takeOver: 37,
 } as const;
 export type PeerKind = (typeof PeerKind)[keyof typeof PeerKind];
 

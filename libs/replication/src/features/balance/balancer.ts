@@ -11,7 +11,7 @@ import type { NodeTime } from '../../group/log-time';
 import type { Clock } from '../../ports';
 import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/balance-reports';
 import { SCALING_LEVEL } from '../../protocol/levels';
-import type { NodeStatus } from '../../protocol/node-status';
+import { type NodeStatus, withBrokenLinks } from '../../protocol/node-status';
 import type { NamespaceAdmin } from '../namespaces/namespace-admin';
 import type { RegionPlan, RegionStep } from '../regions/region-plan';
 import type { RegionPlanner } from '../regions/region-planner';
@@ -103,7 +103,7 @@ export class Balancer {
   /** Takes the next steps, and describes the situation. */
   private async check(): Promise<string> {
     const { mode, admin, busyWritesPerSecond } = this.options;
-    const statuses = await admin.gather();
+    const statuses = withBrokenLinks(await admin.gather());
     for (const [ns, check] of this.moved) if (check + RESTING_CHECKS <= this.checks) this.moved.delete(ns);
     const plan = this.planRegions(statuses);
     for (const step of plan.steps) await this.take(step);

@@ -24,6 +24,8 @@ export const HISTORY_LIMITS = {
   relayKeepMs: 2_000,
   /** Time for which a node fetches changes itself after its relay has failed. */
   relayAvoidMs: 10_000,
+  /** Time for which requests for new changes may fail at all replicas. Then their watchers must use another node. */
+  tailPatienceMs: 4_000,
   /** Delay after a failed request. It doubles from the first value to the second. */
   retryMinMs: 50,
   retryMaxMs: 1_000,

@@ -117,6 +117,7 @@ it.each([
   const tailer = new RemoteTailer({
     clock,
     random: { below: () => 0 },
+    patienceMs: Infinity,
     page: async (request, waitMs) => {
       const page = await fetchPage(client, { group: groupId(1), ...request, ...NOW, waitMs }, relay);
       source.learn(ns, page);

@@ -6,6 +6,8 @@ import { HISTORY_LIMITS } from './history-limits';
 export interface RemoteTailerOptions {
   readonly clock: Clock;
   readonly random: Random;
+  /** The watches of a namespace end once its requests have failed for this long. */
+  readonly patienceMs: number;
   /** Returns a page once there is a change, or after `waitMs`. */
   readonly page: (request: PageRequest, waitMs: number) => Promise<ChangePage>;
   /** Whether the namespace's changes are applied on this node. */
@@ -80,15 +82,19 @@ export class RemoteTailer {
   }
 
   private async follow(ns: string, tail: Tail): Promise<void> {
-    const { isCarried, isLocal } = this.options;
+    const { clock, patienceMs, isCarried, isLocal } = this.options;
     let failures = 0;
+    let failingSinceMs = 0;
     // The hub creates the watcher's feed first, which determines the start position.
     await this.pause(tail, 0);
     while (this.tails.get(ns) === tail && !this.stopped && !isLocal(ns)) {
       const carried = isCarried(ns);
+      if (failures === 0) failingSinceMs = clock.monotonicMs();
       const succeeded = await this.ask(ns, carried ? 0 : HISTORY_LIMITS.waitMs);
       failures = succeeded ? 0 : failures + 1;
-      if (!succeeded) await this.pause(tail, this.retryMs(failures));
+      const isLost = !succeeded && clock.monotonicMs() - failingSinceMs >= patienceMs;
+      if (isLost && this.tails.get(ns) === tail && !isLocal(ns)) this.hub?.endNamespace(ns, 'unavailable');
+      else if (!succeeded) await this.pause(tail, this.retryMs(failures));
       else if (carried) await this.leaveToBus(ns, tail);
     }
   }

@@ -48,6 +48,8 @@ export interface WatchedHistoryOptions {
   /** Optional fast transport between nodes. Without it, changes come from the local replica or over the peer links. */
   readonly bus?: WatchBus;
   readonly groupOf: (ns: string) => GroupId;
+  /** The watches of a namespace without a replica here end once no replica has served them for this long. */
+  readonly tailPatienceMs: number;
   /** Whether a node may receive the data of a group. */
   readonly mayHave: (member: MemberId, group: GroupId) => boolean;
   readonly onWarning: (what: string, error: Error) => void;
@@ -74,6 +76,7 @@ export class WatchedHistory implements ChangeSource {
     this.remoteTailer = new RemoteTailer({
       clock,
       random,
+      patienceMs: options.tailPatienceMs,
       page: (request, waitMs) => this.newestPage(request, waitMs),
       isDistant: (ns) => this.relay.distantReplicas(options.groupOf(ns)) === 'all',
       isLocal: (ns) => this.replicaOf(ns) !== undefined,
@@ -128,8 +131,10 @@ export class WatchedHistory implements ChangeSource {
     this.remoteTailer.set(ns, watched);
   }
 
-  /** Called periodically, because replicas come and go. */
+  /** Called periodically, because replicas come and go, and so does their health. */
   tick(): void {
+    if ([...this.options.driver.all()].some(({ judgement }) => !judgement.isCurrent))
+      this.hub?.endNamespaces((ns) => this.replicaOf(ns)?.judgement.isCurrent === false, 'unavailable');
     this.bus?.tick();
     this.remoteTailer.tick();
     this.relay.tails.tick();
@@ -156,6 +161,7 @@ export class WatchedHistory implements ChangeSource {
     if (this.replicaOf(ns) === undefined) await this.remote.open(ns, seen);
     // A new replica may have received its state in the meantime, and be behind the history that was just read.
     const replica = this.replicaOf(ns);
+    replica?.refuseUnlessCurrent();
     if (replica !== undefined && seen > replica.commitSeq) {
       const deadlineMs = this.options.clock.monotonicMs() + HISTORY_LIMITS.confirmTimeoutMs;
       await replica.readLinearizable(() => undefined, deadlineMs);
@@ -255,6 +261,7 @@ export class WatchedHistory implements ChangeSource {
     if (replica === undefined || replica.group !== group) {
       throw new StateError('not_ready', 'This node does not hold the namespace.', { retry_after: 1 });
     }
+    replica.refuseUnlessCurrent();
     return replica;
   }
 }

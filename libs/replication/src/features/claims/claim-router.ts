@@ -1,8 +1,10 @@
 import { ByteReader, ByteWriter, decodeOutcome, encodeOutcome } from '#codec';
 import type { ClaimRequest, CommandOutcome, GroupId, MemberId } from '#contracts';
 import type { Router } from '../../cluster/router';
+import type { Routing } from '../../cluster/routing';
 import { noLeader, upgradePending } from '../../errors';
 import type { Driver } from '../../group/driver';
+import type { Replica } from '../../group/replica';
 import { MAX_HOPS, type PeerService } from '../../peers/peer-service';
 import { decodeForwardedClaim, encodeForwardedClaim } from '../../peers/request-messages';
 import type { Clock, Network } from '../../ports';
@@ -17,6 +19,7 @@ export interface ClaimRouterOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly router: Router;
+  readonly routing: Routing;
   readonly peers: Pick<PeerService, 'towardsLeader' | 'refuseBeyond'>;
 }
 
@@ -30,7 +33,7 @@ export class ClaimRouter {
   /** The claims of other nodes, by node and number. */
   private readonly forwarded = new Map<MemberId, Map<number, AbortController>>();
   /** Ends the claims of this node that wait for objects. */
-  private readonly claiming = new Set<AbortController>();
+  private readonly claiming = new Map<AbortController, ClaimRequest>();
   private lastNumber = 0;
 
   constructor(private readonly options: ClaimRouterOptions) {}
@@ -44,7 +47,8 @@ export class ClaimRouter {
     const endMs = clock.monotonicMs() + request.waitMs;
     const controller = new AbortController();
     const end = (): void => controller.abort();
-    this.claiming.add(controller);
+    if (request.waitMs > 0) this.replicaOf(request.ns)?.refuseUnlessCurrent();
+    this.claiming.set(controller, request);
     signal.addEventListener('abort', end);
     try {
       for (;;) {
@@ -61,6 +65,9 @@ export class ClaimRouter {
         // A rounding error of a shorter wait would repeat it without any time passing.
         const isOver = signal.aborted || endMs - clock.monotonicMs() < 1;
         if (outcome.kind === 'rejected' || outcome.results.length > 0 || isOver) return outcome;
+        this.replicaOf(request.ns)?.refuseUnlessCurrent();
+        // The replica has recovered since it ended the wait, which can't be resumed.
+        if (controller.signal.aborted && !router.isDraining) return outcome;
       }
     } finally {
       this.claiming.delete(controller);
@@ -70,7 +77,18 @@ export class ClaimRouter {
 
   /** Ends the waits of this node's clients. */
   drain(): void {
-    for (const controller of this.claiming) controller.abort();
+    for (const controller of this.claiming.keys()) controller.abort();
+  }
+
+  /** Ends the waits of this node's clients in the groups whose replicas here can't stay current. */
+  tick(): void {
+    for (const [controller, { ns, waitMs }] of this.claiming)
+      if (waitMs > 0 && this.replicaOf(ns)?.judgement.isCurrent === false) controller.abort();
+  }
+
+  private replicaOf(ns: string): Replica | undefined {
+    const { driver, routing } = this.options;
+    return driver.get(routing.groupOf(ns));
   }
 
   private async claimIn(

@@ -18,7 +18,10 @@ export function claimsPart(context: NodeContext): ClaimsPart {
       [PeerKind.claim]: (from, body) => router.serve(from, body),
       [PeerKind.endClaim]: (from, body) => router.end(from, body),
     },
-    tick: () => claims.tick(),
+    tick: () => {
+      claims.tick();
+      router.tick();
+    },
     drain: () => router.drain(),
     leaderChanged: (group) => claims.leaderChanged(group),
     ownershipChanged: (replica) => claims.ownershipChanged(replica),

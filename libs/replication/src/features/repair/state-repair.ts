@@ -29,10 +29,8 @@ export class StateRepair {
   ) {}
 
   tick(): void {
-    const { damaged, building, clock, driver, onFatal, onWarning } = this.context;
+    const { damaged, building, clock, onFatal, onWarning } = this.context;
     for (const group of damaged.keys()) {
-      const replica = driver.get(group);
-      if (replica?.isStalled === true) handLeadershipOver(replica);
       if (this.isStopped || building.has(group) || clock.monotonicMs() < (this.retryAtMs.get(group) ?? 0))
         continue;
       building.add(group);
