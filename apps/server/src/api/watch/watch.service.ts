@@ -13,6 +13,7 @@ import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
 import { EventStream } from '../responses/event-stream';
 import { CombinedStream, decodePositions } from './combined-stream';
+import { reconnectFrame } from './event-source';
 import {
   checkWatches,
   type CombinedWatchDto,
@@ -45,7 +46,14 @@ export class WatchService {
       () => handle?.close(),
     );
     const revoked = this.authorizer.whileAuthorized(reply);
-    handle = await this.engine.watch(watch, stream);
+    try {
+      handle = await this.engine.watch(watch, stream);
+    } catch (error) {
+      const frame = reconnectFrame(error, request.method, request.headers);
+      if (frame === undefined) throw error;
+      stream.write(frame);
+      return stream.end();
+    }
     if (stream.isDisconnected) return handle.close();
     stream.open();
     finishWhen(revoked, handle);
