@@ -59,6 +59,16 @@ groups:
           summary: A replica lags behind
           description: 'A replica of group {{ $labels.group }} lags {{ $value }} entries behind. `agentstate cluster status` shows which one.'
           runbook: docs/operations/troubleshooting.md#a-node-is-behind
+      - alert: AgentStateReplicaUnhealthy
+        # The other causes have alerts of their own.
+        expr: 'max by (cluster, instance, cause) (raft_replica_unhealthy{cause=~"disk_slow|cut_off|behind"}) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node cannot stay current
+          description: '{{ $labels.instance }} is not ready, and refuses watches. Cause: {{ $labels.cause }}.'
+          runbook: docs/operations/troubleshooting.md#a-replica-is-unhealthy
       - alert: AgentStateErrorRate
         expr: 'sum by (cluster) (rate(agentstate_ops_total{code=~"internal|timeout|no_leader|overloaded|storage_full|not_ready"}[5m])) / sum by (cluster) (rate(agentstate_ops_total[5m])) > 0.02'
         for: 5m

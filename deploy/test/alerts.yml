@@ -89,6 +89,9 @@ tests:
       - { series: 'snapshot_log_held{cluster="good"}', values: '0x90' }
       - { series: 'snapshot_mismatch_total{cluster="bad"}', values: '0x80 1x10' }
       - { series: 'snapshot_mismatch_total{cluster="good"}', values: '0x90' }
+      - { series: 'raft_replica_unhealthy{cluster="bad",group="0",cause="disk_slow"}', values: '1x90' }
+      - { series: 'raft_replica_unhealthy{cluster="bad",group="1",cause="disk_slow"}', values: '1x90' }
+      - { series: 'raft_replica_unhealthy{cluster="good",group="1",cause="starting"}', values: '1x90' }
       - { series: 'storage_group_damaged{cluster="bad",group="1"}', values: '1x90' }
       - { series: 'storage_corruptions_total{cluster="bad"}', values: '_x80 1x10' }
       - { series: 'storage_corruptions_total{cluster="good"}', values: '1x90' }
@@ -104,6 +107,7 @@ tests:
           - { labels: '{alertname="AgentStateNoLeader",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateLeaderChangesOften",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateReplicaBehind",cluster="bad"}', value: 2 }
+          - { labels: '{alertname="AgentStateReplicaUnhealthy",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateErrorRate",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStatePutSlow",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateLogSyncSlow",cluster="bad"}', value: 1 }

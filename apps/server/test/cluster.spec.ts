@@ -34,7 +34,8 @@ function threeNodes(hasLeader: boolean): ClusterView {
         applied: 42 - member,
         matches: role === 'leader' ? matches : [],
       };
-      const status = { group, role, leader: Number(hasLeader), configuration, ...positions };
+      const health = member > 1 ? 'disk_slow' : hasLeader ? 'ok' : 'no_leader';
+      const status = { group, role, health, leader: Number(hasLeader), configuration, ...positions };
       return { ...(status as unknown as ReplicaStatus), member };
     });
     const wanted = group === 0 ? undefined : { replicas: 3, voters: MEMBERS, learners: [], forming: false };
@@ -44,6 +45,8 @@ function threeNodes(hasLeader: boolean): ClusterView {
   const nodes = [...MEMBERS.map((member) => node(member, 'active')), node(4, 'removed')];
   return { clusterId: 'c0ffee', member: memberId(1), nodes, groups, heavyCallers: [] };
 }
+
+const SLOW = 'node-2: the disk is much slower than those of the other voters';
 
 let test: TestServer;
 beforeAll(async () => {
@@ -59,9 +62,9 @@ describe('/admin/cluster', () => {
     expect(response.status).toBe(200);
     const urlOf = (member: number): string => `http://127.0.0.1:${8080 + member}`;
     const members = [
-      { node_id: 'node-1', role: 'leader', shard: 0, match_index: 40 },
-      { node_id: 'node-2', role: 'follower', shard: 0, match_index: 30 },
-      { node_id: 'node-3', role: 'learner', shard: 0, match_index: 20 },
+      { node_id: 'node-1', role: 'leader', shard: 0, match_index: 40, health: 'ok' },
+      { node_id: 'node-2', role: 'follower', shard: 0, match_index: 30, health: 'disk_slow' },
+      { node_id: 'node-3', role: 'learner', shard: 0, match_index: 20, health: null },
     ];
     const numbers = {
       leader: 'node-1',
@@ -70,6 +73,7 @@ describe('/admin/cluster', () => {
       applied_index: 41,
       writes_per_second: 0,
       damage: [],
+      unhealthy: [SLOW],
       members,
     };
     const settled = { replicas: null, under_replicated: false, repair: [], namespaces: 0 };
@@ -104,14 +108,15 @@ describe('/admin/cluster', () => {
       applied_index: 41,
       writes_per_second: 0,
       damage: [],
+      unhealthy: [SLOW],
       replicas: 3,
       under_replicated: true,
       repair: ['adding node-3'],
       namespaces: 1,
       members: [
-        { node_id: 'node-1', role: 'pre_candidate', shard: 0, match_index: null },
-        { node_id: 'node-2', role: 'follower', shard: 0, match_index: null },
-        { node_id: 'node-3', role: 'learner', shard: 0, match_index: null },
+        { node_id: 'node-1', role: 'pre_candidate', shard: 0, match_index: null, health: 'no_leader' },
+        { node_id: 'node-2', role: 'follower', shard: 0, match_index: null, health: 'disk_slow' },
+        { node_id: 'node-3', role: 'learner', shard: 0, match_index: null, health: null },
       ],
     });
   });

@@ -61,6 +61,15 @@ test('status shows unknown versions if the responding node is too old to report 
   expect((await run('status')).out).toContain('http://127.0.0.1:8082  unknown');
 });
 
+test('status names the cause of an unhealthy replica', async () => {
+  const members = [{ node_id: 'node-2', role: 'follower', match_index: 40, health: 'cut_off' }];
+  const groups = [{ ...STATUS.groups[0], members, unhealthy: ['node-2: cut off from the leader'] }];
+  node.reply = { status: 200, text: JSON.stringify({ ...STATUS, groups }) };
+  const { out } = await run('status');
+  expect(out).toContain('follower (cut_off)');
+  expect(out).toContain('Group 0 on node-2: cut off from the leader.');
+});
+
 test('status prints tables by region, with roles, lag and problems', async () => {
   const { out, err, code } = await run('status');
   expect({ err, code }).toEqual({ err: '', code: 0 });

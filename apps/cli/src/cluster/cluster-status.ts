@@ -23,11 +23,15 @@ export interface ClusterStatus {
     readonly repair: readonly string[];
     /** Absent from older nodes. */
     readonly damage?: readonly string[];
+    /** Absent from older nodes. */
+    readonly unhealthy?: readonly string[];
     readonly namespaces: number;
     readonly members: readonly {
       readonly node_id: string;
       readonly role: string;
       readonly match_index: number | null;
+      /** Absent from older nodes. */
+      readonly health?: string | null;
     }[];
   }[];
   readonly balancer?: {
@@ -89,11 +93,11 @@ function groupRows(group: ClusterStatus['groups'][number], { nodes }: ClusterSta
     String(group.term),
     String(group.commit_index),
   ];
-  const members = group.members.map(({ node_id: name, role, match_index: match }) => {
+  const members = group.members.map(({ node_id: name, role, match_index: match, health }) => {
     const node = nodes.find(({ node_id: id }) => id === name);
-    const isDown = node?.alive === false;
+    const state = node?.alive === false ? 'down' : (health ?? 'ok');
     const lag = match === null ? '?' : String(Math.max(0, group.commit_index - match));
-    return [name, node?.region ?? '?', isDown ? `${role} (down)` : role, lag];
+    return [name, node?.region ?? '?', state === 'ok' ? role : `${role} (${state})`, lag];
   });
   if (members.length === 0) return [[...head, '-', '', '', '']];
   return members.map((member, at) => [...(at === 0 ? head : head.map(() => '')), ...member]);
@@ -108,8 +112,8 @@ function problemsOf({ nodes, groups }: ClusterStatus): readonly string[] {
           `Down: ${down.join(', ')}. Restart each node, or remove it with: agentstate cluster remove-node <node>`,
         ]
       : []),
-    ...groups.flatMap(({ group_id: group, damage = [] }) =>
-      damage.map((what) => `Group ${group} on ${what}.`),
+    ...groups.flatMap(({ group_id: group, damage = [], unhealthy = [] }) =>
+      [...damage, ...unhealthy].map((what) => `Group ${group} on ${what}.`),
     ),
     ...leaderless.map(
       (group) => `Group ${group} has no leader. Writes wait until a majority of its members is running.`,

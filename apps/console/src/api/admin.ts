@@ -20,10 +20,14 @@ export interface Group {
   readonly under_replicated: boolean;
   readonly repair: readonly string[];
   readonly damage: readonly string[];
+  /** Absent on older nodes. */
+  readonly unhealthy?: readonly string[];
   readonly members: readonly {
     readonly node_id: string;
     readonly role: string;
     readonly match_index: number | null;
+    /** Absent on older nodes. */
+    readonly health?: string | null;
   }[];
 }
 

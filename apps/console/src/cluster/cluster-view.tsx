@@ -34,8 +34,8 @@ export function ClusterView() {
   return (
     <>
       <ReadState read={read} />
-      {groups.flatMap(({ group_id, damage }) =>
-        damage.map((what) => (
+      {groups.flatMap(({ group_id, damage, unhealthy = [] }) =>
+        [...damage, ...unhealthy].map((what) => (
           <p className="notice bad" role="alert" key={`${group_id} ${what}`}>
             Group {group_id} on {what}.
           </p>
@@ -87,10 +87,12 @@ function replicasOn({ node_id: name, alive }: ClusterNode, groups: readonly Grou
   return groups.flatMap(({ group_id: group, members, commit_index: commit }) =>
     members
       .filter(({ node_id }) => node_id === name)
-      .map(({ role, match_index: match }) => {
+      .map(({ role, match_index: match, health }) => {
         // A new leader reports 0 until the member responds.
         const lag = match ? Math.max(0, commit - match) : undefined;
-        return { group, lag, state: !alive ? 'down' : (lag ?? 0) > LAGGING_ENTRIES ? 'lagging' : role };
+        const cause = health && health !== 'ok' ? health.replaceAll('_', ' ') : undefined;
+        const isLagging = cause !== undefined || (lag ?? 0) > LAGGING_ENTRIES;
+        return { group, lag, cause, role, state: !alive ? 'down' : isLagging ? 'lagging' : role };
       }),
   );
 }
@@ -106,15 +108,15 @@ function NodeCard({ node, cluster }: { node: ClusterNode; cluster: Cluster }) {
         <span className={`badge dot ${node.alive ? 'good' : 'bad'}`}>{node.alive ? 'Up' : 'Down'}</span>
       </div>
       <div className="replicas">
-        {replicas.map(({ group, state }) => (
-          <span key={group} className={`replica ${state}`} title={`Group ${group}: ${state}`}>
+        {replicas.map(({ group, state, cause }) => (
+          <span key={group} className={`replica ${state}`} title={`Group ${group}: ${cause ?? state}`}>
             {group}
           </span>
         ))}
       </div>
       <small>
-        Leads {replicas.filter(({ state }) => state === 'leader').length} of {count(replicas.length, 'group')}{' '}
-        · Version {versionOf(node)}
+        Leads {replicas.filter(({ state, role }) => state !== 'down' && role === 'leader').length} of{' '}
+        {count(replicas.length, 'group')} · Version {versionOf(node)}
       </small>
     </article>
   );
@@ -125,9 +127,10 @@ function versionOf({ alive, version }: ClusterNode): string {
   return version ?? 'before 0.2.0';
 }
 
-function problemOf({ leader, repair, damage, under_replicated }: Group): string {
+function problemOf({ leader, repair, damage, unhealthy = [], under_replicated }: Group): string {
   if (damage.length > 0) return 'Damaged';
   if (leader === null) return 'No leader';
+  if (unhealthy.length > 0) return 'Unhealthy replica';
   return repair.join(', ') || (under_replicated ? 'Too few replicas' : '');
 }
 
@@ -165,9 +168,9 @@ function GroupTable({ cluster: { groups, nodes } }: { cluster: Cluster }) {
               <td className="number">{number(group.writes_per_second)}</td>
               {nodes.map((node) => (
                 <td key={node.node_id} className="legend">
-                  {replicasOn(node, [group]).map(({ state, lag }) => (
+                  {replicasOn(node, [group]).map(({ state, lag, cause }) => (
                     <span className="row" key={state}>
-                      <i className={`replica ${state}`} /> {state}{' '}
+                      <i className={`replica ${state}`} /> {cause ?? state}{' '}
                       {!!lag && <small>{number(lag)} behind</small>}
                     </span>
                   ))}

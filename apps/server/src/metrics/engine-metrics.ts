@@ -48,6 +48,8 @@ export interface GroupGauges {
   readonly isLeader: boolean;
   /** Whether this node knows the group's leader. */
   readonly hasLeader: boolean;
+  /** `ok`, or the cause for which the replica is unhealthy. */
+  readonly health: string;
   readonly commitIndex: number;
   readonly appliedIndex: number;
   /** Number of live voters that the group lacks; only set on its leader. */
@@ -224,6 +226,10 @@ export class EngineMetrics implements EngineObserver {
     this.labelled(registry, 'storage_bytes_total', 'Bytes on disk', 'kind', (gauges) =>
       Object.entries(gauges.storageBytes),
     );
+    this.registerClusterGauges(registry);
+  }
+
+  private registerClusterGauges(registry: Registry): void {
     const perGroup = (name: string, help: string, value: (group: GroupGauges) => number | undefined): void =>
       this.labelled(registry, name, help, 'group', (gauges) =>
         gauges.groups.flatMap((group) => {
@@ -250,6 +256,14 @@ export class EngineMetrics implements EngineObserver {
     );
     this.labelled(
       registry,
+      'raft_replica_unhealthy',
+      '1 for each unhealthy replica on this node, with its cause',
+      ['group', 'cause'],
+      (gauges) =>
+        gauges.groups.flatMap(({ group, health }) => (health === 'ok' ? [] : [[[String(group), health], 1]])),
+    );
+    this.labelled(
+      registry,
       'storage_group_damaged',
       '1 for each group that is damaged on this node',
       'group',
@@ -268,20 +282,20 @@ export class EngineMetrics implements EngineObserver {
     registry: Registry,
     name: string,
     help: string,
-    label: string,
-    values: (gauges: EngineGauges) => readonly (readonly [string, number])[],
+    labels: string | string[],
+    values: (gauges: EngineGauges) => readonly (readonly [string | string[], number])[],
   ): void {
     const read = (): EngineGauges | undefined => this.gauges?.();
     new Gauge({
       name,
       help,
-      labelNames: [label],
+      labelNames: [labels].flat(),
       registers: [registry],
       collect(): void {
         this.reset();
         const gauges = read();
-        for (const [labelValue, value] of gauges ? values(gauges) : [])
-          this.set({ [label]: labelValue }, value);
+        for (const [labelValues, value] of gauges ? values(gauges) : [])
+          this.labels(...[labelValues].flat()).set(value);
       },
     });
   }

@@ -3,7 +3,9 @@ import { isIPv6 } from 'node:net';
 import { META_GROUP, NO_MEMBER } from '#contracts';
 import {
   type DefaultSettings,
+  describeHealth,
   hasOtherNodes,
+  type Health,
   Node,
   NODE_TUNING,
   type Engine,
@@ -126,6 +128,7 @@ function nodeObserver(context: NodeContext): NodeObserver {
     clockOff: (offsetMs) => logClock(offsetMs, logger),
     logTimeAhead: (aheadMs) => logFutureTime(aheadMs, logger),
     diskHung: (isHung) => logHungDisk(isHung, logger),
+    healthChanged: (group, health) => logHealth(group, health, logger),
     restorePointsChanged: (what, fields) => logger.warn(fields, what),
     warning: (what, error) => logger.warn({ err: error }, what),
   };
@@ -168,6 +171,11 @@ function logHeldLog(isHeld: boolean, { metrics, logger }: NodeContext): void {
   metrics.logHeld(isHeld);
   if (isHeld) logger.error({ alarm: 'log_held' }, LOG_HELD);
   else logger.info('the log is within its size limit again');
+}
+
+function logHealth(group: number, health: Health, logger: Logger): void {
+  if (health === 'ok') return logger.info({ group }, 'replica is healthy again');
+  logger.warn({ group, health }, `replica is unhealthy: ${describeHealth(health)}`);
 }
 
 function logHungDisk(isHung: boolean, logger: Logger): void {
@@ -296,8 +304,9 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
     clockAheadSeconds: node.engine.time.wallAheadMs() / 1_000,
     logTimeAheadSeconds: node.engine.time.logAheadMs() / 1_000,
     storageBytes: { wal: bytes, state: node.stateBytes(), snapshots: snapshots.bytes() },
-    groups: node.replicas().map(({ group, term, role, leader, commit, applied }) => ({
+    groups: node.replicas().map(({ group, term, role, leader, commit, applied, health = 'ok' }) => ({
       group,
+      health,
       term,
       isLeader: role === 'leader',
       hasLeader: leader !== NO_MEMBER,

@@ -1,5 +1,6 @@
 import { META_GROUP, type MemberId } from '#contracts';
 import {
+  describeHealth,
   nodeOf,
   shardOf,
   type ClusterView as EngineView,
@@ -91,6 +92,7 @@ function groupResponse(
     under_replicated: group.wanted !== undefined && liveVoters(group, alive).length < group.wanted.replicas,
     repair: repairsOf(group, nameOf),
     damage: (group.damage ?? []).map(({ member, what }) => `${nodeOf(nameOf(member))} is ${what}`),
+    unhealthy: unhealthyOf(group, nameOf),
     namespaces: group.namespaces,
     writes_per_second: group.load?.perSecond ?? 0,
     // All shards follow group 0; one line for each node is enough.
@@ -98,6 +100,18 @@ function groupResponse(
       .filter((member) => group.group !== META_GROUP || shardOf(nameOf(member)) === 0)
       .map((member) => memberResponse(group, member, nameOf)),
   };
+}
+
+/** Omits the causes that other fields show. The shards of a node may report the same cause for group 0. */
+function unhealthyOf(
+  { replicas, leader }: GroupView,
+  nameOf: (member: MemberId) => string,
+): readonly string[] {
+  const shownElsewhere = ['ok', 'stalled', ...(leader === undefined ? ['no_leader', 'starting'] : [])];
+  const lines = replicas.flatMap(({ member, health = 'ok' }) =>
+    shownElsewhere.includes(health) ? [] : [`${nodeOf(nameOf(member))}: ${describeHealth(health)}`],
+  );
+  return [...new Set(lines)];
 }
 
 function liveVoters(group: GroupView, alive: ReadonlySet<MemberId>): readonly MemberId[] {
@@ -157,5 +171,6 @@ function memberResponse(
     shard: shardOf(nameOf(member)),
     role: isLearner ? 'learner' : replica === undefined ? 'follower' : ROLES[replica.role],
     match_index: leader?.matches.find((one) => one.member === member)?.match ?? null,
+    health: replica?.health ?? null,
   };
 }

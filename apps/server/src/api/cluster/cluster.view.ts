@@ -1,4 +1,5 @@
 import { ApiProperty } from '@nestjs/swagger';
+import { HEALTH_CAUSES } from '#replication';
 
 /** A node of the cluster. */
 export class ClusterNodeView {
@@ -105,6 +106,14 @@ export class GroupMemberView {
     description: 'Last log index known to match the leader; null if the group has no leader',
   })
   match_index!: number | null;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: 'ok',
+    description: `ok, or one of ${Object.keys(HEALTH_CAUSES).join(', ')}; null if the member does not respond or report it`,
+  })
+  health!: string | null;
 }
 
 /** A replication group. */
@@ -173,6 +182,13 @@ export class ClusterGroupView {
     description: 'For each node on which its data is damaged: the problem and the next step',
   })
   damage!: readonly string[];
+
+  @ApiProperty({
+    type: [String],
+    example: ['node-2: the disk is much slower than those of the other voters'],
+    description: 'The unhealthy replicas, each with its cause',
+  })
+  unhealthy!: readonly string[];
 
   @ApiProperty({ type: 'integer', example: 0, description: 'Number of configured namespaces that it serves' })
   namespaces!: number;
