@@ -34,7 +34,7 @@ interface Expected {
   readonly text: string;
 }
 
-const END_REASONS = ['token_expired', 'token_revoked', 'draining', 'region_changed'];
+const END_REASONS = ['token_expired', 'token_revoked', 'draining', 'region_changed', 'unavailable'];
 const decoder = new TextDecoder();
 
 /** Whether a version of an object matches a filter. `event` is the put that created the version. */

@@ -97,6 +97,8 @@ export class SimHost {
   crashAtDisk: 'before' | 'after' | undefined;
   /** Maximum duration of a sync, in simulated milliseconds. */
   slowestSyncMs = FAST_SYNC_MS;
+  /** Time that is added to every sync. */
+  syncDelayMs = 0;
   /** While true, disk operations neither complete nor fail. */
   isDiskHung = false;
   /** The links of the running process. */
@@ -262,7 +264,12 @@ export class SimHost {
     this.diskPlanned = true;
     const isSync = next.kind === 'sync' || next.kind === 'syncFolder';
     const delayMs = this.options.random.between(0.02, isSync ? this.slowestSyncMs : 0.2);
-    this.options.scheduler.after(delayMs, `disk ${next.kind}`, () => this.runDisk(), life);
+    this.options.scheduler.after(
+      delayMs + (isSync ? this.syncDelayMs : 0),
+      `disk ${next.kind}`,
+      () => this.runDisk(),
+      life,
+    );
   }
 
   private runDisk(): void {

@@ -16,6 +16,8 @@ export interface LinkQuality {
 
 interface Direction {
   cut: boolean;
+  /** Whether the sender has noticed the cut. */
+  closed: boolean;
   lastArrivalMs: number;
   readonly distanceMs: number;
 }
@@ -45,6 +47,8 @@ export interface SimNetworkOptions {
 }
 
 const FIRST_RECONNECT_MS = 5;
+/** Four election timeouts, as in a real cluster. */
+const SILENCE_MS = 800;
 
 /**
  * All links of a simulated cluster. Without faults, the frames of a link arrive in order. A frame may be lost,
@@ -97,8 +101,41 @@ export class SimNetwork {
     this.direction(from, to).cut = true;
   }
 
+  /** Cuts both directions of a link. Unlike after {@link cut}, its ends notice the silence and close it. */
+  sever(one: MemberId, other: MemberId): void {
+    for (const [from, to] of [
+      [one, other],
+      [other, one],
+    ] as const) {
+      this.cut(from, to);
+      this.options.scheduler.after(SILENCE_MS, `link ${from}>${to} closes`, () => {
+        if (this.direction(from, to).cut) this.setClosed(from, to, true);
+      });
+    }
+  }
+
   heal(): void {
     for (const direction of this.directions.values()) direction.cut = false;
+    for (const from of this.attached.keys())
+      for (const to of this.attached.keys()) if (this.isClosed(from, to)) this.setClosed(from, to, false);
+    // Nodes that are down get no notice.
+    for (const direction of this.directions.values()) direction.closed = false;
+  }
+
+  private isClosed(from: MemberId, to: MemberId): boolean {
+    return this.directions.get(`${from}>${to}`)?.closed === true;
+  }
+
+  private setClosed(from: MemberId, to: MemberId, closed: boolean): void {
+    this.direction(from, to).closed = closed;
+    const here = this.attached.get(from);
+    if (here?.life.alive !== true) return;
+    for (const waiting of this.outstanding) {
+      if (!closed || waiting.from !== here.life || waiting.to.owner !== to) continue;
+      this.outstanding.delete(waiting);
+      waiting.reject(linkBroken());
+    }
+    here.handlers?.onPeer(to, !closed);
   }
 
   private announce(member: MemberId, connected: boolean): void {
@@ -111,7 +148,7 @@ export class SimNetwork {
 
   private isConnected(from: MemberId, life: Life, to: MemberId): boolean {
     const target = this.attached.get(to);
-    if (!life.alive || target === undefined || !target.life.alive) return false;
+    if (!life.alive || target === undefined || !target.life.alive || this.isClosed(from, to)) return false;
     return target.accepts(from) && this.attached.get(from)?.accepts(to) === true;
   }
 
@@ -199,7 +236,12 @@ export class SimNetwork {
     const key = `${from}>${to}`;
     let direction = this.directions.get(key);
     if (direction === undefined) {
-      direction = { cut: false, lastArrivalMs: 0, distanceMs: this.options.distanceMs(from, to) };
+      direction = {
+        cut: false,
+        closed: false,
+        lastArrivalMs: 0,
+        distanceMs: this.options.distanceMs(from, to),
+      };
       this.directions.set(key, direction);
     }
     return direction;

@@ -24,6 +24,7 @@ import { FORK_BUGS, PLACEMENT_BUGS, REVEALING_FAULTS, type SimulatedBug } from '
 import { SeededStream } from './random';
 import { describeHosts } from './host-description';
 import { IndexOperator } from './index-operator';
+import { LastingFaults } from './lasting-faults';
 import { LostRegion } from './lost-region';
 import { Membership } from './membership';
 import { haveAppliedAll, haveAppliedThrough } from './applied-all';
@@ -365,6 +366,7 @@ export class Simulation implements World {
     await this.until(hasProgressed, deadlineMs);
     if (this.stranded !== undefined) await this.strandLeader(this.stranded);
     if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
+    if (this.bug === undefined) await this.outlastFaults();
     if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
     if (this.traits.has('lostRegion') && this.homeGroups === 1) await this.loseRegion();
   }
@@ -378,6 +380,19 @@ export class Simulation implements World {
       await this.until(() => this.scheduler.nowMs > nextMs && haveWritten(this.living()), deadlineMs);
     }
     workers.stop();
+  }
+
+  private async outlastFaults(): Promise<void> {
+    const { traits, scheduler } = this;
+    const lasting = new LastingFaults({
+      world: this,
+      random: this.random.fork('lasting faults'),
+      living: () => this.living(),
+      clocks: this.clocks,
+      until: (holds) => this.until(holds, scheduler.nowMs + SETTLE_LIMIT_MS),
+    });
+    if (traits.has('lastingBrokenLink')) await lasting.brokenLink();
+    if (traits.has('lastingSlowDisk')) await lasting.slowDisk();
   }
 
   private async loseRegion(): Promise<void> {
@@ -529,6 +544,8 @@ export class Simulation implements World {
         ...(this.regions.length > 1 ? REPAIRS : {}),
         ...(this.traits.has('slowSnapshots') ? SMALL_CHUNKS : {}),
         ...(this.options.distant ? DISTANCE.tuning : {}),
+        // Its messages would change the runs in which the planted bugs are known to appear.
+        judgesHealth: this.bug === undefined,
         ...this.options.tuning,
       },
       regionRule: this.regionRule,

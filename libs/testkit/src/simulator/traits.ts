@@ -18,6 +18,10 @@ const SHARES = {
   forks: 0.5,
   /** Applying pauses within small entries, as it does within large ones. */
   pauses: 0.3,
+  /** After the faults, one disk stays slow while clients write. */
+  lastingSlowDisk: 0.2,
+  /** After the faults, the link between a leader and a follower stays cut while clients write. */
+  lastingBrokenLink: 0.2,
 } as const;
 
 export type Trait = keyof typeof SHARES;

@@ -33,14 +33,19 @@ export class WallClocks {
   /** Makes the clock of a node wrong, or corrects the one that is. */
   stepOne({ name }: SimHost, random: SeededStream): void {
     const { nowMs } = this.world.scheduler;
-    if (this.wrong !== undefined) {
-      step(this.wrong.hosts, -this.wrong.byMs);
-      [this.wrong, this.correctedAtMs] = [undefined, nowMs];
-    } else if (nowMs >= this.correctedAtMs + BETWEEN_WRONG_CLOCKS_MS) {
+    if (this.wrong !== undefined) this.correct();
+    else if (nowMs >= this.correctedAtMs + BETWEEN_WRONG_CLOCKS_MS) {
       const hosts = [...this.world.hosts.values()].filter((one) => nodeOf(one.name) === nodeOf(name));
       this.wrong = { hosts, byMs: random.between(-1, 1) * random.pick(STEP_LIMITS_MS) };
       step(hosts, this.wrong.byMs);
     }
+  }
+
+  /** Corrects the clock that is wrong, if there is one. */
+  correct(): void {
+    if (this.wrong === undefined) return;
+    step(this.wrong.hosts, -this.wrong.byMs);
+    [this.wrong, this.correctedAtMs] = [undefined, this.world.scheduler.nowMs];
   }
 
   /** Steps all clocks, as their time server would. */
