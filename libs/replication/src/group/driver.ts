@@ -17,8 +17,6 @@ export interface DriverOptions {
   readonly diskPatienceMs: number;
   /** The number of ticks over which syncs are measured. */
   readonly syncWindowTicks: number;
-  /** Whether an idle log is synced to measure a disk that seems slow. */
-  readonly probesDisk: boolean;
   /** The disk hangs, or responds again. */
   readonly onDiskHung: (isHung: boolean) => void;
   /** Queues a group's messages for its peers; the order for each peer is kept. */
@@ -234,7 +232,7 @@ export class Driver {
     this.isHung = isHung;
     this.guard(() => {
       for (const replica of this.replicas.values()) replica.tick(nowMs, readRetryMs, isHung);
-      if (this.options.probesDisk && this.appendsUnderWay === 0) this.probeDisk(nowMs);
+      if (this.appendsUnderWay === 0) this.probeDisk(nowMs);
     });
   }
 

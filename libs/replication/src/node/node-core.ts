@@ -214,7 +214,6 @@ export class NodeCore implements NodePart {
       readRetryMs: electionTimeoutMs(settings),
       diskPatienceMs: leaderPatienceMs(settings),
       syncWindowTicks: SYNC_WINDOW_ELECTIONS * settings.raft.electionTimeoutTicks,
-      probesDisk: settings.judgesHealth,
       onDiskHung: (isHung) => settings.observer.diskHung?.(isHung),
       send: (replica, messages) => this.send(outbox, replica, messages),
       flushSent: () => outbox.flush(),

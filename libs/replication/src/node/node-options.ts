@@ -120,8 +120,6 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
   /** Whether the node keeps the promises that leases of leaders rely on. Only simulated nodes may not. */
   readonly grantsLeases: boolean;
-  /** Whether the node compares its replicas with their peers. Only simulated nodes may not. */
-  readonly judgesHealth: boolean;
   /** Time between two ticks of the parts. */
   readonly housekeepingMs: number;
   /** Maximum number of objects or rows that one step of building or removing indexes processes. */
@@ -150,7 +148,6 @@ export const NODE_TUNING: NodeTuning = {
   busyWritesPerSecond: 1_000,
   distantMs: 10,
   grantsLeases: true,
-  judgesHealth: true,
   snapshotChunkBytes: 262_144,
   snapshotIdleMs: 10_000,
   snapshotChunkTimeoutMs: 5_000,

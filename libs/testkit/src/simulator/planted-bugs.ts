@@ -62,6 +62,10 @@ const PRODUCT_BUGS = {
       'this.options.clock.wallMs()',
     ],
   ],
+  /** No node compares its replicas with their peers, so a slow disk or a broken link stays in the way. */
+  ignoreHealth: [
+    ['replication/src/features/health/health-part.js', 'monitor.tick(housekeepingMs)', 'void 0'],
+  ],
   /** A repeated command with the same idempotency key runs again. */
   replayIdempotentTwice: [
     [

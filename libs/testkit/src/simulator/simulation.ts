@@ -366,7 +366,7 @@ export class Simulation implements World {
     await this.until(hasProgressed, deadlineMs);
     if (this.stranded !== undefined) await this.strandLeader(this.stranded);
     if (this.traits.has('slowSnapshots') && this.membership.isSound()) await this.replaceVoter();
-    if (this.bug === undefined) await this.outlastFaults();
+    await this.outlastFaults();
     if (this.traits.has('hungLeader') && this.membership.isSound()) await this.replaceHungLeader();
     if (this.traits.has('lostRegion') && this.homeGroups === 1) await this.loseRegion();
   }
@@ -544,8 +544,6 @@ export class Simulation implements World {
         ...(this.regions.length > 1 ? REPAIRS : {}),
         ...(this.traits.has('slowSnapshots') ? SMALL_CHUNKS : {}),
         ...(this.options.distant ? DISTANCE.tuning : {}),
-        // Its messages would change the runs in which the planted bugs are known to appear.
-        judgesHealth: this.bug === undefined,
         ...this.options.tuning,
       },
       regionRule: this.regionRule,

@@ -2,7 +2,6 @@ import { META_GROUP } from '#contracts';
 import { WatchHub, type WatchLimits, type WatchObserver } from '#watch';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
-import { HISTORY_LIMITS } from './history-limits';
 import type { WatchBus } from './watch-bus';
 import { WatchedHistory } from './watched-history';
 import { Watches } from './watches';
@@ -11,7 +10,6 @@ export interface ChangesSettings {
   readonly watchLimits: WatchLimits;
   readonly watchObserver: WatchObserver;
   readonly bus?: WatchBus;
-  readonly judgesHealth: boolean;
 }
 
 export interface ChangesPart extends NodePart {
@@ -21,13 +19,12 @@ export interface ChangesPart extends NodePart {
 /** Feeds the watchers of this node, and serves changes to nodes without a replica. */
 export function changesPart(
   context: NodeContext,
-  { watchLimits, watchObserver, bus, judgesHealth }: ChangesSettings,
+  { watchLimits, watchObserver, bus }: ChangesSettings,
 ): ChangesPart {
   const { clock, routing, regionPolicy } = context;
   const history = new WatchedHistory({
     ...context,
     bus,
-    tailPatienceMs: judgesHealth ? HISTORY_LIMITS.tailPatienceMs : Infinity,
     groupOf: (ns) => routing.groupOf(ns),
     mayHave: (member, group) => regionPolicy.allows(group, member),
   });

@@ -48,8 +48,6 @@ export interface WatchedHistoryOptions {
   /** Optional fast transport between nodes. Without it, changes come from the local replica or over the peer links. */
   readonly bus?: WatchBus;
   readonly groupOf: (ns: string) => GroupId;
-  /** The watches of a namespace without a replica here end once no replica has served them for this long. */
-  readonly tailPatienceMs: number;
   /** Whether a node may receive the data of a group. */
   readonly mayHave: (member: MemberId, group: GroupId) => boolean;
   readonly onWarning: (what: string, error: Error) => void;
@@ -76,7 +74,7 @@ export class WatchedHistory implements ChangeSource {
     this.remoteTailer = new RemoteTailer({
       clock,
       random,
-      patienceMs: options.tailPatienceMs,
+      patienceMs: HISTORY_LIMITS.tailPatienceMs,
       page: (request, waitMs) => this.newestPage(request, waitMs),
       isDistant: (ns) => this.relay.distantReplicas(options.groupOf(ns)) === 'all',
       isLocal: (ns) => this.replicaOf(ns) !== undefined,

@@ -13,7 +13,6 @@ export interface HealthObserver {
 }
 
 export interface HealthSettings {
-  readonly judgesHealth: boolean;
   readonly housekeepingMs: number;
   readonly electionTimeoutMs: number;
   readonly observer: HealthObserver;
@@ -21,7 +20,7 @@ export interface HealthSettings {
 
 /** Judges the health of this node's replicas, and moves leadership away from unhealthy ones and from broken links. */
 export function healthPart(context: NodeContext, settings: HealthSettings): NodePart {
-  const { judgesHealth, housekeepingMs, electionTimeoutMs, observer } = settings;
+  const { housekeepingMs, electionTimeoutMs, observer } = settings;
   // The lag is measured in ticks, so a period has at least two of them.
   const monitor = new HealthMonitor(context, Math.max(electionTimeoutMs, 2 * housekeepingMs));
   const relief = new LeaderRelief(context);
@@ -35,7 +34,7 @@ export function healthPart(context: NodeContext, settings: HealthSettings): Node
   return {
     requests: { [PeerKind.takeOver]: (_, body) => monitor.links.takeOver(body) },
     tick: () => {
-      if (judgesHealth && context.isOpened()) monitor.tick(housekeepingMs);
+      if (context.isOpened()) monitor.tick(housekeepingMs);
       for (const replica of context.driver.all()) report(replica);
       relief.tick().catch(() => undefined);
     },
