@@ -1,9 +1,6 @@
 import { createHash } from 'node:crypto';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
-import { nodeDisk } from '#wal';
+import { SimDisk } from '#testkit';
 import { inflate, withoutCompression } from './compression';
 import { PartFile } from './part-file';
 
@@ -15,11 +12,14 @@ test.each([0, 1, 65_535, 65_536, 200_000])('zlib reads %d bytes without compress
 });
 
 test('a part compresses few pieces of random text, and all others once that has ended', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'agentstate-part-'));
+  const disk = new SimDisk();
+  disk.createFolder('parts', () => undefined);
+  const working = setInterval(() => disk.runAll(), 0);
+  disk.runAll();
   const deflate = jest.fn((bytes: Uint8Array) => Promise.resolve(deflateRawSync(bytes)));
   const part = new PartFile({
-    disk: nodeDisk,
-    path: join(folder, 'part'),
+    disk,
+    path: 'parts/a',
     snapshotId: 'a',
     compression: { deflate },
   });
@@ -32,5 +32,5 @@ test('a part compresses few pieces of random text, and all others once that has 
   await compressedOf('words '.repeat(500));
   expect(await compressedOf('words '.repeat(500))).toBe(100);
   await part.close();
-  rmSync(folder, { recursive: true });
+  clearInterval(working);
 });
