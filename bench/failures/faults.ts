@@ -9,6 +9,9 @@ import type { Store } from './stores';
 
 export const REGIONS = ['a', 'b', 'c'];
 
+/** The log of AgentState is opened with `O_DSYNC`, so its positioned writes are its syncs. */
+const SYNCS = 'fsync,fdatasync,pwrite64,pwritev';
+
 export interface Scene {
   readonly cluster: ThreeNodes;
   readonly network: PeerNetwork;
@@ -36,7 +39,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'cut-off': { start: (scene) => limitLinks(scene, 0) },
   'slow-disk': {
     start: async ({ cluster, sick }) => {
-      const options = '-f -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2s';
+      const options = `-f -o /dev/null -e trace=${SYNCS} -e inject=${SYNCS}:delay_exit=2s`;
       const tracer = spawn('strace', [...options.split(' '), `-p${cluster.nodes[sick]!.processId}`]);
       await once(tracer, 'spawn');
       const message = String(await once(tracer.stderr, 'data'));

@@ -17,6 +17,7 @@ export class PeerNetwork {
   /** A link with the rate 0 is cut: its data waits, and neither side is notified. */
   bytesPerSecond: (link: Link) => number = () => Infinity;
   private readonly servers: net.Server[] = [];
+  private readonly sockets: net.Socket[] = [];
   private readonly busyUntilMs = new Map<string, number>();
 
   /** Returns the port that the peers of a node must dial. */
@@ -29,6 +30,7 @@ export class PeerNetwork {
       );
       const from = (): number => this.nodes.findIndex(({ processId }) => owner.includes(`pid=${processId},`));
       const target = net.connect({ host: '127.0.0.1', port, noDelay: true });
+      this.sockets.push(dialer, target);
       void Promise.allSettled([
         pipeline(dialer, (chunks) => this.carry(chunks, () => [from(), at]), target),
         pipeline(target, (chunks) => this.carry(chunks, () => [at, from()]), dialer),
@@ -41,7 +43,9 @@ export class PeerNetwork {
 
   async stop(): Promise<void> {
     this.bytesPerSecond = () => Infinity;
-    await Promise.all(this.servers.map((server) => once(server.close(), 'close')));
+    const closed = this.servers.map((server) => once(server.close(), 'close'));
+    for (const socket of this.sockets) socket.destroy();
+    await Promise.all(closed);
   }
 
   private async *carry(chunks: AsyncIterable<Buffer>, link: () => Link): AsyncIterable<Buffer> {
