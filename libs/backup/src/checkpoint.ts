@@ -19,10 +19,10 @@ export interface Stay {
   readonly untilMs?: number;
 }
 
-/** A cluster that was in the target before this one, and the time of its newest snapshot then. */
+/** A cluster that was in the target before this one, and the time of its last upload then. */
 export interface Predecessor {
   readonly clusterId: string;
-  readonly snapshotMs: number;
+  readonly writtenMs: number;
 }
 
 /** The groups that a node has uploaded, and how far. Written after the entries, so that groups are restored to one moment. */
@@ -33,6 +33,8 @@ export interface Checkpoint {
   /** From the node that uploads the meta group, as of the time `timeMs`. */
   readonly held?: { readonly timeMs: number; readonly stays: readonly Stay[] } | undefined;
   readonly retention?: RetentionTime | undefined;
+  /** The trusted time of the upload. Marks have the log's time, which may be later. */
+  readonly writtenMs?: number | undefined;
   /** From the node that uploads the meta group. */
   readonly predecessors?: readonly Predecessor[] | undefined;
 }
@@ -44,7 +46,9 @@ export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
 export async function readCheckpoint(target: BackupTarget, key: string): Promise<Checkpoint> {
   const text = Buffer.from(await target.get(key)).toString();
   try {
-    const { format, node, groups, held, retention, predecessors } = JSON.parse(text) as Checkpoint & {
+    const { format, node, groups, held, retention, writtenMs, predecessors } = JSON.parse(
+      text,
+    ) as Checkpoint & {
       readonly format: number;
     };
     if (format > 1) throw new BackupFormatUnsupported(key, format);
@@ -55,7 +59,8 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       ...(held?.stays.flatMap(({ group, fromMs, untilMs = 0 }) => [group, fromMs, untilMs]) ?? []),
       ...(retention ? [retention.timeMs] : []),
       ...(retention?.step ? [retention.step.byMs, retention.step.dueMs] : []),
-      ...(predecessors?.map(({ snapshotMs }) => snapshotMs) ?? []),
+      ...(predecessors?.map((one) => one.writtenMs) ?? []),
+      writtenMs ?? 0,
     ];
     if (
       typeof node.name !== 'string' ||
@@ -63,7 +68,7 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       !numbers.every(Number.isSafeInteger)
     )
       throw new Error('invalid checkpoint');
-    return { node, groups, held, retention, predecessors };
+    return { node, groups, held, retention, writtenMs, predecessors };
   } catch (cause) {
     if (cause instanceof BackupFormatUnsupported) throw cause;
     throw new BackupCorruption(key, (cause as Error).message, { cause });

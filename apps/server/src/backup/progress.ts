@@ -23,7 +23,9 @@ export interface ProgressOptions {
   /** Name of this node's shard. */
   readonly name: string;
   readonly retentionMs: number;
+  /** Returns the time of the log. */
   readonly nowMs: () => number;
+  readonly trustedMs: () => number;
   /** Receives moments that can't be restored: from a mark to the snapshot after it. */
   readonly onGap: (last: Mark) => void;
 }
@@ -94,6 +96,7 @@ export class Progress {
         groups: marks,
         held,
         retention: this.retention?.time,
+        writtenMs: this.options.trustedMs(),
         predecessors: this.predecessors,
       }),
     );

@@ -149,6 +149,7 @@ export class Uploader {
       name: shardName(node.name, shard),
       retentionMs: config.backupRetentionSeconds * 1_000,
       nowMs: () => engine.time.logMs(),
+      trustedMs: () => engine.time.nowMs(),
       onGap,
     });
   }
