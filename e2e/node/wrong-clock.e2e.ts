@@ -1,3 +1,4 @@
+import { readdirSync } from 'node:fs';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { Client } from '../launcher/client';
@@ -11,7 +12,7 @@ const YEAR_AHEAD = `--import=data:text/javascript,Date.now=(now=>()=>now()+${YEA
 const scratch = new Scratch();
 afterEach(() => scratch.clear());
 
-/** Goal: even a wrong clock that a node trusts costs no backup, and doesn't stop expiry. Method: four starts. */
+/** Goal: even a wrong clock that a node trusts costs no backup, and doesn't stop expiry. Method: five starts. */
 test('a single node that has once started a year ahead keeps its backups, and expires objects', async () => {
   const [folder, firstDir] = [await scratch.folder(), await scratch.folder()];
   const start = (more = {}, dataDir = firstDir) =>
@@ -31,7 +32,7 @@ test('a single node that has once started a year ahead keeps its backups, and ex
   await backedUp([first.url]);
   await put(first.url, 'early');
   const earlyMs = await moment();
-  await takeSnapshot(first.url);
+  const early = await takeSnapshot(first.url);
   await rounds(first.url);
   await first.kill();
 
@@ -57,4 +58,12 @@ test('a single node that has once started a year ahead keeps its backups, and ex
   await backedUp([successor.url]);
   await successor.kill();
   expect(await restored(await scratch.folder(), '--from', folder)).toMatchObject([{ body: 'restored' }]);
+
+  // So does the snapshot of a node that is restored in its own folder.
+  await restored(firstDir, '--snapshot-id', early.snapshot_id);
+  const inPlace = await start({ SNAPSHOT_KEEP: '1' });
+  const { snapshot_id: newest } = await takeSnapshot(inPlace.url);
+  const kept = () => readdirSync(`${firstDir}/snapshots`).filter((name) => name.startsWith('snap-'));
+  await until('the removal of older snapshots', () => kept().length <= 2);
+  expect(kept()).toEqual([`${newest}.group-0`, `${newest}.group-1`]);
 });

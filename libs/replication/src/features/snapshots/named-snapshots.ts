@@ -25,6 +25,8 @@ export interface NamedSnapshotsOptions {
   readonly region: string;
   readonly archive: SnapshotArchive;
   readonly clock: Clock;
+  /** Returns the time that a new snapshot would have. */
+  readonly nowMs: () => number;
   readonly digest: Digest;
   /** Whether this node has a replica of the group. */
   readonly holds: (group: GroupId) => boolean;
@@ -68,8 +70,15 @@ export class NamedSnapshots {
     this.queue = new PartQueue(options.archive, options.clock);
   }
 
+  /** Oldest first. A snapshot of the cluster before a restore may have a future time, but precedes those of this one. */
   records(): readonly SnapshotRecord[] {
-    return this.options.archive.records();
+    const { archive, identity, nowMs } = this.options;
+    const records = archive.records();
+    if (records.every(({ clusterId }) => clusterId === identity.clusterId)) return records;
+    const timeMs = nowMs();
+    const isMisdated = (one: SnapshotRecord): boolean =>
+      one.clusterId !== identity.clusterId && one.createdMs > timeMs;
+    return records.toSorted((left, right) => Number(isMisdated(right)) - Number(isMisdated(left)));
   }
 
   record(snapshotId: string): SnapshotRecord | undefined {

@@ -91,6 +91,7 @@ export class NodeSnapshots {
     });
     this.named = new NamedSnapshots({
       ...options,
+      nowMs: () => newestLogTimeMs(driver),
       holds: (group) => driver.get(group) !== undefined,
       onPublished: (record) => this.published(record),
     });
@@ -147,7 +148,7 @@ export class NodeSnapshots {
     );
     await this.removeOld();
     // The last process may have ended before its comparisons.
-    const newest = archive.records().at(-1);
+    const newest = this.named.records().at(-1);
     if (newest?.clusterId === clusterId) this.peerParts.compare(newest);
   }
 
@@ -228,7 +229,7 @@ export class NodeSnapshots {
   private async removeOld(): Promise<void> {
     const { archive, policy, observer, log } = this.options;
     const isDiskFull = log.space() === 'low';
-    const expired = expiredSnapshots(archive.records(), policy, isDiskFull).map(
+    const expired = expiredSnapshots(this.named.records(), policy, isDiskFull).map(
       ({ snapshotId }) => snapshotId,
     );
     if (expired.length === 0) return;
