@@ -73,7 +73,7 @@ export function upgradePending(): StateError {
 export function clockNotSet(): StateError {
   return new StateError(
     'not_ready',
-    'This node has not reached enough other nodes since its start to verify its clock. Reconnect it, or write without a time to live.',
+    'Since this node started, no majority of the nodes has agreed on the time. Connect the nodes and correct their clocks, or write without a time to live.',
     { retry_after: 1 },
   );
 }

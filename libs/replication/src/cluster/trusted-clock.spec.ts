@@ -13,6 +13,7 @@ class Clocks {
   /** The errors of the wall clocks in seconds, by node. */
   wrong: Record<string, number> = {};
   away: readonly string[] = [];
+  isNew = false;
   readonly all: TrustedClock[] = [];
   private readonly real = new SimClock();
 
@@ -48,7 +49,7 @@ class Clocks {
     this.wrong = wrong;
     for (let passed = 0; passed < seconds; passed++) {
       this.real.advance(1_000);
-      for (const clock of this.all) clock.tick(this.real.wallMs() - IDLE * 1_000);
+      for (const clock of this.all) clock.tick(this.isNew ? 0 : this.real.wallMs() - IDLE * 1_000);
       await new Promise(setImmediate);
     }
     return this.all.map((clock) => Math.round((clock.nowMs() - this.real.wallMs()) / 1_000) + 0);
@@ -110,8 +111,21 @@ test('different steps are no majority', async () => {
   expect(await (await running('a b c')).after(6, { a: YEAR, b: DAY })).toEqual([0, 0, 0]);
 });
 
-test('two nodes that start with different clocks use the earlier one', async () => {
-  expect(await new Clocks(['a', 'b']).after(4, { a: YEAR })).toEqual([0, 0]);
+test('a new cluster of two nodes with different clocks uses the earlier one', async () => {
+  const clocks = new Clocks(['a', 'b']);
+  clocks.isNew = true;
+  expect(await clocks.after(4, { a: YEAR })).toEqual([0, 0]);
+});
+
+test('two nodes that start with different clocks trust neither until a third one decides', async () => {
+  const clocks = new Clocks(['a', 'b', 'c']);
+  clocks.away = ['c'];
+  await clocks.after(9, { a: -DAY });
+  const [behind, right] = clocks.all as [TrustedClock, TrustedClock];
+  expect([behind.isSet, right.isSet]).toEqual([false, false]);
+  expect(behind.latestMs()).toBeGreaterThanOrEqual(right.latestMs() - 1);
+  clocks.away = [];
+  expect(await clocks.after(2)).toEqual([0, 0, 0]);
 });
 
 test('a member that starts alone continues from its log', async () => {

@@ -52,6 +52,8 @@ export class TrustedClock implements NodeTime {
   private recent: (Reading & { readonly atMs: number })[] = [];
   private lastRound = { atMs: -Infinity, ownMs: 0 };
   private patientUntilMs = Infinity;
+  /** Whether the node has started with empty logs. */
+  private isNew: boolean | undefined;
 
   constructor(private readonly options: TrustedClockOptions) {
     this.offsetMs = -this.elapsedMs();
@@ -78,10 +80,11 @@ export class TrustedClock implements NodeTime {
     return this.elapsedMs() + Math.min(this.offsetMs, ...readings.map(({ minMs }) => minMs));
   }
 
-  /** Like `nowMs`, but includes a step forward that no other node can contradict. */
+  /** Like `nowMs`, but includes any step forward that no majority has contradicted. */
   latestMs(): number {
-    const isCompared = this.isSet && this.majority() > 1;
-    return Math.max(this.nowMs(), isCompared ? 0 : this.options.clock.wallMs());
+    if (this.isSet && this.majority() > 1) return this.nowMs();
+    const others = this.isSet ? [] : [...this.peers.values()].map(({ maxMs }) => this.elapsedMs() + maxMs);
+    return Math.floor(Math.max(this.nowMs(), this.options.clock.wallMs(), ...others));
   }
 
   /** Offset of a member's wall clock from this clock; 0 if that is unknown. */
@@ -133,6 +136,7 @@ export class TrustedClock implements NodeTime {
   /** `storedMs` is the newest time in this node's logs. */
   tick(storedMs: number): void {
     const [own, atMs] = [this.readOwn(), this.elapsedMs()];
+    this.isNew ??= storedMs === 0;
     this.patientUntilMs = Math.min(this.patientUntilMs, atMs + START_PATIENCE_MS);
     if (this.majority() === 1) this.followAlone(own);
     else this.recent = [];
@@ -183,7 +187,9 @@ export class TrustedClock implements NodeTime {
       .filter(({ length }) => length >= majority);
     for (const agreed of agreeing) this.moveInto(boundsOf(agreed, majority));
     if (this.isSet || this.isAwaited) return;
-    // The nodes have started with different clocks. They continue from the time that a majority has reached.
+    // The nodes have started with different clocks. They use the time that a majority has reached, unless that is the
+    // earliest one. Only a new cluster of two has nothing else: no third node, and no log to continue from.
+    if (readings.length === majority && !(this.isNew && this.nodeCount() === 2)) return;
     const { minMs } = boundsOf(readings, majority);
     this.moveInto({ minMs, maxMs: minMs });
   }
@@ -216,8 +222,12 @@ export class TrustedClock implements NodeTime {
   }
 
   private majority(): number {
+    return Math.floor(this.nodeCount() / 2) + 1;
+  }
+
+  private nodeCount(): number {
     const { identity, members } = this.options;
-    return Math.floor(new Set([identity.name, ...members().values()].map(nodeOf)).size / 2) + 1;
+    return new Set([identity.name, ...members().values()].map(nodeOf)).size;
   }
 
   private readingOf(member: MemberId): Reading | undefined {
