@@ -65,7 +65,9 @@ export class RouteTable implements Routing {
   }
 
   movingAmong(patterns: readonly NamespacePattern[]): readonly string[] {
-    const moving = [...this.directory.unsettled()].filter(({ movingTo }) => movingTo !== undefined);
+    const moving = [...this.directory.unsettled()].filter(
+      ({ group, movingTo }) => movingTo !== undefined && !isGivenUp(group, this.directory),
+    );
     return moving.map(({ ns }) => ns).filter((ns) => matchesPattern(ns, patterns) && this.mayServe(ns));
   }
 

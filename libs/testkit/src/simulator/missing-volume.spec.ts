@@ -69,5 +69,6 @@ test('after a node is given up, the other replica stays, and new namespaces get 
   await giveUp();
   await startEmpty(lost);
   expect(await pin('agent://next')).toMatchObject({ group: group + 1, movingTo: undefined });
+  await expect(cluster.response(node().engine.namespaces.remove(NS))).rejects.toThrow('was given up');
   expect(other.openStores.has(group)).toBe(true);
 });

@@ -19,7 +19,7 @@ import {
 } from '../../cluster/documents';
 import { withScrubbing } from '../../cluster/earlier-groups';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
-import { cannotBegin, isServing } from '../../cluster/groups-in-use';
+import { cannotBegin, isGivenUp, isServing } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
@@ -219,6 +219,12 @@ export class NamespaceAdmin implements NamespaceOperations {
         'conflict',
         'The namespace has left this placement and is still being erased there; try again when that is done.',
         { retry_after: 1 },
+      );
+    }
+    if (isGivenUp(document.group, this.options.directory)) {
+      throw new StateError(
+        'conflict',
+        `Group ${document.group} was given up with a lost node, so its namespaces can't move or change. See docs/operations/disaster-recovery.md.`,
       );
     }
     // A move gives the target the later time of the two groups. Only a target without namespaces loses nothing by that.
