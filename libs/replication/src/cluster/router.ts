@@ -101,13 +101,14 @@ export class Router {
   /** See `Engine.read`. */
   async read(request: ReadRequest, options: ReadOptions): Promise<ReadResponse> {
     this.refuseWhenDraining();
-    const { routing, driver, forwarding, directory } = this.options;
+    const { routing, driver, forwarding, directory, clock } = this.options;
     // Before every node supports streams, there are none.
     if (request.kind === 'streams' && directory.commandLevel < STREAMS_LEVEL)
       return { outcome: { kind: 'streams', ids: [] }, commitSeq: 0 as CommitSeq };
     if (directory.commandLevel < levelOfRead(request)) throw upgradePending();
     routing.refuseOutside(request.ns);
     if (options.consistency.kind === 'linearizable') this.noteCall(request.ns);
+    const startMs = clock.monotonicMs();
     const replica = driver.get(routing.groupOf(request.ns));
     if (
       replica?.ownership.mayRead(request.ns) === true &&
@@ -120,7 +121,8 @@ export class Router {
         if (!isMoved(error) && !isLeaderless(error) && !isUnreadable(error)) throw error;
       }
     }
-    return this.routed(request.ns, options.timeoutMs, (group, timeoutMs) => {
+    const leftMs = Math.max(1, options.timeoutMs - (clock.monotonicMs() - startMs));
+    return this.routed(request.ns, leftMs, (group, timeoutMs) => {
       const left = { ...options, timeoutMs };
       const holder = driver.get(group);
       // An older node would return expiries as deletions.
