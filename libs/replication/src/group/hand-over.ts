@@ -16,7 +16,7 @@ export function handLeadershipOver(
       member !== id &&
       recentActive &&
       confState.voters.includes(member) &&
-      replica.mayLead(member) &&
+      replica.mayTakeOver(member) &&
       allowed(member),
   );
   const successor = candidates.sort((left, right) => right.match - left.match)[0];

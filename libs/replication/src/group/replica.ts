@@ -40,6 +40,7 @@ import { Proposals, type Stage } from './proposals';
 import type { ReplicaSettings } from './replica-settings';
 import { untouchedAfter } from './stall';
 import { Unreadable } from './state-corruption';
+import { TransferAttempts } from './transfer-attempts';
 import { WaitingReads } from './waiting-reads';
 
 export interface ReplicaOptions extends ReplicaSettings {
@@ -114,6 +115,7 @@ export class Replica {
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
   private leaderNow: MemberId;
   private leaderlessTicks = 0;
+  private readonly transfers: TransferAttempts;
   private isDiskHung = false;
   private judged: Judgement = { verdict: undefined, isCurrent: true };
 
@@ -160,6 +162,7 @@ export class Replica {
       onWork: () => options.onWork(this),
     });
     this.time = new LogTime(options.time, this);
+    this.transfers = new TransferAttempts(options.raft.electionTimeoutTicks);
     this.lease = new LeaderLease(options.clock, this, options.lease);
     this.raft = new RawNode(
       {
@@ -398,8 +401,14 @@ export class Replica {
   transferLeadership(to: MemberId): void {
     // A target with a wrong clock would refuse, and writes would stall until the transfer times out.
     if (!this.mayLead(to)) return;
+    this.transfers.begin(to, this.term);
     this.raft.transferLeadership(to);
     this.options.onWork(this);
+  }
+
+  /** Whether a voter can be expected to accept leadership. For example, one with a slow disk has just refused it. */
+  mayTakeOver(voter: MemberId): boolean {
+    return this.mayLead(voter) && !this.transfers.hasFailed(voter, this.term);
   }
 
   step(message: Message): void {
@@ -415,6 +424,7 @@ export class Replica {
 
   tick(nowMs: number, readRetryMs: number, isDiskHung: boolean): void {
     this.isDiskHung = isDiskHung;
+    this.transfers.tick();
     this.leaderlessTicks = this.leaderNow === NO_MEMBER ? this.leaderlessTicks + 1 : 0;
     // A group's only voter continues to lead: it still serves reads, and no other member could take over.
     this.raft.tick(!isDiskHung || this.configuration.voters.length < 2);

@@ -199,3 +199,25 @@ describe('a node without a replica', () => {
     expect(sink.endCause).toBe('unavailable');
   });
 });
+
+test('a leader that is removed hands over to a healthy voter', async () => {
+  await start();
+  const slow = follower.member < third.member ? follower : third;
+  slow.syncDelayMs = 150;
+  cluster.writeOn('load', 20);
+  await cluster.until('the judgement', () => healthOf(slow) === 'disk_slow');
+  await cluster.response(third.node!.admin.removeNode(leader.name));
+  await pass(1_500);
+  expect(cluster.leader?.member).toBe((slow === follower ? third : follower).member);
+});
+
+test('a read keeps its deadline when its node loses the leader', async () => {
+  await start();
+  isolate(follower);
+  const startMs = cluster.run.scheduler.nowMs;
+  const options = { ...LINEARIZABLE, timeoutMs: 500 };
+  await cluster.response(
+    follower.node!.engine.read({ kind: 'get', ns: NS, id: 'a' }, options).catch(() => 0),
+  );
+  expect(cluster.run.scheduler.nowMs - startMs).toBeLessThan(550);
+});

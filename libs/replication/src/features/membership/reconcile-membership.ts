@@ -22,6 +22,7 @@ export function nextMembershipStep(
   wanted: Pick<GroupDocument, 'voters' | 'learners'>,
   mayJoin: (member: MemberId) => boolean = () => true,
   keptUpIndex = Infinity,
+  mayTakeOver: (member: MemberId) => boolean = () => true,
 ): MembershipStep {
   const conf = status.confState;
   const wantedIndex = Math.min(status.lastIndex - CAUGHT_UP_ENTRIES, keptUpIndex);
@@ -41,7 +42,8 @@ export function nextMembershipStep(
   const leaving = waiting.length > 0 ? [] : conf.voters.filter((member) => !wanted.voters.includes(member));
   if (leaving.includes(status.id)) {
     const successor = wanted.voters.find(
-      (member) => conf.voters.includes(member) && caughtUp(status, member, wantedIndex),
+      (member) =>
+        conf.voters.includes(member) && caughtUp(status, member, wantedIndex) && mayTakeOver(member),
     );
     if (successor !== undefined) return { kind: 'transfer', to: successor };
   }
@@ -71,7 +73,9 @@ export function reconcileMembership(
   mayJoin: (member: MemberId) => boolean,
 ): void {
   if (!replica.isLeader) return;
-  const step = nextMembershipStep(replica.status(), wanted, mayJoin, replica.keptUpIndex);
+  const step = nextMembershipStep(replica.status(), wanted, mayJoin, replica.keptUpIndex, (voter) =>
+    replica.mayTakeOver(voter),
+  );
   if (step.kind === 'change') replica.proposeConfChange(step.change);
   else if (step.kind === 'transfer') replica.transferLeadership(step.to);
 }
