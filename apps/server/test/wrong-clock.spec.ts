@@ -61,7 +61,10 @@ test('data that expires is not copied or moved between groups with different tim
   const [plain, expiring, fork] = names.filter((ns) => server.groupOf(ns) === 2);
   const put = (ns: unknown, json: object) => server.send('PUT', `/v1/${String(ns)}/objects/a`, { json });
   const post = async (path: string, json: object) => (await server.send('POST', path, { json })).json();
-  const gap = { code: 'conflict', detail: expect.stringMatching(/group 1 is 3\d{3} s ahead of group 2/) };
+  const gap = {
+    code: 'conflict',
+    detail: expect.stringMatching(/group 1 is 3\d{3} s ahead of group 2/) as string,
+  };
   await put(ahead, { body: 0 });
   await post(`/v1/${ahead}/fork`, { to: fork });
   await put(fork, { body: 1, ttl_seconds: 600 });
