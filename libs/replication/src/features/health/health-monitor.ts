@@ -42,7 +42,7 @@ export class HealthMonitor {
   }
 
   tick(tickMs: number): void {
-    const { driver, clock } = this.context;
+    const { driver, clock, network } = this.context;
     const { medianMs, upperQuartileMs } = driver.syncs;
     const polled = new Set(this.links.members);
     for (const replica of driver.all()) {
@@ -53,7 +53,9 @@ export class HealthMonitor {
       const voters = isSuspect ? this.otherVoters(replica) : [];
       for (const voter of voters) polled.add(voter);
       const peers = voters.flatMap((voter) => this.peerOf(replica, voter) ?? []);
-      replica.setJudgement(judge({ replica, syncs: { medianMs, upperQuartileMs }, lagPeriods, peers }));
+      const reachesLeader = network.connected(replica.leader);
+      const syncs = { medianMs, upperQuartileMs };
+      replica.setJudgement(judge({ replica, syncs, lagPeriods, reachesLeader, peers }));
       this.links.check(replica, isLagging ? peers : []);
       if (isDiskBad) this.restingUntilMs = clock.monotonicMs() + RESTING_PERIODS * this.periodMs;
     }

@@ -28,6 +28,8 @@ export interface Evidence {
   readonly replica: Pick<Replica, 'leader' | 'isLeader' | 'configuration' | 'health' | 'judgement'>;
   readonly syncs: Pick<SyncMeter, 'medianMs' | 'upperQuartileMs'>;
   readonly lagPeriods: number;
+  /** Whether the link to the leader is open. A request for its status also fails if either node is only busy. */
+  readonly reachesLeader: boolean;
   readonly peers: readonly Peer[];
 }
 
@@ -53,11 +55,11 @@ function isSlow({ replica, syncs, peers }: Evidence): boolean {
   return ownMs >= SLOW_SYNC_MS && isQuorum(faster, replica);
 }
 
-function causeOfLag({ replica, lagPeriods, peers }: Evidence): Judgement['verdict'] {
+function causeOfLag({ replica, lagPeriods, reachesLeader, peers }: Evidence): Judgement['verdict'] {
   if (lagPeriods < (replica.judgement.verdict === 'behind' ? FRESH_PERIODS : STALE_PERIODS)) return undefined;
   const fresh = peers.filter(({ isFresh }) => isFresh);
   if (replica.leader === NO_MEMBER) return fresh.length > 0 ? 'cut_off' : 'no_leader';
-  if (!replica.isLeader && !peers.some(({ member }) => member === replica.leader)) return 'cut_off';
+  if (!replica.isLeader && !reachesLeader) return 'cut_off';
   return isQuorum(fresh, replica) ? 'behind' : undefined;
 }
 
