@@ -4,7 +4,7 @@ import { until } from '../../tools/launcher/until';
 import { Client } from './client';
 import type { Cluster } from './cluster';
 import type { ClusterNode } from './cluster-node';
-import { readWatch, type ReceivedEvent, Watcher, type WatchEvent } from './watcher';
+import { readWatch, type ReceivedEvent, Watcher, type WatchEvent, WatchRefused } from './watcher';
 import { random } from './random';
 
 /** Object that marks the end of a history when it is read. It is written more than once. */
@@ -146,7 +146,9 @@ export async function checkResumes(cluster: Cluster, ns: string): Promise<readon
       const node = nodes[at % nodes.length]!;
       const after = history[at]!.commitSeq;
       const reached = history[Math.min(at + RESUMED_CHANGES, history.length - 1)]!.commitSeq;
-      const events = await readEvents(node, ns, reached, after);
+      const events = await until('a current node', () =>
+        readEvents(node, ns, reached, after).catch(unlessNotReady),
+      );
       const stream = { ns, filter: {}, from: after + 1, initial: false, events, reached };
       for (const fault of checkWatchStream(stream, history))
         faults.push(`resumed after ${after} at ${node.name}: ${fault}`);
@@ -154,6 +156,12 @@ export async function checkResumes(cluster: Cluster, ns: string): Promise<readon
   };
   await Promise.all(Array.from({ length: RESUMES_AT_ONCE }, worker));
   return faults;
+}
+
+/** A node that lags behind its peers refuses watches for a moment. */
+function unlessNotReady(error: unknown): undefined {
+  if (error instanceof WatchRefused && error.status === 503) return undefined;
+  throw error;
 }
 
 function asText(history: readonly ChangeBatch[]): string {
