@@ -161,12 +161,14 @@ export class Standing {
     return encodeBody(answer);
   }
 
-  /** To be called while the meta group has no leader here; does nothing while any peer is connected. */
+  /** To be called while the meta group has no leader here; does nothing while a majority is connected. */
   tick(): void {
     const { clock, introductions } = this.options;
     if (introductions === undefined || this.asking || clock.monotonicMs() < this.nextMs) return;
     const peers = this.peers();
-    if (peers.some(({ member }) => this.options.network.connected(member))) return;
+    // Two removed nodes still accept each other.
+    const connected = peers.filter(({ member }) => this.options.network.connected(member)).length;
+    if (2 * connected >= peers.length) return;
     this.asking = true;
     void Promise.all(peers.map((peer) => this.isRemoved(peer, introductions))).then((answers) => {
       this.asking = false;
