@@ -88,7 +88,7 @@ export class ForkingClient {
         ? { last: await this.caller.once(what, request), hasUnknown: false }
         : await this.caller.repeat(what, request, (mayExist) => this.checkFailedFork(asked, mayExist));
     if (last instanceof StateError) {
-      if (key !== undefined) this.allowCompacted(what, last);
+      if (key !== undefined) this.allowRefusal(what, last);
       await this.checkFailedFork(asked, hasUnknown || last.code === 'timeout');
       return undefined;
     }
@@ -156,7 +156,7 @@ export class ForkingClient {
       if (last.code === 'merge_conflict') {
         sights.conflicts++;
         rules.checkConflict(asked);
-      } else this.allowCompacted(what, last);
+      } else this.allowRefusal(what, last);
       if (hasUnknown) return 'unknown';
       rules.wasRefused(asked);
       return 'refused';
@@ -176,7 +176,9 @@ export class ForkingClient {
     await this.caller.untilDone(`${key} to ${this.target}`, keyedWrite(this.target, operations, key));
   }
 
-  private allowCompacted(what: string, error: StateError): void {
+  /** A step back of all clocks leaves groups with different times, which refuse each other's data. */
+  private allowRefusal(what: string, error: StateError): void {
+    if (error.code === 'conflict' && error.message.includes('ahead of group')) return;
     if (error.code !== 'compacted' || !this.options.world.forgets)
       throw new SimulationFailure(`${what} failed with ${error.code}: ${error.message}`, { cause: error });
   }
