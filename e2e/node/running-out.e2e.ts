@@ -1,4 +1,4 @@
-/** Goal: a node that runs out of disk space or open files loses nothing, and resumes by itself. Method: real limits. */
+/** Goal: a node that runs out of disk space or open files loses nothing, and resumes automatically. Method: real limits. */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';

@@ -219,7 +219,7 @@ export class RocksStateStore implements StateStore {
   }
 
   /**
-   * Whether a full disk has stopped all writes until the database is opened again. RocksDB recovers by itself from a
+   * Whether a full disk has stopped all writes until the database is opened again. RocksDB recovers automatically from a
    * flush without room, but not from a compaction.
    */
   isStuck(): boolean {

@@ -22,7 +22,7 @@ export interface ConnectionEvents {
  *
  * Both sides count ping intervals without progress. They count intervals and not elapsed time, so that a process that
  * was suspended does not blame its peers. Any received byte is progress. Pings may wait behind much data, so an
- * acceptor that has received only other bytes sends a pong by itself. Acceptors of 0.2 don't, so on connections for large
+ * acceptor that has received only other bytes sends an unrequested pong. Acceptors of 0.2 don't, so on connections for large
  * transfers, bytes accepted by the kernel are progress too.
  */
 export class Connection implements FrameSocketOwner {
