@@ -124,7 +124,7 @@ export class RawNode {
   /**
    * Requests the applied index from which on a read is linearizable. The result is a `ReadState` with this context,
    * which must be new for every attempt. The read fails when there is no known leader or the leadership changes. If a
-   * message is lost, it fails within two election timeouts. With `acceptsLease`, the leader skips its round of heartbeats
+   * message is lost, it fails within ten election timeouts. With `acceptsLease`, the leader skips its round of heartbeats
    * while {@link RaftConfig.hostHoldsLease}.
    */
   readIndex(context: number, acceptsLease = false): void {

@@ -17,9 +17,12 @@ export interface ReadRound {
 /** Maximum number of rounds in progress; further reads wait for the next one. */
 export const MAX_READ_ROUNDS = 8;
 
+/** Election timeouts in one generation of forwarded reads. Such a read takes two round trips, and both may be slow. */
+export const FORWARDED_READ_TIMEOUTS = 5;
+
 /**
  * The reads of one member. On the leader: reads that wait for a round, and the rounds in progress. On other members:
- * the contexts of forwarded reads, in two generations. A lost read therefore fails after one to two election timeouts
+ * the contexts of forwarded reads, in two generations. A lost read therefore fails after five to ten election timeouts
  * and does not stay in memory.
  */
 export class ReadQueue {

@@ -3,6 +3,7 @@ import type { Core } from './core';
 import { campaign } from './election';
 import { maybeAutoLeave } from './membership';
 import { heartbeatRound } from './read-index';
+import { FORWARDED_READ_TIMEOUTS } from './read-queue';
 import { broadcastHeartbeat } from './replication';
 import { becomeFollower } from './roles';
 import { abortTransfer } from './transfer';
@@ -19,7 +20,8 @@ export function tick(core: Core, canPersist: boolean): void {
 }
 
 function tickOther(core: Core): void {
-  if (core.tick % core.config.electionTimeoutTicks === 0) core.failReads(core.reads.expireForwarded());
+  if (core.tick % (FORWARDED_READ_TIMEOUTS * core.config.electionTimeoutTicks) === 0)
+    core.failReads(core.reads.expireForwarded());
   if (core.electionElapsedTicks < core.randomizedElectionTicks) return;
   if (!core.isPromotable()) return clearLeader(core);
   core.electionElapsedTicks = 0;

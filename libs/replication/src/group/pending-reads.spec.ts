@@ -42,17 +42,47 @@ describe('pending linearizable reads', () => {
     expect({ events, size: reads.size }).toEqual({ events: ['a run'], size: 0 });
   });
 
-  test('start again with a new context, and ignore a response to the old one', () => {
+  /** Returns the contexts of a round without a response, and of its retry. */
+  function retried(): { readonly first: number; readonly again: number } {
     add('a', 1_000);
-    const lost = reads.beginRound(0);
-    expect(reads.retry(49, 50)).toBe(false);
-    expect(reads.retry(50, 50)).toBe(true);
+    const first = reads.beginRound(0);
+    reads.retry(49, 50);
+    expect(reads.waiting).toBe(false);
+    reads.retry(50, 50);
+    expect(reads.waiting).toBe(true);
     const again = reads.beginRound(50);
-    reads.confirmed(lost, at(1), at(9));
-    reads.failed(lost);
+    reads.expire(60);
+    expect({ waiting: reads.waiting, size: reads.size }).toEqual({ waiting: false, size: 1 });
+    return { first, again };
+  }
+
+  test('run after the response to a retry, although their first round has failed', () => {
+    const { first, again } = retried();
+    reads.failed(first);
     expect(events).toEqual([]);
     reads.confirmed(again, at(1), at(9));
-    expect(events).toEqual(['a run']);
+    reads.confirmed(first, at(1), at(9));
+    expect({ events, size: reads.size }).toEqual({ events: ['a run'], size: 0 });
+  });
+
+  test('run after a response that is slower than the retry, but later reads do not', () => {
+    const { first } = retried();
+    add('b');
+    reads.beginRound(70);
+    reads.confirmed(first, at(1), at(9));
+    expect({ events, size: reads.size }).toEqual({ events: ['a run'], size: 1 });
+  });
+
+  test('fail when the core rejects their retry', () => {
+    reads.failed(retried().again);
+    expect({ events, size: reads.size }).toEqual({ events: ['a no_leader'], size: 0 });
+  });
+
+  test('ignore a context of another member or an earlier start', () => {
+    add('a');
+    const own = reads.beginRound(0);
+    for (const context of [own + 1, 2 * BASE, 1]) reads.confirmed(context, at(1), at(9));
+    expect(events).toEqual([]);
   });
 
   test('fail with no_leader when the core rejects their round', () => {

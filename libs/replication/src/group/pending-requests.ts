@@ -100,29 +100,32 @@ interface WaitingRead {
 
 interface Round {
   readonly reads: WaitingRead[];
+  /** The time and the context of the newest request for these reads. */
   startedMs: number;
+  lastContext: number;
 }
 
 /**
  * Linearizable reads on one replica (Raft dissertation, section 6.4). Reads that arrive before the next ReadIndex round
- * starts share it. Each round has its own context, so a late response to an earlier round is never taken for one to a
- * newer round. A read runs once the replica has applied the index that its round returned.
+ * starts share it. Contexts increase. A response confirms its own round and all earlier ones, because their reads arrived
+ * before its request, but never a newer round. A read runs once the replica has applied the confirmed index.
  */
 export class PendingReads {
   private gathering: WaitingRead[] = [];
   private readonly rounds = new Map<number, Round>();
   private readonly applying: { readonly index: LogIndex; readonly reads: readonly WaitingRead[] }[] = [];
   private nextContext: number;
+  private needsRetry = false;
 
   /**
    * `contextBase` distinguishes this member's contexts from those of other members, and from those before a restart.
    */
-  constructor(contextBase: number) {
+  constructor(private readonly contextBase: number) {
     this.nextContext = contextBase + 1;
   }
 
   get waiting(): boolean {
-    return this.gathering.length > 0;
+    return this.gathering.length > 0 || this.needsRetry;
   }
 
   get size(): number {
@@ -139,41 +142,50 @@ export class PendingReads {
   /** Closes the round that was collecting reads. The caller requests the read index from the core with this context. */
   beginRound(nowMs: number): number {
     const context = this.nextContext++;
-    this.rounds.set(context, { reads: this.gathering, startedMs: nowMs });
+    this.rounds.set(context, { reads: this.gathering, startedMs: nowMs, lastContext: context });
     this.gathering = [];
+    this.needsRetry = false;
     return context;
   }
 
-  /** Restarts rounds without a response for `retryMs` under a new context; returns whether there were any. */
-  retry(nowMs: number, retryMs: number): boolean {
-    let again = false;
-    for (const [context, round] of this.rounds) {
+  /**
+   * Requests another round if one has had no response for `retryMs`. The old round stays open: its response may only be
+   * slow, and then the response to each retry would be too late as well.
+   */
+  retry(nowMs: number, retryMs: number): void {
+    for (const round of this.rounds.values()) {
       if (nowMs - round.startedMs < retryMs) continue;
-      this.rounds.delete(context);
-      this.gathering = this.gathering.concat(round.reads);
-      again = true;
+      round.startedMs = nowMs;
+      round.lastContext = this.nextContext;
+      this.needsRetry = true;
     }
-    return again;
   }
 
+  /** Whether {@link beginRound} has returned this context. */
   has(context: number): boolean {
-    return this.rounds.has(context);
+    return context > this.contextBase && context < this.nextContext;
   }
 
   /** The core has confirmed a round. */
   confirmed(context: number, index: LogIndex, applied: LogIndex): void {
-    const round = this.rounds.get(context);
-    if (round === undefined) return;
-    this.rounds.delete(context);
-    if (index <= applied) for (const read of round.reads) read.run();
-    else this.applying.push({ index, reads: round.reads });
+    if (!this.has(context)) return;
+    for (const [own, { reads }] of this.rounds) {
+      if (own > context) break;
+      this.rounds.delete(own);
+      if (index <= applied) for (const read of reads) read.run();
+      else this.applying.push({ index, reads });
+    }
   }
 
+  /** Rejects the reads whose newest request this was. */
   failed(context: number): void {
-    const round = this.rounds.get(context);
-    if (round === undefined) return;
-    this.rounds.delete(context);
-    for (const read of round.reads) read.reject(noLeader());
+    if ((this.rounds.get(context)?.lastContext ?? context) !== context) return;
+    for (const [own, { reads, lastContext }] of this.rounds) {
+      if (own > context) break;
+      if (lastContext !== context) continue;
+      this.rounds.delete(own);
+      for (const read of reads) read.reject(noLeader());
+    }
   }
 
   appliedTo(index: LogIndex): void {
@@ -198,7 +210,7 @@ export class PendingReads {
     for (const [context, round] of this.rounds) {
       const left = round.reads.filter((read) => !late(read));
       if (left.length === 0) this.rounds.delete(context);
-      else this.rounds.set(context, { reads: left, startedMs: round.startedMs });
+      else this.rounds.set(context, { ...round, reads: left });
     }
     for (const [at, group] of this.applying.entries()) {
       this.applying[at] = { index: group.index, reads: group.reads.filter((read) => !late(read)) };
@@ -212,6 +224,7 @@ export class PendingReads {
       ...this.applying.flatMap((group) => group.reads),
     ];
     this.gathering = [];
+    this.needsRetry = false;
     this.rounds.clear();
     this.applying.length = 0;
     for (const read of all) read.reject(error());
