@@ -431,8 +431,10 @@ export class Replica {
     if (nowMs - this.pastEnds.sinceMs >= readRetryMs)
       this.pastEnds = { older: this.pastEnds.newer, newer: this.status().lastIndex, sinceMs: nowMs };
     this.pending.expire(nowMs);
-    // A former leader that is cut off can't learn the outcome of its proposals. Their clients can retry at another node.
-    if (this.leaderlessTicks === this.options.raft.electionTimeoutTicks)
+    // A former leader can't learn the outcome of its proposals if it is cut off, or if its disk stops it from applying
+    // them. Their clients can retry at another node.
+    const isStuck = (isDiskHung || this.applier.isDiskFull) && !this.isLeader && !this.judged.isCurrent;
+    if (isStuck || this.leaderlessTicks === this.options.raft.electionTimeoutTicks)
       this.pending.rejectAll(outcomeUnknown);
     this.reads.tick(nowMs, readRetryMs);
     const renewed = this.isReadyLeader ? this.lease.beginRenewal() : undefined;
