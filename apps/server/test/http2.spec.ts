@@ -112,6 +112,18 @@ describeTls('HTTP/2', () => {
     await until('the end of the idle connection', () => idle.destroyed);
   });
 
+  it('keeps a connection whose request waits for longer than an idle one is kept', async () => {
+    const limit = jest.replaceProperty(SERVER_LIMITS, 'keepAliveTimeoutMs', 400 as never);
+    try {
+      const session = open();
+      const body = JSON.stringify({ owner: 'worker', ttl: 5, wait_seconds: 1 });
+      expect((await send(session, 'POST', `${NS}/claim`, { body })).status).toBe(204);
+      await until('the end of the idle connection', () => session.destroyed);
+    } finally {
+      limit.restore();
+    }
+  });
+
   it('opens a channel only on a connection of HTTP/1.1', async () => {
     const channel = await TestChannel.open(
       tls.connect({ port: server.httpPort, host: '127.0.0.1', ca: certificate.ca }),

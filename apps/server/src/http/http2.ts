@@ -41,8 +41,11 @@ export function createHttp2Server(options: SecureServerOptions, handler: Handler
     const open = { streams: 0 };
     sessions.set(session, open);
     session.on('stream', (stream) => {
-      open.streams++;
-      stream.once('close', () => open.streams--);
+      // A session has one timer for both limits, and a claim or a snapshot is silent for longer than the idle time.
+      if (open.streams++ === 0) session.setTimeout(SERVER_LIMITS.inactivityTimeoutMs);
+      stream.once('close', () => {
+        if (--open.streams === 0) session.setTimeout(SERVER_LIMITS.keepAliveTimeoutMs);
+      });
     });
     session.once('close', () => sessions.delete(session));
     session.setTimeout(SERVER_LIMITS.keepAliveTimeoutMs);
