@@ -4,7 +4,7 @@ import type { ReadinessCheck, SnapshotOperations } from '#replication';
 export type ShardMetric = Omit<MetricObjectWithValues<MetricValue<string>>, 'collect'>;
 
 /** The functions that the shards of a node call in each other. Arguments and results are copied. */
-export interface ShardCalls extends Pick<SnapshotOperations, 'manifest' | 'trim'> {
+export interface ShardCalls extends Pick<SnapshotOperations, 'isTaking' | 'manifest' | 'trim'> {
   readiness(): readonly ReadinessCheck[];
   metrics(): Promise<readonly ShardMetric[]>;
   /** Returns a number for the two calls below; `undefined` if the shard has no such replica. */

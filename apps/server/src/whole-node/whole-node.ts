@@ -23,6 +23,7 @@ export interface NodeDump {
   close(): void;
 }
 
+/** Limits the wait for a shard that is not writing the snapshot. */
 const SNAPSHOT_TIMEOUT_MS = 300_000;
 const LOOK_AGAIN_MS = 50;
 
@@ -49,6 +50,7 @@ export class WholeNode {
           values,
           aggregator,
         })),
+      isTaking: (snapshotId) => engine.snapshots.isTaking(snapshotId),
       manifest: () => engine.snapshots.manifest(),
       trim: (snapshotId) => engine.snapshots.trim(snapshotId),
       openDump: (ns) => this.openDump(ns),
@@ -86,9 +88,11 @@ export class WholeNode {
   /** Resolves once every shard has stored its parts. */
   async takeSnapshot(): Promise<SnapshotRecord> {
     const record = await this.engine.snapshots.take();
-    const deadlineMs = performance.now() + SNAPSHOT_TIMEOUT_MS;
     await this.shards.each(async (shard) => {
+      let deadlineMs = performance.now() + SNAPSHOT_TIMEOUT_MS;
       while (shard !== this.shards.own && !(await this.hasSnapshot(shard, record.snapshotId))) {
+        if (await this.shards.call(shard, 'isTaking', record.snapshotId))
+          deadlineMs = performance.now() + SNAPSHOT_TIMEOUT_MS;
         if (performance.now() > deadlineMs)
           throw new StateError(
             'timeout',

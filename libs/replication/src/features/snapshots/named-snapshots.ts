@@ -38,6 +38,8 @@ export interface NamedSnapshotsOptions {
 interface Gathering {
   readonly command: SnapshotCommand;
   readonly sinceMs: number;
+  /** The time at which the writing of its parts has last advanced. */
+  progressMs: number;
   readonly expected: ReadonlySet<GroupId>;
   /** For each group whose part is written, or waits to be, the log index of that part. */
   readonly taken: Map<GroupId, LogIndex>;
@@ -51,7 +53,7 @@ interface Waiting {
   readonly cancelDeadline: () => void;
 }
 
-/** A snapshot that is incomplete after this time never completes: a group has moved away, or has no leader. */
+/** A snapshot without progress for this time never completes: a group has moved away, or has no leader. */
 const GATHERING_MS = 600_000;
 /** Maximum number of snapshots whose states are open at a time: each one keeps old data on the disk. */
 const MOST_GATHERED = 4;
@@ -117,17 +119,18 @@ export class NamedSnapshots {
       term: replica.appliedTerm,
       commitSeq: replica.commitSeq,
       pieces: new StatePieces(replica.store, this.options.digest),
+      progressed: () => (gathering.progressMs = this.options.clock.monotonicMs()),
       done: (part) => void this.add(gathering, part),
       failed: (error) => this.fail(gathering, error),
     });
   }
 
-  /** Resolves once the snapshot is published here; rejects when it failed, or with `timeout`. */
+  /** Resolves once the snapshot is published here; rejects when it failed, or after `timeoutMs` without progress. */
   published(snapshotId: string, timeoutMs: number): Promise<SnapshotRecord> {
     const record = this.record(snapshotId);
     if (record !== undefined) return Promise.resolve(record);
     return new Promise((resolve, reject) => {
-      const cancelDeadline = this.options.clock.after(timeoutMs, () => reject(notReadyYet(snapshotId)));
+      const cancelDeadline = this.afterStall(snapshotId, timeoutMs, () => reject(notReadyYet(snapshotId)));
       const others = this.waiting.get(snapshotId) ?? [];
       this.waiting.set(snapshotId, [...others, { resolve, reject, cancelDeadline }]);
     });
@@ -189,15 +192,28 @@ export class NamedSnapshots {
     const gathering: Gathering = {
       command,
       sinceMs: clock.monotonicMs(),
+      progressMs: clock.monotonicMs(),
       expected: new Set(groups.filter(holds)),
       taken: new Map(),
       parts: [],
-      cancelDeadline: clock.after(GATHERING_MS, () =>
+      cancelDeadline: this.afterStall(snapshotId, GATHERING_MS, () =>
         this.fail(gathering, new Error('some of its parts were not completed in time')),
       ),
     };
     this.gathered.set(snapshotId, gathering);
     return gathering;
+  }
+
+  /** Like `Clock.after`, but progress of the snapshot restarts the delay: no fixed time suits every size of state. */
+  private afterStall(snapshotId: string, delayMs: number, task: () => void): () => void {
+    const { clock } = this.options;
+    const check = (): void => {
+      const leftMs = (this.gathered.get(snapshotId)?.progressMs ?? -Infinity) + delayMs - clock.monotonicMs();
+      if (leftMs > 0) cancel = clock.after(Math.ceil(leftMs), check);
+      else task();
+    };
+    let cancel = clock.after(delayMs, check);
+    return () => cancel();
   }
 
   private async add(gathering: Gathering, part: SnapshotPart): Promise<void> {

@@ -37,6 +37,7 @@ class Snapshotting {
       term: 1 as Term,
       commitSeq: 1 as CommitSeq,
       pieces: this.timed(new StatePieces(store, () => 'digest')),
+      progressed: () => undefined,
       done: (part) => (end = part),
       failed: (error) => (end = error),
     });

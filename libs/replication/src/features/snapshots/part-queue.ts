@@ -11,6 +11,8 @@ export interface PartToWrite {
   readonly term: Term;
   readonly commitSeq: CommitSeq;
   readonly pieces: StatePieces;
+  /** Called after each piece of this part, or of a part that it waits for. */
+  readonly progressed: () => void;
   readonly done: (part: SnapshotPart) => void;
   readonly failed: (error: Error) => void;
 }
@@ -87,6 +89,7 @@ export class PartQueue {
       endMs = clock.monotonicMs();
       rows += piece.rows;
       await writer.write(piece);
+      for (const one of [part, ...this.waiting]) one.progressed();
       if (piece.isLast) break;
     }
     return writer.finish({ group, index, term, commitSeq, rows, digest: pieces.digest });

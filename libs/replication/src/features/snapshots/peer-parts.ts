@@ -71,14 +71,15 @@ export class PeerParts {
     return encodeBody(answer);
   }
 
-  /** Returns a group's part once a node that holds the group has it. Rejects with `timeout`. */
+  /** Returns a group's part once a node that holds the group has it. Rejects if none writes it for `timeoutMs`. */
   async fetch(snapshotId: string, group: GroupId, timeoutMs: number): Promise<SnapshotPart> {
     const { clock, holders } = this.options;
-    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    let deadlineMs = clock.monotonicMs() + timeoutMs;
     while (clock.monotonicMs() < deadlineMs) {
       for (const peer of holders(group)) {
-        const part = (await this.ask(peer, snapshotId, group))?.part;
+        const { part, isComing } = (await this.ask(peer, snapshotId, group)) ?? {};
         if (part && !part.isOutvoted) return part;
+        if (isComing) deadlineMs = clock.monotonicMs() + timeoutMs;
       }
       await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
     }
@@ -133,8 +134,8 @@ export class PeerParts {
 
   private async isDone({ record, part, peer, untilMs, vote }: Comparison): Promise<boolean> {
     const { clock, nameOf, observer, onOutvoted } = this.options;
-    const other = (await this.ask(peer, record.snapshotId, part.group))?.part;
-    if (!other) return clock.monotonicMs() >= untilMs;
+    const { part: other, isComing } = (await this.ask(peer, record.snapshotId, part.group)) ?? {};
+    if (!other) return !isComing && clock.monotonicMs() >= untilMs;
     // A rewritten part is no longer the state of its replica.
     if (other.revision !== undefined) return true;
     this.found = this.found.filter((one) => one.group !== part.group || one.peer !== peer);

@@ -40,9 +40,11 @@ export interface SnapshotOperations {
   /**
    * Takes a snapshot of every group as it is now. Resolves once this node has stored its parts; the result also
    * contains the parts of groups that are only on other nodes. Rejects with `no_leader`, `overloaded`, `storage_full`,
-   * `not_ready` (it failed) or `timeout` (it may still complete).
+   * `not_ready` (it failed) or `timeout` (it has stalled, and may still complete).
    */
   take(kind?: SnapshotKind): Promise<SnapshotRecord>;
+  /** Whether this node has begun the snapshot, and has neither completed nor abandoned it. */
+  isTaking(snapshotId: string): boolean;
   /**
    * Trims this node's log as far as the snapshot contains it and RocksDB has persisted it. Resolves with the deleted
    * segments. Rejects with `not_found`, or with `conflict` if the snapshot belongs to another log.

@@ -49,6 +49,7 @@ export interface SnapshotServiceOptions {
 /** The balancer may be transferring a group. */
 const LEADER_PATIENCE_MS = 2_000;
 const PROPOSAL_TIMEOUT_MS = 10_000;
+/** Limits the time without progress, not the duration of a snapshot. */
 const TAKING_TIMEOUT_MS = 300_000;
 const READ_TIMEOUT_MS = 10_000;
 
@@ -80,6 +81,10 @@ export class SnapshotService implements SnapshotOperations {
     if (away.length === groups.length) throw new StateError('not_ready', 'This node holds no group yet.');
     const own = await published;
     return { ...own, parts: [...own.parts, ...others].sort((left, right) => left.group - right.group) };
+  }
+
+  isTaking(snapshotId: string): boolean {
+    return this.options.snapshots.isGathering(snapshotId);
   }
 
   async trim(snapshotId: string): Promise<readonly LogSegment[]> {
