@@ -16,6 +16,8 @@ interface Reply {
   readonly status: number;
   readonly text: string;
   readonly headers?: Record<string, string>;
+  /** The connection ends after the text, without the end of the response. */
+  readonly isCut?: boolean;
   /** Replaces this reply after the first request. */
   readonly next?: Reply;
 }
@@ -32,7 +34,8 @@ export class ScriptedNode {
       const url = percentEncodedUrl(request.url ?? '');
       this.received.push({ method, url, headers, body: Buffer.concat(chunks).toString() });
       response.writeHead(this.reply.status, { 'content-type': 'application/json', ...this.reply.headers });
-      response.end(this.reply.text);
+      if (this.reply.isCut) response.write(this.reply.text, () => response.destroy());
+      else response.end(this.reply.text);
       this.reply = this.reply.next ?? this.reply;
     });
   });

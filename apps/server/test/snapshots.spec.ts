@@ -1,5 +1,6 @@
 import { connect } from 'node:net';
 import { until } from '../../../tools/launcher/until';
+import { LONG_RESPONSE } from '../src/api/snapshots/long-response';
 import { type TestServer, KEY, claims, mint, startTestServer } from './test-server';
 
 /** Goal: the snapshot requests return the documented responses. Method: a real server with small log segments. */
@@ -41,6 +42,49 @@ it('creates a snapshot, lists it, and trims the log to it', async () => {
     '0000000000000001.wal',
     { freed_bytes: segments.length * SEGMENT_BYTES },
   ]);
+});
+
+describe('a snapshot that takes longer than a request may be silent', () => {
+  afterEach(() => jest.restoreAllMocks());
+
+  /** Resolves after several line breaks. The snapshot only starts with `gate`. */
+  async function slowResponse(gate: Promise<void>): Promise<ReadableStreamDefaultReader<string>> {
+    jest.replaceProperty(LONG_RESPONSE, 'beginAfterMs', 5);
+    jest.replaceProperty(LONG_RESPONSE, 'keepAliveMs', 5);
+    const { snapshots } = test.engine;
+    const take = snapshots.take.bind(snapshots);
+    jest.spyOn(snapshots, 'take').mockImplementation(() => gate.then(() => take()));
+    const response = await fetch(`http://127.0.0.1:${test.server.httpPort}/admin/snapshot`, {
+      method: 'POST',
+    });
+    expect(response.status).toBe(200);
+    expect(response.headers.get('content-type')).toBe('application/json; charset=utf-8');
+    const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+    for (let count = 0; count < 3; count++) expect((await reader.read()).value).toMatch(/^\n+$/);
+    return reader;
+  }
+
+  async function restOf(reader: ReadableStreamDefaultReader<string>): Promise<string> {
+    const { value } = await reader.read();
+    return value === undefined ? '' : value + (await restOf(reader));
+  }
+
+  it('keeps the connection open until it can return the snapshot', async () => {
+    let open = (): void => undefined;
+    const reader = await slowResponse(new Promise((resolve) => (open = resolve)));
+    open();
+    const taken = JSON.parse(await restOf(reader)) as object;
+    const listed = (await test.send('GET', '/admin/snapshots')).json<{ snapshots: object[] }>();
+    expect(taken).toHaveProperty('snapshot_id');
+    expect(listed.snapshots.at(-1)).toMatchObject(taken);
+  });
+
+  it('cuts the connection if the snapshot fails', async () => {
+    let fail: (error: Error) => void = () => undefined;
+    const reader = await slowResponse(new Promise((_, reject) => (fail = reject)));
+    fail(new Error('no room'));
+    await expect(restOf(reader)).rejects.toThrow('terminated');
+  });
 });
 
 it.each([

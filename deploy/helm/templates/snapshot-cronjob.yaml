@@ -10,7 +10,8 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 2
-      activeDeadlineSeconds: 1800
+      # A busy node with a full volume can write for an hour. A snapshot that stalls fails much earlier.
+      activeDeadlineSeconds: 21600
       template:
         metadata:
           labels:

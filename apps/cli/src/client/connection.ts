@@ -58,6 +58,7 @@ export interface RequestOverrides {
   readonly retry?: RetryOptions;
   /** Timeout of one attempt in milliseconds. */
   readonly timeoutMs?: number;
+  readonly fetch?: typeof fetch;
   /** Returns advice for an error; `undefined` selects the default advice. */
   readonly advice?: (error: ApiError) => string | undefined;
 }
@@ -97,6 +98,7 @@ function cliErrorOf(error: unknown, where: string, advice: RequestOverrides['adv
   if (error instanceof ConnectionError) {
     return new CommandFailure(
       `${error.message}. Is the node running? Start one with npm start or agentstate serve. To use another node, set --endpoint http://host:port or AGENTSTATE_ENDPOINT.`,
+      { cause: error },
     );
   }
   if (error instanceof ProtocolError) return new CommandFailure(`${error.message} (endpoint ${where})`);

@@ -20,11 +20,11 @@ export class AdminClient {
   ) {}
 
   /** Returns the JSON response; throws a {@link CommandFailure} on an error. */
-  async send(method: string, path: string, body?: object, timeoutMs?: number): Promise<unknown> {
+  async send(method: string, path: string, body?: object, overrides?: RequestOverrides): Promise<unknown> {
     const settings: RequestOverrides = {
       retry: method === 'POST' ? ONCE : RETRY,
       advice: adviceFor,
-      ...(timeoutMs !== undefined && { timeoutMs }),
+      ...overrides,
     };
     const { json } = await withClient(
       this.options,

@@ -1,6 +1,7 @@
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { Command } from 'commander';
+import { ConnectionError } from '#client';
 import { META_GROUP } from '#contracts';
 import type { SnapshotRecord } from '#replication';
 import { AdminClient, type ClientOptions } from '../cluster/admin-client';
@@ -17,7 +18,8 @@ interface OneOptions extends FolderOptions {
 }
 
 const CREATE_HELP = `
-Every node of the cluster takes the snapshot at the same log index. Prints the id of the snapshot.
+Every node of the cluster takes the snapshot at the same log index. Waits as long as the snapshot makes progress, and
+prints its id.
 Any node can handle the request: --endpoint, AGENTSTATE_ENDPOINT, or http://127.0.0.1:8080. Outside dev mode the command
 needs a token with ADMIN on admin://global: --token or AGENTSTATE_TOKEN.
 
@@ -49,8 +51,8 @@ Examples:
   $ agentstate snapshot import --data-dir ./data --from backup.snapshot
   $ agentstate restore --data-dir ./data --snapshot-id snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z
 `;
-/** Exceeds the time that a node waits for its largest snapshot. */
-const CREATE_TIMEOUT_MS = 310_000;
+/** In effect no limit: a node sends line breaks while it writes, and `fetch` itself fails after 300 s of silence. */
+const CREATE_TIMEOUT_MS = 7 * 86_400_000;
 
 export function snapshotCommand(terminal: Terminal): Command {
   return new Command('snapshot')
@@ -72,10 +74,27 @@ function createCommand(terminal: Terminal): Command {
     )
     .addHelpText('after', CREATE_HELP)
     .action(async (options: ClientOptions) => {
-      const client = new AdminClient(options, terminal);
-      const response = await client.send('POST', '/admin/snapshot', undefined, CREATE_TIMEOUT_MS);
-      terminal.out(`${(response as { readonly snapshot_id: string }).snapshot_id}\n`);
+      terminal.out(`${await createSnapshot(new AdminClient(options, terminal))}\n`);
     });
+}
+
+async function createSnapshot(client: AdminClient): Promise<string> {
+  let status: number | undefined;
+  const observed: typeof fetch = async (...request) => {
+    const response = await fetch(...request);
+    status = response.status;
+    return response;
+  };
+  try {
+    const overrides = { timeoutMs: CREATE_TIMEOUT_MS, fetch: observed };
+    const response = await client.send('POST', '/admin/snapshot', undefined, overrides);
+    return (response as { readonly snapshot_id: string }).snapshot_id;
+  } catch (error) {
+    if (status !== 200 || !((error as Error).cause instanceof ConnectionError)) throw error;
+    throw new CommandFailure(
+      "the connection ended before the snapshot was complete. If the snapshot has failed, the node's log has the reason.",
+    );
+  }
 }
 
 function listCommand(terminal: Terminal): Command {

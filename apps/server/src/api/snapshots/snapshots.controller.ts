@@ -32,8 +32,8 @@ export class SnapshotsController {
     response: SnapshotView,
     errors: ['overloaded', 'not_ready', 'storage_full'],
   })
-  take(): Promise<SnapshotView> {
-    return this.snapshots.take();
+  take(_: HttpRequest, reply: FastifyReply): Promise<SnapshotView | undefined> {
+    return this.snapshots.take(reply);
   }
 
   @Route('GET /admin/snapshots', {

@@ -9,6 +9,7 @@ import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { writableOf } from '../../http/http2';
 import { type NodeDump, WholeNode } from '../../whole-node/whole-node';
+import { beginResponse, respondWhenDone } from './long-response';
 import type {
   ManifestView,
   SnapshotListView,
@@ -25,8 +26,8 @@ export class SnapshotsService {
     private readonly authorizer: Authorizer,
   ) {}
 
-  async take(): Promise<SnapshotView> {
-    return snapshotResponse(await this.node.takeSnapshot());
+  take(reply: FastifyReply): Promise<SnapshotView | undefined> {
+    return respondWhenDone(reply, this.node.takeSnapshot().then(snapshotResponse));
   }
 
   async list(): Promise<SnapshotListView> {
@@ -127,11 +128,7 @@ class NdjsonStream {
     const response = this.reply.raw;
     // The client may have disconnected while the dump was opened. `close` does not fire again.
     if (writableOf(response).destroyed) return this.dump.close();
-    for (const [name, value] of Object.entries(this.reply.getHeaders())) {
-      if (value !== undefined) response.setHeader(name, value);
-    }
-    response.setHeader('content-type', 'application/x-ndjson; charset=utf-8');
-    response.writeHead(200);
+    beginResponse(this.reply, 'application/x-ndjson');
     response.on('drain', () => void this.more());
     response.on('close', () => this.dump.close());
     response.on('error', () => this.dump.close());
