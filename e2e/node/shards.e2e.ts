@@ -114,6 +114,22 @@ test('every shard serves all namespaces, and reports for the whole node', async 
   expect(err).toContain('the snapshot is incomplete: group 2 is missing');
 });
 
+test('/health fails while one shard is frozen', async () => {
+  const server = await startWith(await scratch.folder(), '2');
+  const child = Number(/"pid":(\d+),"msg":"started a shard"/.exec(server.output)![1]);
+  const statusOf = async (url: string): Promise<unknown> => (await send(`${url}/health`)).status;
+  // The first shard serves the admin port.
+  const { adminUrl } = server;
+  await until('both shards', async () => (await send(`${server.url}/ready`)).status === 200);
+  process.kill(child, 'SIGSTOP');
+  try {
+    expect(await statusOf(adminUrl)).toBe(503);
+  } finally {
+    process.kill(child, 'SIGCONT');
+  }
+  for (const url of [adminUrl, server.url, server.url]) expect(await statusOf(url)).toBe(200);
+});
+
 test('a node keeps its data and its snapshots when its number of shards changes, and can be restored', async () => {
   const dataDir = await scratch.folder();
   let server = await startWith(dataDir, '1');

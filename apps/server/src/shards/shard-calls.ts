@@ -5,6 +5,7 @@ export type ShardMetric = Omit<MetricObjectWithValues<MetricValue<string>>, 'col
 
 /** The functions that the shards of a node call in each other. Arguments and results are copied. */
 export interface ShardCalls extends Pick<SnapshotOperations, 'isTaking' | 'manifest' | 'trim'> {
+  ping(): void;
   readiness(): readonly ReadinessCheck[];
   metrics(): Promise<readonly ShardMetric[]>;
   /** Returns a number for the two calls below; `undefined` if the shard has no such replica. */
@@ -20,6 +21,8 @@ export interface ShardCalls extends Pick<SnapshotOperations, 'isTaking' | 'manif
 
   /** Returns the shards that have data. */
   running(): readonly number[];
+  /** Rejects if a shard that has started does not respond. */
+  pingAll(): Promise<void>;
   report(shard: number, state: 'serving' | 'removed'): void;
   relay(shard: number, name: keyof ShardCalls, args: readonly unknown[]): Promise<unknown>;
 }

@@ -24,7 +24,12 @@ interface Child {
 }
 
 /** Probes and scrapes must not wait long for a shard that has stalled. */
-const TIMEOUTS_MS: Partial<Record<CallName, number>> = { readiness: 3_000, metrics: 3_000 };
+const TIMEOUTS_MS: Partial<Record<CallName, number>> = {
+  ping: 3_000,
+  pingAll: 3_000,
+  readiness: 3_000,
+  metrics: 3_000,
+};
 const timeoutOf = (name: CallName): number => TIMEOUTS_MS[name] ?? 60_000;
 
 /**
@@ -38,7 +43,7 @@ export class Shards {
   readonly areSeveral: boolean;
   /** Take over the connections that the first shard passes to this one. */
   readonly acceptors: Partial<Record<Port, (socket: Socket) => void>> = {};
-  private readonly handlers: Partial<ShardCalls> = {};
+  private readonly handlers: Partial<ShardCalls> = { ping: () => undefined };
   private readonly first: ProcessLink | undefined;
   private readonly children = new Map<number, Child>();
   private turn = 0;
@@ -64,6 +69,7 @@ export class Shards {
           state === 'starting' || state === 'serving' ? [shard] : [],
         ),
       ],
+      pingAll: () => this.pingAll(),
       relay: (shard, name, args) => this.send(shard, name, args),
       report: (shard, state) => this.changed(shard, state),
     });
@@ -148,6 +154,12 @@ export class Shards {
     }
     if (this.first !== undefined) return this.first.call('relay', [shard, name, args], timeoutOf(name));
     return this.children.get(shard)?.link.call(name, args, timeoutOf(name)) ?? Promise.reject(unavailable());
+  }
+
+  private async pingAll(): Promise<void> {
+    if (this.isStopping) return;
+    const serving = [...this.children].filter(([, { state }]) => state === 'serving');
+    await Promise.all(serving.map(([shard]) => this.call(shard, 'ping')));
   }
 
   private linkTo(other: ChildProcess): ProcessLink {

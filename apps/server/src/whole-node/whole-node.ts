@@ -62,6 +62,14 @@ export class WholeNode {
     });
   }
 
+  /**
+   * Waits for a response from every shard, and rejects without one. Clients and supervisors must treat a node with a
+   * frozen shard as frozen, whichever shard receives their probe.
+   */
+  ping(): Promise<void> {
+    return this.shards.call(0, 'pingAll');
+  }
+
   /** A check fails if it fails in any shard. */
   async readiness(): Promise<readonly ReadinessCheck[]> {
     const silent = (shard: number): ReadinessCheck[] => [

@@ -19,6 +19,7 @@ export class HealthController {
 
   @Get('health')
   async health(@Req() { headers, socket }: FastifyRequest, @Res() reply: FastifyReply): Promise<void> {
+    await this.node.ping();
     // A comparison, because a response that named the peer would reveal the private address of a gateway.
     if (headers['x-agentstate-client'] === peerOf(socket)) void reply.header('x-agentstate-direct', '1');
     await send(ALIVE, reply.header('x-agentstate-instance', this.engine.instance));
