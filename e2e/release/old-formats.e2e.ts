@@ -38,6 +38,10 @@ interface Expected {
 const bodies = (...objects: readonly StoredObject[]): Record<string, unknown> =>
   Object.fromEntries(objects.map(({ id, body }) => [id, body]));
 
+/** The objects in a data folder, except those of runs, which `reads` checks. */
+const stored = async (dataDir: string): Promise<Record<string, unknown>> =>
+  Object.fromEntries(Object.entries(await dumped(dataDir)).filter(([id]) => !id.startsWith('runs/')));
+
 /**
  * Goal: a data folder of every earlier version can be opened with all its data. Method: stored folders that
  * `fixtures/write-data-folder.mjs` created with the version of their time.
@@ -84,14 +88,14 @@ describe.each(VERSIONS)('data format %s', (version) => {
   test('the commands for a stopped node read and restore it', async () => {
     const dataDir = await copy();
     const { objects, other, snapshot_id: snapshotId } = expected;
-    expect(await dumped(dataDir)).toEqual(bodies(...objects, ...other.objects));
+    expect(await stored(dataDir)).toEqual(bodies(...objects, ...other.objects));
     expect(await agentstate(['wal', 'verify', '--data-dir', dataDir])).toMatchObject({ code: 0 });
     expect(await agentstate(['snapshot', 'verify', '--data-dir', dataDir])).toMatchObject({ code: 0 });
     const restore = ['restore', '--data-dir', dataDir, '--snapshot-id', snapshotId, '--yes'];
     expect(await agentstate([...restore, '--to', 'latest'])).toMatchObject({ code: 0, err: '' });
-    expect(await dumped(dataDir)).toEqual(bodies(...objects, ...other.objects));
+    expect(await stored(dataDir)).toEqual(bodies(...objects, ...other.objects));
     expect(await agentstate(restore)).toMatchObject({ code: 0, err: '' });
-    expect(await dumped(dataDir)).toEqual(bodies(...expected.in_snapshot, ...other.objects));
+    expect(await stored(dataDir)).toEqual(bodies(...expected.in_snapshot, ...other.objects));
   });
 
   test('its exported snapshot can be imported and restored', async () => {
@@ -101,6 +105,6 @@ describe.each(VERSIONS)('data format %s', (version) => {
     expect(imported).toMatchObject({ code: 0, err: '', out: `${expected.snapshot_id}\n` });
     const args = ['restore', '--data-dir', dataDir, '--snapshot-id', expected.snapshot_id, '--yes'];
     expect(await agentstate(args)).toMatchObject({ code: 0, err: '' });
-    expect(await dumped(dataDir)).toEqual(bodies(...expected.in_snapshot, ...expected.other.objects));
+    expect(await stored(dataDir)).toEqual(bodies(...expected.in_snapshot, ...expected.other.objects));
   });
 });

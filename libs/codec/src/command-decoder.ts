@@ -13,6 +13,7 @@ import {
   type IndexesCommand,
   type LeaseCommand,
   type RemoveCommand,
+  type RunsCommand,
   type SnapshotCommand,
   type StreamsCommand,
   type OwnershipState,
@@ -31,6 +32,7 @@ import {
   readLease,
 } from './command-format';
 import { readFork, readMergedStreams } from './forks-format';
+import { readRuns } from './runs-format';
 import { readStreams } from './streams-format';
 import { decodeOperation, refuseExtensions, writeView, type WriteView } from './operation-decoder';
 import { type HistoryCommand, readHistoryCommand } from './history-commands';
@@ -43,6 +45,7 @@ export type CommandView =
   | (RemoveCommand & { readonly tsMs: number })
   | (ClaimCommand & { readonly tsMs: number })
   | (StreamsCommand & { readonly tsMs: number })
+  | (RunsCommand & { readonly tsMs: number })
   | (HistoryCommand & { readonly tsMs: number })
   | (ForkCommand & { readonly tsMs: number })
   | (ExpireCommand & { readonly tsMs: number })
@@ -88,6 +91,7 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
   [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.removeStreams]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.claim]: CommandFlag.idempotency | CommandFlag.provenance,
+  [CommandKind.runs]: CommandFlag.idempotency | CommandFlag.provenance,
 };
 
 /** Reads a command without decoding its strings. Throws {@link CodecError} if this version can't read it. */
@@ -119,6 +123,9 @@ export function viewCommand(bytes: Uint8Array): CommandView {
     view = { tsMs, idempotency, provenance, ...readClaim(reader) };
   } else if (kind === CommandKind.streams) {
     view = { tsMs, ...readStreams(reader) };
+  } else if (kind === CommandKind.runs) {
+    const { idempotency, provenance } = guards;
+    view = { tsMs, idempotency, provenance, ...readRuns(reader) };
   } else if (kind === CommandKind.fork) {
     view = { tsMs, ...readFork(reader) };
   } else if (kind === CommandKind.expire || kind === CommandKind.expireServed) {
@@ -182,6 +189,7 @@ const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.erasureOfKeys,
   CommandKind.erasureOfStreams,
   CommandKind.streams,
+  CommandKind.runs,
   CommandKind.fork,
 ]);
 
@@ -250,6 +258,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
     }
     case 'streams':
       return { command: { kind: 'streams', ns: view.ns, operations: view.operations }, tsMs };
+    case 'runs':
+      return { command: { kind: 'runs', ns: view.ns, action: view.action, ...presentGuards(view) }, tsMs };
     case 'fork':
       return { command: { kind: 'fork', ns: view.ns, step: view.step, entries: view.entries }, tsMs };
     case 'expire':

@@ -7,6 +7,7 @@ import {
   type LeaseCommand,
   OWNERSHIP_STATES,
   type RemoveCommand,
+  type RunsCommand,
   type SnapshotCommand,
   type WriteCommand,
 } from '#contracts';
@@ -26,6 +27,7 @@ import {
   writeLease,
 } from './command-format';
 import { writeFork, writeMergedStreams } from './forks-format';
+import { writeRuns } from './runs-format';
 import { streamsLength, writeStreams } from './streams-format';
 import { sizeOperations, writeOperations } from './operation-encoder';
 import { type HistoryCommand, writeHistoryCommand } from './history-commands';
@@ -52,6 +54,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       writeStreams(writer, command);
       return writer.finish();
     }
+    case 'runs':
+      return encodeRuns(command, tsMs);
     case 'expire': {
       const kind = command.servedOnly ? CommandKind.expireServed : CommandKind.expire;
       const writer = begin(kind, tsMs, 1 + varintLength(command.limit));
@@ -110,6 +114,12 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       return writer.finish();
     }
   }
+}
+
+function encodeRuns(command: RunsCommand, tsMs: number): Uint8Array {
+  const writer = begin(CommandKind.runs, tsMs, 1_024, command);
+  writeRuns(writer, command);
+  return writer.finish();
 }
 
 function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {

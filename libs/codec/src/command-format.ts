@@ -26,6 +26,7 @@ export const CommandKind = {
   calls: 12,
   writeWithShortRecord: 13,
   mergeWithStreams: 14,
+  runs: 15,
   fork: 48,
   snapshot: 16,
   ownership: 24,

@@ -3,6 +3,11 @@ import type { CommitSeq } from './identifiers';
 /** Tags of an object. Either parsed from JSON or created without a prototype, because a key may be `__proto__`. */
 export type Tags = Readonly<Record<string, string>>;
 
+export interface ObjectVersion {
+  readonly id: string;
+  readonly commitSeq: CommitSeq;
+}
+
 /** The origin of a change. Neither field is empty. */
 export interface Provenance {
   /** The author: the `sub` or `jti` of the token, or the `X-Actor` header on a server without keys. */

@@ -1,8 +1,9 @@
 import type { CommitSeq, Fence, GroupId, IdempotencyKey } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
-import type { ChangeBatch, Provenance, Tags } from './changes';
+import type { ChangeBatch, ObjectVersion, Provenance, Tags } from './changes';
 import type { ForkCommand, ForkResult, MergeMark } from './forks';
 import type { AppendToStream, StreamResult, StreamsCommand } from './streams';
+import { type ReportResult, RUN_IDS, type RunsCommand } from './runs';
 import type { ErasureFilter, ErasureRoundCommand, ErasureStepCommand } from './erasures';
 
 /**
@@ -16,6 +17,7 @@ export type Command =
   | RemoveCommand
   | ClaimCommand
   | StreamsCommand
+  | RunsCommand
   | ForkCommand
   | ExpireCommand
   | CompactCommand
@@ -155,6 +157,17 @@ export interface AppendCall {
   readonly operation: AppendToStream;
 }
 
+/** Whether a command names an object or a stream of runs, and may change it directly. */
+export function changesRuns(command: Command | Call): boolean {
+  const isOfRuns = ({ op, id }: { readonly op?: string; readonly id: string }): boolean =>
+    op !== 'check' && id.startsWith(RUN_IDS.all);
+  if (command.kind === 'calls') return command.calls.some(changesRuns);
+  if (command.kind === 'append') return isOfRuns(command.operation);
+  if (command.kind === 'remove') return command.objects.some(isOfRuns);
+  if ('merge' in command && command.merge?.streams?.operations.some(isOfRuns)) return true;
+  return 'operations' in command && command.operations.some(isOfRuns);
+}
+
 /** `skipped`: the call did not run, and needs a request of its own. */
 export type CallOutcome = CommandOutcome | { readonly kind: 'skipped' };
 
@@ -183,11 +196,6 @@ export interface LeaseCommand {
   /** On acquire and renew: the duration of the lease, starting at the command's time. */
   readonly ttlMs?: number;
   readonly idempotency?: IdempotencyKey;
-}
-
-export interface ObjectVersion {
-  readonly id: string;
-  readonly commitSeq: CommitSeq;
 }
 
 /** Deletes the objects that a query has found, at one commit position. Objects that have changed since then stay. */
@@ -237,7 +245,14 @@ export interface ErasureCommand {
 
 /** A command that a client sends. */
 export type ClientCommand =
-  WriteCommand | CallsCommand | LeaseCommand | RemoveCommand | StreamsCommand | ErasureCommand | ForkCommand;
+  | WriteCommand
+  | CallsCommand
+  | LeaseCommand
+  | RemoveCommand
+  | StreamsCommand
+  | RunsCommand
+  | ErasureCommand
+  | ForkCommand;
 
 /** An active lease. */
 export interface Lease {
@@ -378,6 +393,7 @@ export type OperationResult =
   | CallResult
   | StoredResult
   | ForkResult
+  | ReportResult
   | StreamResult;
 
 /** The outcome of a command. A rejected command changes nothing and takes no commit position. */

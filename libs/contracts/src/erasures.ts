@@ -9,6 +9,8 @@ export interface ErasureFilter {
   readonly prefix?: string;
   readonly ids?: IdRange;
   readonly where?: readonly WhereCondition[];
+  /** A thread whose runs match in addition. Needs `RUNS_LEVEL`. */
+  readonly runsOf?: string | undefined;
 }
 
 /** Continues an erasure. Reads at most `limit` rows and about `limitBytes`, but at least one row. */

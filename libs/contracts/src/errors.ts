@@ -24,6 +24,8 @@ export const ERROR_CODES = [
   'conflict',
   'namespace_not_empty',
   'merge_conflict',
+  'thread_busy',
+  'already_answered',
   'compacted',
   'gone',
   'precondition_failed',
@@ -75,6 +77,8 @@ export interface ErrorExtras {
     readonly stream?: true;
   })[];
   readonly conflict_count?: number;
+  /** The author of the first answer to a question. */
+  readonly by?: string | null;
   /** The progress of a search index. */
   readonly state?: 'building';
   readonly indexed_objects?: number;

@@ -8,6 +8,7 @@ export * from './reads';
 export * from './claims';
 export * from './log-entry';
 export * from './streams';
+export * from './runs';
 export * from './search';
 export * from './erasures';
 export * from './conditions';

@@ -112,6 +112,20 @@ export const LIMITS = {
   streamPageAppends: 4_096,
   /** Operations on streams that one command combines. */
   streamOperations: 1_024,
+  /** Unfinished runs of a thread. Each write of its queue stores all their ids again. */
+  threadRuns: 1_000,
+  /** Default time to live of a finished run (seven days), and the longest delay of a retry. */
+  runRetentionSecondsDefault: 604_800,
+  runRetryDelayMs: 300_000,
+  /** Length of the error of a run, in characters. Longer ones are cut. */
+  runErrorCharacters: 16_384,
+  /** Reports in one request of a worker, their results in total, and the bytes by which it may exceed the limit of a body. */
+  runReports: 1_024,
+  runReportResults: 4_096,
+  runReportExtraBytes: 262_144,
+  /** Objects and bytes by which the events and results of accepted runs may exceed a quota. */
+  runAllowanceObjects: 10_000,
+  runAllowanceBytes: 67_108_864,
   /** Length of the text of a search, in characters. */
   searchTextCharacters: 8_192,
   searchHitsDefault: 10,

@@ -1,7 +1,7 @@
 import type { CommitSeq } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
-import type { Tags } from './changes';
-import type { Lease, ObjectVersion } from './commands';
+import type { ObjectVersion, Tags } from './changes';
+import type { Lease } from './commands';
 import type { ChangedStreamsRequest, CopyRequest, ForkLink, NamespaceOrigin } from './forks';
 import type { StreamPage, StreamRequest } from './streams';
 import type { ErasureStatus } from './erasures';

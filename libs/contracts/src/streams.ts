@@ -129,6 +129,8 @@ export interface StreamRequest {
    * remaining bytes can still follow.
    */
   readonly wholeCharacters?: boolean;
+  /** The page has `epochs`. */
+  readonly withEpochs?: boolean;
 }
 
 /** A stream's configuration and a part of its data. */
@@ -151,6 +153,8 @@ export interface StreamPage {
   readonly isLast: boolean;
   /** Reads of whole characters only: the byte before the data is a carriage return. */
   readonly followsCarriageReturn?: true;
+  /** In order: the bytes behind the position `from` were appended in this epoch. */
+  readonly epochs?: readonly { readonly epoch: number; readonly from: number }[];
   /** Feeds only: the commit position of the namespace's newest change that an erasure has affected. */
   readonly erasedThrough?: number | undefined;
 }

@@ -23,6 +23,9 @@ import { type Digest, ObjectRowBuilder } from './rows/object-row';
 import type { StateReader, WriteSet } from './store/state-reader';
 import { STEP_BYTES, type Steps, withoutPauses } from './store/steps';
 import { applyStreams, removeStreams } from './streams/apply-streams';
+import { withTrueAuthors } from './runs/answer-authors';
+import { applyRuns } from './runs/apply-runs';
+import { repairRuns } from './runs/repair';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
 
 /**
@@ -101,23 +104,36 @@ export class ApplyBatch {
     counters.lastTsMs = tsMs;
     if (data.length >= state.stepBytes) yield;
     const started = this.start(view, tsMs);
-    const applied = 'outcome' in started ? started : yield* started;
+    let applied = 'outcome' in started ? started : yield* started;
+    const isMerge = view.kind === 'write' && view.merge !== undefined && applied.changes.length > 0;
+    if (isMerge || state.touchedRuns.length > 0) applied = yield* this.withRepairedRuns(view, tsMs, applied);
     this.deferredLabels = yield* state.updateIndexes(this.defersLabels);
     return applied;
   }
 
+  /** The commands of runs keep their invariant themselves, and the objects of an unfinished fork have no namespace yet. */
+  private *withRepairedRuns(view: CommandView, tsMs: number, applied: Applied): Steps<Applied> {
+    const { state, builder } = this;
+    const touched = state.touchedRuns.splice(0);
+    if (view.kind === 'runs' || view.kind === 'fork' || view.kind === 'claim') return applied;
+    const cause = view.kind === 'write' ? view : { provenance: applied.changes[0]?.provenance };
+    const repairs = yield* repairRuns(touched, cause, { state, builder, tsMs });
+    state.touchedRuns.length = 0;
+    return { ...applied, changes: [...applied.changes, ...repairs] };
+  }
+
   /** Returns the result of a command that is always small, and the steps of any other. */
   private start(view: CommandView, tsMs: number): Applied | Steps<Applied> {
-    const { state } = this;
+    const { state, builder, lastSeq } = this;
     const { counters } = state;
     switch (view.kind) {
       case 'write': {
-        const write = applyWrite(state, view, tsMs, this.builder);
+        const write = applyWrite(view, { state, builder, tsMs, amendRun: withTrueAuthors });
         const steps = view.merge ? applyMerge(state, view, view.merge, write) : write;
         return view.idempotency ? this.writeOnce(view, tsMs, steps) : steps;
       }
       case 'calls':
-        return applyCalls(view, { state, builder: this.builder, tsMs, lastSeq: this.lastSeq });
+        return applyCalls(view, { state, builder, tsMs, amendRun: withTrueAuthors, lastSeq });
       case 'remove':
         if (view.streams) return applyOnce(state, view, tsMs, () => removeStreams(state, view, tsMs));
         return onceInSteps(state, view, tsMs, applyRemove(state, view, tsMs));
@@ -130,9 +146,11 @@ export class ApplyBatch {
       case 'lease':
         return applyOnce(state, view, tsMs, () => applyLease(state, view, tsMs));
       case 'claim':
-        return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, this.builder));
+        return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, builder));
       case 'streams':
         return applyStreams(state, view, tsMs);
+      case 'runs':
+        return onceInSteps(state, view, tsMs, applyRuns(view, { state, builder, tsMs }));
       case 'fork':
         return applyFork(state, view, tsMs);
       case 'erasure':

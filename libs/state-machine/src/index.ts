@@ -77,8 +77,13 @@ export {
   type StatePiece,
   StatePieces,
 } from './snapshots/state-digest';
-export { toMessages } from './streams/json-messages';
+export { splitMessages, toMessages } from './streams/json-messages';
 export { feedPosition, readFeed } from './streams/read-feed';
 export { labelRows, withLabelRows } from './rows/label-rows';
+export { matchesWholeThreads, mayMatchRuns } from './runs/filters';
+export { missingRun } from './runs/callers';
+export { hasRunRules } from './runs/rules';
+export { isRunName, jsonOfFields, resultsOf, StoredRun } from './runs/stored-run';
+export { epochAt } from './streams/epochs';
 export { JsonPaths } from './json/json-paths';
 export { findValue } from './json/json-spans';

@@ -13,7 +13,7 @@ const INCARNATION_FILE = 'incarnation';
  * The version of this file stands for the whole data folder, because every release reads it before any data. Raise it
  * with every change of the log, the commands or the rows: an earlier release would mistake them for corruption.
  */
-const FORMAT = 6;
+const FORMAT = 7;
 /** Format 1 had no checksum. */
 const FORMAT_WITHOUT_CHECKSUM = 1;
 

@@ -1,7 +1,7 @@
 import { NAMESPACE_PATTERN, type NamespacePattern, RESERVED_NAMESPACE_PREFIX } from '#contracts';
 
 /** Operations that a token may grant. */
-export const OPERATIONS = ['PUT', 'GET', 'DELETE', 'WATCH', 'LEASE', 'ADMIN'] as const;
+export const OPERATIONS = ['PUT', 'GET', 'DELETE', 'WATCH', 'LEASE', 'ANSWER', 'ADMIN'] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
 export const ROLE_NAME = /^[A-Za-z0-9][A-Za-z0-9._:/-]{0,127}$/;

@@ -1,9 +1,11 @@
-import type { Call, Command, Operation, StreamOperation } from '#contracts';
+import type { Call, Command, Operation, RunAction, StreamOperation } from '#contracts';
 import { evaluateRead, type StateReader } from '#state-machine';
 
 // The time that a leader needs to replicate and apply a command. Only the proportions matter: see `CommitWindow`.
 const COMMAND_MS = 0.02;
 const OPERATION_MS = 0.02;
+/** A transition of a run changes its object, its queue and its stream. */
+const TRANSITION_MS = 0.1;
 const TAG_MS = 0.005;
 const BYTE_MS = 0.000_01;
 /** A patch parses and rewrites its whole object. */
@@ -37,8 +39,21 @@ export function costOfCommand(command: Command, state: StateReader | undefined):
   else if (command.kind === 'streams') command.operations.forEach(addStream);
   else if (command.kind === 'remove') costMs += command.objects.length * OPERATION_MS;
   else if (command.kind === 'claim') costMs += command.candidates.length * OPERATION_MS;
+  else if (command.kind === 'runs') costMs += costOfRuns(command.action);
   else if (command.kind === 'fork')
     for (const entry of command.entries) costMs += OPERATION_MS + entry.length * BYTE_MS;
+  return costMs;
+}
+
+function costOfRuns(action: RunAction): number {
+  if (action.type === 'claim') return action.candidates.length * TRANSITION_MS;
+  if (action.type !== 'report')
+    return TRANSITION_MS + (action.type === 'send' ? action.inputJson.length * BYTE_MS : 0);
+  let costMs = 0;
+  for (const { eventsJson, results, end } of action.reports) {
+    costMs += OPERATION_MS + eventsJson.length * BYTE_MS + (end ? TRANSITION_MS : 0);
+    for (const { valueJson = '' } of results) costMs += OPERATION_MS + valueJson.length * BYTE_MS;
+  }
   return costMs;
 }
 

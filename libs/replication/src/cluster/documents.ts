@@ -95,6 +95,8 @@ export interface NamespaceSettings {
   readonly homeRegion?: string | undefined;
   /** `lease`: linearizable reads rely on the leader's lease, and so on clocks. By default, a quorum confirms them. */
   readonly reads?: 'lease' | undefined;
+  /** `protected`: only their routes change runs, and an answer needs the operation `ANSWER`. */
+  readonly runs?: 'protected' | undefined;
   /** Set in a fork: the namespace to which an operator gave these settings. */
   readonly inheritedFrom?: string | undefined;
 }

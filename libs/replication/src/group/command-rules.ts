@@ -11,6 +11,8 @@ import {
   FENCED_APPENDS_LEVEL,
   type ForkCommand,
   LIMITS,
+  RUNS_LEVEL,
+  type RunsCommand,
   type StreamOperation,
   type WriteCommand,
 } from '#contracts';
@@ -90,6 +92,7 @@ const COMMAND_RULES: CommandRules = {
     needs: 'ownership',
     sender: 'client',
   },
+  runs: { level: RUNS_LEVEL, grows: growsRuns, needs: 'ownership', sender: 'client' },
   fork: { level: FORKS_LEVEL, grows: true, needs: 'ownership', sender: 'client', fit: fitFork },
   remove: { level: BULK_LEVEL, grows: false, needs: 'ownership', sender: 'client' },
   erasure: { level: levelOfErasure, grows: false, needs: 'ownership', sender: 'client' },
@@ -120,6 +123,7 @@ export function growsData(command: Command): boolean {
 
 /** Whether a command gives an object or a stream a time to live. */
 export function setsTtl(command: Command): boolean {
+  if (command.kind === 'runs') return command.action.type !== 'align';
   const hasTtl = (operation: object): boolean => 'ttlSeconds' in operation && Boolean(operation.ttlSeconds);
   return (command.kind === 'calls' ? command.calls : [command]).some((one) =>
     'operations' in one ? one.operations.some(hasTtl) : 'operation' in one && hasTtl(one.operation),
@@ -152,6 +156,12 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
   return operations.some(({ op }) => op === 'put' || op === 'patch');
 }
 
+/** A run can still be answered, stopped and ended. */
+function growsRuns({ action }: RunsCommand): boolean {
+  if (action.type !== 'report') return action.type === 'send' || action.type === 'claim';
+  return action.reports.some(({ eventsJson, results }) => eventsJson !== '' || results.length > 0);
+}
+
 function copiesVersions({ operations }: Pick<WriteCommand, 'operations'>): boolean {
   return operations.some((one) => one.op === 'put' && one.copied !== undefined);
 }
@@ -176,6 +186,7 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
 }
 
 function levelOfErasure({ filter, coversStreams }: ErasureCommand): number {
+  if (filter.runsOf !== undefined) return RUNS_LEVEL;
   if (coversStreams) return COPIES_LEVEL;
   const hasExactNumber = filter.where?.some(({ valueJson }) => valueJson !== undefined) === true;
   return hasExactNumber ? EXACT_NUMBERS_LEVEL : HISTORY_LEVEL;

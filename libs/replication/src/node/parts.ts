@@ -18,6 +18,7 @@ import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { retentionPart } from '../features/retention/retention-part';
+import { runsPart } from '../features/runs/runs-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
 import { type TimeOperations, timePart } from '../features/time/time-part';
@@ -60,6 +61,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       snapshots,
       changes,
       claims,
+      runsPart(context),
       // Quotas refuse single operations, so they come before the stages that combine them.
       quotas,
       streamsPart(),

@@ -2,7 +2,7 @@
  * The highest level of commands that this release can apply; 1 if a node's document has none. A replica stops at an
  * entry that it can't read, so a node uses a feature only once the document of every node has the feature's level.
  */
-export const COMMAND_LEVEL = 8;
+export const COMMAND_LEVEL = 9;
 
 /** Supported by every release. */
 export const FIRST_LEVEL = 1;

@@ -1,5 +1,5 @@
 import { encodeUtf8 } from '#codec';
-import type { ChangeEvent, CommitSeq, Provenance } from '#contracts';
+import { type ChangeEvent, type CommitSeq, type Provenance, RUN_IDS } from '#contracts';
 import { ChangeRow, decodeCommit, encodeDeletion, encodeCommit, CommittedChange } from '../rows/change-row';
 import { type Counters, readApplied } from '../rows/counters';
 import { ChangeKind, ExpiryKind, NO_VALUE } from '../store/format';
@@ -63,6 +63,19 @@ interface UnindexedChange {
   readonly version: ChangeRow | undefined;
 }
 
+/** An object of runs that a command has changed, with its head before that. */
+export interface TouchedObject {
+  readonly ns: string;
+  readonly id: Uint8Array;
+  readonly previous: HeadRow | undefined;
+}
+
+const RUNS_PREFIX = encodeUtf8(RUN_IDS.all);
+
+export function isIdOfRuns(id: Uint8Array): boolean {
+  return id[0] === RUNS_PREFIX[0] && equalBytes(id.subarray(0, RUNS_PREFIX.length), RUNS_PREFIX);
+}
+
 /** The state that the commands of a batch read and change. Its methods keep the tables consistent. */
 export class BatchState {
   readonly rows: Overlay;
@@ -71,6 +84,8 @@ export class BatchState {
   ownershipsChanged = false;
   /** Bytes of objects that were parsed or stored. {@link rows} counts the work on rows. */
   workBytes = 0;
+  /** Emptied after each command. */
+  readonly touchedRuns: TouchedObject[] = [];
   private pausedAtBytes = 0;
   private unindexed: UnindexedChange[] = [];
   private readonly namespaces = new Map<string, OpenNamespace>();
@@ -154,6 +169,7 @@ export class BatchState {
   ): ChangeEvent {
     const { ns, seq, operation, tsMs } = place;
     if (previous) this.endVersion(ns, id, previous);
+    if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, id, previous });
     const { labels, json, createdSeq, expiresAtMs } = version;
     const jsonBytes = json.length;
     const head = {
@@ -192,6 +208,7 @@ export class BatchState {
     const { ns, seq, operation, tsMs, prevCommitSeq } = place;
     const { labels } = previous;
     this.endVersion(ns, id, previous);
+    if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, id, previous });
     this.rows.delete(key);
     const kind = reason === 'expired' ? ChangeKind.expired : ChangeKind.deleted;
     this.rows.put(versionKey(ns.number, id, seq), encodeVersionEntry({ kind, operation }));

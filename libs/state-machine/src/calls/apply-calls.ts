@@ -10,9 +10,8 @@ import {
 } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
 import { recordedOutcome, recordOutcome } from '../batch/idempotency';
-import { applyWrite } from '../objects/apply-write';
+import { applyWrite, type WriteContext } from '../objects/apply-write';
 import { rebuiltResults, storedResults } from '../objects/stored-result';
-import type { ObjectRowBuilder } from '../rows/object-row';
 import { unchanged } from '../rows/rejection';
 import type { Steps } from '../store/steps';
 import { applyStreams } from '../streams/apply-streams';
@@ -25,17 +24,14 @@ const SKIPPED: CallOutcome = { kind: 'skipped' };
 const MOST_OPERATIONS = 1_024;
 const MOST_PATCHED_BYTES = 524_288;
 
-export interface CallsContext {
-  readonly state: BatchState;
-  readonly builder: ObjectRowBuilder;
-  readonly tsMs: number;
+export interface CallsContext extends WriteContext {
   /** Calls are skipped once this commit position is reached. */
   readonly lastSeq: number;
 }
 
 /** Applies each call as if it were a command of its own, and stores one idempotency record for all. */
 export function* applyCalls(view: CallsView, context: CallsContext): Steps<Applied> {
-  const { state, tsMs, builder } = context;
+  const { state, tsMs } = context;
   const recorded = recordedOutcome(state, view, tsMs);
   if (recorded) return unchanged(yield* replayed(view, recorded.outcome, context));
   const { ns, calls } = view;
@@ -64,7 +60,7 @@ export function* applyCalls(view: CallsView, context: CallsContext): Steps<Appli
         outcomes.push(SKIPPED);
         continue;
       }
-      const { outcome, changes: made } = yield* applyWrite(state, call, tsMs, builder);
+      const { outcome, changes: made } = yield* applyWrite(call, context);
       yield* state.updateIndexes();
       operationCount += call.operations.length;
       if (patches && outcome.kind === 'done') patchedBytes += bytesOf(outcome.results);

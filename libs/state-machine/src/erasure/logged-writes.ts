@@ -1,7 +1,8 @@
 // Compares the writes in a log with erasures. A refused write leaves its content there, but no version in the state.
 import { commandNamespace, decodeCommand, encodeUtf8 } from '#codec';
-import type { ErasureFilter, Operation } from '#contracts';
+import { type ErasureFilter, type Operation, RUN_IDS } from '#contracts';
 import { ObjectFilter } from '../planner/object-filter';
+import { mayMatchRuns } from '../runs/filters';
 import { meets } from '../where/where';
 
 /** Whether a command has a put or a patch in this namespace that may match one of the filters. */
@@ -9,6 +10,15 @@ export function hasMatchingWrite(bytes: Uint8Array, ns: string, filters: readonl
   const target = commandNamespace(bytes);
   if (target?.ns !== ns || !target.isWrite) return false;
   const { command } = decodeCommand(bytes);
+  if (command.kind === 'runs') {
+    // Other actions don't name their thread.
+    const { thread } = command.action as { readonly thread?: string };
+    const mayBe = (wanted = thread): boolean => wanted === (thread ?? wanted);
+    return filters.some(
+      (one) =>
+        (one.runsOf !== undefined && mayBe(one.runsOf)) || (mayMatchRuns(one) && mayBe(one.tags?.['thread'])),
+    );
+  }
   return (command.kind === 'calls' ? command.calls : [command]).some(
     (call) =>
       call.kind === 'write' && call.operations.some((one) => filters.some((filter) => mayMatch(one, filter))),
@@ -16,7 +26,8 @@ export function hasMatchingWrite(bytes: Uint8Array, ns: string, filters: readonl
 }
 
 function mayMatch(operation: Operation, filter: ErasureFilter): boolean {
-  const { type, tags = {}, where = [] } = filter;
+  const { type, tags = {}, where = [], runsOf: thread } = filter;
+  if (thread !== undefined && mayMatch(operation, { prefix: RUN_IDS.all, tags: { thread } })) return true;
   if (operation.op === 'delete' || operation.op === 'check') return false;
   if (!new ObjectFilter(filter).matchesId(encodeUtf8(operation.id))) return false;
   if (operation.op === 'put')

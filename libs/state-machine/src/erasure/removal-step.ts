@@ -1,12 +1,13 @@
 import { ByteReader, decodeUtf8, encodeUtf8 } from '#codec';
-import type {
-  ChangeBatch,
-  ChangeEvent,
-  CommandOutcome,
-  CommitSeq,
-  ErasureStepCommand,
-  OperationResult,
-  WhereCondition,
+import {
+  type ChangeBatch,
+  type ChangeEvent,
+  type CommandOutcome,
+  type CommitSeq,
+  type ErasureStepCommand,
+  type OperationResult,
+  RUN_IDS,
+  type WhereCondition,
 } from '#contracts';
 import { dropLease } from '../leases/apply-lease';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
@@ -55,6 +56,8 @@ const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
  */
 export class RemovalStep {
   private readonly where: readonly WhereCondition[];
+  /** The runs of the thread that is erased. */
+  private readonly runs: ObjectFilter | undefined;
   private spentBytes = 0;
 
   constructor(
@@ -64,7 +67,9 @@ export class RemovalStep {
     private readonly step: ErasureStepCommand & { readonly tsMs: number },
     private readonly filter = new ObjectFilter(erasure.filter ?? {}),
   ) {
-    this.where = erasure.filter?.where ?? [];
+    const { where = [], runsOf: thread } = erasure.filter ?? {};
+    this.where = where;
+    if (thread !== undefined) this.runs = new ObjectFilter({ prefix: RUN_IDS.all, tags: { thread } });
   }
 
   /** Updates the erasure, and returns the deletions for watchers. */
@@ -113,7 +118,7 @@ export class RemovalStep {
     const events: ChangeEvent[] = [];
     for (const [[key, value]] of this.scan(Table.heads)) {
       const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
-      if (!this.filter.matchesId(id) || !this.filter.matchesLabels(head.labels)) continue;
+      if (!selects(this.filter, id, head.labels) && !selects(this.runs, id, head.labels)) continue;
       this.spend(head.jsonBytes);
       if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
       events.push(
@@ -284,8 +289,9 @@ export class RemovalStep {
     if (seq <= this.markOf(JSON.stringify(id))) return true;
     // A record can outlive the retention of its version.
     if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
-    const { type, tags = {} } = this.erasure.filter ?? {};
+    const { type, tags = {}, runsOf } = this.erasure.filter ?? {};
     const stored = field('tags') as Record<string, unknown>;
+    if (this.runs?.matchesId(encodeUtf8(id)) && stored['thread'] === runsOf) return true;
     return (
       this.filter.matchesId(encodeUtf8(id)) &&
       (type === undefined || type === field('type')) &&
@@ -304,13 +310,10 @@ export class RemovalStep {
 
   /** Objects that were created after the request never match. */
   private matches(change: ChangeRow): boolean {
-    const { filter } = this;
     if (!change.isPut || change.createdSeq > this.erasure.id) return false;
-    return (
-      filter.matchesId(change.id) &&
-      filter.matchesLabels(change.labels) &&
-      this.matchesBody(change.json, change.body.start)
-    );
+    const { id, labels } = change;
+    if (selects(this.runs, id, labels)) return true;
+    return selects(this.filter, id, labels) && this.matchesBody(change.json, change.body.start);
   }
 
   private matchesBody(json: Uint8Array, start: number): boolean {
@@ -361,6 +364,10 @@ export class RemovalStep {
     this.spentBytes += bytes;
     this.state.workBytes += bytes;
   }
+}
+
+function selects(filter: ObjectFilter | undefined, id: Uint8Array, labels: Uint8Array): boolean {
+  return filter !== undefined && filter.matchesId(id) && filter.matchesLabels(labels);
 }
 
 function placeOf([key]: Row): string {

@@ -2,12 +2,10 @@ import type { WriteView } from '#codec';
 import type { Applied, ChangeBatch, CommitSeq, MergedStreams, MergeMark } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { checkFence } from '../objects/apply-write';
-import { decodeCommit, encodeCommit, encodeStreamsChange } from '../rows/change-row';
 import { encodeForkRow, linkKey, readMergedSeq } from '../rows/fork-rows';
 import { rejected } from '../rows/rejection';
-import { changeKey, commitKey } from '../store/keys';
 import type { Steps } from '../store/steps';
-import { applyOperation } from '../streams/apply-streams';
+import { applyOperation, commitStreams } from '../streams/apply-streams';
 import { incarnationOf } from '../streams/read-stream';
 import { isUnexpired, readStreamRow } from '../streams/stream-row';
 import { done } from './apply-fork';
@@ -77,27 +75,14 @@ function mergeStreams(
   { fork, streams: { compared, operations } }: { readonly fork: string; readonly streams: MergedStreams },
   objects: ChangeBatch | undefined,
 ): ChangeBatch {
-  const { rows, counters } = state;
-  const tsMs = counters.lastTsMs;
-  const batch = objects ?? {
-    ns: ns.name,
-    commitSeq: (counters.commitSeq + 1) as CommitSeq,
-    prevCommitSeq: ns.commitSeq,
-    tsMs,
-    events: [],
-  };
-  const seq = batch.commitSeq;
+  const { lastTsMs: tsMs, commitSeq } = state.counters;
+  const seq = objects?.commitSeq ?? ((commitSeq + 1) as CommitSeq);
   for (const [at, operation] of operations.entries())
     applyOperation({ state, ns: ns.name, seq, tsMs }, operation, at);
-  const streams = compared.map(({ id }) => id);
-  rows.put(changeKey(ns.number, seq, batch.events.length), encodeStreamsChange(batch, streams, fork));
-  const row = rows.get(commitKey(seq, ns.number));
-  if (row) {
-    rows.put(
-      commitKey(seq, ns.number),
-      encodeCommit({ ...decodeCommit(row), changes: batch.events.length + 1 }),
-    );
-    ns.changes += 1;
-  } else state.commit(ns, seq, tsMs, 1);
-  return { ...batch, streams };
+  return commitStreams(
+    state,
+    ns,
+    compared.map(({ id }) => id),
+    { objects, fork },
+  );
 }

@@ -2,7 +2,7 @@ import { ByteReader, decodeUtf8, encodeUtf8 } from '#codec';
 import type { ObjectVersion, ClaimFilter, ErrorExtras } from '#contracts';
 import { readApplied } from '../rows/counters';
 import { ExpiryKind, Table } from '../store/format';
-import { HeadRow } from '../rows/head-row';
+import { HeadRow, readLabels } from '../rows/head-row';
 import { headKey, readExpiryKey } from '../store/keys';
 import { heldLease } from '../rows/lease-row';
 import { readNamespace } from '../rows/namespaces';
@@ -96,9 +96,10 @@ export class FreeObjects {
     { id, head }: { readonly id: Uint8Array; readonly head: HeadRow },
     nowMs: number,
   ): boolean {
-    const { where } = this.filter;
+    const { where, typePrefix } = this.filter;
     if (!head.isLive(nowMs) || head.notBeforeMs > nowMs) return false;
     if (!this.conditions.matchesId(id) || !this.conditions.matchesLabels(head.labels)) return false;
+    if (typePrefix !== undefined && !readLabels(head.labels).type.startsWith(typePrefix)) return false;
     if (heldLease(reader, ns, id, nowMs) !== undefined) return false;
     if (where === undefined || where.length === 0) return true;
     const { json, body } = readVersion(reader, ns, head);

@@ -14,8 +14,9 @@ import type {
   CommitSeq,
   ErrorExtras,
   OperationResult,
+  PutOperation,
 } from '#contracts';
-import type { BatchState, ChangePlace } from '../batch/batch-state';
+import { type BatchState, type ChangePlace, isIdOfRuns } from '../batch/batch-state';
 import { ChangeRow } from '../rows/change-row';
 import { HeadRow } from '../rows/head-row';
 import { changeKey, headKey } from '../store/keys';
@@ -47,12 +48,27 @@ interface Target {
   bytes: Uint8Array;
 }
 
+/** A put or the result of a patch, whose conditions hold. */
+export interface CheckedPut extends Pick<Target, 'bytes' | 'live'> {
+  readonly ns: number;
+  readonly view: WriteView;
+  readonly put: PutView;
+}
+
+/** Returns the put to store instead of a client's put of an object of runs, or `undefined` to keep that. */
+export type AmendRun = (state: BatchState, put: CheckedPut) => PutOperation | undefined;
+
+export interface WriteContext {
+  readonly state: BatchState;
+  readonly builder: ObjectRowBuilder;
+  readonly tsMs: number;
+  readonly amendRun?: AmendRun | undefined;
+}
+
 /** Applies a write. All checks run before the first change, so a rejected write changes nothing. */
 export function* applyWrite(
-  state: BatchState,
   view: WriteView,
-  tsMs: number,
-  builder: ObjectRowBuilder,
+  { state, builder, tsMs, amendRun }: WriteContext,
 ): Steps<Applied> {
   if (view.operations.length === 0)
     return rejected('invalid_request', 'a write needs at least one operation');
@@ -82,6 +98,9 @@ export function* applyWrite(
         : undefined) ??
       budget.store(target);
     if (rejection) return view.operations.length === 1 ? rejection : withOperationIndex(rejection, at);
+    const { id, put, bytes, live } = target;
+    const amended = put && isIdOfRuns(id) && amendRun?.(state, { ns: number, view, put, bytes, live });
+    if (amended) replacePut(state, view, target, amended);
   }
   if (targets.every(({ operation }) => operation.op === 'check'))
     return unchanged({
@@ -223,13 +242,17 @@ function* preparePatch(
     hasSchedule: view.withCreatedAt === true,
   });
   if (patched.kind === 'refused') return rejected(patched.code, patched.detail, patched.extras);
-  target.bytes = encodeCommand({ kind: 'write', ns: view.ns, operations: [patched.put] }, 0);
+  replacePut(state, view, target, patched.put);
+  return undefined;
+}
+
+function replacePut(state: BatchState, { ns }: WriteView, target: Target, operation: PutOperation): void {
+  target.bytes = encodeCommand({ kind: 'write', ns, operations: [operation] }, 0);
   const made = viewCommand(target.bytes);
   const put = made.kind === 'write' ? made.operations[0] : undefined;
-  if (put?.op !== 'put') throw new Error('a patch did not result in a put');
+  if (put?.op !== 'put') throw new Error('a put was not encoded as a put');
   target.put = put;
   state.workBytes += target.bytes.length;
-  return undefined;
 }
 
 function findTarget(

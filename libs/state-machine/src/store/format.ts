@@ -9,6 +9,7 @@ export const Table = {
   ownerships: 0x04,
   erasureRound: 0x05,
   restores: 0x06,
+  runRules: 0x07,
   heads: 0x10,
   versions: 0x11,
   changes: 0x12,

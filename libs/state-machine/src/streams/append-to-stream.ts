@@ -29,8 +29,7 @@ export function appendToStream(
   if (stale?.kind === 'rejected') return refused(stale.code, stale.detail);
   const key = producer && producerKey(ns, stream.key, producer.id);
   const known = key && readProducer(state, key);
-  if (producer && known && producer.epoch === known.epoch && producer.seq <= known.seq)
-    return resultOf('repeated', stream, known.seq);
+  if (producer && known && isCovered(producer, known)) return resultOf('repeated', stream, known.seq);
   const error = producer && producerError(producer, known);
   if (error) return error;
   if (stream.isClosed) {
@@ -63,6 +62,19 @@ export function appendToStream(
 }
 
 type Known = Omit<ProducerPosition, 'id'>;
+
+/** Whether a stream already has this append of a producer. */
+export function isRepeatedAppend(
+  state: BatchState,
+  ns: number,
+  { key }: StreamRow,
+  producer: ProducerPosition,
+): boolean {
+  const known = readProducer(state, producerKey(ns, key, producer.id));
+  return known !== undefined && isCovered(producer, known);
+}
+
+const isCovered = ({ epoch, seq }: Known, known: Known): boolean => epoch === known.epoch && seq <= known.seq;
 
 function producerError(
   { id, epoch, seq }: ProducerPosition,

@@ -1,5 +1,6 @@
 import type {
   Applied,
+  ChangeBatch,
   CommitSeq,
   RemoveCommand,
   StreamAppend,
@@ -8,10 +9,10 @@ import type {
   StreamsCommand,
 } from '#contracts';
 import { checkFence } from '../objects/apply-write';
-import type { BatchState } from '../batch/batch-state';
-import { encodeStreamsChange } from '../rows/change-row';
+import type { BatchState, OpenNamespace } from '../batch/batch-state';
+import { decodeCommit, encodeCommit, encodeStreamsChange } from '../rows/change-row';
 import { applyOnce } from '../batch/idempotency';
-import { changeKey, positionBytes } from '../store/keys';
+import { changeKey, commitKey, positionBytes } from '../store/keys';
 import { unchanged } from '../rows/rejection';
 import { appendToStream } from './append-to-stream';
 import { confirmStream, createStream } from './create-stream';
@@ -26,24 +27,52 @@ import { extended, removeStream, storeStream, type StreamsPlace } from './stored
 export function applyStreams(state: BatchState, { ns, operations }: StreamsCommand, tsMs: number): Applied {
   const { counters } = state;
   const seq = (counters.commitSeq + 1) as CommitSeq;
-  const prevCommitSeq = state.namespace(ns)?.commitSeq ?? (0 as CommitSeq);
   const changed = new Map<string, StreamAppend | undefined>();
   const results = operations.map((operation, index) => {
     const result = applyOperationOnce({ state, ns, seq, tsMs }, operation, index);
-    if (result.kind === 'stream' && result.effect !== 'repeated' && !result.replayed)
-      changed.set(operation.id, changed.has(operation.id) ? undefined : appendOf(operation, result));
+    noteStreamChange(changed, operation, result);
     return result;
   });
   const namespace = state.namespace(ns);
   if (namespace === undefined || changed.size === 0)
     return unchanged({ kind: 'done', commitSeq: counters.commitSeq, results });
-  const streams = [...changed.keys()];
-  state.rows.put(changeKey(namespace.number, seq, 0), encodeStreamsChange({ tsMs, prevCommitSeq }, streams));
-  state.commit(namespace, seq, tsMs, 1);
-  return {
-    outcome: { kind: 'done', commitSeq: seq, results },
-    changes: [{ ns, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams, appends: changed }],
+  const batch = commitStreams(state, namespace, [...changed.keys()]);
+  return { outcome: { kind: 'done', commitSeq: seq, results }, changes: [{ ...batch, appends: changed }] };
+}
+
+/** Adds the result of an operation to the changed streams of a commit; see `ChangeBatch.appends`. */
+export function noteStreamChange(
+  changed: Map<string, StreamAppend | undefined>,
+  operation: StreamOperation,
+  result: StreamResult,
+): void {
+  if (result.kind === 'stream' && result.effect !== 'repeated' && !result.replayed)
+    changed.set(operation.id, changed.has(operation.id) ? undefined : appendOf(operation, result));
+}
+
+/** Records a change of streams: in the commit of `objects` if there is one, or in the next. `fork` is set in a merge. */
+export function commitStreams(
+  state: BatchState,
+  ns: OpenNamespace,
+  streams: readonly string[],
+  { objects, fork }: { readonly objects?: ChangeBatch | undefined; readonly fork?: string } = {},
+): ChangeBatch {
+  const { rows, counters } = state;
+  const batch = objects ?? {
+    ns: ns.name,
+    commitSeq: (counters.commitSeq + 1) as CommitSeq,
+    prevCommitSeq: ns.commitSeq,
+    tsMs: counters.lastTsMs,
+    events: [],
   };
+  const { commitSeq: seq, events } = batch;
+  rows.put(changeKey(ns.number, seq, events.length), encodeStreamsChange(batch, streams, fork));
+  const row = objects && rows.get(commitKey(seq, ns.number));
+  if (row) {
+    rows.put(commitKey(seq, ns.number), encodeCommit({ ...decodeCommit(row), changes: events.length + 1 }));
+    ns.changes += 1;
+  } else state.commit(ns, seq, batch.tsMs, 1);
+  return { ...batch, streams };
 }
 
 /** Without an epoch, a position could also belong to an earlier stream with the same id. */

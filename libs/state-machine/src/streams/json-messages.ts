@@ -39,6 +39,11 @@ function skipSpace(json: Uint8Array, start: number): number {
   return at;
 }
 
+/** Yields each message, with its comma. */
+export function* splitMessages(messages: Uint8Array): Generator<Uint8Array> {
+  for (let at = 0; at < messages.length;) yield messages.subarray(at, (at = valueEnd(messages, at) + 1));
+}
+
 /** Returns the length of the first `count` messages; `undefined` if there are fewer. */
 export function lengthOfMessages(messages: Uint8Array, count: number): number | undefined {
   let at = 0;

@@ -25,7 +25,7 @@ const CARRIAGE_RETURN = 0x0d;
 /** Reads a stream and a page of its data. The page ends early after many small appends. */
 export function readStream(
   reader: StateReader,
-  { ns, id, from, maxBytes, wholeCharacters }: StreamRequest,
+  { ns, id, from, maxBytes, wholeCharacters, withEpochs }: StreamRequest,
 ): ReadOutcome {
   const number = readNamespace(reader, ns)?.number;
   const stream = number === undefined ? undefined : readStreamRow(reader, number, id);
@@ -62,6 +62,7 @@ export function readStream(
     data,
     isAtEnd: end === tail,
     isLast,
+    ...(withEpochs ? { epochs: stream.epochs } : {}),
     ...(before.at(-1) === CARRIAGE_RETURN ? { followsCarriageReturn: true } : {}),
     ...(ttlSeconds === undefined ? {} : { ttlSeconds }),
     ...(expiresAtMs === 0 ? {} : { expiresAtMs }),

@@ -168,7 +168,14 @@ export class ClaimDesk implements StateFollower {
   }
 
   private queueOf(claims: NamespaceClaims, { ns, filter, isFair = false }: ClaimRequest): FilterQueue {
-    const text = JSON.stringify([filter.type, filter.prefix, filter.tags, filter.where, isFair]);
+    const text = JSON.stringify([
+      filter.type,
+      filter.typePrefix,
+      filter.prefix,
+      filter.tags,
+      filter.where,
+      isFair,
+    ]);
     const known = claims.queues.get(text);
     if (known !== undefined) return known;
     const conditions = filter.where?.length ?? 0;

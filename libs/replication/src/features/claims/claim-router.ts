@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, decodeOutcome, encodeOutcome } from '#codec';
-import type { ClaimRequest, CommandOutcome, GroupId, MemberId } from '#contracts';
+import { type ClaimRequest, type CommandOutcome, type GroupId, type MemberId, RUNS_LEVEL } from '#contracts';
 import type { Router } from '../../cluster/router';
 import type { Routing } from '../../cluster/routing';
 import { noLeader, upgradePending } from '../../errors';
@@ -41,7 +41,7 @@ export class ClaimRouter {
   /** See `Engine.claim`. */
   async claim(request: ClaimRequest, { timeoutMs, signal }: ClaimLimits): Promise<CommandOutcome> {
     const { clock, router } = this.options;
-    if (router.commandLevel < CLAIM_LEVEL) throw upgradePending();
+    if (router.commandLevel < (request.runs ? RUNS_LEVEL : CLAIM_LEVEL)) throw upgradePending();
     router.noteCall(request.ns);
     const provenance = router.commandLevel < PROVENANCE_LEVEL ? undefined : request.provenance;
     const endMs = clock.monotonicMs() + request.waitMs;

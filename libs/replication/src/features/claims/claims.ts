@@ -1,4 +1,4 @@
-import type { ClaimRequest, CommandOutcome, GroupId } from '#contracts';
+import type { ClaimRequest, Command, CommandOutcome, GroupId, ObjectVersion } from '#contracts';
 import { type Digest, hasIdempotencyRecord } from '#state-machine';
 import { moved } from '../../errors';
 import type { Driver } from '../../group/driver';
@@ -29,7 +29,7 @@ export class Claims {
    * serve the claim. Rejects like a write.
    */
   async claim(replica: Replica, request: ClaimRequest, limits: ClaimLimits): Promise<CommandOutcome> {
-    const { ns, owner, ttlMs, idempotency, provenance } = request;
+    const { ns, idempotency, provenance } = request;
     const { clock } = this.options;
     const endMs = clock.monotonicMs() + request.waitMs;
     const isRepeated = (): boolean =>
@@ -46,7 +46,7 @@ export class Claims {
         if (taken.objects.length === 0 && !isRepeated()) return nothingFrom(replica);
 
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
-        const command = { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance } as const;
+        const command = commandOf(request, candidates);
         const deadlineMs = clock.monotonicMs() + limits.timeoutMs;
         const outcome = await replica.proposals.submit({ command, deadlineMs, subject: provenance?.by });
         if (outcome.kind === 'rejected' || outcome.results.length > 0) return outcome;
@@ -90,6 +90,18 @@ export class Claims {
     this.desks.delete(replica);
     desk?.close();
   }
+}
+
+function commandOf(request: ClaimRequest, candidates: readonly ObjectVersion[]): Command {
+  const { ns, owner, ttlMs, idempotency, provenance, runs } = request;
+  if (!runs) return { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance };
+  return {
+    kind: 'runs',
+    ns,
+    action: { type: 'claim', owner, ttlMs, candidates, ...runs },
+    idempotency,
+    provenance,
+  };
 }
 
 function nothingFrom({ commitSeq }: Replica): CommandOutcome {

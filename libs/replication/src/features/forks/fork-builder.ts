@@ -13,6 +13,7 @@ import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import { exceededResource, quotaExceeded } from '../quotas/quota';
 import { type ExpiringDataOptions, refuseTimeGap } from './expiring-data';
 import { type ForkKeys, forkKeys, randomId } from './fork-keys';
+import { alignForkedRuns } from './forked-runs';
 import type { Forked, ForkRequest, StepTimeout } from './fork-operations';
 import { type DefaultSettings, inheritedSettings } from './inherited-settings';
 import { PastReads } from './past-reads';
@@ -54,6 +55,8 @@ export class ForkBuilder {
       );
     // The fork replaces the history of an emptied namespace.
     if (target.newest.seq > 0) request.authorizeDeletion(to);
+    // Any client could have written the runs of an origin that is not protected.
+    if (this.options.namespaces.settings(ns)?.runs === undefined) request.authorizeRuns?.(to);
     const { seq } = (await this.reads.timeline(ns, at)).at;
     await this.record(ns, keys, 'key');
     const origin = await this.copy({ ns, seq }, to, {
@@ -61,9 +64,10 @@ export class ForkBuilder {
       replacedSeq: target.newest.seq,
     });
     // The fork is complete. Without this record, its target recognizes a retry.
-    await this.record(ns, keys, origin).catch((error: unknown) => {
-      if (!(error instanceof StateError)) throw error;
-    });
+    await this.record(ns, keys, origin).catch(ignoreStateError);
+    // If this fails, the next claim of each run does it.
+    if (origin.copied.streams > 0)
+      await alignForkedRuns(this.options.router, to, this.timeout).catch(ignoreStateError);
     return { origin, isReplayed: false };
   }
 
@@ -136,6 +140,10 @@ export class ForkBuilder {
     const resource = exceededResource(quota, NO_USAGE, copied);
     if (resource !== undefined) throw quotaExceeded(quota, resource);
   }
+}
+
+function ignoreStateError(error: unknown): void {
+  if (!(error instanceof StateError)) throw error;
 }
 
 /** Whether an error only means that a leader is changing. */

@@ -19,6 +19,8 @@ interface CopyingRequest {
   readonly idempotency?: IdempotencyKey | undefined;
   /** Throws if the client may not delete data of a namespace. Only the stored data shows whether a request does. */
   readonly authorizeDeletion: (ns: string) => void;
+  /** Throws if the client may not write the runs of a namespace directly. */
+  readonly authorizeRuns?: ((ns: string) => void) | undefined;
 }
 
 export interface ForkRequest extends CopyingRequest {

@@ -56,6 +56,7 @@ export function inheritedSettings(
     homeRegion: undefined,
     // Only an operator may decide to rely on clocks.
     reads: undefined,
+    runs: origin.runs ?? target.runs,
     inheritedFrom: origin.inheritedFrom,
   };
 }

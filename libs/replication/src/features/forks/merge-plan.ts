@@ -7,6 +7,7 @@ import {
   type MergeMark,
   type Operation,
   parseExactJson,
+  RUN_TYPES,
   StateError,
   type StreamOperation,
   type Tags,
@@ -194,6 +195,12 @@ class MergePlan {
   private add(id: string, ours: Uint8Array, theirs: Uint8Array): void {
     const operation = theirs.length === 0 ? ({ op: 'delete', id } as const) : this.putOf(id, theirs);
     const replaced = headOf(ours);
+    // Its worker has effects and output that the fork lacks.
+    if (replaced.type === RUN_TYPES.run && replaced.tags?.['status'] === 'running')
+      throw new StateError(
+        'conflict',
+        `The merge would replace the running run ${JSON.stringify(id)}. Stop it, or wait for it.`,
+      );
     // With `theirs`, every version is replaced, so a busy object can't delay the merge. A renewal may lack that permission.
     const isUnconditional = this.request.onConflict === 'theirs' && !hasSameContent(ours, theirs);
     const ifMatch = isUnconditional ? undefined : replaced.commit_seq;

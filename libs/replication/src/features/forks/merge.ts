@@ -1,4 +1,4 @@
-import { type CommandOutcome, COPIES_LEVEL, StateError } from '#contracts';
+import { changesRuns, type CommandOutcome, COPIES_LEVEL, StateError } from '#contracts';
 import { refuseTimeGap } from './expiring-data';
 import { type ForksOptions, isTransient } from './fork-builder';
 import type { MergeRequest, StepTimeout } from './fork-operations';
@@ -44,6 +44,7 @@ async function permittedPlan(
   const reads = new PastReads(router, { consistency: { kind: 'linearizable' }, ...timeout });
   const { deletes, expires, ...plan } = await planMerge(reads, request, router.commandLevel >= COPIES_LEVEL);
   if (deletes) request.authorizeDeletion(request.ns);
+  if (changesRuns({ kind: 'write', ns: request.ns, ...plan })) request.authorizeRuns?.(request.ns);
   if (expires) await refuseTimeGap(options, request.from, request.ns);
   return plan;
 }

@@ -105,8 +105,14 @@ async function decide(
 }
 
 function hasSameSettings(left: Stream, right: Stream): boolean {
-  const hasSameExpiry = left.ttlSeconds !== undefined || left.expiresAtMs === right.expiresAtMs;
-  return left.contentType === right.contentType && left.ttlSeconds === right.ttlSeconds && hasSameExpiry;
+  if (left.contentType !== right.contentType) return false;
+  // Closing a stream can give it a time to live.
+  if (left.isClosed !== right.isClosed && (left.isClosed ? left : right).ttlSeconds !== undefined)
+    return true;
+  return (
+    left.ttlSeconds === right.ttlSeconds &&
+    (left.ttlSeconds !== undefined || left.expiresAtMs === right.expiresAtMs)
+  );
 }
 
 function continues(longer: Stream, shorter: Stream): boolean {
@@ -215,6 +221,6 @@ async function copy(reads: PastReads, stream: Stream, from?: number): Promise<re
     if (data.length > 0) operations.push({ op: 'append', id, contentType, data, isLast: false });
     if ((position += page.length) > LIMITS.writeBytes) break;
   }
-  if (isClosed) operations.push({ op: 'append', id, contentType, data: NO_DATA, isLast: true });
+  if (isClosed) operations.push({ op: 'append', id, contentType, data: NO_DATA, isLast: true, ttlSeconds });
   return operations;
 }

@@ -7,6 +7,7 @@ import {
   META_GROUP,
   RESERVED_NAMESPACE_PREFIX,
   type SearchSettings,
+  RUNS_LEVEL,
   StateError,
 } from '#contracts';
 import type { Directory, Versioned } from '../../cluster/directory';
@@ -189,6 +190,8 @@ export class NamespaceAdmin implements NamespaceOperations {
         (settings.homeRegion ?? settings.reads) !== undefined &&
         this.options.directory.commandLevel < REGIONS_LEVEL
       )
+        throw upgradePending();
+      if (settings.runs !== undefined && this.options.directory.commandLevel < RUNS_LEVEL)
         throw upgradePending();
       try {
         const group = await this.groupFor(ns, settings, defaults);

@@ -3,6 +3,8 @@ import {
   type CallsCommand,
   LIMITS,
   type Operation,
+  RUN_IDS,
+  type RunsCommand,
   StateError,
   type StreamOperation,
   type StreamsCommand,
@@ -12,9 +14,20 @@ import type { Usage } from '#state-machine';
 import { type Quota, QUOTA_RESOURCES, type QuotaResource } from '../../cluster/documents';
 
 /** The commands that can add data to a namespace. */
-export type GrowingCommand = WriteCommand | StreamsCommand | CallsCommand;
+export type GrowingCommand = WriteCommand | StreamsCommand | CallsCommand | RunsCommand;
 
-export function operationsOf(command: GrowingCommand | Call): readonly (Operation | StreamOperation)[] {
+type GrowingOperation = Operation | StreamOperation | { readonly op: 'put' | 'create'; readonly id: string };
+
+export function operationsOf(command: GrowingCommand | Call): readonly GrowingOperation[] {
+  if (command.kind === 'runs') {
+    if (command.action.type !== 'send') return [];
+    const { id, thread, key } = command.action;
+    return [
+      { op: 'put', id: RUN_IDS.run + id },
+      { op: 'put', id: RUN_IDS.queue + thread },
+      { op: 'create', id: RUN_IDS.events + key },
+    ];
+  }
   if (command.kind === 'calls') return command.calls.flatMap(operationsOf);
   if ('merge' in command && command.merge?.streams)
     return [...command.operations, ...command.merge.streams.operations];
@@ -25,6 +38,13 @@ export function operationsOf(command: GrowingCommand | Call): readonly (Operatio
 export function exceededResource(quota: Quota, usage: Usage, growth: Usage): QuotaResource | undefined {
   return QUOTA_RESOURCES.find(
     (one) => growth[one] > 0 && usage[one] + growth[one] > (quota[one] ?? Infinity),
+  );
+}
+
+/** Whether a namespace has no room left for the events and results of the runs that it has accepted. */
+export function exceedsAllowance({ objects = Infinity, bytes = Infinity }: Quota, usage: Usage): boolean {
+  return (
+    usage.objects >= objects + LIMITS.runAllowanceObjects || usage.bytes >= bytes + LIMITS.runAllowanceBytes
   );
 }
 

@@ -8,6 +8,7 @@ import type { Driver } from '../../group/driver';
 import type { NextStage, Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
+import { exceedsAllowance } from './quota';
 import { QuotaGate } from './quota-gate';
 
 /** A report examines this many recently written namespaces, and as many configured ones. It contains the fullest. */
@@ -64,9 +65,26 @@ export class Quotas {
     return {
       admit: (proposal, next) => {
         const { command, bytes } = proposal;
-        if (command.kind !== 'write' && command.kind !== 'streams' && command.kind !== 'calls')
+        if (
+          command.kind !== 'write' &&
+          command.kind !== 'streams' &&
+          command.kind !== 'calls' &&
+          command.kind !== 'runs'
+        )
           return undefined;
-        if (this.quotaOf(command.ns) === undefined || !growsData(command)) return undefined;
+        const quota = this.quotaOf(command.ns);
+        if (quota === undefined || !growsData(command)) return undefined;
+        // A run that was accepted must be able to finish, or its effects would be repeated.
+        if (command.kind === 'runs' && command.action.type !== 'send') {
+          const { ns, action } = command;
+          const usage = this.usageOf(replica, ns);
+          if (action.type !== 'report' || !usage || !exceedsAllowance(quota, usage)) return undefined;
+          return next({
+            ...proposal,
+            command: { ...command, action: { ...action, isFull: true } },
+            bytes: undefined,
+          });
+        }
         if (this.written.size < EXAMINED_NAMESPACES) this.written.add(command.ns);
         // A dry run decides by the time in the bytes, which must be the leader's.
         if (bytes !== undefined) stampCommand(bytes, replica.time.nowMs());

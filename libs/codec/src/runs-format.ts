@@ -1,0 +1,49 @@
+// The command of runs; see FORMAT.md, "Commands".
+import type { RunAction, RunsCommand } from '#contracts';
+import type { ByteReader } from './byte-reader';
+import type { ByteWriter } from './byte-writer';
+import { CodecError } from './codec-error';
+
+const ACTIONS: Readonly<Record<RunAction['type'], true>> = {
+  send: true,
+  claim: true,
+  withdraw: true,
+  report: true,
+  answer: true,
+  stop: true,
+  terminate: true,
+  align: true,
+};
+
+/** Such texts follow the action, because escaping them again could double their size. */
+const isJsonText = (name: string, value: unknown): boolean => value !== undefined && name.endsWith('Json');
+
+export function writeRuns(writer: ByteWriter, { ns, action }: RunsCommand): void {
+  const texts: string[] = [];
+  const head = JSON.stringify(action, (name, value: unknown) =>
+    isJsonText(name, value) ? texts.push(value as string) - 1 : value,
+  );
+  writer.string(ns);
+  writer.string(head);
+  for (const text of texts) writer.string(text);
+}
+
+export function readRuns(reader: ByteReader): RunsCommand {
+  const [ns, head] = [reader.string(), reader.string()];
+  const texts: string[] = [];
+  while (reader.remaining > 0) texts.push(reader.string());
+  const textAt = (index: number): string => {
+    const text = texts[index];
+    if (text === undefined) throw new RangeError('missing text');
+    return text;
+  };
+  try {
+    const action = JSON.parse(head, (name, value: unknown) =>
+      isJsonText(name, value) ? textAt(value as number) : value,
+    ) as RunAction;
+    if (Object.hasOwn(ACTIONS, action.type)) return { kind: 'runs', ns, action };
+  } catch {
+    // Reported below.
+  }
+  throw new CodecError('unknown action of runs');
+}

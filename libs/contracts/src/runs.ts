@@ -1,0 +1,143 @@
+// The commands of runs. `sdks/runs/FORMAT.md` describes the objects and streams that they change.
+import type { ObjectVersion, Provenance } from './changes';
+import type { IdempotencyKey } from './identifiers';
+
+/** The command level from which on the state machine has runs. */
+export const RUNS_LEVEL = 9;
+
+/** The beginnings of the ids of runs' objects and streams. */
+export const RUN_IDS = {
+  all: 'runs/',
+  run: 'runs/run/',
+  queue: 'runs/queue/',
+  result: 'runs/result/',
+  events: 'runs/events/',
+} as const;
+
+/** Workers of 0.2 claim only the type `queue`. `laterQueue` has a first run that they would serve wrongly. */
+export const RUN_TYPES = {
+  run: 'runs.run',
+  queue: 'runs.queue',
+  laterQueue: 'runs.queue.2',
+  result: 'runs.result',
+} as const;
+
+export const UNFINISHED_STATUSES = ['queued', 'running', 'waiting'] as const;
+export const RUN_STATUSES = [...UNFINISHED_STATUSES, 'done', 'stopped', 'failed'] as const;
+export type RunStatus = (typeof RUN_STATUSES)[number];
+
+/**
+ * One transition of runs, at one commit position. An outcome without results means that the command has reached its
+ * limit of work, and must be repeated. The first such command of a group also turns on the rules for direct writes.
+ */
+export interface RunsCommand {
+  readonly kind: 'runs';
+  readonly ns: string;
+  readonly action: RunAction;
+  readonly provenance?: Provenance | undefined;
+  readonly idempotency?: IdempotencyKey | undefined;
+}
+
+/** Fields whose names end with `Json` are compact JSON text. */
+export type RunAction =
+  SendRun | ClaimRuns | WithdrawClaim | ReportRuns | AnswerRun | StopRun | TerminateRuns | AlignRuns;
+
+/** The result is the run's object. */
+export interface SendRun {
+  readonly type: 'send';
+  readonly id: string;
+  readonly thread: string;
+  /** Random, and never used again. */
+  readonly key: string;
+  readonly inputJson: string;
+  readonly ifBusy: 'queue' | 'reject' | 'interrupt';
+  readonly retentionSeconds: number;
+  /** The finished run whose idempotency keys this one gets. */
+  readonly retryOf?: string | undefined;
+}
+
+/** How a worker repeats failed attempts. */
+export interface RetryPolicy {
+  readonly maxAttempts: number;
+  readonly retryDelayMs: number;
+}
+
+/** Leases queues that a leader has found free, and starts their first runs. The results are each run and its lease. */
+export interface ClaimRuns extends RetryPolicy {
+  readonly type: 'claim';
+  readonly owner: string;
+  readonly ttlMs: number;
+  readonly candidates: readonly ObjectVersion[];
+}
+
+/** Queues a run again whose claim has not reached its worker. It has no results, and needs no repetition. */
+export interface WithdrawClaim {
+  readonly type: 'withdraw';
+  readonly id: string;
+  readonly token: number;
+}
+
+/** The results have the outcome of each report. One that is `skipped` must be sent again. */
+export interface ReportRuns {
+  readonly type: 'report';
+  readonly reports: readonly RunReport[];
+  /** The size up to which output and questions may let a run grow. */
+  readonly limitBytes: number;
+  /** Set by the leader if the namespace is so far above its quota that events and results are refused. */
+  readonly isFull?: true | undefined;
+}
+
+export interface RunReport {
+  readonly id: string;
+  /** The fencing token of the claim, and the number of this report within that claim, from 0. */
+  readonly token: number;
+  readonly seq: number;
+  /** Messages for the run's stream, each followed by a comma. */
+  readonly eventsJson: string;
+  readonly results: readonly { readonly name: string; readonly valueJson?: string | undefined }[];
+  readonly end?: AttemptEnd | undefined;
+}
+
+export type AttemptEnd =
+  | { readonly type: 'done'; readonly outputJson: string }
+  | {
+      readonly type: 'wait';
+      readonly questions: readonly { readonly id: string; readonly dataJson: string }[];
+    }
+  /** `retry` fails the run only if it has no attempt left. */
+  | { readonly type: 'retry' | 'fail'; readonly error: string }
+  /** Neither counts an attempt. After `decline`, the handler has not been called. */
+  | { readonly type: 'hand_over' | 'decline' };
+
+/** The result of a report that was applied, now or earlier. */
+export interface ReportResult {
+  readonly kind: 'reported';
+  readonly isStopping: boolean;
+}
+
+/** The result is the run's object. */
+export interface AnswerRun {
+  readonly type: 'answer';
+  readonly id: string;
+  readonly question: string;
+  readonly valueJson: string;
+  readonly limitBytes: number;
+}
+
+/** The result is the run's object. */
+export interface StopRun {
+  readonly type: 'stop';
+  readonly id: string;
+}
+
+/** Stops all runs of a thread at once, and fences their worker. */
+export interface TerminateRuns {
+  readonly type: 'terminate';
+  readonly thread: string;
+}
+
+/** Cuts events that are newer than their runs, in a new fork. Each run that was examined has a result. */
+export interface AlignRuns {
+  readonly type: 'align';
+  readonly ids: readonly string[];
+}

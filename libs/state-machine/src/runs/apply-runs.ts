@@ -1,0 +1,80 @@
+import { type Applied, type OperationResult, RUN_IDS, type RunAction, type RunsCommand } from '#contracts';
+import { rejected } from '../rows/rejection';
+import type { Steps } from '../store/steps';
+import { answer, endAll, missingRun, type RunOutcome, send, stop } from './callers';
+import { claim, EVENTS_ARE_LOST } from './claim';
+import { alignEvents } from './events';
+import { report, withdraw } from './report';
+import { beginRules } from './rules';
+import { type CommitContext, RunsCommit } from './runs-commit';
+import { StoredRun } from './stored-run';
+import { Threads } from './threads';
+import { after } from './transitions';
+
+/** The id of a run stands for its object, which exists only after the commit. */
+type Result = OperationResult | string;
+
+/** Applies a transition of runs. Their objects, queues, streams and leases change at one commit position. */
+export function* applyRuns({ ns, action, provenance }: RunsCommand, context: CommitContext): Steps<Applied> {
+  const { state } = context;
+  beginRules(state);
+  const commit = new RunsCommit(context, ns, provenance);
+  const done = perform(new Threads(commit), action);
+  if ('outcome' in done) return done;
+  const changes = yield* commit.finish();
+  const results = done.map((result): OperationResult => {
+    if (typeof result !== 'string') return result;
+    const head = commit.head(RUN_IDS.run + result);
+    if (!head) throw new Error('a run is missing after its commit');
+    return { kind: 'object', json: commit.json(head) };
+  });
+  return { outcome: { kind: 'done', commitSeq: state.counters.commitSeq, results }, changes };
+}
+
+function perform(threads: Threads, action: RunAction): readonly Result[] | Applied {
+  switch (action.type) {
+    case 'send':
+      return resultsOf(send(threads, action));
+    case 'answer':
+    case 'stop': {
+      const run = threads.run(action.id);
+      if (!run) return rejected('not_found', missingRun(action.id));
+      return resultsOf(action.type === 'stop' ? stop(threads, run) : answer(threads, run, action));
+    }
+    case 'terminate': {
+      let count = 0;
+      const isComplete = endAll(threads, action.thread, (run) => {
+        threads.terminate(run);
+        count += 1;
+      });
+      return isComplete ? [{ kind: 'removed', count, hasMore: false }] : [];
+    }
+    case 'claim':
+      return claim(threads, action).flatMap(({ id, lease }): Result[] => [id, { kind: 'lease', lease }]);
+    case 'withdraw':
+      withdraw(threads, action.id, action.token);
+      return [];
+    case 'report':
+      return action.reports.map((one) => ({ kind: 'call', outcome: report(threads, action, one) }));
+    case 'align':
+      return align(threads, action.ids);
+  }
+}
+
+function resultsOf(outcome: RunOutcome): readonly Result[] | Applied {
+  return outcome instanceof StoredRun ? [outcome.id] : (outcome ?? []);
+}
+
+function align(threads: Threads, ids: readonly string[]): readonly Result[] {
+  const { commit } = threads;
+  const results: Result[] = [];
+  for (const id of ids) {
+    if (commit.isSpent) break;
+    const run = threads.run(id);
+    const hasWorker = run?.status === 'running' && threads.lease(run.thread) !== undefined;
+    if (run?.isFinished === false && !hasWorker && !alignEvents(commit, run, { hasReaders: false }))
+      threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
+    results.push({ kind: 'checked', commitSeq: commit.seq });
+  }
+  return results;
+}

@@ -1,0 +1,217 @@
+// The object of a run; see sdks/runs/FORMAT.md. Clients can write it directly, so no field is trusted.
+import { decodeUtf8, utf8Length } from '#codec';
+import {
+  LIMITS,
+  parseExactJson,
+  type PutOperation,
+  RUN_IDS,
+  RUN_STATUSES,
+  RUN_TYPES,
+  type RunStatus,
+  stringifyExactJson,
+  type Tags,
+  UNFINISHED_STATUSES,
+} from '#contracts';
+import { members } from '../json/json-spans';
+import { ttlError } from '../objects/object-rules';
+
+const FORMAT = 1;
+const KEY = /^[0-9a-f]{32}$/;
+const CONTROL_OR_SURROGATE = /[\p{Cc}\p{Surrogate}]/u;
+
+export interface Question {
+  readonly id: string;
+  readonly data?: unknown;
+}
+
+export interface Answer extends Question {
+  readonly value?: unknown;
+  readonly by: string | null;
+}
+
+/** The fields that transitions set, with their stored names. */
+export interface RunChanges {
+  readonly status?: RunStatus;
+  readonly attempts?: number;
+  readonly failures?: number;
+  readonly interrupted?: boolean;
+  readonly restart?: boolean;
+  readonly questions?: readonly Question[];
+  readonly answers?: readonly Answer[];
+  readonly error?: string | null;
+  readonly worker?: string;
+  readonly max_attempts?: number;
+  readonly retry_delay_ms?: number;
+}
+
+/** The JSON texts of an object's members. Values of clients stay text, so that they keep their numbers and order. */
+export type Fields = ReadonlyMap<string, string>;
+
+export function fieldsAt(json: Uint8Array, start = 0): Map<string, string> {
+  const fields = new Map<string, string>();
+  for (const { key, value } of members(json, start))
+    fields.set(
+      JSON.parse(decodeUtf8(json, key.start, key.end)) as string,
+      decodeUtf8(json, value.start, value.end),
+    );
+  return fields;
+}
+
+export function jsonOfFields(fields: Fields): string {
+  return `{${Array.from(fields, ([name, json]) => `${JSON.stringify(name)}:${json}`).join(',')}}`;
+}
+
+/** Whether a text can be the id of a run, a question or a result, or a thread, which is also the value of a tag. */
+export function isRunName(name: unknown): name is string {
+  return (
+    typeof name === 'string' &&
+    name !== '' &&
+    utf8Length(name) <= LIMITS.tagBytes &&
+    !CONTROL_OR_SURROGATE.test(name)
+  );
+}
+
+export const isUnfinished = (status: unknown): boolean => UNFINISHED_STATUSES.some((one) => one === status);
+
+/** Returns the entries of a list of questions or answers, without malformed ones. */
+export function entriesOf(json = '[]'): readonly Question[] {
+  const list = parseExactJson(json);
+  return Array.isArray(list)
+    ? ((list as (Question | null)[]).filter((one) => typeof one?.id === 'string') as Question[])
+    : [];
+}
+
+/** One version of a run. */
+export class StoredRun {
+  private constructor(
+    readonly id: string,
+    readonly fields: Fields,
+    /** A client has stopped the run while it had a worker. */
+    readonly isStopping: boolean,
+    /** The members of the stored object, except for its body. Empty for a version that is not stored yet. */
+    readonly meta: Readonly<Record<string, unknown>> = {},
+  ) {}
+
+  static create(id: string, fields: Readonly<Record<string, unknown>>, inputJson: string): StoredRun {
+    const run = new StoredRun(id, new Map([['format', `${FORMAT}`]]), false);
+    const counts = { attempts: 0, failures: 0, interrupted: false, restart: false };
+    return run
+      .with({ id, ...fields, status: 'queued', ...counts, questions: [], answers: [] } as RunChanges)
+      .withJson('input', inputJson);
+  }
+
+  /** Returns `undefined` unless the object is a run of this format. */
+  static parse(json: Uint8Array): StoredRun | undefined {
+    const meta: Record<string, unknown> = {};
+    let fields = new Map<string, string>();
+    for (const { key, value } of members(json, 0)) {
+      const name = decodeUtf8(json, key.start + 1, key.end - 1);
+      if (name === 'body') fields = fieldsAt(json, value.start);
+      else meta[name] = JSON.parse(decodeUtf8(json, value.start, value.end));
+    }
+    const {
+      id = '',
+      type,
+      tags = {},
+      by = null,
+    } = meta as { id?: string; type?: string; tags?: Tags; by?: string };
+    const run = new StoredRun(id.slice(RUN_IDS.run.length), fields, Object.hasOwn(tags, 'stopping'), meta);
+    const key = run.value('key');
+    const hasNames = id.startsWith(RUN_IDS.run) && isRunName(run.id) && isRunName(run.thread);
+    const hasFormat =
+      type === RUN_TYPES.run && run.value('format') === FORMAT && RUN_STATUSES.includes(run.status);
+    if (!hasNames || !hasFormat || typeof key !== 'string' || !KEY.test(key)) return undefined;
+    // An SDK of 0.2 leaves it to the next write to copy the author.
+    fields.set(
+      'answers',
+      stringifyExactJson(run.answers.map((one) => ('by' in (one as Question) ? one : { ...one, by }))),
+    );
+    return run;
+  }
+
+  get thread(): string {
+    return this.value('thread') as string;
+  }
+
+  get key(): string {
+    return this.value('key') as string;
+  }
+
+  /** The key from which the idempotency keys of `once` are derived. */
+  get onceKey(): string {
+    const key = this.value('once_key');
+    return typeof key === 'string' ? key : this.key;
+  }
+
+  get status(): RunStatus {
+    return this.value('status') as RunStatus;
+  }
+
+  get isFinished(): boolean {
+    return !isUnfinished(this.status);
+  }
+
+  get questions(): readonly Question[] {
+    return entriesOf(this.fields.get('questions'));
+  }
+
+  get answers(): readonly Answer[] {
+    return entriesOf(this.fields.get('answers')) as readonly Answer[];
+  }
+
+  get retentionSeconds(): number {
+    const seconds = this.value('retention_seconds');
+    return ttlError(seconds) === undefined ? (seconds as number) : LIMITS.runRetentionSecondsDefault;
+  }
+
+  /** The id of its stream. */
+  get events(): string {
+    return RUN_IDS.events + this.key;
+  }
+
+  /** A worker of 0.2 would derive other idempotency keys. */
+  get needsLaterWorker(): boolean {
+    return this.fields.has('once_key');
+  }
+
+  value(name: string): unknown {
+    return JSON.parse(this.fields.get(name) ?? 'null');
+  }
+
+  text(name: keyof RunChanges): string | null {
+    const text = this.value(name);
+    return typeof text === 'string' ? text : null;
+  }
+
+  count(name: keyof RunChanges): number {
+    const count = this.value(name);
+    return Number.isSafeInteger(count) ? Math.max(0, count as number) : 0;
+  }
+
+  with(changes: RunChanges, isStopping = this.isStopping): StoredRun {
+    const fields = new Map(this.fields);
+    for (const [name, value] of Object.entries(changes))
+      if (value !== undefined) fields.set(name, stringifyExactJson(value));
+    return new StoredRun(this.id, fields, isStopping);
+  }
+
+  withJson(name: 'input' | 'output', json: string): StoredRun {
+    return new StoredRun(this.id, new Map(this.fields).set(name, json), this.isStopping);
+  }
+
+  toPut(): PutOperation {
+    const { thread, status, events } = this;
+    return {
+      op: 'put',
+      id: RUN_IDS.run + this.id,
+      type: RUN_TYPES.run,
+      bodyJson: jsonOfFields(this.fields),
+      tags: { thread, status, events, ...(this.isStopping && { stopping: 'true' }) },
+      parents: [],
+      ttlSeconds: this.isFinished ? this.retentionSeconds : undefined,
+    };
+  }
+}
+
+/** The beginning of the ids of a run's results. */
+export const resultsOf = (key: string): string => `${RUN_IDS.result}${key}/`;
