@@ -72,8 +72,8 @@ describe('the data folder', () => {
 
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = newFolder();
-    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":7}');
-    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 7');
+    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":8}');
+    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 8');
     expect(readdirSync(DATA_DIR)).toEqual(['node.json']);
   });
 });

@@ -85,6 +85,20 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     post('/claim', { owner: 'me', ttl: 3_600 }),
     post('/claim', { owner: 'you', ttl: 3_600 }),
   ],
+  'POST /runs': () => [post('/runs', { thread: 'a' }), post('/runs', { thread: 'b' })],
+  'POST /runs/claim': () => [
+    post('/runs/claim', { owner: 'me', ttl: 3_600 }),
+    post('/runs/claim', { owner: 'you', ttl: 3_600 }),
+  ],
+  'POST /runs/{id}/answers': () => [
+    post('/runs/waiting/answers', { question: 'ok', value: 1 }),
+    post('/runs/waiting/answers', { question: 'ok', value: 2 }),
+  ],
+  'POST /runs/{id}/stop': () => [post('/runs/waiting/stop', {}), post('/runs/queued/stop', {})],
+  'POST /runs/terminate': () => [
+    post('/runs/terminate', { thread: 'queued' }),
+    post('/runs/terminate', { thread: 'waiting' }),
+  ],
   'POST /delete': () => [post('/delete', {}), ['DELETE', '']],
   'DELETE ': () => [['DELETE', ''], post('/delete', {})],
   'POST /erase': () => [post('/erase', { prefix: 'a' }), post('/erase', { prefix: 'b' })],
@@ -101,6 +115,8 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
   ],
 };
 const READS = ['POST /get', 'POST /query', 'POST /search', 'POST /watch'];
+/** A report has a sequence number instead; see runs.spec.ts. */
+const NUMBERED = ['POST /runs/reports'];
 const HEADERS = ['etag', 'location', 'stream-next-offset', 'x-commit-seq'];
 
 beforeAll(async () => {
@@ -121,8 +137,21 @@ async function fill(): Promise<number> {
   return (await send(post('/lease/acquire', { ...LEASE, ttl: 7_200 }))).json<{ token: number }>().token;
 }
 
-async function prepare(): Promise<number> {
+async function sendRuns(): Promise<void> {
+  await send(post('/runs', { thread: 'waiting', id: 'waiting' }));
+  const [claimed] = (await send(post('/runs/claim', { owner: 'me', ttl: 3_600 }))).json<
+    { lease: { token: number } }[]
+  >();
+  const end = { type: 'wait', questions: [{ id: 'ok' }] };
+  await send(
+    post('/runs/reports', { reports: [{ run: 'waiting', token: claimed?.lease.token, seq: 0, end }] }),
+  );
+  await send(post('/runs', { thread: 'queued', id: 'queued' }));
+}
+
+async function prepare(route = ''): Promise<number> {
   const token = await fill();
+  if (route.includes('/runs')) await sendRuns();
   await send(post('/fork', { to: `${ns}-draft` }));
   await test.send('PUT', `/v1/${ns}-draft/objects/merged`, { json: {} });
   return token;
@@ -154,12 +183,12 @@ it('covers every route that writes to a namespace', async () => {
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path.slice('/v1/{ns}'.length)}`),
     );
   expect(routes.filter((route) => !route.startsWith('GET')).sort()).toEqual(
-    [...Object.keys(WRITES), ...READS].sort(),
+    [...Object.keys(WRITES), ...READS, ...NUMBERED].sort(),
   );
 });
 
 it.each(Object.entries(WRITES))('%s happens once for a key', async (route, requests) => {
-  const [request, other] = requests(await prepare());
+  const [request, other] = requests(await prepare(route));
   const first = await send(request, 'k');
   expect(first.status).toBeLessThan(300);
   expect(first.headers['idempotency-replayed']).toBeUndefined();
@@ -177,8 +206,8 @@ it.each(Object.entries(WRITES))('%s happens once for a key', async (route, reque
   expect(rows()).toEqual(before);
 });
 
-it.each(Object.entries(WRITES))('%s refuses the key of a put', async (_, requests) => {
-  const [request] = requests(await prepare());
+it.each(Object.entries(WRITES))('%s refuses the key of a put', async (route, requests) => {
+  const [request] = requests(await prepare(route));
   await send(post('/objects', { id: 'first' }), 'k');
   expect((await send(request, 'k')).status).toBe(422);
 });
@@ -192,7 +221,7 @@ describe('after an erasure', () => {
     const erasures = [];
     for (const [route, requests] of Object.entries(WRITES)) {
       ns = `n${++namespaces}`;
-      const [request] = requests(await prepare());
+      const [request] = requests(await prepare(route));
       sent.set(route, { ns, request, first: await send(request, key()) });
     }
     expect(allText()).toContain('key-of-ada');

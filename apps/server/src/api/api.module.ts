@@ -16,6 +16,7 @@ import { ObjectsModule } from './objects/objects.module';
 import { QueryModule } from './query/query.module';
 import { RevocationsModule } from './revocations/revocations.module';
 import { RolesModule } from './roles/roles.module';
+import { RunsModule } from './runs/runs.module';
 import { SearchModule } from './search/search.module';
 import { SnapshotsModule } from './snapshots/snapshots.module';
 import { StreamsModule } from './streams/streams.module';
@@ -41,6 +42,7 @@ import { WatchModule } from './watch/watch.module';
     ClaimsModule,
     WatchModule,
     StreamsModule,
+    RunsModule,
     McpModule,
     TokensModule,
     HealthModule,

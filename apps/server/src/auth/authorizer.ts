@@ -4,6 +4,7 @@ import {
   LIMITS,
   type NamespacePattern,
   RESERVED_NAMESPACE_PREFIX,
+  RUN_IDS,
   StateError,
 } from '#contracts';
 import type { NamespaceSettings } from '#replication';
@@ -109,6 +110,23 @@ export class Authorizer {
     this.checkPermission(capability, operation, ns);
     this.checkRegionPin(ns, operation);
     this.limitNamespace(ns);
+  }
+
+  /** Throws if a request may not change the objects and streams of runs directly. */
+  authorizeRunsWrite({ ns, capability }: Access): void {
+    if (!capability || this.settingsOf(ns)?.runs === undefined) return;
+    const isAdmin = (grant: Grant): boolean =>
+      grant.operations.has('ADMIN') && reaches(grant, ADMIN_NAMESPACE) && this.isLocal(grant);
+    if (capability.grants.some(isAdmin)) return;
+    throw new StateError(
+      'operation_denied',
+      `The runs of the namespace ${ns} are protected, and this request may change ids that start with ${RUN_IDS.all}. Use the routes of runs, which SDKs after 0.2 do; a narrower filter; or a token that also grants ADMIN.`,
+    );
+  }
+
+  /** Where runs are protected, `PUT` is not enough: every worker has it. */
+  authorizeAnswer({ ns, capability }: Access): void {
+    if (capability && this.settingsOf(ns)?.runs !== undefined) this.checkCapability(capability, 'ANSWER', ns);
   }
 
   /** Returns the namespaces on which the token of a request has the request's operation. */

@@ -106,6 +106,8 @@ export const STATUS_TABLE: Readonly<Record<ErrorCode, { readonly status: number;
     conflict: { status: 409, title: 'The request conflicts with the current state' },
     namespace_not_empty: { status: 409, title: 'The namespace is not empty' },
     merge_conflict: { status: 409, title: 'Both namespaces changed the same objects' },
+    thread_busy: { status: 409, title: 'The thread has an unfinished run' },
+    already_answered: { status: 409, title: 'The question was already answered' },
     compacted: { status: 410, title: 'The requested history is no longer available' },
     gone: { status: 410, title: 'The stream was deleted' },
     precondition_failed: { status: 412, title: 'A precondition failed' },

@@ -7,17 +7,28 @@ export const JSON_CONTENT_TYPE = 'application/json; charset=utf-8';
 const SURROGATE_ESCAPE = /\\u[dD][89a-fA-F]/;
 
 /**
- * The members of requests that hold data of the client: bodies, conditions, and the values of a JSON Patch. All other
- * numbers are parameters, so `"limit": 10.0` means 10.
+ * The members of requests that hold data of the client: bodies, conditions, and the values of a JSON Patch and of runs.
+ * All other numbers are parameters, so `"limit": 10.0` means 10.
  */
-const CLIENT_DATA = { exact: new Set(['body', 'where', 'value']) };
+const CLIENT_DATA = { exact: new Set(['body', 'where', 'value', 'input', 'output', 'data']) };
+
+/** The ways in which the JSON of a route may exceed the rules. */
+export interface JsonAllowance {
+  /** Further levels of nesting. */
+  readonly depth?: number;
+  /** The route itself refuses them where they can't be stored. */
+  readonly hasLoneSurrogates?: true;
+}
 
 /**
  * Parses a request's JSON. Numbers in the client's data stay as written, so that data is serialized with
  * `stringifyExactJson`. Rejects nesting past the limit, numbers beyond the range of doubles, and lone surrogates. Throws
  * `invalid_json` or `invalid_request`.
  */
-export function parseJson(text: string, extraDepth?: number): unknown {
+export function parseJson(
+  text: string,
+  { depth: extraDepth, hasLoneSurrogates }: JsonAllowance = {},
+): unknown {
   let value: unknown;
   try {
     value = readJson(text, extraDepth ? { extraDepth, ...CLIENT_DATA } : CLIENT_DATA);
@@ -25,20 +36,20 @@ export function parseJson(text: string, extraDepth?: number): unknown {
     throw invalidJson(error);
   }
   // Lone surrogates can only come from escapes: the text itself was decoded from valid Unicode.
-  if (SURROGATE_ESCAPE.test(text)) refuseLoneSurrogates(value, '');
+  if (!hasLoneSurrogates && SURROGATE_ESCAPE.test(text)) refuseLoneSurrogates(value, '');
   return value;
 }
 
 /** Treats an empty body as absent, because some clients send a content type with every `DELETE`. */
-export function parseJsonBytes(bytes: Buffer, extraDepth?: number): unknown {
+export function parseJsonBytes(bytes: Buffer, allowed?: JsonAllowance): unknown {
   if (bytes.length === 0) return undefined;
   // In UTF-16, one of the first two bytes is zero.
   if (bytes[0] !== 0 && bytes[1] !== 0) {
-    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'), extraDepth);
-    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'), extraDepth);
+    if (isAscii(bytes)) return parseJson(bytes.toString('latin1'), allowed);
+    if (isUtf8(bytes)) return parseJson(bytes.toString('utf8'), allowed);
   }
   try {
-    return parseJson(decodeText(bytes), extraDepth);
+    return parseJson(decodeText(bytes), allowed);
   } catch (error) {
     throw invalidJson(error);
   }
@@ -51,7 +62,7 @@ export function invalidJson(error: unknown): unknown {
   return new StateError('invalid_json', `The body is not valid JSON: ${error.message}`);
 }
 
-function refuseLoneSurrogates(value: unknown, field: string): void {
+export function refuseLoneSurrogates(value: unknown, field: string): void {
   if (typeof value === 'string') {
     if (!isWellFormed(value)) throw invalidField(field || 'body', 'must not contain a lone surrogate');
   } else if (Array.isArray(value)) {

@@ -62,7 +62,7 @@ export function parseBody(request: ApiRequest, route: RouteRules): Promise<void>
   const bytes = request.body as Buffer;
   const { hasRawBody, emptyBody, extra } = route;
   const startMs = bytes.length >= LARGE_BYTES ? performance.now() : undefined;
-  request.body = hasRawBody ? bytes : bytes.length === 0 ? emptyBody : parseJsonBytes(bytes, extra?.depth);
+  request.body = hasRawBody ? bytes : bytes.length === 0 ? emptyBody : parseJsonBytes(bytes, extra);
   if (startMs !== undefined && performance.now() - startMs >= SLOW_PARSING_MS) return letOthersRun();
 }
 

@@ -1,5 +1,6 @@
 import type { Type } from '@nestjs/common';
 import type { CapabilityOperation } from '../auth';
+import type { JsonAllowance } from '../http/json-text';
 
 /** The properties of a route that the stages of the pipeline enforce. */
 export interface RouteRules<Body = unknown, Query = unknown> {
@@ -22,7 +23,7 @@ export interface RouteRules<Body = unknown, Query = unknown> {
   /** The body consists of calls. The size limit of the token and the namespace applies to each of them. */
   readonly hasCalls?: true;
   /** The body wraps whole objects, so it may exceed the limits by these bytes and levels of nesting. */
-  readonly extra?: { readonly bytes: number; readonly depth: number };
+  readonly extra?: JsonAllowance & { readonly bytes: number };
   /** Replaces an empty body. */
   readonly emptyBody?: unknown;
   /** Its requests keep something alive, so they don't wait behind data. */

@@ -1,8 +1,9 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
 import { encodeClaimRequest } from '#codec';
-import { type ClaimRequest, type OperationResult, StateError } from '#contracts';
+import { type ClaimRequest, type ClientCommand, type OperationResult, StateError } from '#contracts';
 import type { Engine } from '#replication';
+import { mayMatchRuns, StoredRun } from '#state-machine';
 import { Authorizer, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
@@ -35,9 +36,22 @@ export class ClaimsService {
   }
 
   async claim(request: HttpRequest<ClaimDto>, reply: FastifyReply): Promise<void> {
-    const { filter, owner, ttl, limit, wait_seconds: waitSeconds, fair } = request.body;
+    const { access, body } = request;
+    if (body.filter === null) throw invalidField('filter', NULL_CONDITION);
+    const filter = liveFilter(access.ns, body.filter ?? {});
+    if (mayMatchRuns(filter)) this.authorizer.authorizeRunsWrite(access);
+    const done = await this.take(request, reply, { filter, isFair: body.fair || undefined });
+    if (done) sendClaimed(reply, done.results, done.commitSeq);
+  }
+
+  /** Waits for objects, and leases them. Returns `undefined` if the client has disconnected. */
+  async take(
+    request: HttpRequest<Omit<ClaimDto, 'filter' | 'fair'>>,
+    reply: FastifyReply,
+    { filter, isFair, runs }: Pick<ClaimRequest, 'filter' | 'isFair' | 'runs'>,
+  ): Promise<Done | undefined> {
+    const { owner, ttl, limit, wait_seconds: waitSeconds } = request.body;
     refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to claims');
-    if (filter === null) throw invalidField('filter', NULL_CONDITION);
     const { ns, capability } = request.access;
     if (capability?.operations.has('GET') === false) {
       throw new StateError(
@@ -48,12 +62,13 @@ export class ClaimsService {
     const waitMs = permittedWaitMs(request.access, (waitSeconds ?? 0) * 1_000);
     const claim = {
       ns,
-      filter: liveFilter(ns, filter ?? {}),
+      filter,
       owner,
       ttlMs: ttl * 1_000,
       limit: limit ?? 1,
       waitMs,
-      isFair: fair || undefined,
+      isFair,
+      runs,
     };
     const revoked =
       waitMs > 0 ? this.authorizer.whileAuthorized(reply, { operations: ['LEASE', 'GET'] }) : undefined;
@@ -62,10 +77,11 @@ export class ClaimsService {
     reply.raw.on('close', () => ended.abort());
     revoked?.addEventListener('abort', () => ended.abort());
     try {
-      const { commitSeq, results, replayed } = await this.request(request, reply, claim, ended.signal);
-      if (!ended.signal.aborted) return sendClaimed(reply, results, commitSeq);
-      if (!replayed) await this.release(claim, results);
+      const done = await this.request(request, reply, claim, ended.signal);
+      if (!ended.signal.aborted) return done;
+      if (!done.replayed) await this.release(claim, done.results);
       revoked?.throwIfAborted();
+      return undefined;
     } finally {
       leave?.();
     }
@@ -87,12 +103,19 @@ export class ClaimsService {
   }
 
   /** Releases objects that were claimed for a client that disconnected or lost its permission in the meantime. */
-  private async release({ ns, ttlMs }: ClaimRequest, results: readonly OperationResult[]): Promise<void> {
-    for (const result of results) {
+  private async release(
+    { ns, ttlMs, runs }: ClaimRequest,
+    results: readonly OperationResult[],
+  ): Promise<void> {
+    for (const [at, result] of results.entries()) {
       if (result.kind !== 'lease') continue;
       const { key, owner, token, expiresAtMs } = result.lease;
       if (this.engine.time.nowMs() > expiresAtMs - ttlMs + RELEASE_WITHIN_MS) return;
-      const command = { kind: 'lease', action: 'release', ns, key, owner, token } as const;
+      const object = results[at - 1];
+      const run = runs && object?.kind === 'object' ? StoredRun.parse(object.json) : undefined;
+      const command: ClientCommand = run
+        ? { kind: 'runs', ns, action: { type: 'withdraw', id: run.id, token } }
+        : { kind: 'lease', action: 'release', ns, key, owner, token };
       // If this fails, the lease expires on its own.
       await this.engine.write(command, writeOptions({ ns })).catch(() => undefined);
     }

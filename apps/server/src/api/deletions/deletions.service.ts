@@ -1,8 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
-import { type CommitSeq, LIMITS, type QueryRequest, type RemoveCommand, RETRIES_LEVEL } from '#contracts';
+import {
+  changesRuns,
+  type CommitSeq,
+  LIMITS,
+  type QueryRequest,
+  type RemoveCommand,
+  RETRIES_LEVEL,
+} from '#contracts';
 import type { Caller, Engine } from '#replication';
-import { isUnfiltered } from '#state-machine';
+import { isUnfiltered, matchesWholeThreads } from '#state-machine';
+import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
@@ -36,12 +44,15 @@ export class DeletionsService {
   constructor(
     @Inject(ENGINE) private readonly engine: Engine,
     private readonly writes: EngineWrites,
+    private readonly authorizer: Authorizer,
   ) {}
 
   async deleteMatching(request: HttpRequest<FilterDto>, reply: FastifyReply): Promise<void> {
     const query = deletionQuery(request);
     refusePreconditions(request);
     const found = await this.findObjects(request.access, query);
+    if (changesRuns({ kind: 'remove', ...found }) && !matchesWholeThreads(query))
+      this.authorizer.authorizeRunsWrite(request.access);
     send(reply, await this.remove(request, reply, found, { requested: JSON.stringify(query), part: 0 }));
   }
 

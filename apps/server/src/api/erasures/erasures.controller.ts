@@ -12,6 +12,8 @@ import {
   StateError,
 } from '#contracts';
 import { type Engine, PastReads } from '#replication';
+import { matchesWholeThreads, mayMatchRuns } from '#state-machine';
+import { Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { pathParameter } from '../../http/identifiers';
@@ -21,9 +23,11 @@ import { deletionQuery } from '../deletions/deletions.service';
 import { Route } from '../openapi';
 import { FilterDto } from '../query/query.dto';
 import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { OptionalField } from '../requests/fields';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
+import { RUN_NAME } from '../runs/runs.dto';
 import { EngineWrites } from '../writes/engine-writes';
 import { ErasureView, viewOf } from './erasure.view';
 
@@ -32,6 +36,13 @@ const REMOVAL_MS = 5_000;
 const POLL_MS = 100;
 const EMPTY = ['null', '""', '{}'];
 
+class ErasureDto extends FilterDto {
+  @OptionalField(RUN_NAME, {
+    description: 'A thread whose runs are erased in addition to the matching objects',
+  })
+  runs_of?: string;
+}
+
 @ApiTags('objects')
 @Controller()
 export class ErasuresController {
@@ -39,12 +50,13 @@ export class ErasuresController {
     @Inject(ENGINE) private readonly engine: Engine,
     @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
     private readonly writes: EngineWrites,
+    private readonly authorizer: Authorizer,
   ) {}
 
   @Route('POST /v1/:ns/erase', {
     capability: 'DELETE',
     metric: 'erase',
-    body: FilterDto,
+    body: ErasureDto,
     query: NoParameters,
     summary: 'Start to erase matching objects and their history from the files of every node',
     status: 202,
@@ -52,7 +64,7 @@ export class ErasuresController {
     headers: IDEMPOTENCY_HEADERS,
     errors: ['idempotency_key_reused', 'overloaded', 'not_ready'],
   })
-  async erase(request: HttpRequest<FilterDto>, reply: FastifyReply): Promise<void> {
+  async erase(request: HttpRequest<ErasureDto>, reply: FastifyReply): Promise<void> {
     const body = request.body;
     if (this.config.erasureRoundsPerDay === 0)
       throw new StateError(
@@ -65,7 +77,9 @@ export class ErasuresController {
       if (EMPTY.includes(JSON.stringify(value)))
         throw invalidField(name, 'must not be empty; set or omit it');
     const { ns, tags, type, prefix, ids, where } = deletionQuery(request);
-    const filter = { tags, type, prefix, ids, where };
+    const filter = { tags, type, prefix, ids, where, runsOf: body.runs_of };
+    if (mayMatchRuns(filter) && !matchesWholeThreads(filter))
+      this.authorizer.authorizeRunsWrite(request.access);
     if (Buffer.byteLength(JSON.stringify(filter)) > LIMITS.erasureFilterBytes)
       throw invalidField(
         'body',

@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
+import { AuthModule } from '../../auth';
 import { WritesModule } from '../writes/writes.module';
 import { ErasuresController } from './erasures.controller';
 
-@Module({ imports: [WritesModule], controllers: [ErasuresController] })
+@Module({ imports: [AuthModule, WritesModule], controllers: [ErasuresController] })
 export class ErasuresModule {}

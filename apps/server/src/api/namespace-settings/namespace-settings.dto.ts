@@ -60,6 +60,14 @@ export class NamespaceSettingsDto {
   })
   reads?: 'quorum' | 'lease' | null;
 
+  @OptionalField(oneOf(['open', 'protected']), {
+    nullable: true,
+    example: 'open',
+    description:
+      'protected: only their routes change runs, and an answer needs the operation ANSWER; null: open',
+  })
+  runs?: 'open' | 'protected' | null;
+
   @OptionalField(wholeNumber(1, LIMITS.placementReplicas), {
     nullable: true,
     example: 3,

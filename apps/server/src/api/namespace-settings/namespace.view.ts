@@ -28,6 +28,14 @@ export class NamespaceView {
   })
   reads?: string;
 
+  @ApiProperty({
+    required: false,
+    enum: ['protected'],
+    example: 'protected',
+    description: 'Absent if any writer can change runs',
+  })
+  runs?: string;
+
   @ApiProperty({ type: 'integer', example: 3, description: 'Configured number of voting replicas' })
   replicas!: number;
 

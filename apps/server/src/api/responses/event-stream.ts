@@ -13,7 +13,7 @@ const STALLED_GRACE_MS = 500;
  * produce a regular error response.
  */
 export class EventStream implements WatchSink {
-  private isOpen = false;
+  isOpen = false;
 
   /** `headers` replace the standard ones. */
   constructor(
@@ -36,6 +36,21 @@ export class EventStream implements WatchSink {
 
   get needsDrain(): boolean {
     return writableOf(this.reply.raw).writableNeedDrain;
+  }
+
+  /** Resolves when the client has read everything that was sent, or has disconnected. */
+  drained(): Promise<void> {
+    if (!this.needsDrain || this.isDisconnected) return Promise.resolve();
+    const { raw } = this.reply;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        raw.removeListener('drain', end);
+        raw.removeListener('close', end);
+        resolve();
+      };
+      raw.once('drain', end);
+      raw.once('close', end);
+    });
   }
 
   /** Sends the headers, once. */

@@ -59,7 +59,7 @@ export function sendLease(reply: ApiReply, lease: Lease, position: CommitSeq): v
   sendJson(reply, position, leaseJson(lease));
 }
 
-function leaseJson({ key, owner, token, expiresAtMs }: Lease): string {
+export function leaseJson({ key, owner, token, expiresAtMs }: Lease): string {
   return JSON.stringify({ key, owner, token, expires_at: new Date(expiresAtMs).toISOString() });
 }
 

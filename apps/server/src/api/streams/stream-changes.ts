@@ -1,5 +1,8 @@
+import type { FastifyReply } from 'fastify';
 import type { CommitSeq, StreamAppend } from '#contracts';
+import type { Engine } from '#replication';
 import type { StreamReader } from '#watch';
+import { type Authorizer, permittedWaitMs } from '../../auth';
 
 /** Returns whether it has dealt with an append, so that the stream need not be read for it. */
 export type AppendHandler = (append: StreamAppend) => boolean;
@@ -10,14 +13,15 @@ export class StreamChanges implements StreamReader {
   isOver = false;
   /** The newest change that a read must see. */
   private newest = 0 as CommitSeq;
-  private seen = 0 as CommitSeq;
+  private hasChanged = false;
   private wake: () => void = () => undefined;
   private onAppend: AppendHandler | undefined;
 
   changed(seq: CommitSeq, append?: StreamAppend): void {
     if (append !== undefined && this.onAppend?.(append) === true) return;
     this.onAppend = undefined;
-    this.newest = seq;
+    this.newest = Math.max(this.newest, seq) as CommitSeq;
+    this.hasChanged = true;
     this.wake();
   }
 
@@ -32,12 +36,43 @@ export class StreamChanges implements StreamReader {
    * appends; those that it handles don't count as changes.
    */
   async next(onAppend?: AppendHandler): Promise<CommitSeq> {
-    while (this.newest <= this.seen && !this.isOver) {
+    while (!this.hasChanged && !this.isOver) {
       await new Promise<void>((resolve) => {
         this.onAppend = onAppend;
         this.wake = resolve;
       });
     }
-    return (this.seen = this.newest);
+    this.hasChanged = false;
+    return this.newest;
   }
+}
+
+/**
+ * Follows a stream, or without an id the objects, of a request's namespace. That ends when the client disconnects or loses
+ * its permission, the time is over, or the returned function is called.
+ */
+export async function followStream(
+  {
+    engine,
+    authorizer,
+    reply,
+  }: { readonly engine: Engine; readonly authorizer: Authorizer; readonly reply: FastifyReply },
+  id: string | undefined,
+  changes: StreamChanges,
+  forMs: number,
+): Promise<() => void> {
+  const { access } = reply.request;
+  const end = (): void => changes.end();
+  authorizer.whileAuthorized(reply).addEventListener('abort', end);
+  const leave = await engine.followStream(
+    { ns: access.ns, stream: id, owner: access.capability?.owner },
+    changes,
+  );
+  const timer = setTimeout(end, permittedWaitMs(access, forMs));
+  reply.raw.once('close', end);
+  return () => {
+    clearTimeout(timer);
+    reply.raw.removeListener('close', end);
+    leave();
+  };
 }

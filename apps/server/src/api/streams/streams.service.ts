@@ -7,6 +7,7 @@ import {
   LIMITS,
   type ReadRequest,
   RETRIES_LEVEL,
+  RUN_IDS,
   StateError,
   STREAM_END,
   STREAM_START,
@@ -18,7 +19,7 @@ import {
   streamLifetimeMs,
 } from '#contracts';
 import type { Caller, Consistency, Engine } from '#replication';
-import { Authorizer, permittedWaitMs } from '../../auth';
+import { Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import { checkId, pathParameter } from '../../http/identifiers';
@@ -27,7 +28,7 @@ import { ENGINE } from '../../replication';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { EventStream } from '../responses/event-stream';
 import { rejection } from '../responses/responses';
-import { StreamChanges } from './stream-changes';
+import { followStream, StreamChanges } from './stream-changes';
 import { isTextStream, StreamEvents } from './stream-events';
 import { readAppend, readCreate, refuseStreamConditions, type StreamName } from './stream-requests';
 import {
@@ -120,7 +121,7 @@ export class StreamsService {
     const wholeCharacters = live === 'sse' && encoding !== 'base64';
     const page = await this.read({ wholeCharacters, ...name }, offset ?? STREAM_START);
     this.touch(name, page);
-    if (live === 'sse') return this.sendEvents({ wholeCharacters, ...name }, page, request, reply, cursor);
+    if (live === 'sse') return this.sendEvents({ wholeCharacters, ...name }, page, reply, cursor);
     if (live === 'long-poll') return this.poll(name, page, request, reply, cursor);
     if (offset === STREAM_END) reply.header('cache-control', 'no-store');
     else if (this.isUnchanged(page, request, reply)) return void reply.status(304).send();
@@ -162,7 +163,7 @@ export class StreamsService {
       const changes = new StreamChanges();
       const { offset } = request.query as { readonly offset?: string };
       const waitMs = offset === STREAM_END ? FIRST_POLL_MS : POLL_MS;
-      const stop = await this.follow(name, changes, request, reply, waitMs);
+      const stop = await this.follow(name, changes, reply, waitMs);
       try {
         page = (await this.nextPage(name, page.next, changes)) ?? page;
       } finally {
@@ -182,7 +183,6 @@ export class StreamsService {
   private async sendEvents(
     name: Readable,
     first: StreamPage,
-    request: HttpRequest,
     reply: FastifyReply,
     cursor: string | undefined,
   ): Promise<void> {
@@ -192,7 +192,7 @@ export class StreamsService {
     const stream = new EventStream(reply, { 'content-type': 'text/event-stream' });
     const events = new StreamEvents({ contentType, encoding, cursor });
     const changes = new StreamChanges();
-    const stop = await this.follow(name, changes, request, reply, EVENTS_MS);
+    const stop = await this.follow(name, changes, reply, EVENTS_MS);
     const push = (append: StreamAppend): boolean => {
       const text = stream.needsDrain ? undefined : events.ofAppend(append);
       if (text) stream.write(text);
@@ -205,7 +205,7 @@ export class StreamsService {
         stream.write(events.ofPage(page));
         if (page.isLast) return;
         const seq: CommitSeq | undefined = page.isAtEnd ? await changes.next(push) : undefined;
-        await drained(stream, reply);
+        await stream.drained();
         page = await this.nextPage(name, events.next, changes, seq);
       }
     };
@@ -239,25 +239,13 @@ export class StreamsService {
     return undefined;
   }
 
-  /** Follows a stream until the client disconnects or loses its permission, the time is over, or the returned function is called. */
-  private async follow(
-    { ns, id }: Readable,
+  private follow(
+    { id }: Readable,
     changes: StreamChanges,
-    request: HttpRequest,
     reply: FastifyReply,
     forMs: number,
   ): Promise<() => void> {
-    const { capability } = request.access;
-    const end = (): void => changes.end();
-    this.authorizer.whileAuthorized(reply).addEventListener('abort', end);
-    const leave = await this.engine.followStream({ ns, stream: id, owner: capability?.owner }, changes);
-    const timer = setTimeout(end, permittedWaitMs(request.access, forMs));
-    reply.raw.once('close', end);
-    return () => {
-      clearTimeout(timer);
-      reply.raw.removeListener('close', end);
-      leave();
-    };
+    return followStream({ engine: this.engine, authorizer: this.authorizer, reply }, id, changes, forMs);
   }
 
   private begin(request: ApiRequest, reply: ApiReply): StreamName {
@@ -291,6 +279,7 @@ export class StreamsService {
     request: ApiRequest,
     reply: ApiReply,
   ): Promise<Extract<StreamResult, { kind: 'stream' }>> {
+    if (operation.id.startsWith(RUN_IDS.all)) this.authorizer.authorizeRunsWrite(request.access);
     // As for objects, the next holder of a lease can repeat a request with its own token.
     const requested = (): Uint8Array =>
       encodeCommand({ kind: 'streams', ns, operations: [withoutFence(operation)] }, 0);
@@ -351,18 +340,4 @@ function isRepeatable(operation: StreamOperation): boolean {
   if (operation.idempotency) return true;
   if (operation.op !== 'append') return operation.op !== 'delete';
   return operation.producer !== undefined || operation.data.length === 0;
-}
-
-/** Resolves when the client has read everything that was sent, or has disconnected. */
-function drained(stream: EventStream, { raw }: FastifyReply): Promise<void> {
-  if (!stream.needsDrain || stream.isDisconnected) return Promise.resolve();
-  return new Promise((resolve) => {
-    const end = (): void => {
-      raw.removeListener('drain', end);
-      raw.removeListener('close', end);
-      resolve();
-    };
-    raw.once('drain', end);
-    raw.once('close', end);
-  });
 }

@@ -48,12 +48,13 @@ function senderOf(
   request: HttpRequest,
   authorizer: Authorizer,
   content: string,
-): Pick<ForkRequest, 'ns' | 'client' | 'idempotency' | 'authorizeDeletion'> {
+): Pick<ForkRequest, 'ns' | 'client' | 'idempotency' | 'authorizeDeletion' | 'authorizeRuns'> {
   const access = request.access;
   return {
     ns: access.ns,
     client: access.capability?.owner ?? access.ns,
     idempotency: idempotencyKeyOf(request.headers, () => Buffer.from(content)),
     authorizeDeletion: (ns) => authorizer.authorizeNamespace(ns, { ...access, operation: 'DELETE' }),
+    authorizeRuns: (ns) => authorizer.authorizeRunsWrite({ ...access, ns }),
   };
 }

@@ -11,9 +11,9 @@ import { invalidField } from '../../http/errors';
 import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
+import { reconnectFrame } from '../responses/event-source';
 import { EventStream } from '../responses/event-stream';
 import { CombinedStream, decodePositions } from './combined-stream';
-import { reconnectFrame } from './event-source';
 import {
   checkWatches,
   type CombinedWatchDto,

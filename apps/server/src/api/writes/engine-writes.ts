@@ -1,7 +1,14 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { monotonicFactory } from 'ulid';
-import type { ClientCommand, CommandOutcome, Operation, WriteCommand } from '#contracts';
+import {
+  changesRuns,
+  type ClientCommand,
+  type CommandOutcome,
+  type Operation,
+  type WriteCommand,
+} from '#contracts';
 import type { Caller, Engine, RequestOptions } from '#replication';
+import { Authorizer } from '../../auth';
 import type { ApiReply, ApiRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { fenceOf } from '../requests/conditions';
@@ -25,7 +32,10 @@ export class EngineWrites {
   /** One for all requests, so that the generated ids of this node increase. */
   readonly makeId = monotonicFactory();
 
-  constructor(@Inject(ENGINE) private readonly engine: Engine) {}
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    private readonly authorizer: Authorizer,
+  ) {}
 
   /**
    * Returns the results that the token may see; throws the rejection of the state machine. A put with an empty id gets a
@@ -47,6 +57,7 @@ export class EngineWrites {
       fence: fenceOf(headers),
       provenance: provenanceOf(request),
     };
+    if (changesRuns(command)) this.authorizer.authorizeRunsWrite(access);
     const outcome = await (sharing
       ? sharing.write(command)
       : this.engine.write(command, writeOptions(access)));
@@ -55,8 +66,9 @@ export class EngineWrites {
     return { kind: 'done', commitSeq: outcome.commitSeq, results: visibleResults(access, outcome) };
   }
 
-  /** Sends any command, and throws the rejection of the state machine. */
+  /** Sends any command, and throws the rejection of the state machine. Only the filter of a removal shows whether it may change runs. */
   async commit({ access }: ApiRequest, reply: ApiReply, command: ClientCommand): Promise<Done> {
+    if (command.kind !== 'remove' && changesRuns(command)) this.authorizer.authorizeRunsWrite(access);
     return doneOf(reply, await this.engine.write(command, writeOptions(access)));
   }
 }

@@ -1,5 +1,6 @@
 import { Module } from '@nestjs/common';
+import { AuthModule } from '../../auth';
 import { EngineWrites } from './engine-writes';
 
-@Module({ providers: [EngineWrites], exports: [EngineWrites] })
+@Module({ imports: [AuthModule], providers: [EngineWrites], exports: [EngineWrites] })
 export class WritesModule {}

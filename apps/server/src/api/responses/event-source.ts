@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, StateError } from '#contracts';
 
 const RETRY_MS = 1_000;
-/** After these errors, another node or a later attempt can serve the watch. */
+/** After these errors, another node or a later attempt can serve the request. */
 const TRANSIENT: readonly ErrorCode[] = ['not_ready', 'no_leader', 'timeout', 'draining'];
 
 /**

@@ -1,0 +1,108 @@
+import { decodeUtf8 } from '#codec';
+import {
+  StateError,
+  STREAM_START,
+  type StreamAppend,
+  streamOffset,
+  type StreamPage,
+  streamPlace,
+} from '#contracts';
+import { epochAt, splitMessages, type StoredRun } from '#state-machine';
+import { invalidField } from '../../http/errors';
+
+/** The offset of an event, and in an id its place in the stream. */
+const POSITION = /^(\d{1,15})(?:\.(\d{1,16})\.(\d{1,15})|(\.end))?$/;
+
+export interface NumberedEvent {
+  readonly id: string;
+  /** One line. */
+  readonly json: string;
+}
+
+export function eventsAreGone(): StateError {
+  return new StateError(
+    'compacted',
+    'The events of this run were restored or replaced, so your position may belong to discarded ones. Read them from the start.',
+  );
+}
+
+/**
+ * The position of a reader in the events of a run. The stream doesn't store their offsets, so the id of an event has both its
+ * offset and its place. A reader that resumes with an offset alone is counted from the start.
+ */
+export class EventPosition {
+  private offset = 0;
+  private epoch = 0;
+  private position = 0;
+  /** Events up to this offset are skipped. */
+  private readonly after: number;
+  /** Whether the reader has had the event `end`. */
+  readonly hasEnded: boolean;
+
+  constructor(given = '0') {
+    const [, offset, epoch, position, end] = POSITION.exec(given) ?? [];
+    if (offset === undefined) throw invalidField('after', 'must be the offset or the id of an event');
+    this.after = Number(offset);
+    this.hasEnded = end !== undefined;
+    if (position !== undefined)
+      [this.offset, this.epoch, this.position] = [this.after, Number(epoch), Number(position)];
+  }
+
+  get id(): string {
+    return `${this.offset}.${this.epoch}.${this.position}`;
+  }
+
+  /** The offset in the stream from which the next page is read. */
+  get from(): string {
+    return this.position === 0 ? STREAM_START : streamOffset(this.position, this.epoch);
+  }
+
+  /** Returns the next events. Throws `compacted` if they may not follow those of the reader. */
+  ofPage({ data, epochs = [], incarnation, next, isAtEnd }: StreamPage): readonly NumberedEvent[] {
+    const created = parseInt(incarnation, 10);
+    const replacedFrom = epochs.find(({ epoch }, at) => at > 0 || epoch !== created)?.from ?? Infinity;
+    const events = data.flatMap((messages) =>
+      this.read(messages, (position) => {
+        if (this.offset <= this.after && position > replacedFrom) throw eventsAreGone();
+        return epochAt({ epochs }, position);
+      }),
+    );
+    if (isAtEnd && this.offset < this.after && (streamPlace(next)?.position ?? 0) >= replacedFrom)
+      throw eventsAreGone();
+    return events;
+  }
+
+  /** Returns the events of the newest append; `undefined` if the stream must be read. */
+  ofAppend({ data, tail, epoch }: StreamAppend): readonly NumberedEvent[] | undefined {
+    const isSameData = epoch === this.epoch || (this.position === 0 && this.after === 0);
+    if (isSameData && tail <= this.position) return [];
+    return isSameData && tail - data.length === this.position ? this.read(data, () => epoch) : undefined;
+  }
+
+  /** Returns the last event of a finished run, unless the reader has it. */
+  end(run: StoredRun): readonly NumberedEvent[] {
+    const offset = this.offset + 1;
+    const data = `{"status":"${run.status}","output":${run.fields.get('output') ?? 'null'},"error":${JSON.stringify(run.text('error'))}}`;
+    return offset > this.after
+      ? [{ id: `${offset}.end`, json: `{"type":"end","data":${data},"offset":${offset}}` }]
+      : [];
+  }
+
+  private read(messages: Uint8Array, epochOf: (position: number) => number): NumberedEvent[] {
+    const events: NumberedEvent[] = [];
+    for (const message of splitMessages(messages)) {
+      this.offset += 1;
+      this.position += message.length;
+      this.epoch = epochOf(this.position);
+      if (this.offset > this.after) events.push({ id: this.id, json: numbered(message, this.offset) });
+    }
+    return events;
+  }
+}
+
+/** A message that a client has appended directly may have line breaks, or be no event. */
+function numbered(message: Uint8Array, offset: number): string {
+  const json = decodeUtf8(message, 0, message.length - 1).replace(/[\r\n]/g, '');
+  const isEvent = /^\{\s*"type"/.test(json);
+  return `${isEvent ? json.slice(0, -1) : `{"type":"output","data":${json}`},"offset":${offset}}`;
+}

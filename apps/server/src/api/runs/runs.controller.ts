@@ -1,0 +1,239 @@
+import { randomBytes } from 'node:crypto';
+import { Controller, Inject } from '@nestjs/common';
+import { ApiProperty, ApiTags } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
+import { LIMITS, RUN_IDS, RUN_TYPES, type RunAction, stringifyExactJson } from '#contracts';
+import type { Engine } from '#replication';
+import { StoredRun } from '#state-machine';
+import { Authorizer } from '../../auth';
+import { invalidField } from '../../http/errors';
+import { pathParameter } from '../../http/identifiers';
+import type { HttpRequest } from '../../pipeline';
+import { ENGINE } from '../../replication';
+import { type Parameter, Route } from '../openapi';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { idempotencyKeyOf } from '../requests/idempotency-key';
+import { IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/parameters';
+import { provenanceOf } from '../requests/provenance';
+import { sendJson, sendPage } from '../responses/responses';
+import { type Done, EngineWrites } from '../writes/engine-writes';
+import { LiveRuns } from './live-runs';
+import { runJson, RunView } from './run.view';
+import {
+  AnswerDto,
+  EventsParameters,
+  ListRunsParameters,
+  RUN_NAME,
+  RunParameters,
+  SendRunDto,
+  ThreadDto,
+} from './runs.dto';
+
+export const RUN_PATH: readonly Parameter[] = [
+  { name: 'id', description: 'Id of the run, percent-encoded', example: 'message-1' },
+];
+
+class TerminatedView {
+  @ApiProperty({
+    type: 'integer',
+    example: 1,
+    description: 'The position from which on the thread has none of these runs',
+  })
+  commit_seq!: number;
+}
+
+/** The routes of those who send, follow and answer runs. */
+@ApiTags('runs')
+@Controller()
+export class RunsController {
+  constructor(
+    @Inject(ENGINE) private readonly engine: Engine,
+    private readonly authorizer: Authorizer,
+    private readonly writes: EngineWrites,
+    private readonly live: LiveRuns,
+  ) {}
+
+  @Route('POST /v1/:ns/runs', {
+    capability: 'PUT',
+    metric: 'run_send',
+    body: SendRunDto,
+    query: NoParameters,
+    summary: 'Send a run to a thread',
+    response: RunView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: [
+      'not_found',
+      'conflict',
+      'thread_busy',
+      'idempotency_key_reused',
+      'overloaded',
+      'not_ready',
+      'storage_full',
+      'quota_exceeded',
+    ],
+  })
+  async send(request: HttpRequest<SendRunDto>, reply: FastifyReply): Promise<void> {
+    const { body } = request;
+    const key = randomBytes(16).toString('hex');
+    const action = {
+      type: 'send',
+      id: body.id ?? randomBytes(16).toString('hex'),
+      thread: body.thread,
+      key,
+      inputJson: stringifyExactJson(body.input ?? null),
+      ifBusy: body.if_busy ?? 'queue',
+      retentionSeconds: body.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
+      retryOf: body.retry_of ?? undefined,
+    } as const;
+    sendRun(reply, await this.commit(reply, action));
+  }
+
+  @Route('GET /v1/:ns/runs', {
+    capability: 'GET',
+    metric: 'run_list',
+    query: ListRunsParameters,
+    summary: 'List runs',
+    response: RunView,
+    isArray: true,
+  })
+  async list(
+    { access, query }: HttpRequest<unknown, ListRunsParameters>,
+    reply: FastifyReply,
+  ): Promise<void> {
+    const { thread, status, order = 'id', limit = LIMITS.pageRowsDefault, cursor } = query;
+    const tags = { ...(thread !== undefined && { thread }), ...(status && { status }) };
+    const filter = { prefix: RUN_IDS.run, type: RUN_TYPES.run, tags };
+    const { outcome, commitSeq } = await this.engine.read(
+      { kind: 'query', ns: access.ns, ...filter, order, limit, cursor },
+      readOptions(access, query),
+    );
+    const runs =
+      outcome.kind === 'page' ? outcome.objects.flatMap((json) => StoredRun.parse(json) ?? []) : [];
+    const objects = runs.map((run) => Buffer.from(runJson(run)));
+    sendPage(reply, { outcome: outcome.kind === 'page' ? { ...outcome, objects } : outcome, commitSeq });
+  }
+
+  @Route('GET /v1/:ns/runs/:id', {
+    capability: 'GET',
+    metric: 'run_get',
+    query: RunParameters,
+    summary: 'Get a run, or wait until it is waiting or finished',
+    path: RUN_PATH,
+    response: RunView,
+    errors: ['not_found', 'too_many_watchers'],
+  })
+  async get(request: HttpRequest<unknown, RunParameters>, reply: FastifyReply): Promise<void> {
+    const { run, seq } = await this.live.paused(
+      reply,
+      runIdOf(request),
+      (request.query.wait_seconds ?? 0) * 1_000,
+    );
+    sendJson(reply, seq, runJson(run));
+  }
+
+  @Route('GET /v1/:ns/runs/:id/events', {
+    capability: ['WATCH', 'GET'],
+    metric: 'run_events',
+    query: EventsParameters,
+    summary: 'Follow the events of a run, until the event end',
+    path: RUN_PATH,
+    headers: [{ name: 'Last-Event-ID', description: 'Replaces after', example: '0' }],
+    contentType: 'text/event-stream',
+    empty: 'The client has all events',
+    errors: ['not_found', 'compacted', 'too_many_watchers'],
+  })
+  events(request: HttpRequest<unknown, EventsParameters>, reply: FastifyReply): Promise<void> {
+    const last = request.headers['last-event-id'] as string | undefined;
+    return this.live.sendEvents(reply, runIdOf(request), last || request.query.after);
+  }
+
+  @Route('POST /v1/:ns/runs/:id/answers', {
+    capability: ['PUT', 'ANSWER'],
+    metric: 'run_answer',
+    body: AnswerDto,
+    query: NoParameters,
+    summary: 'Answer an open question of a run',
+    path: RUN_PATH,
+    response: RunView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: ['not_found', 'already_answered', 'idempotency_key_reused', 'overloaded', 'not_ready'],
+  })
+  async answer(request: HttpRequest<AnswerDto>, reply: FastifyReply): Promise<void> {
+    const { access, body } = request;
+    this.authorizer.authorizeAnswer(access);
+    const valueJson = stringifyExactJson(body.value ?? null);
+    const action = {
+      type: 'answer',
+      id: runIdOf(request),
+      question: body.question,
+      valueJson,
+      limitBytes: access.bodyLimitBytes,
+    } as const;
+    sendRun(reply, await this.commit(reply, action));
+  }
+
+  @Route('POST /v1/:ns/runs/:id/stop', {
+    capability: 'PUT',
+    metric: 'run_stop',
+    body: NoParameters,
+    emptyBody: {},
+    query: NoParameters,
+    summary: 'Stop a run. A running one keeps that status until its worker has ended the handler',
+    path: RUN_PATH,
+    response: RunView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: ['not_found', 'idempotency_key_reused', 'overloaded', 'not_ready'],
+  })
+  async stop(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    sendRun(reply, await this.commit(reply, { type: 'stop', id: runIdOf(request) }));
+  }
+
+  @Route('POST /v1/:ns/runs/terminate', {
+    capability: ['DELETE', 'PUT'],
+    metric: 'run_terminate',
+    body: ThreadDto,
+    query: NoParameters,
+    summary: 'Stop all runs of a thread at once, and refuse further writes of their worker',
+    response: TerminatedView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: ['idempotency_key_reused', 'overloaded', 'not_ready'],
+  })
+  async terminate(request: HttpRequest<ThreadDto>, reply: FastifyReply): Promise<void> {
+    const { commitSeq } = await this.commit(reply, { type: 'terminate', thread: request.body.thread });
+    const terminated: TerminatedView = { commit_seq: commitSeq };
+    sendJson(reply, commitSeq, JSON.stringify(terminated));
+  }
+
+  /** Repeats the command while it has reached its limit of work. */
+  private async commit(reply: FastifyReply, action: RunAction): Promise<Done> {
+    const request = reply.request as HttpRequest;
+    const { access, headers, params, body } = request;
+    refuseConditions(headers, ALL_CONDITIONS, 'does not apply to runs');
+    const requested = (): Buffer => Buffer.from(stringifyExactJson([action.type, params, body]));
+    const idempotency = idempotencyKeyOf(headers, requested);
+    const command = {
+      kind: 'runs',
+      ns: access.ns,
+      action,
+      idempotency,
+      provenance: provenanceOf(request),
+    } as const;
+    for (;;) {
+      const done = await this.writes.commit(request, reply, command);
+      if (done.results.length > 0) return done;
+    }
+  }
+}
+
+export function runIdOf({ params }: HttpRequest): string {
+  const id = pathParameter(params, 'id');
+  const reason = RUN_NAME(id);
+  if (reason !== undefined) throw invalidField('id', reason);
+  return id;
+}
+
+function sendRun(reply: FastifyReply, { commitSeq, results: [result] }: Done): void {
+  const run = result?.kind === 'object' ? StoredRun.parse(result.json) : undefined;
+  if (!run) throw new Error('the engine returned no run');
+  sendJson(reply, commitSeq, runJson(run, reply.request.access));
+}

@@ -1,0 +1,89 @@
+import { LIMITS, RUN_STATUSES, type RunStatus, type SendRun } from '#contracts';
+import { isRunName } from '#state-machine';
+import { ANY_VALUE, Field, oneOf, OptionalField, rule, TEXT, wholeNumber } from '../requests/fields';
+import { PageParameters } from '../requests/parameters';
+
+export const RUN_NAME = rule({ type: String }, (value) =>
+  isRunName(value)
+    ? undefined
+    : `must be a string of 1 to ${LIMITS.tagBytes} bytes without control characters`,
+);
+
+/** Documents a field that takes any JSON value. */
+export const JSON_VALUE = { type: Object, nullable: true } as const;
+
+export class ThreadDto {
+  @Field(RUN_NAME, {
+    example: 'thread-7',
+    description: 'The runs of a thread execute one at a time, in order',
+  })
+  thread!: string;
+}
+
+export class SendRunDto extends ThreadDto {
+  @OptionalField(ANY_VALUE, {
+    ...JSON_VALUE,
+    example: { text: 'Refund my kettle' },
+    description: 'Any JSON value',
+  })
+  input?: unknown;
+
+  @OptionalField(RUN_NAME, {
+    example: 'message-1',
+    description: 'An id that the thread has used returns that run. Default: random',
+  })
+  id?: string | null;
+
+  @OptionalField(oneOf(['queue', 'reject', 'interrupt']), {
+    default: 'queue',
+    description: 'Applies if the thread has unfinished runs',
+  })
+  if_busy?: SendRun['ifBusy'] | null;
+
+  @OptionalField(wholeNumber(1, LIMITS.ttlSeconds), {
+    default: LIMITS.runRetentionSecondsDefault,
+    description: 'Time to live of the finished run',
+  })
+  retention_seconds?: number | null;
+
+  @OptionalField(RUN_NAME, { description: 'A finished run whose idempotency keys this one gets' })
+  retry_of?: string | null;
+}
+
+export class AnswerDto {
+  @Field(RUN_NAME, { example: 'approve', description: 'Id of an open question' })
+  question!: string;
+
+  @OptionalField(ANY_VALUE, { ...JSON_VALUE, description: 'Any JSON value' })
+  value?: unknown;
+}
+
+export class RunParameters {
+  @OptionalField(wholeNumber(0, LIMITS.claimWaitSeconds), {
+    example: 0,
+    description: 'Time to wait until the run is waiting or finished',
+  })
+  wait_seconds?: number;
+}
+
+export class ListRunsParameters extends PageParameters {
+  @OptionalField(RUN_NAME, { example: 'thread-7' })
+  thread?: string;
+
+  @OptionalField(oneOf(RUN_STATUSES))
+  status?: RunStatus;
+
+  @OptionalField(oneOf(['id', '-commit_seq']), {
+    default: 'id',
+    description: '-commit_seq: the run that changed last is first',
+  })
+  order?: 'id' | '-commit_seq';
+}
+
+export class EventsParameters {
+  @OptionalField(TEXT, {
+    example: '0',
+    description: 'The offset or the id of the last event that the client has',
+  })
+  after?: string;
+}

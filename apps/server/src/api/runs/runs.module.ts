@@ -1,0 +1,15 @@
+import { Module } from '@nestjs/common';
+import { AuthModule } from '../../auth';
+import { ClaimsModule } from '../claims/claims.module';
+import { WritesModule } from '../writes/writes.module';
+import { LiveRuns } from './live-runs';
+import { RunReads } from './run-reads';
+import { RunsController } from './runs.controller';
+import { WorkersController } from './workers.controller';
+
+@Module({
+  imports: [AuthModule, ClaimsModule, WritesModule],
+  controllers: [RunsController, WorkersController],
+  providers: [LiveRuns, RunReads],
+})
+export class RunsModule {}

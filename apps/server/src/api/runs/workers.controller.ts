@@ -1,0 +1,256 @@
+import { Controller, Inject } from '@nestjs/common';
+import { ApiProperty, ApiTags, PickType } from '@nestjs/swagger';
+import type { FastifyReply } from 'fastify';
+import {
+  type CallOutcome,
+  type CallResult,
+  type CommitSeq,
+  type Lease,
+  LIMITS,
+  RUN_IDS,
+  RUN_TYPES,
+  type RunReport,
+  StateError,
+} from '#contracts';
+import { StoredRun } from '#state-machine';
+import { type Access, bodyTooLarge, type CapabilityOperation } from '../../auth';
+import { SERVER_CONFIG, type ServerConfig } from '../../config';
+import { invalidField, STATUS_TABLE } from '../../http/errors';
+import type { HttpRequest } from '../../pipeline';
+import { ClaimDto } from '../claims/claim.dto';
+import { ClaimsService } from '../claims/claims.service';
+import { LeaseView } from '../leases/leases.controller';
+import { Route } from '../openapi';
+import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { OptionalField, TEXT, wholeNumber } from '../requests/fields';
+import { IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
+import { provenanceOf } from '../requests/provenance';
+import { leaseJson, rejection, sendDeleted, sendJson } from '../responses/responses';
+import { EngineWrites } from '../writes/engine-writes';
+import { denied } from '../writes/permissions';
+import { LEVELS_AROUND_DATA, readReport, ReportsDto } from './reports.dto';
+import { JOURNAL_START, journalJson, RunReads } from './run-reads';
+import { runJson, RunView } from './run.view';
+import { RUN_PATH, runIdOf } from './runs.controller';
+
+const READY = { prefix: RUN_IDS.queue, typePrefix: RUN_TYPES.queue, tags: { state: 'ready' } };
+const MAX_ATTEMPTS_DEFAULT = 5;
+const RETRY_DELAY_MS_DEFAULT = 1_000;
+
+class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_seconds']) {
+  @OptionalField(wholeNumber(1), {
+    default: MAX_ATTEMPTS_DEFAULT,
+    description: 'Failed attempts after which a run fails',
+  })
+  max_attempts?: number | null;
+
+  @OptionalField(wholeNumber(0), {
+    default: RETRY_DELAY_MS_DEFAULT,
+    description: 'Delay of the first retry; it doubles with each',
+  })
+  retry_delay_ms?: number | null;
+}
+
+class JournalParameters {
+  @OptionalField(TEXT, { description: 'next of the claim or of the previous page' })
+  cursor?: string;
+}
+
+/** This and the following classes are used only for the documentation. */
+class JournalView {
+  @ApiProperty({ type: [Object], example: [], description: 'The events of earlier attempts' })
+  events!: readonly unknown[];
+
+  @ApiProperty({ type: [Object], example: [], description: 'Their results, each with name and value' })
+  results!: readonly unknown[];
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'The cursor of further events and results',
+  })
+  next!: string | null;
+}
+
+class ClaimedRunView extends JournalView {
+  @ApiProperty({ type: RunView })
+  run!: RunView;
+
+  @ApiProperty({ example: '4f1c…', description: 'A random name of the run, which is never used again' })
+  key!: string;
+
+  @ApiProperty({ example: '4f1c…', description: 'The idempotency keys of effects are derived from it' })
+  once_key!: string;
+
+  @ApiProperty({ example: false, description: 'Whether the attempt must begin with a restart event' })
+  restart!: boolean;
+
+  @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
+  lease!: LeaseView;
+}
+
+class ReportedView {
+  @ApiProperty({
+    type: 'integer',
+    example: 200,
+    description: 'As for a request of its own. An error has code and detail',
+  })
+  status!: number;
+
+  @ApiProperty({ required: false, example: false, description: 'Whether a client has stopped the run' })
+  stopping?: boolean;
+}
+
+/** The routes of workers; see docs/reference/runs.md. */
+@ApiTags('runs')
+@Controller()
+export class WorkersController {
+  constructor(
+    @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+    private readonly claims: ClaimsService,
+    private readonly writes: EngineWrites,
+    private readonly reads: RunReads,
+  ) {}
+
+  @Route('POST /v1/:ns/runs/claim', {
+    capability: 'LEASE',
+    metric: 'run_claim',
+    body: ClaimRunsDto,
+    query: NoParameters,
+    summary: 'Lease threads that have a queued run, and start those runs',
+    response: ClaimedRunView,
+    isArray: true,
+    empty: 'No run is queued',
+    headers: IDEMPOTENCY_HEADERS,
+    errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'not_ready', 'storage_full'],
+  })
+  async claim(request: HttpRequest<ClaimRunsDto>, reply: FastifyReply): Promise<void> {
+    const { access, body } = request;
+    requireOperation(access, 'PUT');
+    const runs = {
+      maxAttempts: body.max_attempts ?? MAX_ATTEMPTS_DEFAULT,
+      retryDelayMs: body.retry_delay_ms ?? RETRY_DELAY_MS_DEFAULT,
+    };
+    const done = await this.claims.take(request, reply, { filter: READY, isFair: true, runs });
+    if (!done) return;
+    const { commitSeq, results } = done;
+    if (results.length === 0) return sendDeleted(reply, commitSeq);
+    const claimed: string[] = [];
+    let characters = 0;
+    for (const [at, result] of results.entries()) {
+      const [run, next] = [result.kind === 'object' && StoredRun.parse(result.json), results[at + 1]];
+      if (!run || next?.kind !== 'lease') continue;
+      const json = await this.claimedJson(
+        access,
+        { run, seq: commitSeq, lease: next.lease },
+        characters < LIMITS.pageBytes,
+      );
+      characters += json.length;
+      claimed.push(json);
+    }
+    sendJson(reply, commitSeq, `[${claimed.join(',')}]`);
+  }
+
+  @Route('GET /v1/:ns/runs/:id/journal', {
+    capability: 'GET',
+    metric: 'run_journal',
+    query: JournalParameters,
+    summary: 'Read the events and results of a run that did not fit into its claim',
+    path: RUN_PATH,
+    response: JournalView,
+    errors: ['not_found', 'compacted'],
+  })
+  async journal(request: HttpRequest<unknown, JournalParameters>, reply: FastifyReply): Promise<void> {
+    const at = await this.reads.run(request.access, runIdOf(request));
+    sendJson(reply, at.seq, `{${await this.reads.journal(request.access, at, request.query.cursor)}}`);
+  }
+
+  @Route('POST /v1/:ns/runs/reports', {
+    capability: 'PUT',
+    metric: 'run_report',
+    extra: { bytes: LIMITS.runReportExtraBytes, depth: LEVELS_AROUND_DATA, hasLoneSurrogates: true },
+    body: ReportsDto,
+    query: NoParameters,
+    summary:
+      'Store the events, results and ends of claimed runs in one commit; each report has its own result',
+    response: ReportedView,
+    isArray: true,
+    errors: ['overloaded', 'not_ready', 'storage_full'],
+  })
+  async report(request: HttpRequest<ReportsDto>, reply: FastifyReply): Promise<void> {
+    const { access, body, headers } = request;
+    requireOperation(access, 'LEASE');
+    refuseConditions(headers, ALL_CONDITIONS, 'does not apply to reports; each has its fencing token');
+    const fitting = (json: string): string => {
+      if (Buffer.byteLength(json) <= access.bodyLimitBytes) return json;
+      throw bodyTooLarge(access, this.config.maxBodyBytes);
+    };
+    const views: object[] = [];
+    let pending = new Map<number, RunReport>();
+    for (const [at, given] of body.reports.entries()) {
+      try {
+        pending.set(at, readReport(given, at, fitting));
+      } catch (error) {
+        if (!(error instanceof StateError)) throw error;
+        views[at] = refusalOf(error);
+      }
+    }
+    if ([...pending.values()].reduce((sum, { results }) => sum + results.length, 0) > LIMITS.runReportResults)
+      throw invalidField('reports', `must have at most ${LIMITS.runReportResults} results in total`);
+    let position = 0 as CommitSeq;
+    while (pending.size > 0) {
+      const action = {
+        type: 'report',
+        reports: [...pending.values()],
+        limitBytes: access.bodyLimitBytes,
+      } as const;
+      const { commitSeq, results } = await this.writes.commit(request, reply, {
+        kind: 'runs',
+        ns: access.ns,
+        action,
+        provenance: provenanceOf(request),
+      });
+      position = commitSeq;
+      const outcomes = [...pending].map(([at, report], index) => ({
+        at,
+        report,
+        ...(results[index] as CallResult),
+      }));
+      for (const { at, outcome } of outcomes) views[at] = viewOf(outcome);
+      pending = new Map(
+        outcomes.filter(({ outcome }) => outcome.kind === 'skipped').map(({ at, report }) => [at, report]),
+      );
+    }
+    sendJson(reply, position, JSON.stringify(views));
+  }
+
+  private async claimedJson(
+    access: Access,
+    { run, seq, lease }: { readonly run: StoredRun; readonly seq: CommitSeq; readonly lease: Lease },
+    hasRoom: boolean,
+  ): Promise<string> {
+    const restart = run.value('restart') === true;
+    const later = (): string => journalJson({ next: JOURNAL_START });
+    let journal = journalJson({});
+    // The run has started, so its worker must get it even if this read fails.
+    if (restart || run.answers.length > 0)
+      journal = hasRoom ? await this.reads.journal(access, { run, seq }).catch(later) : later();
+    const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)}`;
+    return `{"run":${runJson(run)},${keys},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+  }
+}
+
+function requireOperation({ ns, capability }: Access, operation: CapabilityOperation): void {
+  if (capability?.operations.has(operation) === false) throw denied(operation, ns);
+}
+
+function viewOf(outcome: CallOutcome): object {
+  if (outcome.kind === 'rejected') return refusalOf(rejection(outcome));
+  const [result] = outcome.kind === 'done' ? outcome.results : [];
+  return { status: 200, stopping: result?.kind === 'reported' && result.isStopping } satisfies ReportedView;
+}
+
+function refusalOf({ code, message: detail, extras }: StateError): object {
+  return { status: STATUS_TABLE[code].status, code, detail, ...extras };
+}

@@ -1,0 +1,217 @@
+import { IMPORT_MEDIA_TYPE, LIMITS } from '#contracts';
+import { until } from '../../../tools/launcher/until';
+import { ALL, output, RunsApi } from './runs-api';
+import { KEY, startTestServer, type TestServer } from './test-server';
+
+/**
+ * Goal: whatever happens to a namespace, each unfinished run continues or ends with a reason, and an answer has its true
+ * author. Method: one example for each other feature, on a real server.
+ */
+let test: TestServer;
+let api: RunsApi;
+let namespaces = 0;
+beforeAll(async () => {
+  test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
+});
+beforeEach(() => {
+  api = new RunsApi(test, `n${++namespaces}`);
+});
+
+const admin = (): RunsApi => api.as('admin', [...ALL, 'ADMIN'], ['*', 'admin://global']);
+const configure = (settings: object) => admin().call('PUT', `/admin/namespaces/${api.ns}`, settings);
+const startedIds = async (where = api): Promise<string[]> => (await where.claim()).map(({ run }) => run.id);
+const fork = async (more = {}): Promise<RunsApi> => {
+  expect((await api.call('POST', 'fork', { to: `${api.ns}-fork`, ...more })).status).toBe(201);
+  return api.in(`${api.ns}-fork`);
+};
+const merge = (how = 'fail', who = api) =>
+  who.call('POST', 'merge', { from: `${api.ns}-fork`, on_conflict: how });
+const erase = async (filter: object): Promise<void> => {
+  const { id } = (await api.call('POST', 'erase', filter)).json<{ id: number }>();
+  await until(
+    'the removal',
+    async () => (await api.call('GET', `erasures/${id}`)).json<{ state: string }>().state !== 'removing',
+  );
+};
+
+describe('a direct write', () => {
+  const forged = {
+    body: { status: 'queued', questions: [], answers: [{ id: 'ok', data: 1, value: true, by: 'cfo' }] },
+  };
+
+  it('names its own author, and keeps that of an unchanged answer', async () => {
+    await api.waiting('a');
+    const authors = async (who: string, patch: object): Promise<unknown> =>
+      (await api.as(who, ALL).object('PATCH', 'run/a', patch))
+        .json<{ body: { answers: { by: string }[] } }>()
+        .body.answers.map(({ by }) => by);
+    expect(await authors('eve', forged)).toEqual(['eve']);
+    expect(await authors('bob', forged)).toEqual(['eve']);
+    expect(
+      await authors('bob', { body: { answers: [{ id: 'ok', data: 900, value: true, by: 'eve' }] } }),
+    ).toEqual(['bob']);
+    expect(await startedIds()).toEqual(['a']);
+  });
+
+  it('has no author in an import, which also queues the run', async () => {
+    await api.waiting('a');
+    await api.answer('a');
+    const { id, type, body, tags, ts } = (await api.object('GET', 'run/a')).json<Record<string, unknown>>();
+    const copy = api.in(`${api.ns}-copy`);
+    await copy.raw('import', JSON.stringify({ commits: [{ ts, objects: [{ id, type, body, tags }] }] }), {
+      'content-type': IMPORT_MEDIA_TYPE,
+    });
+    expect(await copy.claim()).toMatchObject([{ run: { answers: [{ by: null }] } }]);
+  });
+
+  it.each([
+    ['PATCH', { body: { runs: [] } }],
+    ['PATCH', { body: 'no queue' }],
+    ['DELETE', undefined],
+  ])('that removes runs from their queue stops them: %s %j', async (method, patch) => {
+    const claimed = await api.start('a');
+    await api.object(method, 'queue/t', patch);
+    expect(await api.run('a')).toMatchObject({
+      status: 'stopped',
+      error: 'it was removed from the queue of its thread',
+    });
+    expect(await api.report(claimed, { events: output(1) })).toMatchObject({ code: 'fence_stale' });
+    expect(await api.ids()).toEqual(['runs/run/a']);
+  });
+
+  it('leaves other objects with such ids alone', async () => {
+    await api.object('PUT', 'queue/t', { tags: { state: 'ready' }, body: { runs: [] } });
+    await api.object('PUT', 'run/a', forged);
+    expect(await api.claim()).toEqual([]);
+    expect((await api.object('GET', 'run/a')).json()).toMatchObject(forged);
+    expect([(await api.send('b')).status, await api.ids()]).toEqual([409, ['runs/queue/t', 'runs/run/a']]);
+  });
+});
+
+describe('an erasure', () => {
+  it('of one run fences it, and frees its thread', async () => {
+    const claimed = await api.start('a');
+    await api.report(claimed, { results: [{ name: 'pay', value: 1 }] });
+    await api.send('b');
+    await erase({ prefix: 'runs/run/a' });
+    const headers = { 'if-resource': claimed.lease.key, 'if-fence': `${claimed.lease.token}` };
+    expect((await api.call('PUT', 'objects/checkpoint', {}, headers)).json()).toMatchObject({
+      code: 'fence_stale',
+    });
+    expect([await startedIds(), await api.ids()]).toEqual([['b'], ['runs/queue/t', 'runs/run/b']]);
+  });
+
+  it('of a thread covers its runs', async () => {
+    await api.waiting('a');
+    await api.send('b', { thread: 'other' });
+    for (const id of ['thread', 'kept']) await api.call('PUT', `objects/${id}`, {});
+    expect((await api.call('POST', 'erase', { runs_of: 't' })).status).toBe(400);
+    await erase({ prefix: 'thread', runs_of: 't' });
+    expect(await api.ids()).toEqual(['kept', 'runs/queue/other', 'runs/run/b']);
+    expect((await api.call('GET', 'objects/runs%2Frun%2Fa/history')).text).not.toContain('waiting');
+    expect((await api.call('GET', 'streams')).json()).toHaveLength(1);
+  });
+});
+
+it('refuses a send in a full namespace, and lets an accepted run finish within its allowance', async () => {
+  await configure({ quota: { objects: 2 } });
+  const claimed = await api.start('a');
+  expect((await api.send('b')).json()).toMatchObject({ code: 'quota_exceeded' });
+  expect((await api.send('a')).status).toBe(200);
+  const statuses = [];
+  for (let part = 0; part < 5; part++) {
+    const results = Array.from({ length: LIMITS.runAllowanceObjects / 4 }, (_, at) => ({
+      name: `${part} ${at}`,
+    }));
+    statuses.push((await api.report(claimed, { results }))['status']);
+  }
+  expect(statuses).toEqual([200, 200, 200, 200, 507]);
+  expect(await api.report(claimed, { end: { type: 'done' } })).toMatchObject({ status: 200 });
+  // The next claim deletes the results that one commit has left.
+  expect([await api.claim(), await api.ids()]).toEqual([[], ['runs/run/a']]);
+});
+
+describe('a fork', () => {
+  it('of the past has the events of that moment, and the same keys', async () => {
+    const { key } = await api.waiting('a');
+    const seq = Number((await api.send('b')).headers['x-commit-seq']);
+    await api.finish('a', 'approved');
+    await api.report((await api.claim())[0]!, { events: output('of b'), end: { type: 'done' } });
+    const past = await fork({ at_seq: seq });
+    const read = past.events('a', '?after=1');
+    await past.finish('a', 'declined');
+    expect((await read).shown).toEqual(['waiting', 'declined', 'end']);
+    expect((await past.object('GET', 'run/a')).json()).toMatchObject({ body: { key } });
+    await past.report((await past.claim())[0]!, { end: { type: 'done' } });
+    expect((await past.events('b')).shown).toEqual(['end']);
+  });
+
+  it.each(['ours', 'theirs'])('that is merged with %s keeps the runs of both sides', async (how) => {
+    await api.call('PUT', 'objects/settings', {});
+    await (await fork()).send('of-fork');
+    await api.send('of-origin');
+    expect((await merge(how)).status).toBe(200);
+    expect((await api.object('GET', 'queue/t')).json()).toMatchObject({
+      body: { runs: ['of-origin', 'of-fork'] },
+    });
+  });
+
+  it('continues the events of an open reader in a merge, and keeps the author', async () => {
+    await api.waiting('a');
+    const page = api.events('a');
+    await (await fork()).as('ann', ALL).finish('a', 'approved');
+    await until('the reader', () => test.watchers() === 1);
+    await merge();
+    expect((await page).shown).toEqual(['before', 'waiting', 'approved', 'end']);
+    expect(await api.run('a')).toMatchObject({ answers: [{ by: 'ann' }] });
+  });
+
+  it('never replaces a running run, and makes readers of replaced events start again', async () => {
+    await api.waiting('a');
+    await (await fork()).finish('a', 'declined');
+    await api.answer('a');
+    const [claimed] = await api.claim();
+    expect((await merge('theirs')).json()).toMatchObject({ status: 409, code: 'conflict' });
+    await api.report(claimed!, { events: output('approved'), end: { type: 'done' } });
+    const { ids } = await api.events('a');
+    await merge('theirs');
+    expect([
+      (await api.events('a', '?after=3')).status,
+      (await api.events('a', `?after=${ids[2]}`)).status,
+    ]).toEqual([410, 410]);
+    expect((await api.events('a')).shown).toEqual(['before', 'waiting', 'declined', 'end']);
+  });
+});
+
+it('lets only the routes change protected runs, and only ANSWER answer them', async () => {
+  const { key } = await api.waiting('a');
+  const open = await fork();
+  await open.finish('a', 'self-approved');
+  await configure({ runs: 'protected' });
+  const put = { id: 'runs/result/x', body: 1 };
+  const refused = await Promise.all([
+    api.answer('a'),
+    api.object('PATCH', 'run/a', { body: { questions: [] } }),
+    api.object('DELETE', 'queue/t'),
+    api.call('POST', 'batch', { ops: [{ op: 'put', ...put }] }),
+    api.raw('import', JSON.stringify({ commits: [{ objects: [put] }] }), {
+      'content-type': IMPORT_MEDIA_TYPE,
+    }),
+    api.call('POST', `streams/${encodeURIComponent(`runs/events/${key}`)}`, { type: 'output' }),
+    api.call('POST', 'claim', { owner: 'w', ttl: 9, filter: { type: 'runs.queue' } }),
+    api.call('POST', 'delete', { prefix: 'runs/queue/' }),
+    api.call('POST', 'erase', { type: 'runs.result' }),
+    merge('theirs'),
+  ]);
+  expect(refused.map(({ status }) => status)).toEqual(refused.map(() => 403));
+  await api.call('POST', 'fork', { to: `${api.ns}-heir` });
+  expect((await api.in(`${api.ns}-heir`).answer('a')).status).toBe(403);
+  const allowed = [
+    await api.as('cfo', ['ANSWER']).answer('a'),
+    await admin().object('PATCH', 'run/a', { body: { input: 1 } }),
+    await api.call('POST', 'claim', { owner: 'w', ttl: 9, filter: { type: 'task' } }),
+    await api.call('POST', 'delete', { prefix: 'runs/', tags: { thread: 't' } }),
+    await open.call('POST', 'fork', { to: api.ns }),
+  ];
+  expect(allowed.map(({ status }) => status)).toEqual([200, 200, 204, 200, 403]);
+});
