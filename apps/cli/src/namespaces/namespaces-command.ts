@@ -133,6 +133,10 @@ function setCommand(terminal: Terminal): Command {
     .option('--regions <list>', 'pin the namespace to these regions, comma-separated (default: any region)')
     .option('--home-region <region>', 'region that leads the namespace (default: follow the callers)')
     .option('--reads <mode>', 'quorum (default), or lease: no round trip, but relies on clocks')
+    .option(
+      '--runs <mode>',
+      'open (default), or protected: only their routes change runs, and answers need ANSWER',
+    )
     .option('--replicas <number>', 'number of voting replicas (default: DEFAULT_REPLICAS of the cluster)')
     .option('--read-replicas <list>', 'additional read-only replicas: region=number, comma-separated')
     .option('--max-qps <number>', 'maximum requests per second and node')
@@ -179,6 +183,7 @@ interface SettingOptions {
   readonly regions?: string;
   readonly homeRegion?: string;
   readonly reads?: string;
+  readonly runs?: string;
   readonly replicas?: string;
   readonly readReplicas?: string;
   readonly maxQps?: string;
@@ -204,6 +209,7 @@ function settingsOf(options: SettingOptions): object {
     ...(options.regions !== undefined && { regions: listOf(options.regions) }),
     home_region: options.homeRegion,
     reads: options.reads,
+    runs: options.runs,
     ...number('replicas', options.replicas),
     ...(options.readReplicas !== undefined && { read_replicas: readReplicasOf(options.readReplicas) }),
     ...number('max_qps', options.maxQps),
@@ -272,6 +278,7 @@ interface Namespace {
   readonly regions: readonly string[] | null;
   readonly home_region?: string;
   readonly reads?: string;
+  readonly runs?: string;
   readonly replicas: number;
   readonly read_replicas: Readonly<Record<string, number>>;
   readonly max_qps: number | null;
@@ -333,6 +340,7 @@ function limitsOf(one: Namespace): string {
     ),
     ['audit', one.audit ?? null],
     ['reads', one.reads ?? null],
+    ['runs', one.runs ?? null],
     ['history', seconds === null ? null : describeSeconds(seconds).replaceAll(' ', '')],
     ['history-bytes', size(one.history_retention_bytes)],
     ['commits', one.history_retention_commits],

@@ -1,5 +1,13 @@
 import { type Client, type Namespace, type PutObject, type Stream, stringifyJson } from '#client';
-import { InputError, JsonNumber, LIMITS, readTime } from '#contracts';
+import {
+  InputError,
+  JsonNumber,
+  LIMITS,
+  readTime,
+  RUN_IDS,
+  RUN_TYPES,
+  UNFINISHED_STATUSES,
+} from '#contracts';
 import { ExportedCommits, type Fields, isRefusal, REQUEST_CHARACTERS } from './exported-commits';
 import type { Progress } from './progress';
 import type { FileRecord } from './records';
@@ -26,6 +34,8 @@ export class Importer {
   private readonly commits: ExportedCommits;
   private readonly batch = new Map<string, { readonly object: PutObject; readonly line: number }>();
   private batchCharacters = 0;
+  /** Stored last, because a worker would start them before their events and results are there. */
+  private readonly unfinishedRuns: Parameters<ExportedCommits['add']>[] = [];
   private stream: Stream | undefined;
   private skippedStream: string | undefined;
 
@@ -58,7 +68,12 @@ export class Importer {
     if (idField === undefined && typeof fields['commit_seq'] === 'number') {
       await this.flushBatch();
       const { created_at, expires_at, ttl_seconds = object.ttl_seconds } = fields;
-      return this.commits.add({ ...object, created_at, expires_at, ttl_seconds }, fields, line);
+      const exported = { ...object, created_at, expires_at, ttl_seconds };
+      // The server rebuilds the queues, in the order in which it gets the runs.
+      if (isQueue(object)) return void this.progress.objects++;
+      if (!isUnfinishedRun(object)) return this.commits.add(exported, fields, line);
+      const sentSeq = fields['created_seq'] ?? fields['commit_seq'];
+      return void this.unfinishedRuns.push([exported, { ...fields, commit_seq: sentSeq }, line]);
     }
     await this.commits.flush();
     const isFull =
@@ -91,6 +106,8 @@ export class Importer {
   async end(): Promise<void> {
     await this.flush();
     if (this.stream) throw this.incompleteStream();
+    for (const run of this.unfinishedRuns.splice(0)) await this.commits.add(...run);
+    await this.commits.flush();
   }
 
   /** Returns false if the server has refused the batch. */
@@ -175,6 +192,14 @@ export class Importer {
       `line ${this.progress.line}: the stream ${JSON.stringify(this.stream?.id)} is incomplete. The file may be cut off.`,
     );
   }
+}
+
+function isQueue({ id = '', type }: PutObject): boolean {
+  return id.startsWith(RUN_IDS.queue) && (type === RUN_TYPES.queue || type === RUN_TYPES.laterQueue);
+}
+
+function isUnfinishedRun({ type, tags }: PutObject): boolean {
+  return type === RUN_TYPES.run && UNFINISHED_STATUSES.some((status) => status === tags?.['status']);
 }
 
 function idOf(fields: Fields, name: string, line: number): string {
