@@ -5,6 +5,7 @@ import {
   Client,
   type Run,
   type RunEvent,
+  RunFailed,
   type RunHandler,
   type Runs,
   type RunStatus,
@@ -20,6 +21,7 @@ interface Call {
   readonly thread?: string;
   readonly input?: unknown;
   readonly if_busy?: SendOptions['ifBusy'];
+  readonly retry_of?: string;
   readonly after?: number;
   readonly take?: number;
   readonly timeout_seconds?: number;
@@ -71,11 +73,17 @@ describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
         );
     };
     const calls: Record<string, () => Promise<unknown>> = {
-      send: () => runs.send(call.thread ?? thread, call.input, { id: first, ifBusy: call.if_busy }),
+      send: () =>
+        runs.send(call.thread ?? thread, call.input, {
+          id: first,
+          ifBusy: call.if_busy,
+          retryOf: call.retry_of,
+        }),
       wait: () => runs.wait(first, { timeoutSeconds: call.timeout_seconds ?? 120 }),
       events: () => eventsOf(runs, first, call),
       answer: () => runs.answer(first, call.question ?? '', call.value),
       stop: () => runs.stop(first),
+      terminate: () => runs.terminate(thread),
       list: () => runs.list({ thread, status: (first as RunStatus | null) ?? undefined }),
       objects: () => until(`the objects ${JSON.stringify(first)}`, hasObjects),
       replace_worker: async () => expect(await worker.replace('SIGTERM')).toBe(0),
@@ -100,9 +108,14 @@ describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
 
 /** Goal: the parts of the stored format work together with the server. Method: workers in this process. */
 describe('a worker', () => {
-  async function serving(runs: Runs, handler: RunHandler, test: () => Promise<unknown>): Promise<void> {
+  async function serving(
+    runs: Runs,
+    handler: RunHandler,
+    test: () => Promise<unknown>,
+    concurrency = 1,
+  ): Promise<void> {
     const stop = new AbortController();
-    const served = runs.serve(handler, { signal: stop.signal, onError: () => undefined });
+    const served = runs.serve(handler, { concurrency, signal: stop.signal, onError: () => undefined });
     await test().finally(() => stop.abort());
     await served;
   }
@@ -230,20 +243,68 @@ describe('a worker', () => {
     );
   });
 
-  it('fails a run that has no room for its own state', async () => {
-    const runs = client.runs('full');
-    const { id } = await runs.send('t', '');
-    const { body } = await client.get('full', `runs/run/${id}`);
-    await client.patch('full', `runs/run/${id}`, {
-      body: { input: 'x'.repeat(2 ** 20 - JSON.stringify(body).length) },
-    });
-    await serving(
-      runs,
-      () => Promise.resolve(),
-      async () => {
-        const { status, input } = await runs.wait(id);
-        expect([status, input === null]).toEqual(['failed', true]);
-      },
+  it('shares requests between runs, and keeps the order of output that it does not wait for', async () => {
+    const runs = client.runs('stream');
+    const tokens = Array.from({ length: 200 }, (_, at) => at);
+    const sent = await Promise.all(['a', 'b', 'c'].map((thread) => runs.send(thread, null)));
+    const handler: RunHandler = async ({ emit, once }) => {
+      for (const token of tokens) await emit(token, { wait: false });
+      return once('last', () => 'stored');
+    };
+    const before = (await client.namespace('stream').timeline()).newest.commit_seq;
+    await serving(runs, handler, () => Promise.all(sent.map(({ id }) => runs.wait(id))), 3);
+    for (const { id } of sent)
+      expect((await eventsOf(runs, id)).map(({ data }) => data)).toEqual([
+        ...tokens,
+        { status: 'done', output: 'stored', error: null },
+      ]);
+    expect((await client.namespace('stream').timeline()).newest.commit_seq - before).toBeLessThan(
+      tokens.length,
     );
   });
+
+  it('refuses only the event that is too large, and never ends as done behind a gap', async () => {
+    const runs = client.runs('refused');
+    const deep = JSON.parse('['.repeat(300) + ']'.repeat(300)) as unknown;
+    const handler: RunHandler = async ({ emit, input, attempt }) => {
+      if (attempt > 1) throw new RunFailed('enough');
+      const values = ['a', 'x'.repeat(2 ** 20), 'b', deep, 'c'];
+      const results = await Promise.allSettled(
+        values.map((value) => emit(value, { wait: input === 'awaited' })),
+      );
+      return results.map(({ status }) => status === 'fulfilled');
+    };
+    for (const id of ['awaited', 'buffered']) await runs.send(id, id, { id });
+    await serving(runs, handler, () => Promise.all([runs.wait('awaited'), runs.wait('buffered')]), 2);
+    expect((await eventsOf(runs, 'awaited')).map(({ data }) => data)).toMatchObject([
+      'a',
+      'b',
+      'c',
+      { output: [true, false, true, false, true] },
+    ]);
+    expect(await eventsOf(runs, 'buffered')).toMatchObject([{ data: 'a' }, { type: 'end' }]);
+    expect(await runs.get('buffered')).toMatchObject({ status: 'failed', attempts: 2 });
+  });
+
+  it('gives the retry of a run the same idempotency keys', async () => {
+    const runs = client.runs('retried');
+    const keys: string[] = [];
+    const handler: RunHandler = async ({ once }) => {
+      await once('pay', (key) => keys.push(key));
+      throw new RunFailed('declined');
+    };
+    await serving(runs, handler, async () => {
+      for (const options of [{ id: 'a' }, { id: 'b', retryOf: 'a' }, { id: 'c' }])
+        await runs.wait((await runs.send('t', null, options)).id);
+    });
+    expect(keys.map((key) => key === keys[0])).toEqual([true, true, false]);
+  });
+});
+
+it('tells the user of a server without runs to upgrade it', async () => {
+  const problem = { status: 404, code: 'unknown_route', detail: 'No route has this path.' };
+  const fetch = (): Promise<Response> => Promise.resolve(Response.json(problem, { status: 404 }));
+  await expect(new Client(url, { token: null, fetch }).runs('old').send('t', null)).rejects.toThrow(
+    'upgrade the server',
+  );
 });

@@ -323,7 +323,7 @@ export class Client {
 
   /** Returns the runs of a namespace. Sends no request. */
   runs<Input = unknown, Output = unknown>(ns: string, options?: RunsOptions): Runs<Input, Output> {
-    return new Runs(this.namespace(ns), this.#parts.order, options);
+    return new Runs(this.namespace(ns), this.#parts, options);
   }
 
   /** Returns the holder of a lease. Throws `NotFoundError` if no client holds it. */

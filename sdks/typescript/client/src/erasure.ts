@@ -49,4 +49,6 @@ export interface ErasedNode {
 export interface ErasureOptions extends CallOptions {
   /** Waits for the receipt, which needs every node to be up. Default false. */
   readonly wait?: boolean;
+  /** In `erase`: a thread whose runs are erased in addition to the matching objects. */
+  readonly runsOf?: string | undefined;
 }

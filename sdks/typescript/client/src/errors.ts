@@ -58,6 +58,8 @@ export interface Problem {
   readonly closed?: boolean;
   /** With `merge_conflict`: the first conflicts, in order of their ids. */
   readonly conflicts?: readonly MergeConflict[];
+  /** With `already_answered`: the author of the first answer. */
+  readonly by?: string | null;
   /** Seconds until a retry makes sense, from the `Retry-After` header. */
   readonly retry_after?: number;
 }
@@ -115,13 +117,9 @@ export class NamespaceNotEmptyError extends ConflictError {}
 export class ThreadBusyError extends ConflictError {}
 /** The question has an answer. Only that one counts. */
 export class AlreadyAnsweredError extends ConflictError {
-  /** @internal */
-  constructor(
-    detail: string,
-    /** The author of the first answer. */
-    readonly by: string | null,
-  ) {
-    super({ status: 409, code: 'already_answered', detail });
+  /** The author of the first answer. */
+  get by(): string | null {
+    return this.problem.by ?? null;
   }
 }
 /** 409 `merge_conflict`: both sides changed the same objects. The merge changed nothing. */
@@ -191,6 +189,9 @@ export class OnceInterruptedError extends AgentStateError {
   }
 }
 
+/** A handler throws it to fail its run without another attempt. */
+export class RunFailed extends AgentStateError {}
+
 /** Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it. */
 export class RunInterrupted extends AgentStateError {}
 
@@ -232,12 +233,14 @@ export const isTokenFailure = (error: unknown): error is Error => TOKEN_FAILURES
 type ApiErrorClass = new (problem: Problem) => ApiError;
 
 const BY_CODE: Readonly<Record<string, ApiErrorClass>> = {
+  already_answered: AlreadyAnsweredError,
   fence_stale: FenceStaleError,
   lease_held: LeaseHeldError,
   lease_lost: LeaseLostError,
   merge_conflict: MergeConflictError,
   namespace_not_empty: NamespaceNotEmptyError,
   not_found: NotFoundError,
+  thread_busy: ThreadBusyError,
 };
 const BY_STATUS: Readonly<Record<number, ApiErrorClass>> = {
   400: InvalidRequestError,

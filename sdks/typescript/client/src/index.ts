@@ -30,6 +30,7 @@ export {
   RateLimitedError,
   RegionNotAllowedError,
   ResyncRequired,
+  RunFailed,
   RunInterrupted,
   ServerError,
   StorageFullError,
@@ -79,7 +80,13 @@ export type {
   ReadOptions,
   WriteOptions,
 } from './request-options.js';
-export { currentRun, type OnceOptions, type RunContext, type RunHandler } from './runs/context.js';
+export {
+  currentRun,
+  type EmitOptions,
+  type OnceOptions,
+  type RunContext,
+  type RunHandler,
+} from './runs/context.js';
 export {
   type OutputEvent,
   type Run,
@@ -88,7 +95,7 @@ export {
   type RunQuestion,
   type RunStatus,
   validOutput,
-} from './runs/format.js';
+} from './runs/run.js';
 export type {
   EventsOptions,
   ListRunsOptions,

@@ -236,7 +236,8 @@ export class Namespace<Body = unknown> {
     options: ErasureOptions = {},
   ): Promise<Erasure> {
     checkFilter(filter);
-    const started = await this.writeMatching<Erasure>('POST', '/erase', filter, options);
+    const all = options.runsOf === undefined ? filter : { ...filter, runs_of: options.runsOf };
+    const started = await this.writeMatching<Erasure>('POST', '/erase', all, options);
     return options.wait ? this.erasure(started.id, options) : started;
   }
 
@@ -486,13 +487,16 @@ export class Namespace<Body = unknown> {
     if (answer.json === undefined) return [];
     const { items } = pageOf<ClaimRecord<Body>>(answer);
     if (hasTimedOut) return this.claimAgain(items, ttlSeconds, options.signal);
-    // The leases began at an unknown moment of the wait. After a long one, they are renewed at once.
-    const renewalMs = (ttlSeconds * 1_000) / RENEWALS_PER_TTL;
-    const sinceMs = Math.max(requestedMs, performance.now() - renewalMs);
     return items.map(({ object, lease }) => ({
       object,
-      lease: new Lease(lease, this.leaseRequests(), ttlSeconds, sinceMs),
+      lease: this.claimedLease(lease, ttlSeconds, requestedMs),
     }));
+  }
+
+  /** Holds a lease that began at an unknown moment of a wait. After a long one, it is renewed at once. @internal */
+  claimedLease(record: LeaseRecord, ttlSeconds: number, requestedMs: number): Lease {
+    const sinceMs = Math.max(requestedMs, performance.now() - (ttlSeconds * 1_000) / RENEWALS_PER_TTL);
+    return new Lease(record, this.leaseRequests(), ttlSeconds, sinceMs);
   }
 
   /**
@@ -757,12 +761,12 @@ function conditionHeaders(options: WriteOptions | undefined): Record<string, str
   return headers;
 }
 
-function positionOf({ headers }: JsonAnswer): number | undefined {
+export function positionOf({ headers }: JsonAnswer): number | undefined {
   const position = Number(headers.get('x-commit-seq') ?? NaN);
   return Number.isSafeInteger(position) ? position : undefined;
 }
 
-function objectOf<Result>(json: unknown): Result {
+export function objectOf<Result>(json: unknown): Result {
   if (typeof json === 'object' && json !== null && !Array.isArray(json)) return json as Result;
   throw new ProtocolError(`the response is not a JSON object; ${CHECK_ENDPOINT}`);
 }

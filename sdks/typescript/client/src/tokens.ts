@@ -6,7 +6,7 @@ export interface TokenLimits {
   /** Namespaces; a trailing `*` matches a prefix. */
   readonly ns?: string | readonly string[];
   /** Operations. */
-  readonly ops?: readonly ('PUT' | 'GET' | 'DELETE' | 'WATCH' | 'LEASE' | 'ADMIN')[];
+  readonly ops?: readonly ('PUT' | 'GET' | 'DELETE' | 'WATCH' | 'LEASE' | 'ANSWER' | 'ADMIN')[];
   /** Regions whose nodes accept the token. */
   readonly regions?: readonly string[];
   /** Validity from now. Nodes tolerate another 60 seconds for differences between clocks. */

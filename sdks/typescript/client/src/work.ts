@@ -97,7 +97,7 @@ interface WorkView {
 /** Shorter than the idle timeout of most proxies. */
 export const CLAIM_WAIT_MS = 50_000;
 const CLAIM_GRACE_MS = 500;
-export const MAX_RETRY_DELAY_MS = 300_000;
+const MAX_RETRY_DELAY_MS = 300_000;
 export const OUTAGE_DELAYS = { baseDelayMs: 500, maxDelayMs: 10_000 };
 /** A handler that writes its task without the lease replaces it in every run, which must not be a tight loop. */
 const REPLACED_DELAYS = { baseDelayMs: 2, maxDelayMs: 1_000 };
@@ -146,7 +146,9 @@ async function claimUntil<Body, View extends WorkView>(
   const isStopped = (): boolean => signal.aborted;
   for (let failures = 0, replaced = 0; !isStopped();) {
     try {
-      for (const claimed of await claimWithGrace(place, claim, signal)) {
+      for (const claimed of await withClaimGrace(signal, (graceful) =>
+        place.claim({ signal: graceful, ...claim }),
+      )) {
         const run = new Run(place, claimed, options);
         await (isStopped() ? run.giveBack() : run.process(handler));
         replaced = run.isReplaced ? replaced + 1 : 0;
@@ -164,11 +166,10 @@ async function claimUntil<Body, View extends WorkView>(
 }
 
 /** A young claim may already have a task. If it were aborted, that would use up an attempt and block it for a TTL. */
-export async function claimWithGrace<Body>(
-  place: Pick<Workplace<Body, WorkView>, 'claim'>,
-  options: ClaimOptions,
+export async function withClaimGrace<Claims>(
   signal: AbortSignal,
-): Promise<readonly Claimed<Body>[]> {
+  claim: (signal: AbortSignal) => Promise<Claims>,
+): Promise<Claims> {
   const graceEndMs = performance.now() + CLAIM_GRACE_MS;
   const claiming = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -177,7 +178,7 @@ export async function claimWithGrace<Body>(
   };
   signal.addEventListener('abort', onAbort);
   try {
-    return await place.claim({ signal: claiming.signal, ...options });
+    return await claim(claiming.signal);
   } finally {
     signal.removeEventListener('abort', onAbort);
     clearTimeout(timer);

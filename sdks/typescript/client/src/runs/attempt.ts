@@ -1,20 +1,12 @@
 // One call of a handler: its events, its results of `once`, and its questions.
 import { CallOrder } from '../call-order.js';
 import { OnceInterruptedError, RunInterrupted } from '../errors.js';
-import type { Lease } from '../lease/lease.js';
 import { jsonBytes } from '../streams/content.js';
-import type { Stream } from '../streams/stream.js';
-import type { OnceOptions, RunContext } from './context.js';
-import {
-  checkedName,
-  type Message,
-  type OutputEvent,
-  RESULT,
-  type RunEvent,
-  type StoredRun,
-  validOutput,
-} from './format.js';
-import { LATEST, type Store } from './store.js';
+import { Sha256 } from '../streams/digest.js';
+import type { EmitOptions, OnceOptions, RunContext } from './context.js';
+import { type AttemptEnd, isRefusedContent, type Message, type Outbox, Reports } from './outbox.js';
+import type { ClaimedRun, Journal, OnceResult } from './routes.js';
+import { checkedName, type OutputEvent, type RunEvent, validOutput } from './run.js';
 
 const REASONS = {
   stopped: 'was stopped',
@@ -24,35 +16,29 @@ const REASONS = {
 };
 export type Reason = keyof typeof REASONS;
 
-interface OnceBody {
-  readonly name: string;
-  /** Absent until the function has returned. */
-  readonly value?: unknown;
-}
-
 export class Attempt {
   reason: Reason | undefined;
   readonly questions = new Map<string, unknown>();
-  /** The objects of `once`, by their ids. */
-  readonly results = new Map<string, OnceBody>();
-  /** A handler need not await each `emit`. They end in the order of their calls. */
-  lastEmit: Promise<void> | undefined;
+  /** A quota has refused the result of an effect. Another attempt would repeat that effect. */
+  hasLostResult = false;
   private readonly controller = new AbortController();
-  private readonly events: RunEvent[] = [];
+  /** The events of all attempts, including those that are not committed yet. */
+  private readonly messages: Message[] = [];
+  private readonly results = new Map<string, OnceResult>();
+  /** The stored answers and results that the handler has not requested yet. */
+  private readonly unreached = new Set<object>();
   private readonly order = new CallOrder();
-  private readonly stream: Stream<Message>;
+  private readonly reports: Reports;
   private needsRestart: boolean;
   private mutedUntil: readonly string[] = [];
   private stepOf: (() => string | undefined) | undefined;
 
-  /** `store` is fenced by the lease. */
   constructor(
-    private readonly store: Store,
-    public run: StoredRun,
-    private readonly lease: Lease,
+    private readonly claimed: ClaimedRun,
+    private readonly outbox: Outbox,
   ) {
-    this.stream = store.ns.stream(run.events, { lease });
-    this.needsRestart = run.body.interrupted;
+    this.reports = new Reports(outbox, claimed, (reason) => this.interrupt(reason));
+    this.needsRestart = claimed.restart;
   }
 
   get signal(): AbortSignal {
@@ -61,20 +47,26 @@ export class Attempt {
 
   /** Its methods work without `this`, so that a handler can destructure it. */
   context(): RunContext {
-    const { id, key, thread, input, attempts: attempt } = this.run.body;
-    const { events, lease, signal } = this;
+    const { run, key, lease } = this.claimed;
+    const { id, thread, input, attempts: attempt } = run;
+    const { unreached } = this;
     const isStopped = (): boolean => this.reason === 'stopped';
+    const output = (): readonly OutputEvent[] => validOutput(this.events());
     return {
-      ...{ id, key, thread, input, attempt, lease, signal },
-      namespace: this.store.ns.name,
-      answers: new Map(this.run.answers.map((one) => [one.id, one.value])),
+      ...{ id, key, thread, input, attempt, lease, signal: this.signal },
+      namespace: this.outbox.routes.ns.name,
+      answers: new Map(run.answers.map((one) => [one.id, one.value])),
       get isStopped() {
         return isStopped();
       },
-      get output() {
-        return validOutput(events);
+      get isReplaying() {
+        return unreached.size > 0;
       },
-      emit: (data, options) => (this.lastEmit = this.emit(data ?? null, options?.step)),
+      get output() {
+        return output();
+      },
+      emit: (data, options) => this.emit(data ?? null, options),
+      flush: () => this.reports.flush(),
       once: (name, call, options) => this.once(name, call, options) as Promise<never>,
       ask: (questionId, data) =>
         new Promise((resolve) => resolve(this.ask(questionId, data ?? null) as never)),
@@ -89,62 +81,60 @@ export class Attempt {
   }
 
   throwIfInterrupted(): void {
-    if (!this.lease.isHeld || this.lease.isOverdue) this.interrupt('lost');
+    const { lease } = this.claimed;
+    if (!lease.isHeld || lease.isOverdue) this.interrupt('lost');
     this.signal.throwIfAborted();
     if (this.questions.size > 0) throw this.interruption('waits for an answer');
   }
 
-  /** Creates the stream, or reads the events and results of earlier attempts. */
-  async open(): Promise<void> {
-    await this.stream.create({ contentType: 'application/json' });
-    if (this.run.body.attempts === 0) return;
-    for await (const message of this.stream.read({ live: false })) this.record(message);
-    for await (const { id, body } of this.store.ns.list({ prefix: this.run.results, ...LATEST }))
-      this.results.set(id, body as OnceBody);
-    await this.announce();
-    for (const [at, event] of this.events.entries()) {
-      const together = this.events[at - 1]?.type === 'waiting' ? this.mutedUntil : [];
+  /** Reads the events and results of earlier attempts. The claim usually has them all. */
+  async load(): Promise<void> {
+    const { claimed, messages } = this;
+    for (let page: Journal = claimed; ; page = await this.outbox.routes.journal(claimed.run.id, page.next)) {
+      for (const event of page.events) messages.push(event);
+      for (const result of page.results) this.results.set(result.name, result);
+      if (page.next === null || this.reason) break;
+    }
+    for (const one of [...claimed.run.answers, ...this.results.values()]) this.unreached.add(one);
+    for (const [at, event] of this.events().entries()) {
+      const together = messages[at - 1]?.type === 'waiting' ? this.mutedUntil : [];
       if (event.type === 'waiting') this.mutedUntil = [...together, event.data.id];
     }
   }
 
-  /** Appends the `waiting` events that the stream lacks. */
-  async announce(): Promise<void> {
-    const known = new Set(this.events.flatMap((event) => (event.type === 'waiting' ? event.data.id : [])));
-    const asked = [...this.run.answers, ...this.run.body.questions].filter(({ id }) => !known.has(id));
-    await this.append(asked.map(({ id, data }) => ({ type: 'waiting', data: { id, data } })));
-  }
-
   /** Voids the output after the last question. Not before the handler acts, because it may call `resume`. */
-  async restart(): Promise<void> {
+  restart(): void {
     if (!this.needsRestart) return;
-    await this.order.run('restart', async () => {
-      if (!this.needsRestart) return;
-      const offset = this.events.filter(({ type }) => type === 'waiting').at(-1)?.offset ?? 0;
-      await this.append([{ type: 'restart', data: { offset } }]);
-      this.needsRestart = false;
-    });
+    this.needsRestart = false;
+    const offset = this.messages.map(({ type }) => type).lastIndexOf('waiting') + 1;
+    void this.append({ type: 'restart', data: { offset } }, false);
   }
 
-  private async emit(data: unknown, given: OutputEvent['step']): Promise<void> {
+  end(end: AttemptEnd): Promise<void> {
+    return this.reports.end(end);
+  }
+
+  private async emit(data: unknown, { step, wait = true }: EmitOptions = {}): Promise<void> {
     this.throwIfInterrupted();
-    const [isMuted, step] = [this.mutedUntil.length > 0, given ?? this.stepOf?.()];
-    await this.restart();
-    if (!isMuted) await this.append([{ type: 'output', data, step }]);
+    this.reports.throwIfIncomplete();
+    this.restart();
+    if (this.mutedUntil.length > 0) return;
+    const stored = this.append({ type: 'output', data, step: step ?? this.stepOf?.() }, wait);
+    if (wait || !this.reports.hasRoom) await stored;
   }
 
   private async resume(kept: readonly OutputEvent[], stepOf: Attempt['stepOf']): Promise<void> {
     this.throwIfInterrupted();
     [this.stepOf, this.mutedUntil] = [stepOf ?? this.stepOf, []];
     const offsets = new Set(kept.map(({ offset }) => offset));
-    const voided = validOutput(this.events).find(({ offset }) => !offsets.has(offset));
+    const voided = validOutput(this.events()).find(({ offset }) => !offsets.has(offset));
     if (!voided && !this.needsRestart) return;
-    const offset = voided ? voided.offset - 1 : this.events.length;
-    const repeated = kept
-      .filter((event) => event.offset > offset)
-      .map(({ type, data, step }) => ({ type, data, step }));
-    await this.append([{ type: 'restart', data: { offset } }, ...repeated]);
     this.needsRestart = false;
+    const offset = voided ? voided.offset - 1 : this.messages.length;
+    void this.append({ type: 'restart', data: { offset } }, false);
+    for (const { type, data, step } of kept.filter((event) => event.offset > offset))
+      void this.append({ type, data, step }, false);
+    await this.reports.flush();
   }
 
   private async once(
@@ -152,35 +142,43 @@ export class Attempt {
     call: (key: string) => unknown,
     { repeat = true }: OnceOptions = {},
   ): Promise<unknown> {
-    const key = this.run.onceKey(checkedName('name of a step', name));
-    const id = this.run.results + key;
-    const save = async (body: OnceBody): Promise<unknown> => {
-      const stored = await this.store.ns.put({
-        id,
-        type: RESULT,
-        tags: { thread: this.run.body.thread },
-        body,
-      });
-      this.results.set(id, stored.body as OnceBody);
-      return (stored.body as OnceBody).value;
-    };
+    const key = this.onceKey(checkedName('name of a step', name));
     return this.order.run(key, async () => {
       this.throwIfInterrupted();
-      await this.restart();
-      const known = this.results.get(id);
+      this.restart();
+      const known = this.results.get(name);
+      if (known) this.unreached.delete(known);
       if (known && 'value' in known) return known.value;
       if (!repeat) {
         if (known) throw new OnceInterruptedError(name, key);
-        await save({ name });
+        await this.save({ name });
         this.throwIfInterrupted();
       }
-      return save({ name, value: (await call(key)) ?? null });
+      return this.save({ name, value: (await call(key)) ?? null });
     });
   }
 
+  /** Returns the value as a later attempt will get it. */
+  private async save(result: OnceResult): Promise<unknown> {
+    const stored = this.outbox.routes.asStored(result);
+    await this.reports.result(result).catch((error: unknown) => {
+      this.hasLostResult ||= isRefusedContent(error) && error.code === 'quota_exceeded';
+      throw error;
+    });
+    this.results.set(result.name, stored);
+    return stored.value;
+  }
+
+  private onceKey(name: string): string {
+    const digest = new Sha256();
+    digest.update(new TextEncoder().encode(`${this.claimed.once_key}/${name}`));
+    return digest.digest().slice(0, 32);
+  }
+
   private ask(questionId: string, data: unknown): unknown {
-    const answer = this.run.answers.find(({ id }) => id === questionId);
+    const answer = this.claimed.run.answers.find(({ id }) => id === questionId);
     if (answer) {
+      this.unreached.delete(answer);
       if (this.mutedUntil.includes(questionId)) this.mutedUntil = [];
       return answer.value;
     }
@@ -191,16 +189,19 @@ export class Attempt {
   }
 
   private interruption(text: string): Error {
-    return new RunInterrupted(`run ${JSON.stringify(this.run.body.id)} ${text}`);
+    return new RunInterrupted(`run ${JSON.stringify(this.claimed.run.id)} ${text}`);
   }
 
-  /** The appends of one moment share a request. */
-  private async append(messages: readonly Message[]): Promise<void> {
-    await Promise.all(messages.map((message) => this.stream.append(message)));
-    for (const message of messages) this.record(message);
+  private events(): RunEvent[] {
+    return this.messages.map((message, at) => ({ ...message, offset: at + 1 }) as RunEvent);
   }
 
-  private record(message: Message): void {
-    this.events.push({ offset: this.events.length + 1, ...message } as RunEvent);
+  private append(message: Message, isAwaited: boolean): Promise<void> {
+    const stored = this.reports.event(message, isAwaited);
+    this.messages.push(message);
+    stored.catch((error: unknown) => {
+      if (isRefusedContent(error)) this.messages.splice(this.messages.lastIndexOf(message), 1);
+    });
+    return stored;
   }
 }

@@ -1,11 +1,20 @@
 // The context that a handler gets for its run.
 import type { Lease } from '../lease/lease.js';
-import type { OutputEvent } from './format.js';
+import type { OutputEvent } from './run.js';
 
 /** Options of `once`. */
 export interface OnceOptions {
   /** With `false`, an attempt throws `OnceInterruptedError` instead of calling the function again. Default true. */
   readonly repeat?: boolean;
+}
+
+/** Options of `emit`. */
+export interface EmitOptions extends Pick<OutputEvent, 'step'> {
+  /**
+   * With `false`, `emit` resolves once the event is in a bounded buffer. It is committed in order, and before any later
+   * result, question or end of the run. Use it for tokens. Default true.
+   */
+  readonly wait?: boolean;
 }
 
 /** One attempt of a run. */
@@ -20,11 +29,16 @@ export interface RunContext<Input = unknown> {
   readonly input: Input;
   /** The number of this attempt, from 1. */
   readonly attempt: number;
+  /** Whether earlier attempts have left answers or results of `once` that this one has not reached yet. */
+  readonly isReplaying: boolean;
   /** The answers so far, by the ids of their questions. */
   readonly answers: ReadonlyMap<string, unknown>;
   /** The namespace of the runs. */
   readonly namespace: string;
-  /** The lease of the thread. Pass it to other writes in the namespace, to fence them. */
+  /**
+   * The lease of the thread. Pass it to other writes in the namespace, to fence them. Its token is the commit position of
+   * the claim, so a read with it as `minSeq` includes the writes of all earlier attempts.
+   */
   readonly lease: Lease;
   /** Aborted if the run is stopped, the worker stops, or the lease is lost. Pass it on, for example to `fetch`. */
   readonly signal: AbortSignal;
@@ -34,7 +48,9 @@ export interface RunContext<Input = unknown> {
   readonly output: readonly OutputEvent[];
 
   /** Appends an `output` event, and resolves once it is durable. Concurrent calls share a request, in order. */
-  readonly emit: (data: unknown, options?: Pick<OutputEvent, 'step'>) => Promise<void>;
+  readonly emit: (data: unknown, options?: EmitOptions) => Promise<void>;
+  /** Resolves once all output so far is durable. Call it before you store a step that emitted with `wait: false`. */
+  readonly flush: () => Promise<void>;
   /**
    * Calls a function with an idempotency key, and stores its JSON result. A repeated name returns that result. If an
    * attempt ends before the result is stored, the next one calls the function again with the same key.

@@ -1,20 +1,11 @@
-import type { CallOrder } from '../call-order.js';
 import { ConfigurationError, WaitTimeoutError } from '../errors.js';
 import { randomId } from '../ids.js';
-import type { Namespace } from '../namespace.js';
+import type { ClientParts, Namespace } from '../namespace.js';
+import { Pages } from '../pages.js';
+import type { CallOptions } from '../request-options.js';
 import type { RunHandler } from './context.js';
-import {
-  checkedName,
-  type Message,
-  queueId,
-  RUN,
-  type Run,
-  type RunEvent,
-  type RunStatus,
-  STATUSES,
-  StoredRun,
-} from './format.js';
-import { LATEST, Store } from './store.js';
+import { runOf, RunRoutes } from './routes.js';
+import { checkedName, type Run, type RunEvent, type RunStatus, STATUSES } from './run.js';
 import type { ServeOptions } from './turn.js';
 import { Worker } from './worker.js';
 
@@ -33,6 +24,8 @@ export interface SendOptions {
    * `interrupt` stops them first.
    */
   readonly ifBusy?: 'queue' | 'reject' | 'interrupt' | undefined;
+  /** The id of a finished run. The functions of `once` get the same idempotency keys as in that run. */
+  readonly retryOf?: string | undefined;
 }
 
 /** Options of `list`. */
@@ -65,19 +58,20 @@ export interface EventsOptions {
 const MAX_RETENTION_SECONDS = 3_155_760_000;
 /** Longer timers fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
+const PAGE_RUNS = 1_000;
 
 /**
  * The runs of a namespace: turns of an agent that finish, whatever happens to their workers. Created by
  * `client.runs(ns)`. A call with an unknown id throws `NotFoundError`.
  */
 export class Runs<Input = unknown, Output = unknown> {
-  private readonly store: Store;
+  private readonly routes: RunRoutes;
   private readonly retentionSeconds: number;
 
   /** @internal */
   constructor(
     private readonly ns: Namespace,
-    private readonly order: CallOrder,
+    private readonly client: ClientParts,
     { retentionSeconds = 7 * 86_400 }: RunsOptions = {},
   ) {
     if (
@@ -86,7 +80,7 @@ export class Runs<Input = unknown, Output = unknown> {
       retentionSeconds > MAX_RETENTION_SECONDS
     )
       throw new ConfigurationError(`retentionSeconds is ${retentionSeconds}; use 1 second to 100 years`);
-    this.store = new Store(ns);
+    this.routes = new RunRoutes(client, ns);
     this.retentionSeconds = retentionSeconds;
   }
 
@@ -94,19 +88,28 @@ export class Runs<Input = unknown, Output = unknown> {
   async send(
     thread: string,
     input: Input,
-    { id = randomId(), ifBusy = 'queue' }: SendOptions = {},
+    { id = randomId(), ifBusy = 'queue', retryOf }: SendOptions = {},
   ): Promise<Run<Input, Output>> {
     if (!['queue', 'reject', 'interrupt'].includes(ifBusy))
       throw new ConfigurationError(
         `ifBusy is ${JSON.stringify(ifBusy)}; use 'queue', 'reject' or 'interrupt'`,
       );
-    const send = (): Promise<StoredRun> => this.store.send(thread, input, id, ifBusy, this.retentionSeconds);
-    return (await this.order.run(`\n${this.ns.name}\n${queueId(thread)}`, send)).toRun();
+    const names = { id: checkedName('id of a run', id), thread: checkedName('thread', thread) };
+    const body = {
+      ...names,
+      input,
+      if_busy: ifBusy,
+      retention_seconds: this.retentionSeconds,
+      retry_of: retryOf,
+    };
+    return runOf(
+      await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => this.routes.send(body)),
+    );
   }
 
   /** Returns a run. */
   async get(id: string): Promise<Run<Input, Output>> {
-    return (await this.store.get(id)).toRun();
+    return runOf(await this.routes.get(id));
   }
 
   /** Returns the matching runs in the order of sending. */
@@ -115,18 +118,21 @@ export class Runs<Input = unknown, Output = unknown> {
       throw new ConfigurationError(
         `unknown status ${JSON.stringify(status)}; use one of ${STATUSES.join(', ')}`,
       );
-    const tags = {
+    const search = {
       ...(thread !== undefined && { thread: checkedName('thread', thread) }),
       ...(status && { status }),
+      ...(limit !== undefined && { order: '-commit_seq' }),
     };
-    const query = { type: RUN, tags, order: limit === undefined ? 'id' : '-commit_seq' } as const;
-    const found = await this.ns.query(query, { pageSize: 1_000, limit: limit ?? Infinity, ...LATEST }).all();
-    return found.sort((a, b) => a.created_seq - b.created_seq).map((one) => new StoredRun(one).toRun());
+    const pages = new Pages(
+      (size, cursor) => this.routes.list({ ...search, limit: `${size}`, ...(cursor && { cursor }) }),
+      { pageSize: PAGE_RUNS, limit: limit ?? Infinity },
+    );
+    return (await pages.all()).sort((a, b) => a.created_seq - b.created_seq).map((one) => runOf(one));
   }
 
   /** Returns a run when it is waiting or finished. */
   async wait(id: string, { timeoutSeconds, signal }: WaitOptions = {}): Promise<Run<Input, Output>> {
-    const run = await this.store.get(id);
+    const run = await this.routes.get(id);
     const timeout = new AbortController();
     const onTimeout = (): void => {
       const name = JSON.stringify(id);
@@ -138,57 +144,45 @@ export class Runs<Input = unknown, Output = unknown> {
       timeoutSeconds === undefined
         ? undefined
         : setTimeout(onTimeout, Math.min(timeoutSeconds * 1_000, MAX_TIMER_MS));
-    const isPaused = ({ isFinished, body }: StoredRun): boolean => isFinished || body.status === 'waiting';
     try {
-      return (
-        await this.store.until(
-          run,
-          isPaused,
-          AbortSignal.any(signal ? [signal, timeout.signal] : [timeout.signal]),
-        )
-      ).toRun();
+      return runOf(
+        await this.routes.paused(run, AbortSignal.any(signal ? [signal, timeout.signal] : [timeout.signal])),
+      );
     } finally {
       clearTimeout(timer);
     }
   }
 
-  /** Yields the events of a run, live, and ends after `end`. */
+  /** Yields the events of a run, live, and ends after `end`. Throws `CompactedError` if `after` may belong to discarded events. */
   async *events(
     id: string,
     { after = 0, signal }: EventsOptions = {},
   ): AsyncGenerator<RunEvent, void, undefined> {
     if (!Number.isInteger(after) || after < 0)
       throw new ConfigurationError(`after is ${JSON.stringify(after)}; use the offset of an event`);
-    const { store } = this;
-    // The first attempt creates the stream.
-    let run = await store.until(
-      await store.get(id),
-      (one) => one.isFinished || one.body.attempts > 0,
-      signal,
-    );
-    let offset = 0;
-    if (run.body.attempts > 0) {
-      const stream = this.ns.stream<Message>(run.events, signal && { signal });
-      for await (const message of stream.read({ live: !run.isFinished }))
-        if (++offset > after) yield { ...message, offset } as RunEvent;
-    }
-    if (!run.isFinished) run = await store.until(await store.get(id), (one) => one.isFinished, signal);
-    const { status, output, error } = run.toRun();
-    if (offset >= after) yield { type: 'end', data: { status, output, error }, offset: offset + 1 };
+    yield* this.routes.events(id, after, signal ?? new AbortController().signal);
   }
 
   /** Answers an open question. A second answer throws `AlreadyAnsweredError`. */
   async answer(id: string, questionId: string, value: unknown): Promise<Run<Input, Output>> {
-    return (await this.store.answer(id, questionId, value)).toRun();
+    return runOf(await this.routes.answer(id, questionId, value));
   }
 
   /** Stops an unfinished run. A running one keeps that status until its worker has ended the handler. */
   async stop(id: string): Promise<Run<Input, Output>> {
-    return (await this.store.stop(await this.store.get(id))).toRun();
+    return runOf(await this.routes.stop(id));
+  }
+
+  /**
+   * Stops all runs of a thread at once. The server refuses further writes of their worker, so a handler can't save its
+   * work. Call it before you delete or erase the thread.
+   */
+  async terminate(thread: string, options?: Pick<CallOptions, 'signal'>): Promise<void> {
+    await this.routes.terminate(checkedName('thread', thread), options?.signal);
   }
 
   /** Runs a worker, which calls the handler for each attempt of a run, until `signal` is aborted. */
   async serve(handler: RunHandler<Input, Output>, options: ServeOptions = {}): Promise<void> {
-    await new Worker(this.ns, handler as RunHandler, options).serve();
+    await new Worker(this.routes, handler as RunHandler, options).serve();
   }
 }

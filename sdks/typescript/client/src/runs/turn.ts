@@ -1,15 +1,12 @@
-// A worker's turn on a thread, from the claim of its queue to the release of its lease.
-import { ConflictError, InvalidRequestError, PayloadTooLargeError } from '../errors.js';
-import type { Lease } from '../lease/lease.js';
-import type { Namespace } from '../namespace.js';
-import type { BatchOperation } from '../objects.js';
+// A worker's turn on a thread, from the claim of its run to the report that ends the attempt.
+import { RunFailed } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
-import { backoffMs, reasonOf, unlessAborted, wait } from '../transport/waiting.js';
-import { type Claimed, MAX_RETRY_DELAY_MS, textOf } from '../work.js';
+import { reasonOf, unlessAborted, wait } from '../transport/waiting.js';
+import { textOf } from '../work.js';
 import { Attempt, type Reason } from './attempt.js';
 import { type RunHandler, withRun } from './context.js';
-import { type Fields, type Queue, queueState, runId, StoredRun } from './format.js';
-import { ignoreChanged, Store } from './store.js';
+import { type AttemptEnd, isRefusedContent, type Outbox } from './outbox.js';
+import type { ClaimedRun } from './routes.js';
 
 /** Options of `serve`. */
 export interface ServeOptions {
@@ -34,119 +31,44 @@ const STOP_GRACE_MS = 3_000;
 const HANDOVER_GRACE_MS = 1_000;
 const ERROR_CHARACTERS = 16_384;
 
-const hasNoRoom = (error: unknown): error is Error =>
-  error instanceof PayloadTooLargeError || error instanceof InvalidRequestError;
-
 export class Turn {
-  readonly runId: string;
-  private readonly claimedMs = performance.now();
-  private readonly store: Store;
-  private readonly queue: Queue;
-  private readonly lease: Lease;
-  private attempt: Attempt | undefined;
-  private reason: Reason | undefined;
+  private readonly attempt: Attempt;
 
   constructor(
-    ns: Namespace,
-    { object, lease }: Claimed,
+    readonly claimed: ClaimedRun,
+    outbox: Outbox,
     private readonly handler: RunHandler,
     private readonly options: ServeOptions,
   ) {
-    this.store = new Store(ns.fencedBy(lease));
-    this.queue = object as Queue;
-    this.lease = lease;
-    this.runId = this.queue.body.runs[0] as string;
-    lease.signal.addEventListener('abort', () => this.interrupt('lost'));
-  }
-
-  private get maxAttempts(): number {
-    return this.options.maxAttempts ?? 5;
+    this.attempt = new Attempt(claimed, outbox);
+    claimed.lease.signal.addEventListener('abort', () => this.interrupt('lost'));
   }
 
   interrupt(reason: Reason): void {
-    this.reason ??= reason;
-    this.attempt?.interrupt(reason);
+    this.attempt.interrupt(reason);
   }
 
   async take(): Promise<void> {
+    const { attempt } = this;
+    const { lease } = this.claimed;
     try {
-      if (this.reason !== 'shutdown') await this.advance();
+      await attempt.load();
+      const end: AttemptEnd = attempt.reason ? { type: 'decline' } : await this.handle();
+      if (attempt.reason === 'lost') throw reasonOf(lease.signal.aborted ? lease.signal : attempt.signal);
+      await attempt.end(end).catch((error: unknown) => {
+        if (!isRefusedContent(error)) throw error;
+        return attempt.end(this.failure(error));
+      });
     } catch (error) {
-      // After a release, the next claim would repeat the error at once.
-      this.lease.letExpire();
-      this.report('this worker could not continue it', error);
+      // A run whose thread was terminated has already ended.
+      if (attempt.reason !== 'stopped') this.report('this worker could not continue it', error);
     }
-    // If this fails, the lease expires on its own.
-    await this.lease.release().catch(() => undefined);
+    // The end has released the lease. After an error, a release would let the next claim repeat it at once.
+    lease.letExpire();
   }
 
-  private async advance(): Promise<void> {
-    const { store, queue } = this;
-    const stored = await store.read(runId(this.runId));
-    const run = stored && new StoredRun(stored);
-    if (run?.body.thread !== queue.body.thread) return store.dequeue(queue.body.thread, this.runId, queue);
-    if (run.isFinished) return store.cleanUp(run, queue);
-    try {
-      await this.continue((this.attempt = new Attempt(store, run, this.lease)));
-    } catch (error) {
-      // A client may have stopped the run, and closed its stream.
-      const latest = error instanceof ConflictError && this.lease.isHeld ? await store.get(this.runId) : run;
-      if (!latest.isFinished) throw error;
-      await store.cleanUp(latest);
-    }
-  }
-
-  private async continue(attempt: Attempt): Promise<void> {
-    const { store } = this;
-    await attempt.open();
-    try {
-      if (attempt.run.body.status !== 'waiting') await this.run(attempt);
-    } catch (error) {
-      if (!hasNoRoom(error)) throw error;
-      // Otherwise a run without room for its own state would block its thread indefinitely.
-      const fields = { status: 'failed', error: error.message, input: null, answers: [] } as const;
-      attempt.run = await store.update(attempt.run, (run) => [run.change(fields)]);
-    }
-    const { run } = attempt;
-    const { status, thread } = run.body;
-    if (run.isFinished) {
-      // An interrupted handler may have stored a result without its response.
-      await store.cleanUp(run, this.queue, status === 'done' ? [...attempt.results.keys()] : undefined);
-    } else if (status === 'waiting') {
-      await attempt.announce();
-      const unanswered = { op: 'check', id: run.stored.id, if_match: run.stored.commit_seq } as const;
-      await store.ns.batch([unanswered, queueState(thread, 'waiting')]).catch(ignoreChanged);
-    }
-  }
-
-  private async run(attempt: Attempt): Promise<void> {
-    attempt.run = await this.store.update(attempt.run, (run) => this.start(run));
-    if (attempt.run.body.status !== 'running') return;
-    const fields = await this.handle(attempt);
-    if (attempt.reason === 'lost')
-      throw reasonOf(this.lease.signal.aborted ? this.lease.signal : attempt.signal);
-    const end = (last: Fields): Promise<StoredRun> =>
-      this.store.update(attempt.run, (run) => this.end(run, last));
-    attempt.run = await end(fields).catch((error: unknown) => {
-      if (!hasNoRoom(error)) throw error;
-      return end(this.failure(attempt.run, error));
-    });
-  }
-
-  private start(run: StoredRun): readonly BatchOperation[] {
-    if (run.isFinished) return [];
-    if (run.isStopping) return [run.change({ status: 'stopped' })];
-    const hasDied = run.body.status === 'running';
-    const failures = run.body.failures + (hasDied ? 1 : 0);
-    const fields = hasDied && { failures, error: `the worker ${run.body.worker} died or lost its lease` };
-    if (hasDied && failures >= this.maxAttempts) return [run.change({ ...fields, status: 'failed' })];
-    const worker = this.lease.owner;
-    return [run.change({ status: 'running', attempts: failures + 1, worker, interrupted: true, ...fields })];
-  }
-
-  /** Runs the handler, and returns the new fields of the run. */
-  private async handle(attempt: Attempt): Promise<Fields> {
-    if (this.reason) attempt.interrupt(this.reason);
+  private async handle(): Promise<AttemptEnd> {
+    const { attempt } = this;
     const outcome: { output?: unknown; error?: unknown } = {};
     const context = attempt.context();
     const handling = withRun(context, async () => {
@@ -154,7 +76,6 @@ export class Turn {
         attempt.throwIfInterrupted();
         const output = (await this.handler(context)) ?? null;
         jsonBytes(output);
-        await attempt.lastEmit?.catch(() => undefined);
         // A handler that catches its interruption may have stopped halfway.
         if (!attempt.reason) outcome.output = output;
       } catch (error) {
@@ -168,40 +89,30 @@ export class Turn {
       ended.abort();
     });
     attempt.interrupt('ended');
-    if (attempt.reason !== 'ended' && !('output' in outcome)) return { status: 'queued' };
+    if (attempt.reason !== 'ended' && !('output' in outcome)) return { type: 'hand_over' };
     const questions = Array.from(attempt.questions, ([id, data]) => ({ id, data }));
-    if ('error' in outcome && questions.length === 0) return this.failure(attempt.run, outcome.error);
-    await attempt.restart();
-    if (questions.length > 0) return { status: 'waiting', questions, interrupted: false };
-    return { status: 'done', output: outcome.output, error: null };
+    if ('error' in outcome && questions.length === 0) return this.failure(outcome.error);
+    attempt.restart();
+    return questions.length > 0 ? { type: 'wait', questions } : { type: 'done', output: outcome.output };
   }
 
-  private failure(run: StoredRun, error: unknown): Fields {
-    const failures = run.body.failures + 1;
-    this.report(`attempt ${failures} failed`, error);
+  private failure(error: unknown): AttemptEnd {
+    this.report(`attempt ${this.claimed.run.attempts} failed`, error);
     const [message, { stack }] = [textOf(error), Object(error) as { readonly stack?: unknown }];
     const text =
       typeof stack !== 'string' ? message : stack.includes(message) ? stack : `${message}\n${stack}`;
+    // By its name, because a program can load this package twice.
+    const isFinal = (error instanceof Error && error.name === RunFailed.name) || this.attempt.hasLostResult;
     return {
-      status: failures < this.maxAttempts ? 'queued' : 'failed',
-      failures,
-      error: text.slice(0, ERROR_CHARACTERS),
+      type: isFinal ? 'fail' : 'retry',
+      error: text.slice(0, ERROR_CHARACTERS) || 'an error without a message',
     };
   }
 
-  private end(run: StoredRun, fields: Fields): readonly BatchOperation[] {
-    if (run.isStopping && fields.status !== 'done') return [run.change({ status: 'stopped' })];
-    if (fields.status !== 'queued' || fields.failures === undefined) return [run.change(fields)];
-    const { retryDelayMs: baseDelayMs = 1_000 } = this.options;
-    const delayMs = backoffMs(Math.min(fields.failures, 32), { baseDelayMs, maxDelayMs: MAX_RETRY_DELAY_MS });
-    // The server's clock decides when a queue is due, so this doesn't use the clock of the worker.
-    const due = new Date(Date.parse(this.queue.ts) + performance.now() - this.claimedMs + delayMs);
-    return [run.change(fields), queueState(run.body.thread, 'ready', due.toISOString())];
-  }
-
   private report(problem: string, error: unknown): void {
-    if (this.options.onError) return this.options.onError(error, this.runId);
+    const { id } = this.claimed.run;
+    if (this.options.onError) return this.options.onError(error, id);
     // eslint-disable-next-line no-console -- The only output that every runtime has.
-    console.warn('%s', `agentstate: run ${JSON.stringify(this.runId)}: ${problem}:`, error);
+    console.warn('%s', `agentstate: run ${JSON.stringify(id)}: ${problem}:`, error);
   }
 }

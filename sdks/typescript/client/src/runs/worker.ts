@@ -1,12 +1,12 @@
 // A worker of runs: one waiting claim for its free slots, and one watch for requests to stop a run.
 import { ConfigurationError } from '../errors.js';
 import { randomId } from '../ids.js';
-import type { Namespace } from '../namespace.js';
 import { isTransient } from '../transport/sender.js';
 import { backoffMs, wait } from '../transport/waiting.js';
-import { CLAIM_WAIT_MS, claimWithGrace, OUTAGE_DELAYS } from '../work.js';
+import { OUTAGE_DELAYS, withClaimGrace } from '../work.js';
 import type { RunHandler } from './context.js';
-import { READY, RUN, type RunBody } from './format.js';
+import { Outbox } from './outbox.js';
+import type { RunRoutes } from './routes.js';
 import { type ServeOptions, Turn } from './turn.js';
 
 const CLAIM_LIMIT = 100;
@@ -15,11 +15,14 @@ export class Worker {
   private readonly turns = new Map<Turn, Promise<void>>();
   private readonly ending = new AbortController();
   private readonly owner: string;
+  private readonly outbox: Outbox;
+  /** The keys of runs. The request to stop one can overtake the response to its claim. */
+  private readonly stoppedDuringClaim = new Set<string>();
   private isWatching = false;
   private onRoom = (): void => undefined;
 
   constructor(
-    private readonly ns: Namespace,
+    private readonly routes: RunRoutes,
     private readonly handler: RunHandler,
     private readonly options: ServeOptions,
   ) {
@@ -31,6 +34,7 @@ export class Worker {
     if (typeof handler !== 'function')
       throw new ConfigurationError('the handler is not a function; pass one');
     this.owner = options.owner ?? `worker-${randomId().slice(0, 8)}`;
+    this.outbox = new Outbox(routes, this.ending.signal);
   }
 
   async serve(): Promise<void> {
@@ -72,13 +76,17 @@ export class Worker {
   }
 
   private async claim(): Promise<void> {
-    const { concurrency = 1, ttlSeconds = 15 } = this.options;
+    const { concurrency = 1, ttlSeconds = 15, maxAttempts, retryDelayMs } = this.options;
     const limit = Math.min(concurrency - this.turns.size, CLAIM_LIMIT);
     if (limit === 0 || !this.isWatching) return new Promise((resolve) => (this.onRoom = resolve));
-    const claim = { filter: READY, fair: true, limit, waitMs: CLAIM_WAIT_MS, ttlSeconds, owner: this.owner };
-    for (const claimed of await claimWithGrace(this.ns, claim, this.ending.signal)) {
-      const turn = new Turn(this.ns, claimed, this.handler, this.options);
-      if (this.ending.signal.aborted) turn.interrupt('shutdown');
+    const claim = { limit, ttlSeconds, owner: this.owner, maxAttempts, retryDelayMs };
+    this.stoppedDuringClaim.clear();
+    for (const claimed of await withClaimGrace(this.ending.signal, (signal) =>
+      this.routes.claim(claim, signal),
+    )) {
+      const turn = new Turn(claimed, this.outbox, this.handler, this.options);
+      if (this.ending.signal.aborted || claimed.isInDoubt) turn.interrupt('shutdown');
+      if (this.stoppedDuringClaim.has(claimed.key)) turn.interrupt('stopped');
       const onEnd = (): void => {
         this.turns.delete(turn);
         this.onRoom();
@@ -87,10 +95,10 @@ export class Worker {
     }
   }
 
-  /** Claims begin after the first event. An earlier request to stop is in the version that a turn reads. */
+  /** Claims begin after the first event. A claim never returns a run that was stopped before it. */
   private async followStops(): Promise<void> {
-    const filter = { type: RUN, tags: { stopping: 'true' } };
-    for await (const event of this.ns.watch({
+    const filter = { type: 'runs.run', tags: { stopping: 'true' } };
+    for await (const event of this.routes.ns.watch({
       ...filter,
       bookmarks: true,
       resync: 'continue',
@@ -99,8 +107,9 @@ export class Worker {
       if (!this.isWatching) this.onRoom();
       this.isWatching = true;
       if (event.type !== 'PUT') continue;
-      for (const turn of this.turns.keys())
-        if (turn.runId === (event.object.body as RunBody).id) turn.interrupt('stopped');
+      const { key } = Object(event.object.body) as { readonly key: string };
+      if (this.turns.size < (this.options.concurrency ?? 1)) this.stoppedDuringClaim.add(key);
+      for (const turn of this.turns.keys()) if (turn.claimed.key === key) turn.interrupt('stopped');
     }
   }
 }

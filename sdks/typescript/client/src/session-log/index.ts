@@ -15,3 +15,4 @@ export { SessionLogs, type SessionLogsOptions, type TransactOptions } from './lo
 export { LATEST } from './objects.js';
 export { type Message, refuseOddNumber, segment, type SessionStatus, textOf } from './texts.js';
 export { UnsettledWrites } from './unsettled-writes.js';
+export { endRuns } from './end-runs.js';

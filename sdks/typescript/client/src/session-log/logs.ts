@@ -4,6 +4,7 @@ import type { Erasure, ErasureOptions } from '../erasure.js';
 import { IntegrityError, NotFoundError, PreconditionFailedError } from '../errors.js';
 import type { StoredObject } from '../objects.js';
 import { wait } from '../transport/waiting.js';
+import { endRuns } from './end-runs.js';
 import { Expiry } from './expiry.js';
 import { checkFormat, Conflict, hasExpired, type HeadBody, Missing, Prepared, SessionLog } from './log.js';
 import { ignore, LATEST, Objects, unchanged } from './objects.js';
@@ -36,7 +37,11 @@ export class SessionLogs {
   private readonly framework: string;
 
   /** Sends no request. */
-  constructor(client: Client, namespace: string, { framework, ttlMinutes }: SessionLogsOptions) {
+  constructor(
+    private readonly client: Client,
+    namespace: string,
+    { framework, ttlMinutes }: SessionLogsOptions,
+  ) {
     this.objects = new Objects(client, namespace, framework);
     this.expiry = new Expiry(ttlMinutes);
     this.framework = framework;
@@ -73,6 +78,11 @@ export class SessionLogs {
   /** Ensures that no failed write of this client to ids with a prefix is applied later. `transact` and `delete` call it. */
   settle(prefix: string): Promise<void> {
     return this.objects.unsettled.settle(prefix);
+  }
+
+  /** Calls {@link endRuns} for the thread of a session. */
+  endRuns(thread: string): Promise<string | undefined> {
+    return endRuns(this.client, this.objects.namespace.name, thread);
   }
 
   /** Deletes a log. */

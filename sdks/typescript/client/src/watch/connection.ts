@@ -74,10 +74,12 @@ export class EventConnection {
     signal.addEventListener('abort', this.onAbort, { once: true });
   }
 
+  /** After the status 204, {@link isEmpty} is set, and there is nothing to read. */
   async open({ headers, ...request }: OutgoingRequest): Promise<void> {
     const accepting = { ...request, headers: { ...headers, accept: 'text/event-stream' } };
     this.stream = await this.sender.open(accepting, this.closeController.signal);
     const { response } = this.stream;
+    if (this.isEmpty) return;
     const type = response.headers.get('content-type') ?? '';
     if (!type.startsWith('text/event-stream') || !response.stream) {
       throw new ProtocolError(`the response to a watch is not an event stream; ${CHECK_ENDPOINT}`);
@@ -85,9 +87,14 @@ export class EventConnection {
     this.reader = response.stream.getReader();
   }
 
+  get isEmpty(): boolean {
+    return this.stream?.response.status === 204;
+  }
+
   /** Waits for events and returns at least one, or `undefined` if the node has closed the stream. */
   async read(): Promise<readonly StreamEvent[] | undefined> {
     const { reader } = this;
+    if (this.isEmpty) return undefined;
     if (reader === undefined) throw new Error('the connection must be opened before it is read');
     const { silenceMs } = this.options;
     const watchdog = this.stream?.watchdog;

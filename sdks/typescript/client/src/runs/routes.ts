@@ -1,0 +1,242 @@
+// The requests of runs; see docs/reference/runs.md.
+import { type Problem, UnknownRouteError } from '../errors.js';
+import { randomId } from '../ids.js';
+import type { Lease, LeaseRecord } from '../lease/lease.js';
+import { type ClientParts, type Namespace, objectOf, pageOf, positionOf } from '../namespace.js';
+import type { Page } from '../pages.js';
+import { isTransient, type JsonAnswer } from '../transport/sender.js';
+import type { OutgoingRequest } from '../transport/transport.js';
+import { backoffMs, wait } from '../transport/waiting.js';
+import { wellFormedJson } from '../unicode.js';
+import { CONNECTION_DEFAULTS, EventConnection } from '../watch/connection.js';
+import { CLAIM_WAIT_MS } from '../work.js';
+import { checkedName, type Run, type RunEvent } from './run.js';
+
+/** A run as the server sends it. */
+export interface RunJson extends Omit<Run, 'retryOf' | 'createdAt' | 'updatedAt'> {
+  readonly retry_of: string | null;
+  readonly created_seq: number;
+  readonly created_at: string;
+  readonly updated_at: string;
+}
+
+/** A page of the events and results of earlier attempts. */
+export interface Journal {
+  readonly events: readonly RunEvent[];
+  readonly results: readonly OnceResult[];
+  readonly next: string | null;
+}
+
+export interface OnceResult {
+  readonly name: string;
+  /** Absent until the function has returned. */
+  readonly value?: unknown;
+}
+
+export interface ClaimedRun extends Journal {
+  readonly run: RunJson;
+  readonly key: string;
+  readonly once_key: string;
+  readonly restart: boolean;
+  readonly lease: Lease;
+  /** An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it. */
+  readonly isInDoubt: boolean;
+}
+
+export interface RunClaim {
+  readonly owner: string;
+  readonly limit: number;
+  readonly ttlSeconds: number;
+  readonly maxAttempts: number | undefined;
+  readonly retryDelayMs: number | undefined;
+}
+
+/** The result of one report: the status 200, or an error. */
+export type Reported = Problem & { readonly stopping?: boolean };
+
+type Sending = Partial<Pick<OutgoingRequest, 'headers' | 'waitMs' | 'onTimeout'>> & {
+  readonly signal?: AbortSignal | undefined;
+};
+
+const WAIT_SECONDS = CLAIM_WAIT_MS / 1_000;
+const MAX_RECONNECT_MS = 10_000;
+
+export function runOf<Input, Output>(json: RunJson): Run<Input, Output> {
+  const { id, thread, input, status, output, error, attempts, questions, answers, worker } = json;
+  const renamed = { retryOf: json.retry_of, createdAt: json.created_at, updatedAt: json.updated_at };
+  return {
+    id,
+    thread,
+    input,
+    status,
+    output,
+    error,
+    attempts,
+    questions,
+    answers,
+    worker,
+    ...renamed,
+  } as Run<Input, Output>;
+}
+
+const pathOf = (id: string): string => `/${encodeURIComponent(checkedName('id of a run', id))}`;
+const once = (): Sending => ({ headers: { 'idempotency-key': randomId() } });
+
+export class RunRoutes {
+  private readonly root: string;
+
+  constructor(
+    private readonly client: ClientParts,
+    readonly ns: Namespace,
+  ) {
+    // Paths below `/v1/stream/` belong to streams.
+    this.root = `/v1/${ns.name === 'stream' ? '%73tream' : encodeURIComponent(ns.name)}/runs`;
+  }
+
+  send(body: object): Promise<RunJson> {
+    return this.object('POST', '', body);
+  }
+
+  get(id: string): Promise<RunJson> {
+    return this.object('GET', pathOf(id));
+  }
+
+  async list(search: Record<string, string>): Promise<Page<RunJson>> {
+    return pageOf(await this.request('GET', `?${new URLSearchParams(search).toString()}`));
+  }
+
+  answer(id: string, question: string, value: unknown): Promise<RunJson> {
+    return this.object('POST', `${pathOf(id)}/answers`, { question, value }, once());
+  }
+
+  stop(id: string): Promise<RunJson> {
+    return this.object('POST', `${pathOf(id)}/stop`, {});
+  }
+
+  async terminate(thread: string, signal: AbortSignal | undefined): Promise<void> {
+    await this.object('POST', '/terminate', { thread }, { ...once(), signal });
+  }
+
+  /** Returns a run when it is waiting or finished. Continues after an outage. */
+  async paused(known: RunJson, signal: AbortSignal): Promise<RunJson> {
+    const path = `${pathOf(known.id)}?wait_seconds=${WAIT_SECONDS}`;
+    let run = known;
+    for (let failures = 0; run.status === 'queued' || run.status === 'running';) {
+      try {
+        run = await this.object('GET', path, undefined, { waitMs: CLAIM_WAIT_MS, signal });
+        failures = 0;
+      } catch (error) {
+        await this.pause(error, ++failures, signal);
+      }
+    }
+    return run;
+  }
+
+  /** Once a connection was open, it continues after an outage. */
+  async *events(id: string, after: number, signal: AbortSignal): AsyncGenerator<RunEvent, void, undefined> {
+    let last = `${after}`;
+    for (let failures = 0, hasOpened = false; ;) {
+      const connection = new EventConnection(this.client.sender, signal, CONNECTION_DEFAULTS);
+      try {
+        await connection
+          .open({ method: 'GET', path: `${this.root}${pathOf(id)}/events?after=${last}`, headers: {} })
+          .catch(explainOldServer);
+        if (connection.isEmpty) return;
+        [failures, hasOpened] = [0, true];
+        for (let frames = await connection.read(); frames; frames = await connection.read()) {
+          for (const frame of frames) {
+            const event = connection.parsed(frame) as unknown as RunEvent;
+            last = frame.id ?? last;
+            yield event;
+            if (event.type === 'end') return;
+          }
+        }
+        await this.pause(undefined, 1, signal);
+      } catch (error) {
+        if (!hasOpened) throw error;
+        connection.avoidNode();
+        await this.pause(error, ++failures, signal);
+      } finally {
+        connection.close();
+      }
+    }
+  }
+
+  async claim(
+    { owner, limit, ttlSeconds, maxAttempts, retryDelayMs }: RunClaim,
+    signal: AbortSignal,
+  ): Promise<readonly ClaimedRun[]> {
+    const retries = { max_attempts: maxAttempts, retry_delay_ms: retryDelayMs && Math.ceil(retryDelayMs) };
+    const body = wellFormedJson({ owner, limit, ttl: ttlSeconds, wait_seconds: WAIT_SECONDS, ...retries });
+    const requestedMs = performance.now();
+    let isInDoubt = false;
+    const answer = await this.request('POST', '/claim', body, {
+      ...once(),
+      waitMs: CLAIM_WAIT_MS,
+      signal,
+      onTimeout: () => (isInDoubt = true),
+    });
+    const claimed =
+      answer.json === undefined
+        ? []
+        : pageOf<Omit<ClaimedRun, 'lease'> & { readonly lease: LeaseRecord }>(answer).items;
+    return claimed.map((one) => ({
+      ...one,
+      isInDoubt,
+      lease: this.ns.claimedLease(one.lease, ttlSeconds, requestedMs),
+    }));
+  }
+
+  journal(id: string, cursor: string): Promise<Journal> {
+    return this.object('GET', `${pathOf(id)}/journal?cursor=${encodeURIComponent(cursor)}`);
+  }
+
+  /** `reports` are JSON texts. */
+  async report(reports: readonly string[]): Promise<readonly Reported[]> {
+    return pageOf<Reported>(await this.request('POST', '/reports', `{"reports":[${reports.join(',')}]}`))
+      .items;
+  }
+
+  /** Returns a value as the server would return it. */
+  asStored<Value extends object>(value: Value): Value {
+    return this.client.sender.parseJson(wellFormedJson(value)) as Value;
+  }
+
+  /** Waits before the next attempt. Throws an error that another attempt would get, too. */
+  async pause(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
+    if (error !== undefined && (signal.aborted || !isTransient(error))) throw error as Error;
+    await wait(backoffMs(failures, { ...this.client.retry, maxDelayMs: MAX_RECONNECT_MS }), signal);
+  }
+
+  private async object<Result>(
+    method: string,
+    path: string,
+    body?: object,
+    options?: Sending,
+  ): Promise<Result> {
+    return objectOf<Result>((await this.request(method, path, body && wellFormedJson(body), options)).json);
+  }
+
+  private async request(
+    method: string,
+    path: string,
+    body?: string,
+    { signal, headers, ...options }: Sending = {},
+  ): Promise<JsonAnswer> {
+    const { sender, session } = this.client;
+    const all = { ...headers, ...(body !== undefined && { 'content-type': 'application/json' }) };
+    const response = await sender
+      .send({ method, path: this.root + path, headers: all, body, ...options }, { signal })
+      .catch(explainOldServer);
+    const position = session && positionOf(response);
+    if (position !== undefined) session?.saw(this.ns.name, position);
+    return response;
+  }
+}
+
+function explainOldServer(error: unknown): never {
+  if (!(error instanceof UnknownRouteError) || error.code !== 'unknown_route') throw error;
+  const detail =
+    'this server has no routes for runs; upgrade the server before the SDK, or use the SDK of version 0.2';
+  throw new UnknownRouteError({ ...error.problem, detail });
+}

@@ -1,0 +1,111 @@
+import { ConfigurationError } from '../errors.js';
+
+/** The state of a run. The last three are final. */
+export type RunStatus = 'queued' | 'running' | 'waiting' | 'done' | 'stopped' | 'failed';
+
+/** A question that a handler has asked. */
+export interface RunQuestion {
+  /** Unique within its run. */
+  readonly id: string;
+  /** The JSON value that the handler passed to `ask`. */
+  readonly data: unknown;
+}
+
+/** A question with its answer. */
+export interface RunAnswer extends RunQuestion {
+  /** The answer. */
+  readonly value: unknown;
+  /** The author of the answer: the subject of the token or, on a server without keys, the client's `actor`. */
+  readonly by: string | null;
+}
+
+/** One turn of an agent on a thread. */
+export interface Run<Input = unknown, Output = unknown> {
+  /** Unique within its namespace. */
+  readonly id: string;
+  /** The thread, whose runs follow each other. */
+  readonly thread: string;
+  /** The JSON value that was sent. */
+  readonly input: Input;
+  /** The state of the run. */
+  readonly status: RunStatus;
+  /** The result of the handler. */
+  readonly output: Output | null;
+  /** The stack trace of the last failed attempt, unless the run is done. */
+  readonly error: string | null;
+  /** The number of the current or last attempt; 0 before the first. Waiting and a worker's shutdown use none. */
+  readonly attempts: number;
+  /** The open questions. */
+  readonly questions: readonly RunQuestion[];
+  /** The answered questions. */
+  readonly answers: readonly RunAnswer[];
+  /** The name of the current or last worker. */
+  readonly worker: string | null;
+  /** The id of the run whose idempotency keys this one has. */
+  readonly retryOf: string | null;
+  /** The time at which it was sent, RFC 3339. */
+  readonly createdAt: string;
+  /** The time of its last change. */
+  readonly updatedAt: string;
+}
+
+/** The event of one `emit`. */
+export interface OutputEvent {
+  /** The type of the event. */
+  readonly type: 'output';
+  /** The emitted value. */
+  readonly data: unknown;
+  /** The number of the event, from 1. */
+  readonly offset: number;
+  /** The step of a framework that has emitted it. */
+  readonly step?: string | null | undefined;
+}
+
+/** An event of a run. `offset` numbers the events from 1. */
+export type RunEvent =
+  | OutputEvent
+  | {
+      /** The run waits for an answer. */
+      readonly type: 'waiting';
+      /** The question. */
+      readonly data: RunQuestion;
+      /** The number of the event. */
+      readonly offset: number;
+    }
+  | {
+      /** An attempt repeats interrupted work. */
+      readonly type: 'restart';
+      /** The earlier `output` events with a higher offset than this one no longer count. */
+      readonly data: Pick<OutputEvent, 'offset'>;
+      /** The number of the event. */
+      readonly offset: number;
+    }
+  | {
+      /** The last event. */
+      readonly type: 'end';
+      /** The result of the run. */
+      readonly data: Pick<Run, 'status' | 'output' | 'error'>;
+      /** The number of the event. */
+      readonly offset: number;
+    };
+
+export const STATUSES: readonly RunStatus[] = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
+const NAME_BYTES = 256;
+
+export function checkedName(kind: string, name: unknown): string {
+  const isText = typeof name === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name);
+  if (isText && new TextEncoder().encode(name).length <= NAME_BYTES) return name;
+  throw new ConfigurationError(
+    `${JSON.stringify(name)} is not a valid ${kind}; use a string of 1 to ${NAME_BYTES} bytes without control characters`,
+  );
+}
+
+/** Returns the `output` events of a run that no `restart` has voided. */
+export function validOutput(events: Iterable<RunEvent>): OutputEvent[] {
+  let output: OutputEvent[] = [];
+  for (const event of events) {
+    if (event.type === 'output') output.push(event);
+    else if (event.type === 'restart') output = output.filter(({ offset }) => offset <= event.data.offset);
+  }
+  return output;
+}

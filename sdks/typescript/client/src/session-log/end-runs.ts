@@ -1,0 +1,24 @@
+import type { Client } from '../client.js';
+import { ConfigurationError, UnknownRouteError } from '../errors.js';
+import { currentRun } from '../runs/context.js';
+
+/**
+ * Ends the runs of a thread before its deletion, because their worker would write it again. Returns the option `runsOf` for
+ * its erasure. A handler that deletes its own thread keeps running.
+ */
+export async function endRuns(
+  client: Client,
+  namespace: string,
+  thread: string,
+): Promise<string | undefined> {
+  const own = currentRun();
+  if (own?.namespace === namespace && own.thread === thread) return undefined;
+  try {
+    await client.runs(namespace).terminate(thread);
+    return thread;
+  } catch (error) {
+    // No run can have a thread with this name, or the server has no routes for runs.
+    if (error instanceof ConfigurationError || error instanceof UnknownRouteError) return undefined;
+    throw error;
+  }
+}
