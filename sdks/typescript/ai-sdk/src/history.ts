@@ -136,8 +136,7 @@ export class History {
     const { wait, ...callOptions } = options;
     const objects = this.client.namespace(this.namespace);
     const filter = { prefix: 'runs/', tags: { thread: this.chatId } };
-    // A stopped worker still stores its partial answer.
-    for (const { id } of await this.stop()) await this.runs.wait(id, callOptions);
+    await this.runs.terminate(this.chatId, callOptions);
     // The runs are deleted first, because a read would restore turns from them.
     while ((await objects.deleteMatching(filter)).more);
     const runs = await objects.erase(filter, callOptions);
@@ -172,7 +171,6 @@ export function readChat(client: Client, namespace: string, chatId: string): Pro
 
 /**
  * Stops a chat, and erases its runs, their events and its session from the files of every node. Returns the two erasures.
- * A running answer needs a worker to stop it.
  */
 export function eraseChat(
   client: Client,

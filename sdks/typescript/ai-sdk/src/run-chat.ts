@@ -128,15 +128,15 @@ async function streamRound(
     }
     // With other options, such as after a deployment, the call can end before the known steps do.
     if (chunk.type === 'finish') [error, knownBoundaries] = [undefined, 0];
-    // Chunks that are emitted without waiting share a request.
-    if (knownBoundaries === 0) emitted = Promise.all([emitted, run.emit(chunk)]).then(ignore, fail);
+    if (knownBoundaries === 0)
+      emitted = Promise.all([emitted, run.emit(chunk, { wait: false })]).then(ignore, fail);
     else if (isBoundary(chunk)) knownBoundaries--;
   };
   // The signal ends the pipe at once, also if a tool ignores it.
   await stream
     .pipeTo(new WritableStream({ write }), { signal, preventCancel: true })
     .catch((reason: unknown) => signal.aborted || fail(reason));
-  await emitted;
+  await emitted?.then(run.flush).catch(fail);
   // In a handover, a tool that is about to return still stores its result.
   if (!run.isStopped) await recorder.settle();
   recorder.signal.throwIfAborted();

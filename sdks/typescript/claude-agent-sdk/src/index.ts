@@ -105,24 +105,31 @@ export class AgentStateSessionStore implements SessionStore {
 
   /** Deletes only the subpath that the key names or, if it has no such property, the session with all its subpaths. */
   async delete(key: SessionKey): Promise<void> {
+    await this.remove(key);
+  }
+
+  /** Returns the thread whose runs it has ended. */
+  private async remove(key: SessionKey): Promise<string | undefined> {
     if ('subpath' in key && !key.subpath)
       throw new TypeError(
         `subpath is ${JSON.stringify(key.subpath)}; to delete the whole session, leave the property out`,
       );
     const prefix = `${sessionPath(key)}/`;
     return this.order.run(sessionPath(key), async () => {
-      if (key.subpath) return this.logs.delete(prefixOf(key));
+      if (key.subpath) return void (await this.logs.delete(prefixOf(key)));
+      const runsOf = await this.logs.endRuns(key.sessionId);
       await this.logs.settle(prefix);
       // The main transcript is last, so that an interrupted deletion leaves the session in the list.
       for (const name of (await this.objects.prefixes({ prefix, ...LATEST }).all()).reverse())
         await this.logs.delete(`${prefix}${name}/`);
+      return runsOf;
     });
   }
 
   /** Like {@link AgentStateSessionStore.delete}, and also erases the history from the files of every node. */
   async erase(key: SessionKey, options?: ErasureOptions): Promise<Erasure> {
-    await this.delete(key);
-    return this.logs.erase(key.subpath ? prefixOf(key) : `${sessionPath(key)}/`, options);
+    const runsOf = await this.remove(key);
+    return this.logs.erase(key.subpath ? prefixOf(key) : `${sessionPath(key)}/`, { ...options, runsOf });
   }
 
   private transact<Result>(

@@ -1,5 +1,5 @@
 // Serves the runs of AgentState with a graph.
-import type { OutputEvent, RunContext, RunHandler } from '@agentstate/client';
+import { type OutputEvent, type RunContext, RunFailed, type RunHandler } from '@agentstate/client';
 import {
   AIMessage,
   type BaseMessageLike,
@@ -45,6 +45,8 @@ interface Copy {
 const RUN = 'agentstate_run';
 const END = '__end__';
 const NO_RESULT = ['__error__', '__error_source_node__', '__interrupt__', '__resume__'];
+const LOST_THREAD =
+  'the checkpoints of this run have expired or were deleted; starting over would repeat its finished steps';
 const UNFINISHED_CALL =
   'The run ended before this tool call had a result. It may or may not have had an effect.';
 
@@ -78,6 +80,8 @@ class GraphRun {
         `the checkpointer uses the namespace "${saver.namespace}"; use "${run.namespace}", as the runs`,
       );
     this.saver = saver.fencedBy(run.thread, run.lease);
+    // The claim is later than all writes of earlier attempts and runs.
+    this.saver.readFrom(run.lease.token);
     this.graph = this.graphWith(this.saver);
     this.thread = { configurable: { thread_id: run.thread } };
   }
@@ -85,6 +89,8 @@ class GraphRun {
   async advance(config: RunnableConfig): Promise<unknown> {
     const { run } = this;
     const state = await this.state();
+    if (!state.metadata && (run.isReplaying || run.output.some(({ step }) => step)))
+      throw new RunFailed(LOST_THREAD);
     const repeated = new Set(await this.unfinishedOutput(state));
     await run.resume(
       run.output.filter((event) => !repeated.has(event)),
@@ -138,6 +144,7 @@ class GraphRun {
     const marking = Object.create(saver) as AgentStateSaver;
     marking.put = (config, checkpoint, metadata, versions) =>
       saver.put(config, checkpoint, Object.assign({ [RUN]: run.key }, metadata), versions);
+    marking.getTuple = (config) => saver.getTuple(config).finally(() => saver.readFrom(undefined));
     const config = mergeConfigs(given, { ...this.thread, callbacks: [new Tokens(run)], signal: run.signal });
     return this.graphWith(marking).invoke(input, { ...config, durability: 'sync' });
   }

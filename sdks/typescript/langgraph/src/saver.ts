@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { Client, type Erasure, type ErasureOptions, type Fence } from '@agentstate/client';
-import { CallOrder } from '@agentstate/client/session-log';
+import { CallOrder, endRuns } from '@agentstate/client/session-log';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -132,6 +132,11 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   /** Returns a checkpointer that writes a thread only while a lease of the same namespace is held. */
   fencedBy(threadId: string, lease: Fence): AgentStateSaver {
     return this.ownedBy(new Ownership(threadId, lease));
+  }
+
+  /** Until its next write, this checkpointer reads without a quorum, from this commit position on. @internal */
+  readFrom(minSeq: number | undefined): void {
+    this.checkpoints.objects.minSeq = minSeq;
   }
 
   /** Throws `StaleWriteOwnerError` if this checkpointer no longer owns its thread. */
@@ -322,16 +327,30 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     await this.order.run({ prefix }, () => this.checkpoints.objects.unsettled.settle(prefix).then(deletion));
   }
 
-  /** Deletes all checkpoints, values and writes of a thread. After a failure, call it again. */
-  deleteThread(threadId: string): Promise<void> {
-    return this.afterWrites(threadId, () => deleteThread(this.checkpoints.objects, threadId));
+  /** Deletes all checkpoints, values and writes of a thread, and ends its runs. After a failure, call it again. */
+  async deleteThread(threadId: string): Promise<void> {
+    await this.removeThread(threadId);
   }
 
-  /** Deletes a thread, and erases its history and its streams from the files of every node. */
+  /** Returns the thread if it has ended its runs. */
+  private async removeThread(threadId: string): Promise<string | undefined> {
+    const { objects } = this.checkpoints;
+    let runsOf: string | undefined;
+    await this.afterWrites(threadId, async () => {
+      runsOf = await endRuns(objects.client, objects.namespace.name, `${threadId}`);
+      await deleteThread(objects, threadId);
+    });
+    return runsOf;
+  }
+
+  /** Deletes a thread, and erases its history, its streams and its runs from the files of every node. */
   async eraseThread(threadId: string, options?: ErasureOptions): Promise<Erasure> {
     // The deletion comes first, because it checks the ownership and never shows a part of the thread.
-    await this.deleteThread(threadId);
-    return this.checkpoints.objects.namespace.erase({ prefix: threadPrefix(threadId) }, options);
+    const runsOf = await this.removeThread(threadId);
+    return this.checkpoints.objects.namespace.erase(
+      { prefix: threadPrefix(threadId) },
+      { ...options, runsOf },
+    );
   }
 
   /**

@@ -2,7 +2,15 @@
 import { randomUUID } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { deflateSync, inflateSync } from 'node:zlib';
-import type { BatchOperation, Client, Fence, Namespace, Query, StoredObject } from '@agentstate/client';
+import type {
+  BatchOperation,
+  Client,
+  Fence,
+  Namespace,
+  Query,
+  ReadOptions,
+  StoredObject,
+} from '@agentstate/client';
 import { UnsettledWrites } from '@agentstate/client/session-log';
 import { streamPrefix, threadPrefix } from './ids.js';
 import type { Ownership } from './ownership.js';
@@ -36,6 +44,8 @@ export const streamOf = ({ body }: StoredObject): string | undefined =>
 
 export class ThreadObjects {
   readonly unsettled: UnsettledWrites;
+  /** While it is set, reads need no quorum. A write clears it. */
+  minSeq: number | undefined;
 
   constructor(
     readonly client: Client,
@@ -45,12 +55,18 @@ export class ThreadObjects {
     this.unsettled = new UnsettledWrites(client, namespace.name);
   }
 
+  private get freshness(): ReadOptions {
+    return this.minSeq === undefined ? LATEST : { consistency: 'stale', minSeq: this.minSeq };
+  }
+
   async get(ids: readonly string[]): Promise<readonly (StoredObject | null | undefined)[]> {
-    return ids.length > 0 ? this.namespace.getMany(ids, LATEST) : [];
+    return ids.length > 0 ? this.namespace.getMany(ids, this.freshness) : [];
   }
 
   query(query: Query, limit?: number): Promise<StoredObject[]> {
-    return this.namespace.query(query, { ...(limit && { limit }), pageSize: PAGE_OBJECTS, ...LATEST }).all();
+    return this.namespace
+      .query(query, { ...(limit && { limit }), pageSize: PAGE_OBJECTS, ...this.freshness })
+      .all();
   }
 
   async unpack(content: Content): Promise<Buffer> {
@@ -60,6 +76,7 @@ export class ThreadObjects {
 
   /** Applies a batch, and returns its commit position. A plain request, because `batch` cannot name a default author. */
   write(threadId: string, ops: readonly BatchOperation[]): Promise<number> {
+    this.minSeq = undefined;
     const send = async (fence?: Fence): Promise<number> => {
       const headers = {
         'x-actor': 'langgraph',

@@ -37,7 +37,7 @@ export class Tokens extends BaseCallbackHandler {
   override handleLLMNewToken(text: string, _: unknown, callId: string): void {
     const call = this.calls.get(callId);
     if (!call || !text) return;
-    call.emitted = Promise.all([call.emitted, this.run.emit(text, { step: call.step })]);
+    call.emitted = Promise.all([call.emitted, this.run.emit(text, { step: call.step, wait: false })]);
     call.emitted.catch(() => undefined);
   }
 
@@ -47,7 +47,7 @@ export class Tokens extends BaseCallbackHandler {
     if (!call?.emitted) this.handleLLMNewToken(generations[0]?.[0]?.text ?? '', undefined, callId);
     this.calls.delete(callId);
     // The abort of the graph reports an interruption.
-    await call?.emitted?.catch((error: unknown) => {
+    await call?.emitted?.then(this.run.flush).catch((error: unknown) => {
       if (!this.run.signal.aborted) throw error;
     });
   }

@@ -158,6 +158,39 @@ it('stores no checkpoint without the lease, and needs the checkpointer', async (
   expect(() => runGraph(builder.compile())).toThrow('no AgentStateSaver');
 });
 
+it('fails a resumed run whose checkpoints are gone, without repeating a step', async () => {
+  let payments = 0;
+  const { runs, saver } = serve(
+    chain(
+      says('Paid.', () => payments++),
+      says('Sure?', () => interrupt('sure?')),
+    ),
+  );
+  const { id, questions } = await runs.wait((await runs.send('t', HELLO)).id);
+  await client.namespace(saver.namespace).deleteMatching({ prefix: 'thread/' });
+  await runs.answer(id, questions[0]!.id, true);
+  const { status, error } = await runs.wait(id);
+  expect([status, payments]).toEqual(['failed', 1]);
+  expect(error).toContain('expired or were deleted');
+});
+
+it.each(['deleteThread', 'eraseThread'] as const)('%s ends a run that is still writing', async (method) => {
+  let proceed = (): void => undefined;
+  const removed = new Promise<void>((resolve) => (proceed = resolve));
+  const { runs, saver, history } = serve(
+    chain(says('secret'), async ({ messages }) => {
+      if (messages[0]?.text === 'hello') await removed;
+      return { messages: [new AIMessage('last')] };
+    }),
+  );
+  const { id } = await runs.send('t', HELLO);
+  for await (const { type } of runs.events(id)) if (type === 'output') break;
+  await saver[method]('t');
+  proceed();
+  await runs.wait((await runs.send('t', { messages: [{ role: 'user', content: 'again' }] })).id);
+  expect((await history()).map(({ text }) => text)).toEqual(['again', 'secret', 'last']);
+});
+
 it('lists a thread as unfinished until its last node, even if it is aborted', async () => {
   const { saver } = emptySaver();
   const seen: unknown[] = [];

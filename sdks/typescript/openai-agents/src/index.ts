@@ -76,15 +76,23 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
     });
   }
 
-  /** Deletes all items, and the ids of applied transactions. */
-  clearSession(): Promise<void> {
-    return this.order.run(this.prefix, () => this.logs.delete(this.prefix));
+  /** Deletes all items, and the ids of applied transactions. Ends the runs whose thread is this session. */
+  async clearSession(): Promise<void> {
+    await this.clear();
   }
 
-  /** Deletes the session, and erases its history from the files of every node. */
+  /** Deletes the session, and erases its history and its runs from the files of every node. */
   async erase(options?: ErasureOptions): Promise<Erasure> {
-    await this.clearSession();
-    return this.logs.erase(this.prefix, options);
+    const runsOf = await this.clear();
+    return this.logs.erase(this.prefix, { ...options, runsOf });
+  }
+
+  private clear(): Promise<string | undefined> {
+    return this.order.run(this.prefix, async () => {
+      const runsOf = await this.logs.endRuns(this.sessionId);
+      await this.logs.delete(this.prefix);
+      return runsOf;
+    });
   }
 
   /** Replaces all items in one commit, so that a crash during a compaction can't leave an empty session. */
