@@ -135,16 +135,13 @@ function runTests(): void {
     expect((await runs.list()).map((one) => one.input)).toEqual([input, input]);
   });
 
-  it('erases a conversation together with its runs, once they are finished', async () => {
+  it('erases a conversation together with its runs, which it ends first', async () => {
     const objects = as('web').namespace(ns);
     await objects.batch(threadPuts('t', [user('Refund?')]));
     await Promise.all([runs.send('t', 'Refund?', { id: 'one' }), runs.send('other', 'Hi', { id: 'kept' })]);
     await signIn(`conversations?ns=${ns}&id=t/runs`);
     await ui.click('button', 'Delete or erase');
     await ui.page.getByRole('checkbox').check();
-    await ui.click('button', 'Erase');
-    await ui.shows('has an unfinished run');
-    await runs.stop('one');
     await ui.click('button', 'Erase');
     await ui.shows('Erased from the files of every node');
     expect((await objects.list().all()).map(({ id }) => id)).toEqual(['runs/queue/other', 'runs/run/kept']);
@@ -209,7 +206,7 @@ function runTests(): void {
     await ui.shows('Answered {amount: 30} by olga', question('Question b'));
 
     await ui.page.route(
-      '**/batch',
+      '**/answers',
       async (route) => {
         await as('bob').runs(ns).answer('c', 'approve', 'later');
         await route.continue();
@@ -232,7 +229,7 @@ function runTests(): void {
     serve(({ ask }) => ask('approve', 'Refund?'));
     await runs.send('t', 'Hi', { id: 'one' });
     await signIn('approvals', ['GET']);
-    await ui.shows('Answering needs a token with PUT');
+    await ui.shows('Answering needs a token with ANSWER or PUT');
     await ui.click('link', 't');
     await ui.shows('Waiting for input', run('one'));
     expect(await run('one').locator('button:disabled').allTextContents()).toEqual([

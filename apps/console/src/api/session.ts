@@ -1,7 +1,7 @@
 import { createContext, useContext } from 'react';
 import { Client } from '#client';
 
-export type Operation = 'GET' | 'PUT' | 'DELETE' | 'WATCH' | 'LEASE' | 'ADMIN';
+export type Operation = 'GET' | 'PUT' | 'DELETE' | 'WATCH' | 'LEASE' | 'ANSWER' | 'ADMIN';
 
 /** The response of `GET /v1/token`. */
 interface TokenView {

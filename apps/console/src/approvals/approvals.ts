@@ -1,6 +1,6 @@
 // Collects the questions of waiting runs from all namespaces of the token.
 import type { Client, Namespace, RunQuestion } from '#client';
-import { RUN, runsIn, type StoredRun } from '../conversations/runs/threads';
+import { RUN, runsIn, type StoredRun } from '../conversations/runs/stored-run';
 
 export const NAMESPACES = 1_000;
 export const RUNS = 200;

@@ -49,8 +49,8 @@ export function RemoveDialog({ id, title, thread, onClose }: Props) {
       onWritten={() => undefined}
     >
       <p>
-        This deletes the conversation with all its steps and runs. Stop its agent first, or it starts a new
-        one with this id.
+        This stops its runs, and deletes the conversation with all its steps and runs. Stop any other agent on
+        it first, or that starts a new one with this id.
       </p>
       <label className="choice">
         <input type="checkbox" checked={erases} onChange={({ target }) => setErases(target.checked)} />
@@ -64,11 +64,9 @@ export function RemoveDialog({ id, title, thread, onClose }: Props) {
   );
 }
 
-/** Returns the filter of the deleted objects. Refuses unfinished runs, whose workers would write the conversation again. */
+/** Returns the filter of the deleted objects. Ends unfinished runs first, whose workers would write the conversation again. */
 async function deleteRuns(client: Client, ns: string, thread: string): Promise<Filter> {
-  const runs = await client.runs(ns).list({ thread });
-  if (runs.some(({ status }) => ['queued', 'running', 'waiting'].includes(status)))
-    throw new Error('This conversation has an unfinished run. Stop it first.');
+  await client.runs(ns).terminate(thread);
   const filter = { prefix: 'runs/', tags: { thread } };
   while ((await client.namespace(ns).deleteMatching(filter)).more);
   return filter;

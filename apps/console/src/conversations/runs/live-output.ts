@@ -1,10 +1,10 @@
 import { useEffect, useRef, useState } from 'react';
-import type { RunEvent } from '#client';
+import { CompactedError, type RunEvent } from '#client';
 import { useInterval, useIsVisible } from '../../api/changes';
 import { useSession } from '../../api/session';
 import type { Part } from '../transcript';
 import { outputParts } from './content';
-import type { StoredRun } from './threads';
+import type { StoredRun } from './stored-run';
 
 const DRAW_MS = 100;
 const RESTART_MS = 2_000;
@@ -27,7 +27,11 @@ export function useLiveOutput(ns: string, run: StoredRun | undefined): readonly 
       for await (const event of client.runs(ns).events(id, { after: events.length, signal }))
         if (!signal.aborted) events.push(event);
     };
-    const start = (): void => void follow().catch(() => signal.aborted || setTimeout(start, RESTART_MS));
+    const start = (): void =>
+      void follow().catch((error: unknown) => {
+        if (error instanceof CompactedError) events.length = 0;
+        if (!signal.aborted) setTimeout(start, RESTART_MS);
+      });
     start();
     return () => stop.abort();
   }, [client, ns, id, key, isActive]);

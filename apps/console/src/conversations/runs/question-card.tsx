@@ -7,7 +7,7 @@ import { Author } from '../../values/labels';
 import { useWrite, WriteDialog } from '../../widgets/dialogs';
 import { Problem } from '../../widgets/notices';
 import { Question } from '../outcome';
-import type { StoredRun } from './threads';
+import type { StoredRun } from './stored-run';
 
 interface Props {
   readonly ns: string;
@@ -19,7 +19,8 @@ interface Props {
 
 /** A question of a run with its controls. It keeps its size after the answer, so that no other button moves under the pointer. */
 export function QuestionCard({ ns, run, question: { id, data }, children }: Props): ReactNode {
-  const mayAnswer = useSession().may('PUT', ns);
+  const { may } = useSession();
+  const mayAnswer = may('ANSWER', ns) || may('PUT', ns);
   const [isWriting, setIsWriting] = useState(false);
   const send = (client: Client, value: unknown): Promise<unknown> =>
     client.runs(ns).answer(run.body.id, id, value).catch(explainSecondAnswer);
@@ -50,7 +51,7 @@ export function QuestionCard({ ns, run, question: { id, data }, children }: Prop
             <button disabled={disabled} onClick={() => setIsWriting(true)}>
               Answer…
             </button>
-            {!mayAnswer && <small>Answering needs a token with PUT.</small>}
+            {!mayAnswer && <small>Answering needs a token with ANSWER or PUT.</small>}
           </>
         ) : (
           <Verdict answer={run.answers.find((one) => one.id === id)} />

@@ -7,7 +7,8 @@ import { decoderOf } from '../decoders';
 import type { Part } from '../transcript';
 import { outputParts } from './content';
 import { storedRows } from './rows';
-import { queueId, runsOfThreads, type StoredRun, summaryOf, threadOfKey, type ThreadRuns } from './threads';
+import { queueId, type StoredRun } from './stored-run';
+import { runsOfThreads, summaryOf, threadOfKey, type ThreadRuns } from './threads';
 
 const SHOWN_RUNS = 20;
 const VERSIONS = 200;

@@ -6,7 +6,8 @@ import { FRAMEWORKS } from '../decoders/frameworks';
 import { headSummary, listHeads, pageOf } from '../decoders/heads';
 import { escaped, headId, THREAD } from '../decoders/langgraph/thread-objects';
 import { at } from '../fields';
-import { keyOfThread, RUN, runsIn, runsOfThreads, type StoredRun, summaryOf } from './threads';
+import { RUN, runsIn, type StoredRun } from './stored-run';
+import { keyOfThread, runsOfThreads, summaryOf } from './threads';
 
 /** A search by id reads this many of the latest runs, because no index has the beginnings of their threads. */
 const SEARCHED_RUNS = 1_000;

@@ -13,7 +13,7 @@ import { Failure } from '../outcome';
 import { StatusBadge } from '../status';
 import type { ShownRun } from './reader';
 import { QuestionCard } from './question-card';
-import type { StoredRun } from './threads';
+import type { StoredRun } from './stored-run';
 
 /** An idle worker claims a run within milliseconds. */
 const UNCLAIMED_MS = 5_000;
@@ -91,7 +91,7 @@ function Unclaimed({ dueMs, hasLostWorker }: { dueMs: number; hasLostWorker: boo
 function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
   const { may } = useSession();
   const [isAsking, setIsAsking] = useState(false);
-  const mayStop = may('PUT', ns) && may('DELETE', ns);
+  const mayStop = may('PUT', ns);
   const write = async (client: Client): Promise<void> => {
     const { status } = await client.runs(ns).stop(run.body.id);
     if (status === 'done' || status === 'failed')
@@ -103,7 +103,7 @@ function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
         <button
           className="small"
           disabled={!mayStop}
-          title={mayStop ? undefined : 'Stopping needs a token with PUT and DELETE'}
+          title={mayStop ? undefined : 'Stopping needs a token with PUT'}
           onClick={() => setIsAsking(true)}
         >
           <SquareFillIcon size={12} /> Stop
@@ -126,11 +126,13 @@ function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
 
 function Repeat({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
   const maySend = useSession().may('PUT', ns);
-  const { thread, input, retention_seconds } = run.body;
+  const { id, status, thread, input, retention_seconds } = run.body;
+  // With the same idempotency keys, the effects of the first run don't happen twice.
+  const retryOf = status === 'done' ? undefined : id;
   const { mutate, error, isPending } = useWrite((client) =>
     client
       .runs(ns, { retentionSeconds: Number(retention_seconds) })
-      .send(thread, input, { id: repetitionId(run) }),
+      .send(thread, input, { id: repetitionId(run), retryOf }),
   );
   return (
     <>

@@ -1,24 +1,14 @@
 // Reads the runs of threads; see sdks/runs/FORMAT.md.
 import type { Namespace, StoredObject } from '#client';
-import {
-  checkedName,
-  type Queue,
-  queueId,
-  RUN,
-  runId,
-  STATUSES,
-  StoredRun,
-} from '../../../../../sdks/typescript/client/src/runs/format.js';
 import type { Summary } from '../decoder';
 import { textAt } from '../fields';
 import { inputText } from './content';
-
-export { queueId, RUN, runId, type StoredRun };
+import { isName, queueId, RUN, runId, runsIn, type StoredRun } from './stored-run';
 
 export interface ThreadRuns {
   /** Those that changed last and the first of the queue, in the order of sending. */
   readonly runs: readonly StoredRun[];
-  readonly queue: Queue | undefined;
+  readonly queue: StoredObject | undefined;
   /** The run that changed last. */
   readonly latest: StoredRun;
   /** The first unfinished run. */
@@ -31,28 +21,6 @@ const KEY_END = '/runs';
 export const keyOfThread = (thread: string): string => thread + KEY_END;
 export const threadOfKey = (key: string): string | undefined =>
   key.endsWith(KEY_END) ? key.slice(0, -KEY_END.length) : undefined;
-
-function isName(name: unknown): name is string {
-  try {
-    return checkedName('name', name) === name;
-  } catch {
-    return false;
-  }
-}
-
-/** Omits objects that are not runs, so that one of them can't hide the others. */
-export function runsIn(objects: readonly (StoredObject | null)[]): StoredRun[] {
-  return objects.flatMap((object) => {
-    try {
-      const run = new StoredRun(object!);
-      const { id, thread, status, questions } = run.body;
-      const names = [id, thread, ...[...questions, ...run.answers].map((question) => question.id)];
-      return names.every(isName) && STATUSES.includes(status) ? run : [];
-    } catch {
-      return [];
-    }
-  });
-}
 
 /** Returns up to `limit` runs of each thread that has any, and its active run. */
 export async function runsOfThreads(
@@ -76,7 +44,7 @@ export async function runsOfThreads(
     const runs = [...new Map(all.map((run) => [run.body.id, run])).values()].sort(
       (a, b) => a.stored.created_seq - b.stored.created_seq,
     );
-    const queue = (queues[index] ?? undefined) as Queue | undefined;
+    const queue = queues[index] ?? undefined;
     if (all[0])
       found.set(thread, { runs, queue, latest: all[0], active: runs.find((run) => !run.isFinished) });
   }
