@@ -45,6 +45,7 @@ function outcomeText(outcome: CommandOutcome): string {
       case 'refused':
         return result.code;
       case 'call':
+      case 'reported':
       case 'stored':
       case 'bound':
       case 'draft':

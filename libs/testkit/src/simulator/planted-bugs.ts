@@ -142,6 +142,10 @@ const PRODUCT_BUGS = {
       'ns, fence, provenance, ...plan',
     ],
   ],
+  /** A repeated report of a worker is applied again. */
+  reportTwice: [['state-machine/src/runs/report.js', 'eventsJson, producer)', 'eventsJson)']],
+  /** Merges, erasures and direct writes leave the queues of runs as they are. */
+  leaveQueues: [['state-machine/src/runs/repair.js', 'this.repairQueue(thread, change);', ';']],
 } as const satisfies Record<string, readonly Patch[]>;
 
 type ProductBug = keyof typeof PRODUCT_BUGS;
@@ -160,6 +164,9 @@ export const FORK_BUGS: readonly SimulatedBug[] = [
   'mergeUnconditionally',
   'mergeWithoutRecord',
 ];
+
+/** Bugs in the runs of agents. With other bugs, there are none. */
+export const RUN_BUGS: readonly SimulatedBug[] = ['reportTwice', 'leaveQueues'];
 
 /** Some bugs show only after a rare combination of faults. Runs with these bugs have no other faults. */
 export const REVEALING_FAULTS: Partial<

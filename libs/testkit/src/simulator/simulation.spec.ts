@@ -8,6 +8,7 @@ import { simulate, type SimulationOutcome } from './simulate';
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const SEEDS = Number(process.env['SEEDS'] ?? 10);
 const STEPS = 10_000;
+const NO_RUNS = { doneRuns: 0, disturbedRuns: 0 };
 
 function failureOf(outcome: SimulationOutcome): string | undefined {
   if (outcome.passed) return undefined;
@@ -17,14 +18,32 @@ function failureOf(outcome: SimulationOutcome): string | undefined {
 describe('the simulator', () => {
   it(`finds no violation in seeds ${FIRST_SEED} to ${FIRST_SEED + SEEDS - 1}`, async () => {
     const leases = { leases: 0, ranOut: 0, guarded: 0, fenced: 0, claims: 0, reclaims: 0 };
-    const met = { ...leases, retries: 0, queries: 0, halfBuilt: 0, forks: 0, merges: 0, repairedLogs: 0 };
+    const met = {
+      ...leases,
+      ...NO_RUNS,
+      retries: 0,
+      queries: 0,
+      halfBuilt: 0,
+      forks: 0,
+      merges: 0,
+      repairedLogs: 0,
+    };
     const lastSeed = () => FIRST_SEED - 1 + (SEEDS >= 10 && Object.values(met).includes(0) ? 4 : 1) * SEEDS;
     for (let seed = FIRST_SEED; seed <= lastSeed(); seed++) {
       const outcome = await simulate({ seed, steps: STEPS });
       expect(failureOf(outcome)).toBeUndefined();
       if (!outcome.passed) continue;
-      const { agents, indexes, forks, repairedLogs } = outcome.report;
-      const seen = { ...agents, ...indexes, forks: 0, merges: 0, ...forks, repairedLogs };
+      const { agents, indexes, forks, runs, repairedLogs } = outcome.report;
+      const seen = {
+        ...agents,
+        ...indexes,
+        forks: 0,
+        merges: 0,
+        ...forks,
+        ...NO_RUNS,
+        ...runs,
+        repairedLogs,
+      };
       for (const what of Object.keys(met) as (keyof typeof met)[]) met[what] += seen[what];
     }
     // Runs that never reach the tested situations would find no violation either. Rare ones get further seeds.

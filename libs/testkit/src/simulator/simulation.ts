@@ -20,7 +20,7 @@ import type { ForkSights } from './forking-client';
 import { FreezeRule } from './freeze-rule';
 import { FAULTS, Faults, GOOD_LINKS, SLOW_LINKS, type Fault } from './faults';
 import { Moves, ROAMING } from './moves';
-import { FORK_BUGS, PLACEMENT_BUGS, REVEALING_FAULTS, type SimulatedBug } from './planted-bugs';
+import { FORK_BUGS, PLACEMENT_BUGS, REVEALING_FAULTS, RUN_BUGS, type SimulatedBug } from './planted-bugs';
 import { SeededStream } from './random';
 import { describeHosts } from './host-description';
 import { IndexOperator } from './index-operator';
@@ -29,6 +29,7 @@ import { LostRegion } from './lost-region';
 import { Membership } from './membership';
 import { haveAppliedAll, haveAppliedThrough } from './applied-all';
 import { DISTANCE, SHORT_STEPS, SMALL_CHUNKS } from './node-settings';
+import { Running } from './running';
 import { SafetyRules } from './safety-rules';
 import type { IndexSights } from './index-rule';
 import { Scheduler, drained, type Occurrence } from './scheduler';
@@ -97,6 +98,8 @@ export interface SimulationReport {
   readonly indexes: IndexSights;
   /** Absent in runs without forks. */
   readonly forks: ForkSights | undefined;
+  /** Absent in runs of the simulator without runs of agents. */
+  readonly runs: Running['sights'] | undefined;
   readonly streams: number;
   /** `unknown` if the history exceeded the limit of the linearizability checker. */
   readonly history: 'linearizable' | 'unknown';
@@ -149,6 +152,7 @@ export class Simulation implements World {
   private readonly indexing: IndexOperator;
   private readonly workers: TaskWorkers | undefined;
   private readonly forking: Forking | undefined;
+  private readonly running: Running | undefined;
   private checks: (() => void)[] = [];
   private failure: Error | undefined;
   private steps = 0;
@@ -209,6 +213,8 @@ export class Simulation implements World {
     // Forks would only slow down the search for a planted bug elsewhere.
     const hasForks = bug === undefined ? this.traits.has('forks') : FORK_BUGS.includes(bug);
     this.forking = hasForks ? new Forking({ ...about, random: this.random.fork('forks') }) : undefined;
+    const hasRuns = bug === undefined ? this.traits.has('runs') : RUN_BUGS.includes(bug);
+    this.running = hasRuns ? new Running({ ...about, random: this.random.fork('runs') }) : undefined;
     const { tally } = this.clients;
     const atWork = { name: 'the workers', world: this, random: this.random.fork('workers'), tally };
     this.workers = this.traits.has('tasks') ? new TaskWorkers(atWork) : undefined;
@@ -237,6 +243,7 @@ export class Simulation implements World {
     this.moves?.start();
     this.workers?.start();
     this.forking?.start();
+    this.running?.start();
     this.indexing.start();
     this.traveler?.start();
     this.stranded?.start();
@@ -267,6 +274,7 @@ export class Simulation implements World {
       agents: { retries, leases, ranOut, guarded, fenced, claims, reclaims },
       indexes: this.indexing.sights,
       forks: this.forking?.sights,
+      runs: this.running?.sights,
       streams: this.watchers.reduce((sum, { streams }) => sum + streams, 0),
       history,
       moves: this.moves?.completed ?? 0,
@@ -350,6 +358,7 @@ export class Simulation implements World {
     this.faults.end();
     this.moves?.end();
     this.forking?.end();
+    this.running?.end();
     this.indexing.end();
     this.traveler?.end();
     this.stranded?.end();
@@ -361,6 +370,7 @@ export class Simulation implements World {
     const hasProgressed = (): boolean =>
       haveWritten(this.living()) &&
       (this.forking?.isDone ?? true) &&
+      (this.running?.isDone ?? true) &&
       (this.stranded?.isDone ?? true) &&
       haveAppliedThrough(decided, this.rules, this.hosts);
     await this.until(hasProgressed, deadlineMs);

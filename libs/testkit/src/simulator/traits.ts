@@ -22,6 +22,8 @@ const SHARES = {
   lastingSlowDisk: 0.2,
   /** After the faults, the link between a leader and a follower stays cut while clients write. */
   lastingBrokenLink: 0.2,
+  /** Workers serve runs, while their namespace is moved, forked, merged, erased and limited. */
+  runs: 0.25,
 } as const;
 
 export type Trait = keyof typeof SHARES;

@@ -1,0 +1,82 @@
+// The invariant of runs: each unfinished run continues correctly or ends with a reason, and its thread moves on.
+import { RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
+import { SimulationFailure } from './failure';
+
+/** A step of the script that is a run's input. */
+export type Step = readonly ['emit' | 'once' | 'ask', name: string];
+
+export interface RunBody {
+  readonly id: string;
+  readonly thread: string;
+  readonly key: string;
+  readonly status: string;
+  readonly input: readonly Step[];
+  readonly output?: Readonly<Record<string, unknown>>;
+  readonly error?: string | null;
+  readonly restart: boolean;
+  readonly questions: readonly { readonly id: string }[];
+  readonly answers: readonly { readonly id: string }[];
+}
+
+export interface RunObject {
+  readonly id: string;
+  readonly type: string;
+  readonly tags: Readonly<Record<string, string>>;
+  readonly body: unknown;
+}
+
+export interface RunEvent {
+  readonly type: string;
+  readonly data: unknown;
+}
+
+export const isUnfinished = ({ status }: RunBody): boolean =>
+  UNFINISHED_STATUSES.some((one) => one === status);
+
+export function runsIn(objects: readonly RunObject[]): readonly RunBody[] {
+  return objects.flatMap(({ type, body }) => (type === RUN_TYPES.run ? (body as RunBody) : []));
+}
+
+/** Checks the objects of a namespace at one position. */
+export function checkQueues(ns: string, objects: readonly RunObject[]): void {
+  const queues = objects.filter(({ type }) => type.startsWith(RUN_TYPES.queue));
+  const idsOf = ({ body }: RunObject): readonly string[] =>
+    (body as { readonly runs: readonly string[] }).runs;
+  const runs = runsIn(objects);
+  for (const { id, thread, status } of runs.filter(isUnfinished))
+    if (!queues.some((queue) => queue.tags['thread'] === thread && idsOf(queue).includes(id)))
+      throw new SimulationFailure(`run ${id} of ${ns} is ${status}, but not in its queue`);
+  for (const queue of queues)
+    if (
+      queue.tags['state'] !== 'ready' &&
+      runs.find(({ id }) => id === idsOf(queue)[0])?.status !== 'waiting'
+    )
+      throw new SimulationFailure(`${queue.id} of ${ns} waits, but its first run doesn't`);
+}
+
+/** A run that is done has the output of one pass through its script, and the results that were acknowledged. */
+export function checkFinished(
+  ns: string,
+  run: RunBody,
+  events: readonly RunEvent[],
+  acknowledged: ReadonlyMap<string, unknown>,
+): void {
+  const name = `run ${run.id} of ${ns}`;
+  if (run.status === 'failed' && !run.error)
+    throw new SimulationFailure(`${name} has failed without a reason`);
+  if (run.status !== 'done') return;
+  let output: { readonly offset: number; readonly data: unknown }[] = [];
+  for (const [at, { type, data }] of events.entries()) {
+    if (type === 'output') output.push({ offset: at + 1, data });
+    if (type === 'restart')
+      output = output.filter(({ offset }) => offset <= (data as { readonly offset: number }).offset);
+  }
+  const expected = run.input.flatMap(([kind, text]) => (kind === 'emit' ? text : []));
+  if (output.map(({ data }) => data).join() !== expected.join())
+    throw new SimulationFailure(
+      `${name} should have emitted ${expected.join()}, but has ${JSON.stringify(events)}`,
+    );
+  for (const [effect, value] of acknowledged)
+    if (run.output?.[effect] !== value)
+      throw new SimulationFailure(`${name} has repeated the stored effect ${effect}`);
+}
