@@ -126,7 +126,7 @@ describe('connections', () => {
     );
   });
 
-  it('with slow headers are closed; a silent watch is not', async () => {
+  it('with slow headers are closed, unused ones without a response; a silent watch is not', async () => {
     jest.replaceProperty(SERVER_LIMITS, 'headersTimeoutMs', 300 as never);
     jest.replaceProperty(SERVER_LIMITS, 'requestTimeoutMs', 600 as never);
     const { server } = await startTestServer();
@@ -146,7 +146,9 @@ describe('connections', () => {
     unfinished.write(
       'PUT /v1/a/objects/x HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 9\r\n\r\n{',
     );
-    await Promise.all([closed(slow), closed(unfinished)]);
+    const unused = await connected(server.httpPort);
+    await Promise.all([closed(slow), closed(unfinished), closed(unused)]);
+    expect(unused.bytesRead).toBe(0);
     expect(watchEnded).toBe(false);
     watch.destroy();
   }, 30_000);

@@ -24,7 +24,9 @@ export function respondToClientError(
     socket.destroy();
     return;
   }
-  if (error.code === 'ECONNRESET' || !socket.writable || pendingResponseOf(socket)?.headersSent) {
+  // Connection pools open connections in advance. They would take a response for that of their next request.
+  const isUnused = socket.bytesRead === 0;
+  if (isUnused || error.code === 'ECONNRESET' || !socket.writable || pendingResponseOf(socket)?.headersSent) {
     socket.destroy();
     return;
   }
