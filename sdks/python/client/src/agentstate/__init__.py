@@ -42,6 +42,7 @@ from .errors import (
     RateLimitedError,
     RegionNotAllowedError,
     ResyncRequired,
+    RunFailed,
     RunInterrupted,
     ServerError,
     StorageFullError,
@@ -106,7 +107,7 @@ from .options import (
 )
 from .pages import AsyncPages, Pages
 from .runs import AsyncRuns, Runs
-from .runs._format import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, valid_output
+from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, valid_output
 from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
@@ -220,6 +221,7 @@ __all__ = [
     "RunAnswer",
     "RunContext",
     "RunEvent",
+    "RunFailed",
     "RunInterrupted",
     "RunQuestion",
     "RunStatus",

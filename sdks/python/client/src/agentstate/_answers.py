@@ -85,7 +85,7 @@ class Request(NamedTuple):
     delivery: Delivery | None = None
     """Only a shared request has one."""
     urgency: Urgency | None = None
-    """Only the renewal of a lease has one."""
+    """Only the renewal of a lease, and the end of a wait for a run, have one."""
     on_timeout: Callable[[], object] | None = None
     """Called when an attempt is abandoned. Its node may still execute it."""
 

@@ -155,10 +155,11 @@ def delete_matching(ns: str, filter: Filter, options: BatchOptions) -> Call[Dele
     return _write(ns, "POST", "/delete", filter, cast(WriteOptions, options), _model(Deletion))
 
 
-def erase(ns: str, filter: Filter, options: CallOptions) -> Call[Erasure]:
+def erase(ns: str, filter: Filter, runs_of: str | None, options: CallOptions) -> Call[Erasure]:
     """Starts an erasure."""
     check_filter(filter)
-    return _write(ns, "POST", "/erase", filter, cast(WriteOptions, options), _model(Erasure))
+    content = filter if runs_of is None else {**filter, "runs_of": runs_of}
+    return _write(ns, "POST", "/erase", content, cast(WriteOptions, options), _model(Erasure))
 
 
 def erasure(ns: str, id: str, options: CallOptions) -> Call[Erasure]:

@@ -134,12 +134,15 @@ class AsyncNamespace:
         with turn_of((self._transport, self.name), prefix=filter.get("prefix", "")) as turn:
             return await self._transport.run(call, turn)
 
-    async def erase(self, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+    async def erase(
+        self, filter: Filter, *, wait: bool = False, runs_of: str | None = None, **options: Unpack[CallOptions]
+    ) -> Erasure:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node.
 
-        With ``wait``, it waits for the receipt, which needs every node to be up.
+        With ``wait``, it waits for the receipt, which needs every node to be up. ``runs_of`` names a thread whose runs
+        are erased in addition to the matching objects.
         """
-        call = _calls.erase(self.name, filter, options)
+        call = _calls.erase(self.name, filter, runs_of, options)
         with turn_of((self._transport, self.name), prefix=filter.get("prefix", "")) as turn:
             started = await self._transport.run(call, turn)
         return await self.erasure(started.id, wait=True, **options) if wait else started
@@ -438,9 +441,11 @@ class AsyncClient:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position."""
         return await self.namespace(ns).delete_matching(filter, **options)
 
-    async def erase(self, ns: str, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+    async def erase(
+        self, ns: str, filter: Filter, *, wait: bool = False, runs_of: str | None = None, **options: Unpack[CallOptions]
+    ) -> Erasure:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node."""
-        return await self.namespace(ns).erase(filter, wait=wait, **options)
+        return await self.namespace(ns).erase(filter, wait=wait, runs_of=runs_of, **options)
 
     async def erasure(self, ns: str, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
         """Returns the progress of an erasure and, once it is done, its receipt."""

@@ -131,12 +131,15 @@ class Namespace:
         call = _calls.delete_matching(self.name, filter, self._fenced(options))
         return self._transport.run(call)
 
-    def erase(self, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+    def erase(
+        self, filter: Filter, *, wait: bool = False, runs_of: str | None = None, **options: Unpack[CallOptions]
+    ) -> Erasure:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node.
 
-        With ``wait``, it waits for the receipt, which needs every node to be up.
+        With ``wait``, it waits for the receipt, which needs every node to be up. ``runs_of`` names a thread whose runs
+        are erased in addition to the matching objects.
         """
-        call = _calls.erase(self.name, filter, options)
+        call = _calls.erase(self.name, filter, runs_of, options)
         started = self._transport.run(call)
         return self.erasure(started.id, wait=True, **options) if wait else started
 
@@ -425,9 +428,11 @@ class Client:
         """Deletes the objects that match a filter: at most 10,000, all at one commit position."""
         return self.namespace(ns).delete_matching(filter, **options)
 
-    def erase(self, ns: str, filter: Filter, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+    def erase(
+        self, ns: str, filter: Filter, *, wait: bool = False, runs_of: str | None = None, **options: Unpack[CallOptions]
+    ) -> Erasure:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node."""
-        return self.namespace(ns).erase(filter, wait=wait, **options)
+        return self.namespace(ns).erase(filter, wait=wait, runs_of=runs_of, **options)
 
     def erasure(self, ns: str, id: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
         """Returns the progress of an erasure and, once it is done, its receipt."""

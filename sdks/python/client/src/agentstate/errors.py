@@ -190,6 +190,10 @@ class OnceInterruptedError(AgentStateError):
         return f"step {self.args[0]!r} has started before, but has no result; check whether it had an effect"
 
 
+class RunFailed(AgentStateError):
+    """A handler raises it to fail its run without another attempt."""
+
+
 class RunInterrupted(BaseException):
     """Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it."""
 
@@ -222,12 +226,14 @@ class ResyncRequired(AgentStateError):
 
 
 _BY_CODE: dict[str, type[ApiError]] = {
+    "already_answered": AlreadyAnsweredError,
     "fence_stale": FenceStaleError,
     "lease_held": LeaseHeldError,
     "lease_lost": LeaseLostError,
     "merge_conflict": MergeConflictError,
     "namespace_not_empty": NamespaceNotEmptyError,
     "not_found": NotFoundError,
+    "thread_busy": ThreadBusyError,
 }
 _BY_STATUS: dict[int, type[ApiError]] = {
     400: InvalidRequestError,

@@ -335,15 +335,28 @@ class AsyncClaimed:
     """Its lease, renewed until it is released. The key is the id of the object."""
 
 
+def _held_after_wait(record: LeaseRecord, ttl_seconds: float, requested: float) -> _Held:
+    """The lease began at an unknown moment of the wait. After a long one, it is renewed at once."""
+    return _Held(record, ttl_seconds, max(requested, time.monotonic() - ttl_seconds / _RENEWALS_PER_TTL))
+
+
+def claimed_lease(
+    transport: Transport | AsyncTransport, ns: str, record: LeaseRecord, ttl_seconds: float, requested: float
+) -> Lease | AsyncLease:
+    """Renews the lease that a waiting request has returned."""
+    held = _held_after_wait(record, ttl_seconds, requested)
+    if isinstance(transport, AsyncTransport):
+        return AsyncLease(transport, ns, held, ttl_seconds)
+    return Lease(transport, ns, held, ttl_seconds)
+
+
 async def _claim(
     transport: Transport | AsyncTransport, ns: str, options: ClaimOptions
 ) -> list[tuple[StoredObject, _Held]]:
     requested, ttl = time.monotonic(), _calls.ttl_of(options)
     records, has_timed_out = await _send(transport, _calls.claim(ns, options))
     if not has_timed_out:
-        # The leases began at an unknown moment of the wait. After a long one, they are renewed at once.
-        since = max(requested, time.monotonic() - ttl / _RENEWALS_PER_TTL)
-        return [(one.object, _Held(one.lease, ttl, since)) for one in records]
+        return [(one.object, _held_after_wait(one.lease, ttl, requested)) for one in records]
     kept: list[tuple[StoredObject, _Held]] = []
     for one in records:
         with suppress(ConflictError):

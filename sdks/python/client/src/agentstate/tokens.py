@@ -25,7 +25,7 @@ class TokenLimits(TypedDict, total=False):
 
     ns: str | Sequence[str]
     """Namespaces; a trailing ``*`` matches a prefix."""
-    ops: Sequence[Literal["PUT", "GET", "DELETE", "WATCH", "LEASE", "ADMIN"]]
+    ops: Sequence[Literal["PUT", "GET", "DELETE", "WATCH", "LEASE", "ANSWER", "ADMIN"]]
     """Operations."""
     regions: Sequence[str]
     """Regions whose nodes accept the token."""

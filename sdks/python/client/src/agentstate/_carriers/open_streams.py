@@ -1,4 +1,4 @@
-"""The open response of a watch."""
+"""The open response of a watch, or of the events of a run."""
 
 from __future__ import annotations
 
@@ -32,6 +32,7 @@ class OpenStream:
         self._guard = opened.guard
         self.avoid_node = opened.avoid_node
         """Makes the next connection try other nodes first."""
+        self.status = response.status_code
         self.content_type: str = response.headers.get("content-type", "")
         self._chunks = response.iter_bytes()
         self._process = current_process()
@@ -77,6 +78,7 @@ class AsyncOpenStream:
         self._guard = opened.guard
         self.avoid_node = opened.avoid_node
         """Makes the next connection try other nodes first."""
+        self.status = response.status_code
         self.content_type: str = response.headers.get("content-type", "")
 
     async def chunks(self) -> AsyncIterator[bytes]:

@@ -6,7 +6,7 @@ import builtins
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import suppress
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from typing_extensions import Unpack
 
@@ -16,8 +16,8 @@ from .._concurrency.write_order import turn_of
 from .._transport import AsyncTransport, Transport
 from ..errors import ConfigurationError
 from ..options import ServeOptions
-from ._format import Run, RunEvent, RunStatus, queue_id
-from ._store import Store
+from ._routes import Routes
+from ._run import Run, RunEvent, RunStatus, checked_name
 from ._worker import Worker
 from .context import AsyncRunContext, RunContext
 
@@ -30,55 +30,73 @@ class _Runs:
     def __init__(self, transport: Transport | AsyncTransport, ns: Any, retention_seconds: int) -> None:
         if type(retention_seconds) is not int or not 1 <= retention_seconds <= _MAX_RETENTION_SECONDS:
             raise ConfigurationError(f"retention_seconds is {retention_seconds!r}; use 1 second to 100 years")
-        self._store = Store(transport, ns)
+        self._routes = Routes(transport, ns)
         self._retention = retention_seconds
 
-    async def _send(self, thread: str, input: Any, id: str | None, if_busy: _IfBusy) -> Run:
-        id = random_name() if id is None else id
-        return (await self._store.send(thread, input, id, if_busy, self._retention)).public()
-
-    async def _stop(self, id: str) -> Run:
-        return (await self._store.stop(await self._store.get(id))).public()
+    async def _send(self, thread: str, input: Any, id: str | None, if_busy: _IfBusy, retry_of: str | None) -> Run:
+        if if_busy not in get_args(_IfBusy):
+            raise ConfigurationError(f"if_busy is {if_busy!r}; use 'queue', 'reject' or 'interrupt'")
+        fields = {
+            "id": random_name() if id is None else checked_name("id of a run", id),
+            "thread": checked_name("thread", thread),
+            "input": input,
+            "if_busy": if_busy,
+            "retention_seconds": self._retention,
+            "retry_of": None if retry_of is None else checked_name("id of a run", retry_of),
+        }
+        return await self._routes.send(fields)
 
 
 class AsyncRuns(_Runs):
     """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``."""
 
-    async def send(self, thread: str, input: Any, *, id: str | None = None, if_busy: _IfBusy = "queue") -> Run:
+    async def send(
+        self, thread: str, input: Any, *, id: str | None = None, if_busy: _IfBusy = "queue", retry_of: str | None = None
+    ) -> Run:
         """Stores a run, and returns it. An ``id`` that was sent before returns that run.
 
         If the thread has unfinished runs, ``queue`` waits behind them, ``reject`` raises ``ThreadBusyError``, and
-        ``interrupt`` stops them first.
+        ``interrupt`` stops them first. ``retry_of`` names a finished run, whose idempotency keys this one gets.
         """
-        with turn_of((self._store.transport, self._store.ns.name, "runs"), [{"id": queue_id(thread)}]) as turn:
+        with turn_of((self._routes.transport, self._routes.ns.name, "runs"), [{"id": thread}]) as turn:
             await turn.wait()
-            return await self._send(thread, input, id, if_busy)
+            return await self._send(thread, input, id, if_busy, retry_of)
 
     async def get(self, id: str) -> Run:
         """Returns a run."""
-        return (await self._store.get(id)).public()
+        return await self._routes.get(id)
 
     async def list(
         self, *, thread: str | None = None, status: RunStatus | None = None, limit: int | None = None
     ) -> builtins.list[Run]:
         """Returns the matching runs in the order of sending. A ``limit`` selects those that changed last."""
-        return await self._store.list(thread, status, limit)
+        return [*await self._routes.list(thread, status, limit)]
 
     async def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Returns a run when it is waiting or finished. Raises ``WaitTimeoutError`` if the time ends first."""
-        return (await self._store.wait(id, timeout_seconds)).public()
+        return await self._routes.wait(id, timeout_seconds)
 
     def events(self, id: str, *, after: int | None = None) -> AsyncIterator[RunEvent]:
-        """Yields the events of a run after an offset, live, and ends after ``end``."""
-        return self._store.events(id, after)
+        """Yields the events of a run after an offset, live, and ends after ``end``.
+
+        Raises ``CompactedError`` if ``after`` may belong to events that a restore or a merge has discarded.
+        """
+        return self._routes.events(id, after)
 
     async def answer(self, id: str, question_id: str, value: Any) -> Run:
         """Answers an open question. A second answer raises ``AlreadyAnsweredError``."""
-        return (await self._store.answer(id, question_id, value)).public()
+        return await self._routes.answer(id, question_id, value)
 
     async def stop(self, id: str) -> Run:
         """Stops an unfinished run. A running one keeps that status until its worker has ended the handler."""
-        return await self._stop(id)
+        return await self._routes.stop(id)
+
+    async def terminate(self, thread: str) -> None:
+        """Stops all runs of a thread at once. Call it before you delete or erase the thread.
+
+        The server refuses further writes of their worker, so a handler can't save its work.
+        """
+        await self._routes.terminate(thread)
 
     async def serve(
         self,
@@ -91,44 +109,53 @@ class AsyncRuns(_Runs):
 
         Cancel the call to stop the worker. That cancels its handlers, and other workers continue their runs at once.
         """
-        await Worker(self._store, handler, concurrency, options).serve()
+        await Worker(self._routes, handler, concurrency, options).serve()
 
 
 class Runs(_Runs):
     """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``."""
 
-    def send(self, thread: str, input: Any, *, id: str | None = None, if_busy: _IfBusy = "queue") -> Run:
+    def send(
+        self, thread: str, input: Any, *, id: str | None = None, if_busy: _IfBusy = "queue", retry_of: str | None = None
+    ) -> Run:
         """Like ``AsyncRuns.send``."""
-        return complete(self._send(thread, input, id, if_busy))
+        return complete(self._send(thread, input, id, if_busy, retry_of))
 
     def get(self, id: str) -> Run:
         """Returns a run."""
-        return complete(self._store.get(id)).public()
+        return complete(self._routes.get(id))
 
     def list(
         self, *, thread: str | None = None, status: RunStatus | None = None, limit: int | None = None
     ) -> builtins.list[Run]:
         """Like ``AsyncRuns.list``."""
-        return complete(self._store.list(thread, status, limit))
+        return [*complete(self._routes.list(thread, status, limit))]
 
     def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Like ``AsyncRuns.wait``."""
-        return complete(self._store.wait(id, timeout_seconds)).public()
+        return complete(self._routes.wait(id, timeout_seconds))
 
     def events(self, id: str, *, after: int | None = None) -> Iterator[RunEvent]:
         """Like ``AsyncRuns.events``."""
-        events = self._store.events(id, after)
-        with suppress(StopAsyncIteration):
-            while True:
-                yield complete(anext(events))
+        events = self._routes.events(id, after)
+        try:
+            with suppress(StopAsyncIteration):
+                while True:
+                    yield complete(anext(events))
+        finally:
+            complete(events.aclose())
 
     def answer(self, id: str, question_id: str, value: Any) -> Run:
         """Like ``AsyncRuns.answer``."""
-        return complete(self._store.answer(id, question_id, value)).public()
+        return complete(self._routes.answer(id, question_id, value))
 
     def stop(self, id: str) -> Run:
         """Like ``AsyncRuns.stop``."""
-        return complete(self._stop(id))
+        return complete(self._routes.stop(id))
+
+    def terminate(self, thread: str) -> None:
+        """Like ``AsyncRuns.terminate``."""
+        complete(self._routes.terminate(thread))
 
     def serve(
         self,
@@ -142,4 +169,4 @@ class Runs(_Runs):
 
         Set ``stop`` or press Ctrl-C to stop the worker. That interrupts its handlers, and other workers continue.
         """
-        complete(Worker(self._store, handler, concurrency, options).serve((stop or threading.Event()).is_set))
+        complete(Worker(self._routes, handler, concurrency, options).serve((stop or threading.Event()).is_set))

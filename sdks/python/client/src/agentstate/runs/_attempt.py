@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import json
 import threading
-from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal
 
 from .._calls import json_of
 from .._concurrency.runtimes import result_of
-from ..errors import OnceInterruptedError, RunInterrupted
-from ..lease import AsyncLease, Lease
-from ..models import StoredObject
-from ._format import RESULT, RunEvent, StoredRun, checked_name, event_of, valid_output
-from ._jobs import Flag, each, holding
-from ._store import Store
+from ..errors import ApiError, OnceInterruptedError, RunInterrupted
+from ..streams._content import json_bytes
+from ._jobs import Flag, holding
+from ._outbox import Item, Outbox, Reports, is_refused_content
+from ._routes import ClaimedRun
+from ._run import RunEvent, checked_name, valid_output
 
 Reason = Literal["stopped", "shutdown", "lost", "ended"]
 _REASONS: dict[Reason | None, str] = {
@@ -29,122 +29,145 @@ _REASONS: dict[Reason | None, str] = {
 
 
 class Attempt:
-    def __init__(self, store: Store, run: StoredRun, lease: Lease | AsyncLease) -> None:
-        """``store`` is fenced by the lease."""
-        self.run = run
-        self.lease = lease
-        self.store = store
+    def __init__(self, claimed: ClaimedRun, outbox: Outbox) -> None:
+        self.claimed = claimed
+        self.routes = outbox.routes
+        self.reports = Reports(outbox, claimed, self.interrupt)
         self.reason: Reason | None = None
-        self.over = Flag(store.is_async)
+        self.over = Flag(self.routes.is_async)
         """Set when the handler has ended, or must end."""
         self.questions: dict[str, Any] = {}
-        self.events: list[RunEvent] = []
-        self.results: dict[str, Any] = {}
-        """The bodies of the objects of ``once``, by their ids."""
-        self._stream = store.ns.stream(run.events, lease=lease)
-        self._is_first = not run.body["attempts"]
-        self._needs_restart: bool = run.body["interrupted"]
+        self.unreached: set[tuple[Literal["answer", "result"], str]] = set()
+        """The stored answers and results that the handler has not requested yet."""
+        self.has_lost_result = False
+        """A quota has refused the result of an effect. Another attempt would repeat that effect."""
+        self._messages: list[tuple[Mapping[str, Any], Item | None]] = []
+        """The events of all attempts. Those of this one have an item, and may not be committed yet."""
+        self._results: dict[str, Mapping[str, Any]] = {}
+        self._needs_restart = claimed.needs_restart
         self._muted_until: set[str] = set()
         self._step_of: Callable[[], str | None] = lambda: None
-        self._locks: dict[str, Any] = {}
+        self._lock = outbox.lock
+        self._once_locks: dict[str, Any] = {}
+
+    @property
+    def events(self) -> list[RunEvent]:
+        kept = (message for message, item in self._messages if not (item and is_refused_content(item.error)))
+        return [RunEvent(one["type"], one.get("data"), offset, one.get("step")) for offset, one in enumerate(kept, 1)]
 
     def interrupt(self, reason: Reason) -> None:
         self.reason = self.reason or reason
         self.over.set()
 
     def raise_if_interrupted(self) -> None:
+        lease = self.claimed.lease
         # After a pause of the process, the handler can run before the renewals notice the loss.
-        if not self.lease.is_held or self.lease._held.remaining() <= 0:
+        if not lease.is_held or lease._held.remaining() <= 0:
             self.interrupt("lost")
         if self.reason or self.questions:
-            raise RunInterrupted(f"run {self.run.id!r} {_REASONS[self.reason]}")
+            raise RunInterrupted(f"run {self.claimed.run.id!r} {_REASONS[self.reason]}")
 
-    async def open(self) -> None:
-        """Creates the stream, or reads the events and results of earlier attempts."""
-        await result_of(self._stream.create(content_type="application/json"))
-        if self._is_first:
-            return
-        async for message in each(self._stream.read(live=False)):
-            self.events.append(event_of(message, len(self.events) + 1))
-        async for stored in each(self.store.ns.list(prefix=self.run.results, consistency="linearizable")):
-            self.results[stored.id] = stored.body
-        await self.announce()
-        for before, event in zip([None, *self.events], self.events, strict=False):
+    async def load(self) -> None:
+        """Reads the events and results of earlier attempts. The claim usually has them all."""
+        run, page = self.claimed.run, self.claimed.journal
+        while True:
+            self._messages += [(event, None) for event in page["events"]]
+            self._results.update({result["name"]: result for result in page["results"]})
+            if page["next"] is None or self.reason:
+                break
+            page = await self.routes.journal(run.id, page["next"])
+        self.unreached.update(("answer", answer.id) for answer in run.answers)
+        self.unreached.update(("result", name) for name in self._results)
+        events = self.events
+        for before, event in zip([None, *events], events, strict=False):
             if event.type == "waiting":
                 together = self._muted_until if before and before.type == "waiting" else set()
                 self._muted_until = {*together, event.data["id"]}
 
-    async def announce(self) -> None:
-        """Appends the ``waiting`` events that the stream lacks."""
-        known = {event.data["id"] for event in self.events if event.type == "waiting"}
-        asked = [one for one in (*self.run.answers, *self.run.body["questions"]) if one["id"] not in known]
-        await self._append(*({"type": "waiting", "data": {"id": one["id"], "data": one["data"]}} for one in asked))
+    async def emit(self, data: Any, step: str | None, wait: bool) -> None:
+        item = self.buffer(data, step, is_awaited=wait)
+        if item and (wait or not self.reports.has_room):
+            await self.reports.stored(item)
 
-    async def emit(self, data: Any, step: str | None) -> None:
+    def buffer(self, data: Any, step: str | None, *, is_awaited: bool = False) -> Item | None:
+        """Adds an ``output`` event to the next report, unless an earlier attempt has emitted it."""
         self.raise_if_interrupted()
-        await self.restart()
-        if not self._muted_until:
-            step = step or self._step_of()
-            await self._append({"type": "output", "data": data, **({"step": step} if step else {})})
+        self.reports.raise_if_incomplete()
+        self.restart()
+        if self._muted_until:
+            return None
+        step = step or self._step_of()
+        return self._append({"type": "output", "data": data, **({"step": step} if step else {})}, is_awaited)
 
-    async def restart(self) -> None:
+    def restart(self) -> None:
         """Voids the output after the last question. Not before the handler acts, because it may call ``resume``."""
-        async with self._holding("restart"):
+        with self._lock:
             if self._needs_restart:
-                offset = max((event.offset for event in self.events if event.type == "waiting"), default=0)
-                await self._append({"type": "restart", "data": {"offset": offset}})
                 self._needs_restart = False
+                offset = max((event.offset for event in self.events if event.type == "waiting"), default=0)
+                self._append({"type": "restart", "data": {"offset": offset}})
 
     async def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> None:
         self.raise_if_interrupted()
         self._step_of, self._muted_until = step_of or self._step_of, set()
-        output, offsets = valid_output(self.events), {event.offset for event in kept}
-        voided = [event.offset for event in output if event.offset not in offsets]
-        if voided or self._needs_restart:
-            offset = voided[0] - 1 if voided else len(self.events)
-            again = [event for event in kept if event.offset > offset]
-            repeated = ({"type": "output", "data": event.data, "step": event.step} for event in again)
-            await self._append({"type": "restart", "data": {"offset": offset}}, *repeated)
+        with self._lock:
+            events, offsets = self.events, {event.offset for event in kept}
+            voided = [event.offset for event in valid_output(events) if event.offset not in offsets]
+            if not voided and not self._needs_restart:
+                return
             self._needs_restart = False
+            offset = voided[0] - 1 if voided else len(events)
+            self._append({"type": "restart", "data": {"offset": offset}})
+            for event in kept:
+                if event.offset > offset:
+                    self._append({"type": "output", "data": event.data, "step": event.step})
+        await self.reports.flush()
 
     async def once(self, name: str, function: Callable[[str], Any], repeat: bool) -> Any:
-        key = self.run.once_key(checked_name("name of a step", name))
-        id = self.run.results + key
-        async with self._holding(key):
+        named = f"{self.claimed.once_key}/{checked_name('name of a step', name)}"
+        key, is_async = hashlib.sha256(named.encode()).hexdigest()[:32], self.routes.is_async
+        async with holding(self._once_locks.setdefault(name, asyncio.Lock() if is_async else threading.Lock())):
             self.raise_if_interrupted()
-            await self.restart()
-            if "value" not in self.results.get(id, {}):
+            self.restart()
+            self.unreached.discard(("result", name))
+            if "value" not in self._results.get(name, {}):
                 if not repeat:
-                    if id in self.results:
+                    if name in self._results:
                         raise OnceInterruptedError(name, key)
-                    await self._store(id, {"name": name})
+                    await self._save({"name": name})
                     self.raise_if_interrupted()
-                storing = self._store(id, {"name": name, "value": await result_of(function(key))})
-                # The function has had its effect, so a cancellation must not drop its result.
-                await (asyncio.shield(storing) if self.store.is_async else storing)
-            return self.results[id]["value"]
+                await self._save({"name": name, "value": await result_of(function(key))})
+            return self._results[name]["value"]
 
     async def ask(self, question_id: str, data: Any) -> Any:
-        for answer in self.run.answers:
-            if answer["id"] == question_id:
+        for answer in self.claimed.run.answers:
+            if answer.id == question_id:
+                self.unreached.discard(("answer", question_id))
                 if question_id in self._muted_until:
                     self._muted_until = set()
-                return answer["value"]
+                return answer.value
         self.questions.setdefault(checked_name("id of a question", question_id), json.loads(json_of(data)))
         self.raise_if_interrupted()
 
-    def _holding(self, name: str) -> AbstractAsyncContextManager[None]:
-        return holding(self._locks.setdefault(name, asyncio.Lock() if self.store.is_async else threading.Lock()))
+    async def _save(self, result: Mapping[str, Any]) -> None:
+        content = json_of(result)
+        item = self.reports.result(content)
 
-    async def _store(self, id: str, body: dict[str, Any]) -> None:
-        result = {"id": id, "type": RESULT, "tags": {"thread": self.run.thread}, "body": body}
-        stored: StoredObject = await result_of(self.store.ns.put(result))
-        self.results[id] = stored.body
+        async def remember() -> None:
+            try:
+                await self.reports.stored(item)
+            except ApiError as error:
+                self.has_lost_result |= error.code == "quota_exceeded"
+                raise
+            # The handler gets the value as a later attempt will.
+            self._results[result["name"]] = json.loads(content)
 
-    async def _append(self, *messages: dict[str, Any]) -> None:
-        if len(messages) == 1:
-            await result_of(self._stream.append(messages[0]))
-        elif messages:
-            await result_of(self._stream.append_all(messages))
-        for message in messages:
-            self.events.append(event_of(message, len(self.events) + 1))
+        # The function has had its effect, so a cancellation must not drop its result.
+        await (asyncio.shield(remember()) if self.routes.is_async else remember())
+
+    def _append(self, message: Mapping[str, Any], is_awaited: bool = False) -> Item:
+        content = json_bytes(message)
+        with self._lock:
+            item = self.reports.event(content, is_output=message["type"] == "output", is_awaited=is_awaited)
+            self._messages.append((message, item))
+        return item

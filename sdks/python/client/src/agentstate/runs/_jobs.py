@@ -7,6 +7,7 @@ import contextvars
 import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from typing import Any
 
 from .._concurrency.per_loop import within
@@ -68,6 +69,31 @@ class Job:
             self._task.cancel()
 
 
+class Timers:
+    """Calls functions in an event loop or, without one, in threads. Any thread can use it."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        self._loop = loop
+        self._thread = threading.get_ident()
+
+    def call_soon(self, function: Callable[[], object]) -> None:
+        """Without a loop, it calls the function at once."""
+        if self._loop is None:
+            function()
+        elif threading.get_ident() == self._thread:
+            self._loop.call_soon(function)
+        else:
+            self._loop.call_soon_threadsafe(function)
+
+    def call_later(self, seconds: float, function: Callable[[], None]) -> None:
+        if self._loop is None:
+            timer = threading.Timer(seconds, function)
+            timer.name, timer.daemon = "agentstate-runs", True
+            timer.start()
+        else:
+            self.call_soon(partial(self._loop.call_later, seconds, function))
+
+
 @asynccontextmanager
 async def holding(lock: asyncio.Lock | threading.Lock) -> AsyncIterator[None]:
     acquired = lock.acquire()
@@ -80,7 +106,7 @@ async def holding(lock: asyncio.Lock | threading.Lock) -> AsyncIterator[None]:
 
 
 async def each(source: Any) -> AsyncGenerator[Any, None]:
-    """Iterates over a stream, a watch or a listing of either client."""
+    """Iterates over a watch of either client."""
     if hasattr(source, "__aiter__"):
         async for item in source:
             yield item

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import socket
 import time
@@ -9,39 +10,43 @@ from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from typing import Any
 
+from .._calls import ttl_of
 from .._concurrency.runtimes import result_of
 from .._retries.attempts import backoff, is_transient
 from ..errors import ConfigurationError
 from ..options import Retry, ServeOptions
-from ._format import READY, RUN
+from ._attempt import Attempt
 from ._jobs import Flag, Job, each
-from ._store import Store
+from ._outbox import Outbox
+from ._routes import ClaimedRun, Routes
 from ._turn import Turn
 
-# Shorter than the idle timeout of most proxies.
-_CLAIM_WAIT = 50.0
 _CLAIM_LIMIT = 100
 # A younger claim may already have a thread. If it were cancelled, that would block the thread for a TTL.
 _CLAIM_GRACE = 0.5
 _SHUTDOWN_SECONDS = 5.0
+_MAX_RETRY_DELAY = 300.0
 _OUTAGE = Retry(base_delay=0.5, max_delay=10.0)
 
 
 class Worker:
-    def __init__(self, store: Store, handler: Callable[[Any], Any], concurrency: int, options: ServeOptions) -> None:
+    def __init__(self, routes: Routes, handler: Callable[[Any], Any], concurrency: int, options: ServeOptions) -> None:
         for name, value in ("concurrency", concurrency), ("max_attempts", options.get("max_attempts", 1)):
             if type(value) is not int or value < 1:
                 raise ConfigurationError(f"{name} is {value!r}; use a whole number of 1 or more")
         if not callable(handler):
             raise ConfigurationError(f"the handler is {handler!r}; pass a function")
-        self._store = store
+        self._routes = routes
         self._handler = handler
         self._concurrency = concurrency
         self._options = options
         self._turns: dict[Turn, Flag] = {}
         """Each flag is set when its turn has ended."""
-        self._has_room = Flag(store.is_async)
-        self._ending = Flag(store.is_async)
+        self._has_room = Flag(routes.is_async)
+        self._ending = Flag(routes.is_async)
+        self._outbox = Outbox(routes, self._ending)
+        self._stopped_during_claim: set[str] = set()
+        """The keys of runs. The request to stop one can overtake the response to its claim."""
         self._claim_started = 0.0
         self._error: Exception | None = None
         self._watch: Any = None
@@ -49,8 +54,8 @@ class Worker:
 
     async def serve(self, is_stopped: Callable[[], bool] | None = None) -> None:
         """Serves until it is cancelled, or ``is_stopped`` returns true."""
-        watching = Job(self._store.is_async, self._repeat(self._follow_stops))
-        claiming = Job(self._store.is_async, self._repeat(self._claim))
+        watching = Job(self._routes.is_async, self._repeat(self._follow_stops))
+        claiming = Job(self._routes.is_async, self._repeat(self._claim))
         try:
             while not (is_stopped and is_stopped()) and not await self._ending.wait(0.1 if is_stopped else None):
                 pass
@@ -68,15 +73,15 @@ class Worker:
             claiming.cancel()
             deadline = time.monotonic() + _SHUTDOWN_SECONDS
             for turn in [*self._turns]:
-                turn.interrupt("shutdown")
+                turn.attempt.interrupt("shutdown")
             await self._turns_ended(deadline)
             # A blocking claim can't be cancelled. It may get a thread that was just released, and must pass it on.
-            await claiming.ended.wait(_CLAIM_GRACE if had_turns or self._store.is_async else 0)
+            await claiming.ended.wait(_CLAIM_GRACE if had_turns or self._routes.is_async else 0)
             await self._turns_ended(deadline)
         finally:
             watching.cancel()
             claiming.cancel()
-        if self._store.is_async:
+        if self._routes.is_async:
             await watching.ended.wait(_CLAIM_GRACE)
         elif self._watch:
             self._watch.close()
@@ -108,30 +113,35 @@ class Worker:
             await self._has_room.wait()
             return
         self._claim_started = time.monotonic()
-        claim = self._store.ns.claim(
-            filter=READY,
-            fair=True,
-            limit=min(room, _CLAIM_LIMIT),
-            wait=_CLAIM_WAIT,
-            ttl_seconds=self._options.get("ttl_seconds", 15),
-            owner=self._options.get("owner") or f"{socket.gethostname()}-{os.getpid()}",
-        )
-        for claimed in await result_of(claim):
-            self._start(Turn(self._store, claimed, self._handler, self._options))
+        self._stopped_during_claim.clear()
+        options, delay = self._options, self._options.get("retry_delay")
+        claim = {
+            "owner": options.get("owner") or f"{socket.gethostname()}-{os.getpid()}",
+            "limit": min(room, _CLAIM_LIMIT),
+            "ttl": ttl_of({"ttl_seconds": options.get("ttl_seconds", 15)}),
+            "max_attempts": options.get("max_attempts"),
+            "retry_delay_ms": None if delay is None else math.ceil(max(0.0, min(delay, _MAX_RETRY_DELAY)) * 1_000),
+        }
+        for claimed in await self._routes.claim(claim):
+            self._start(claimed)
 
-    def _start(self, turn: Turn) -> None:
+    def _start(self, claimed: ClaimedRun) -> None:
+        turn = Turn(Attempt(claimed, self._outbox), self._handler, self._options)
+
         def on_end() -> None:
             self._turns.pop(turn).set()
             self._has_room.set()
 
-        self._turns[turn] = Flag(self._store.is_async)
-        if self._ending.event.is_set():
-            turn.interrupt("shutdown")
-        Job(self._store.is_async, turn.take(), on_end)
+        self._turns[turn] = Flag(self._routes.is_async)
+        if self._ending.event.is_set() or claimed.is_in_doubt:
+            turn.attempt.interrupt("shutdown")
+        if claimed.key in self._stopped_during_claim:
+            turn.attempt.interrupt("stopped")
+        Job(self._routes.is_async, turn.take(), on_end)
 
     async def _follow_stops(self) -> None:
-        """Claims begin after the first event. An earlier request to stop is in the version that a turn reads."""
-        watch = self._store.ns.watch(type=RUN, tags={"stopping": "true"}, bookmarks=True, resync="continue")
+        """Claims begin after the first event. A claim never returns a run that was stopped before it."""
+        watch = self._routes.ns.watch(type="runs.run", tags={"stopping": "true"}, bookmarks=True, resync="continue")
         self._watch = watch
         try:
             if self._ending.event.is_set():
@@ -141,8 +151,14 @@ class Worker:
                     if not self._is_watching:
                         self._is_watching = True
                         self._has_room.set()
-                    for turn in [*self._turns]:
-                        if event.type == "PUT" and turn.run_id == event.body["id"]:
-                            turn.interrupt("stopped")
+                    if event.type == "PUT" and isinstance(event.body, dict):
+                        self._stop(str(event.body.get("key")))
         finally:
-            await result_of(watch.aclose() if self._store.is_async else watch.close())
+            await result_of(watch.aclose() if self._routes.is_async else watch.close())
+
+    def _stop(self, key: str) -> None:
+        if len(self._turns) < self._concurrency:
+            self._stopped_during_claim.add(key)
+        for turn in [*self._turns]:
+            if turn.attempt.claimed.key == key:
+                turn.attempt.interrupt("stopped")

@@ -1,0 +1,102 @@
+"""Runs, their questions and their events."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from typing import Any, Literal, NamedTuple, get_args
+
+from .._input.unicode import check_characters
+from ..errors import ConfigurationError
+from ..models import WireModel
+
+RunStatus = Literal["queued", "running", "waiting", "done", "stopped", "failed"]
+"""The state of a run. The last three are final."""
+
+STATUSES: tuple[RunStatus, ...] = get_args(RunStatus)
+# A thread's name is also the value of a tag.
+_NAME_BYTES = 256
+_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
+
+
+class RunQuestion(WireModel):
+    """A question that a handler has asked."""
+
+    id: str
+    """Unique within its run."""
+    data: Any = None
+    """The JSON value that the handler passed to ``ask``."""
+
+
+class RunAnswer(RunQuestion):
+    """A question with its answer."""
+
+    value: Any = None
+    """The answer."""
+    by: str | None = None
+    """The author of the answer: the subject of the token or, on a server without keys, the client's ``actor``."""
+
+
+class Run(WireModel):
+    """One turn of an agent on a thread."""
+
+    id: str
+    """Unique within its namespace."""
+    thread: str
+    """The thread, whose runs follow each other."""
+    input: Any = None
+    """The JSON value that was sent."""
+    status: RunStatus
+    """The state of the run."""
+    output: Any = None
+    """The result of the handler."""
+    error: str | None = None
+    """The traceback of the last failed attempt, unless the run is done."""
+    attempts: int = 0
+    """The number of the current or last attempt; 0 before the first. Waiting and a worker's shutdown use none."""
+    questions: list[RunQuestion] = []
+    """The open questions."""
+    answers: list[RunAnswer] = []
+    """The answered questions."""
+    worker: str | None = None
+    """The name of the current or last worker."""
+    retry_of: str | None = None
+    """The id of the run whose idempotency keys this one has."""
+    created_at: str | None = None
+    """The time at which it was sent."""
+    updated_at: str = ""
+    """The time of its last change."""
+
+
+class RunEvent(NamedTuple):
+    """An event of a run."""
+
+    type: Literal["output", "waiting", "restart", "end"]
+    """``restart`` voids the earlier ``output`` events with a higher offset than ``data["offset"]``."""
+    data: Any
+    """The emitted value; the question; ``{"offset"}``; or ``{"status", "output", "error"}``."""
+    offset: int
+    """The number of the event, from 1."""
+    step: str | None = None
+    """The step of a framework that has emitted the output."""
+
+
+def checked_name(kind: str, name: object) -> str:
+    if isinstance(name, str):
+        check_characters(name)
+        if 0 < len(name.encode()) <= _NAME_BYTES and not _CONTROL.search(name):
+            return name
+    raise ConfigurationError(
+        f"{name!r} is not a valid {kind}; use a string of 1 to {_NAME_BYTES} bytes without control characters"
+    )
+
+
+def valid_output(events: Iterable[RunEvent]) -> list[RunEvent]:
+    """Returns the ``output`` events of a run that no ``restart`` has voided."""
+    output: list[RunEvent] = []
+    for event in events:
+        if event.type == "output":
+            output.append(event)
+        elif event.type == "restart":
+            output = [one for one in output if one.offset <= event.data["offset"]]
+    return output
