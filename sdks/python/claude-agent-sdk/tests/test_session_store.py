@@ -235,3 +235,16 @@ async def test_a_cancelled_append_does_not_follow_a_deletion(objects: AsyncNames
         await store.delete(KEY)
         await network.deliver()
     assert await objects.count() == 0
+
+
+async def test_only_the_deletion_of_a_whole_session_ends_its_runs(
+    client: AsyncClient, objects: AsyncNamespace, store: Open
+) -> None:
+    runs = client.runs(objects.name)
+    run = await runs.send("s", "secret")
+    await store().erase({**KEY, "subpath": "subagents/a"})
+    assert (await runs.get(run.id)).status == "queued"
+    await store().delete(KEY)
+    assert (await runs.get(run.id)).status == "stopped"
+    await store().erase(KEY)
+    assert await runs.list() == []

@@ -324,3 +324,12 @@ async def test_copy_from_the_database_and_back(ours, database):
     for target in (source, InMemorySessionService()):
         assert await copy_sessions(ours(), target, app_name="shop") == 3
         assert await contents(target) == await contents(ours())
+
+
+async def test_a_deletion_ends_the_runs_of_a_session_and_an_erasure_removes_them(ours, client, namespace):
+    runs = client.runs(namespace)
+    run = await runs.send("s", "secret")
+    await ours().delete_session(**KEY)
+    assert (await runs.get(run.id)).status == "stopped"
+    await ours().erase_session(**KEY)
+    assert await runs.list() == []

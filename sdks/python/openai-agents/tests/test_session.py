@@ -232,3 +232,12 @@ async def test_a_session_is_listed_with_its_last_message_status_and_expiry(sessi
     assert await listed() == ("idle", ("tool", "paid"))
     [match] = await search_sessions(sessions.client, sessions.objects.name, "kettles")
     assert match.text == "My kettle leaks"
+
+
+async def test_clearing_a_session_ends_its_runs_and_an_erasure_removes_them(sessions: Sessions) -> None:
+    runs, session = sessions.client.runs(sessions.objects.name), sessions.open()
+    await asyncio.gather(runs.send("s", "secret"), runs.send("other", None))
+    await session.clear_session()
+    assert {run.thread: run.status for run in await runs.list()} == {"s": "stopped", "other": "queued"}
+    await session.erase()
+    assert [run.thread for run in await runs.list()] == ["other"]

@@ -277,3 +277,18 @@ async def test_conversations_move_from_sqlite_and_back(store: ConversationStore,
     assert (await after.branch("c", from_entry=left, expected_revision=held.revision)).messages == first.messages
     with pytest.raises(ValueError, match="'c' differs in the target"):
         await copy_conversations(before, store)
+
+
+async def test_a_deletion_ends_the_runs_of_a_conversation_and_an_erasure_removes_them(
+    client: AsyncClient, objects: AsyncNamespace, store: AgentStateConversationStore
+) -> None:
+    runs = client.runs(objects.name)
+    await store.save(Conversation(messages=prompts("hello"), conversation_id="c"))
+    run, record = await runs.send("c", "secret"), await store.read_record("c")
+    with pytest.raises(ConversationConflict):
+        await store.delete_record("c", expected_revision="outdated")
+    assert (await runs.get(run.id)).status == "queued"
+    await store.delete_record("c", expected_revision=record.revision)
+    assert (await runs.get(run.id)).status == "stopped"
+    await store.erase("c")
+    assert await runs.list() == []

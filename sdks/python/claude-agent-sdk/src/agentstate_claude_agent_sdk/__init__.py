@@ -97,25 +97,36 @@ class AgentStateSessionStore(SessionStore):
         return [_name(head) for head in await self._logs.unexpired(heads, _main_prefix(key))]
 
     async def delete(self, key: SessionKey) -> None:
-        """Deletes only the subpath that the key names or, if it has none, the session with all its subpaths."""
+        """Deletes only the subpath that the key names or, if it has none, the session with all its subpaths.
+
+        The deletion of a session ends the runs whose thread is its id.
+        """
+        await self._delete(key)
+
+    async def _delete(self, key: SessionKey) -> str | None:
+        """Returns the thread whose runs it has ended."""
         if "subpath" in key and not key["subpath"]:
             raise ValueError(f"subpath is {key['subpath']!r}; to delete the whole session, leave the key out")
         async with self._order.lock(_session_path(key)):
             if key.get("subpath"):
-                return await self._logs.delete(_prefix(key))
+                await self._logs.delete(_prefix(key))
+                return None
+            runs_of = await self._objects.end_runs(key["session_id"])
             prefix = f"{_session_path(key)}/"
             await self._objects.settle(prefix)
             # The main transcript is last, so that an interrupted deletion leaves the session in the list.
             for name in reversed(await self._objects.segments(prefix)):
                 await self._logs.delete(f"{prefix}{name}/")
+            return runs_of
 
     async def erase(self, key: SessionKey, *, wait: bool = False) -> Erasure:
-        """Like ``delete``, and also erases the history from the files of every node.
+        """Like ``delete``, and also erases the history and the runs from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        await self.delete(key)
-        return await self._logs.erase(_prefix(key) if key.get("subpath") else f"{_session_path(key)}/", wait=wait)
+        runs_of = await self._delete(key)
+        prefix = _prefix(key) if key.get("subpath") else f"{_session_path(key)}/"
+        return await self._logs.erase(prefix, wait=wait, runs_of=runs_of)
 
     async def _transact(
         self, key: SessionKey, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False

@@ -20,9 +20,10 @@ from ._retries.attempts import is_transient
 from ._vectors import VectorEncoder
 from .async_client import AsyncClient
 from .client import Client
-from .errors import ApiError, StorageFullError
+from .errors import ApiError, ConfigurationError, StorageFullError, UnknownRouteError
 from .models import Deletion, Filter
 from .options import Fence
+from .runs.context import current_run
 
 __all__ = ["AsyncWaiter", "PerProcess", "Threads", "Turn", "VectorEncoder", "Waiter", "WriteOrder", "Writer"]
 
@@ -46,6 +47,7 @@ class Writer:
         A ``Client`` sends from other threads. With ``blocks``, it sends from the caller's, and no method suspends.
         """
         self._transport = client._transport
+        self._client = client
         self._ns = ns
         self._uses_threads = isinstance(client, Client) and not blocks
         self._headers = {"x-actor": author} if author else {}
@@ -68,6 +70,21 @@ class Writer:
     async def delete_matching(self, filter: Filter) -> Deletion:
         """Like ``Namespace.delete_matching``."""
         return await self._write(filter.get("prefix", ""), _calls.delete_matching(self._ns, filter, {}))
+
+    async def end_runs(self, thread: str) -> str | None:
+        """Ends the runs of a thread before its deletion, because their worker would write it again.
+
+        Returns the option ``runs_of`` for its erasure. A handler that deletes its own thread keeps running.
+        """
+        if (own := current_run()) and (own.namespace, own.thread) == (self._ns, thread):
+            return None
+        terminate: Any = self._client.runs(self._ns).terminate
+        try:
+            await result_of(THREADS.run(terminate, thread) if self._uses_threads else terminate(thread))
+        except (ConfigurationError, UnknownRouteError):
+            # No run can have a thread with this name, or the server has no routes for runs.
+            return None
+        return thread
 
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to an id with this prefix is applied later.

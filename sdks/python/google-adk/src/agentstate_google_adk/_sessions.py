@@ -103,17 +103,23 @@ class AgentStateSessionService(BaseSessionService):
         return ListSessionsResponse(sessions=sessions)
 
     async def delete_session(self, *, app_name: str, user_id: str, session_id: str) -> None:
-        """Deletes a session, if it exists. App and user state stay."""
-        async with self._order.lock(prefix := _prefix(app_name, user_id, session_id)):
+        """Deletes a session, if it exists, and ends the runs whose thread is its id. App and user state stay."""
+        await self._delete(_prefix(app_name, user_id, session_id), session_id)
+
+    async def _delete(self, prefix: str, session_id: str) -> str | None:
+        """Returns the thread whose runs it has ended."""
+        async with self._order.lock(prefix):
+            runs_of = await self._logs.objects.end_runs(session_id)
             await self._logs.delete(prefix)
+            return runs_of
 
     async def erase_session(self, *, app_name: str, user_id: str, session_id: str, wait: bool = False) -> Erasure:
-        """Like ``delete_session``, and also erases the history from the files of every node.
+        """Like ``delete_session``, and also erases the history and the runs from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        await self.delete_session(app_name=app_name, user_id=user_id, session_id=session_id)
-        return await self._logs.erase(_prefix(app_name, user_id, session_id), wait=wait)
+        prefix = _prefix(app_name, user_id, session_id)
+        return await self._logs.erase(prefix, wait=wait, runs_of=await self._delete(prefix, session_id))
 
     async def get_user_state(self, *, app_name: str, user_id: str) -> Json:
         """Returns the state of a user, without the prefix ``user:``."""

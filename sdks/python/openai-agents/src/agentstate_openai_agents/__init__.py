@@ -157,17 +157,22 @@ class AgentStateSession:
         return await self._transact(pop)
 
     async def clear_session(self) -> None:
-        """Deletes all items."""
+        """Deletes all items, and ends the runs whose thread is this session."""
+        await self._clear()
+
+    async def _clear(self) -> str | None:
+        """Returns the thread whose runs it has ended."""
         async with self._order.lock(self._prefix):
+            runs_of = await self._logs.objects.end_runs(self.session_id)
             await self._logs.delete(self._prefix)
+            return runs_of
 
     async def erase(self, *, wait: bool = False) -> Erasure:
-        """Deletes the session, and erases its history from the files of every node.
+        """Deletes the session, and erases its history and its runs from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        await self.clear_session()
-        return await self._logs.erase(self._prefix, wait=wait)
+        return await self._logs.erase(self._prefix, wait=wait, runs_of=await self._clear())
 
     def close(self) -> _Closed:
         """Closes the client, if it was created from a URL. The items stay. Awaiting the result is optional."""

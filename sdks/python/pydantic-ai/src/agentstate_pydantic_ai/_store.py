@@ -99,23 +99,25 @@ class AgentStateConversationStore(ConversationStore):
         return await self._write(conversation_id, write)
 
     async def delete_record(self, conversation_id: str, *, expected_revision: str) -> None:
-        """Deletes a conversation with all its entries."""
+        """Deletes a conversation with all its entries, and ends the runs whose thread is its id."""
 
         async def delete(log: SessionLog) -> None:
             await _expect(log, conversation_id, expected_revision)
+            await self._logs.objects.end_runs(conversation_id)
             await log.delete()
 
         await self._write(conversation_id, delete)
 
     async def erase(self, conversation_id: str, *, wait: bool = False) -> Erasure:
-        """Deletes a conversation, and erases its history from the files of every node. Its forks keep their copies.
+        """Deletes a conversation, and erases its history and its runs from the files of every node.
 
-        With ``wait``, it waits for the receipt, which needs every node to be up.
+        Its forks keep their copies. With ``wait``, it waits for the receipt, which needs every node to be up.
         """
         prefix = f"{segment(conversation_id)}/"
         async with self._order.lock(conversation_id):
+            runs_of = await self._logs.objects.end_runs(conversation_id)
             await self._logs.delete(prefix)
-        return await self._logs.erase(prefix, wait=wait)
+        return await self._logs.erase(prefix, wait=wait, runs_of=runs_of)
 
     async def read_entry(self, entry_id: str) -> ConversationEntry:
         """See ``read_history``."""

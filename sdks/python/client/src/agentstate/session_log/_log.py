@@ -117,17 +117,18 @@ class SessionLogs:
             await self.objects.batch({"op": "delete", "id": f"{prefix}head"})
         await self._sweep(prefix)
 
-    async def erase(self, prefix: str, *, wait: bool = False) -> Erasure:
+    async def erase(self, prefix: str, *, wait: bool = False, runs_of: str | None = None) -> Erasure:
         """Erases a deleted session from the files of every node. ``prefix`` covers all its logs.
 
-        Raises ``IntegrityError`` if an object has that prefix, because it belongs to another writer.
+        ``runs_of`` is the result of ``Objects.end_runs``. Raises ``IntegrityError`` if an object has the prefix,
+        because it belongs to another writer.
         """
         async for other in self.objects.scan({"prefix": prefix, "fields": []}, 1):
             raise IntegrityError(
                 f"the session was deleted, but not erased: that would also erase {other.id}; "
                 "stop its writer, or delete it"
             )
-        return await self.objects.call(lambda ns: ns.erase({"prefix": prefix}, wait=wait))
+        return await self.objects.call(lambda ns: ns.erase({"prefix": prefix}, wait=wait, runs_of=runs_of))
 
     async def unexpired(self, heads: Sequence[StoredObject], main: str) -> list[StoredObject]:
         """Removes the heads of other logs that have expired with the main log, and that the server still has."""

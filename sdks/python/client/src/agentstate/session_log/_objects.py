@@ -73,6 +73,10 @@ class Objects:
         """Deletes all objects whose ids have a prefix."""
         await self.delete_matching({"prefix": prefix})
 
+    async def end_runs(self, thread: str) -> str | None:
+        """Like ``Writer.end_runs``. Call it before you delete the session of a thread."""
+        return await self._writer.end_runs(thread)
+
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to ids with a prefix is applied later."""
         await self._writer.settle(prefix)
