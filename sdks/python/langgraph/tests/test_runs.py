@@ -7,8 +7,9 @@ from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
 
 import agentstate
+import httpx2
 import pytest
-from agentstate_langgraph import AgentStateSaver, run_graph
+from agentstate_langgraph import AgentStateSaver, StaleWriteOwnerError, run_graph
 from langchain_core.language_models.fake_chat_models import GenericFakeChatModel
 from langchain_core.messages import AIMessage
 from langchain_core.runnables import RunnableLambda
@@ -193,3 +194,63 @@ async def test_a_thread_is_unfinished_until_its_last_node_even_if_it_is_cancelle
     running = asyncio.create_task(graph.ainvoke({}, config, durability="sync"))
     await asyncio.wait({running})
     assert [one.thread_id for one in await saver.alist_threads(status="unfinished")] == ["t"]
+
+
+async def test_a_run_whose_checkpoints_are_gone_fails_and_repeats_nothing(either, client, ns):
+    calls = []
+    builder = chain(says("paid", lambda: calls.append(1)), says("sure?", after=lambda: interrupt("sure?")))
+    async with serving(either, ns, builder) as (runs, _):
+        run = await runs.wait((await runs.send("t", HELLO)).id)
+        client.delete_matching(ns, {"prefix": "thread/"})
+        await runs.answer(run.id, run.questions[0].id, True)
+        run = await runs.wait(run.id)
+        assert (run.status, run.attempts, calls) == ("failed", 1, [1]) and "expired or were deleted" in run.error
+
+
+@pytest.mark.parametrize("is_erased", [False, True])
+async def test_the_deletion_of_a_thread_ends_its_runs(either, ns, is_erased):
+    saver = AgentStateSaver(either, ns)
+    async with serving(either, ns, chain(says("secret", after=lambda: interrupt("sure?")))) as (runs, _):
+        await runs.wait((await runs.send("t", HELLO)).id)
+        await (saver.aerase_thread if is_erased else saver.adelete_thread)("t")
+        assert [run.status for run in await runs.list()] == ([] if is_erased else ["stopped"])
+
+
+def test_a_former_owner_ends_no_run(client, saver, ns):
+    former, _ = saver.claim_write_ownership("t"), saver.claim_write_ownership("t")
+    run = client.runs(ns).send("t", HELLO)
+    with pytest.raises(StaleWriteOwnerError):
+        former.delete_thread("t")
+    assert client.runs(ns).get(run.id).status == "queued"
+
+
+async def test_a_turn_reads_without_a_quorum_only_before_its_nodes_and_stores_tokens_before_their_step(ns):
+    sent = []
+
+    async def record(request):
+        if request.url.path.endswith(("/query", "/get")):
+            sent.append("local" if "min_seq" in request.url.params else "quorum")
+        elif request.url.path.endswith("/batch"):
+            sent.append("batch")
+
+    async def record_tokens(response):
+        if b'"two"' in response.request.content and b'"events"' in response.request.content:
+            sent.append("tokens")
+
+    async def read(state, config):
+        sent.append("node")
+        await config["configurable"]["__pregel_checkpointer"].aget_tuple({"configurable": {"thread_id": "other"}})
+        interrupt("sure?")
+
+    builder = chain(says("one two", after=lambda: sent.append("said")), read)
+    async with httpx2.AsyncClient(event_hooks={"request": [record], "response": [record_tokens]}) as http:
+        async with serving(agentstate.AsyncClient(http=http), ns, builder) as (runs, _):
+            run = await runs.wait((await runs.send("t", HELLO)).id)
+            assert set(sent[: sent.index("said")]) == {"local", "batch"}
+            assert sent[sent.index("said") :][:3] == ["said", "tokens", "batch"]
+            assert sent[sent.index("node") + 1] == "quorum"
+            sent.clear()
+            await runs.answer(run.id, run.questions[0].id, True)
+            assert (await runs.wait(run.id)).status == "done"
+            assert sent[0] == "local" and "local" not in sent[sent.index("node") :]
+            assert sent.count("quorum") == 1

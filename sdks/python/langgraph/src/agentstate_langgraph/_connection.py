@@ -5,6 +5,7 @@ The package is written as coroutines. With the synchronous client they never sus
 
 import asyncio
 import concurrent.futures
+import copy
 import itertools
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -45,6 +46,18 @@ class Connection:
         # The first two loops that have used the client. A forked child inherits loops that only seem to run.
         self._loops: PerProcess[set[asyncio.AbstractEventLoop]] = PerProcess(set)
         self._note_loop()
+        self.min_seq: int | None = None
+        """While it is set, ``get`` and ``query`` need no quorum. A write clears it."""
+
+    def reading_from(self, min_seq: int) -> "Connection":
+        """Returns a copy for the only writer of a thread, which has taken it over at this commit position."""
+        connection = copy.copy(self)
+        connection.min_seq = min_seq
+        return connection
+
+    @property
+    def _freshness(self) -> dict[str, Any]:
+        return {"consistency": "linearizable"} if self.min_seq is None else {"min_seq": self.min_seq}
 
     def close(self) -> None:
         if self._owns_client and isinstance(self.client, Client):
@@ -116,12 +129,10 @@ class Connection:
         return await work()
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
-        return await result(self.namespace.get_many(ids, consistency="linearizable")) if ids else []
+        return await result(self.namespace.get_many(ids, **self._freshness)) if ids else []
 
     async def query(self, query: Mapping[str, Any], limit: int = 2**53) -> list[StoredObject]:
-        pages = self.namespace.query(
-            cast(Query, query), limit=limit, page_size=PAGE_OBJECTS, consistency="linearizable"
-        )
+        pages = self.namespace.query(cast(Query, query), limit=limit, page_size=PAGE_OBJECTS, **self._freshness)
         return await result(pages.all())
 
     async def count(self, filter: Mapping[str, Any]) -> int:

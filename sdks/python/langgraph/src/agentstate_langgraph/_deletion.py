@@ -14,10 +14,20 @@ async def delete_thread(objects: ThreadObjects, thread_id: str, **condition: obj
     await finish_deletion(objects, thread_id, await objects.write(thread_id, [mark]))
 
 
+async def remove_thread(objects: ThreadObjects, thread_id: str) -> str | None:
+    """Ends the runs of a thread, and deletes it. Returns the option ``runs_of`` for its erasure."""
+    if objects.ownership:
+        # A former owner must not end the runs.
+        await objects.check_ownership(thread_id)
+    runs_of = await objects.connection.writer.end_runs(str(thread_id))
+    await delete_thread(objects, thread_id)
+    return runs_of
+
+
 async def erase_thread(objects: ThreadObjects, thread_id: str, wait: bool) -> Erasure:
     """The deletion comes first, because it checks the ownership and never shows a part of the thread."""
-    await delete_thread(objects, thread_id)
-    return await result(objects.connection.namespace.erase({"prefix": thread_prefix(thread_id)}, wait=wait))
+    runs_of, namespace = await remove_thread(objects, thread_id), objects.connection.namespace
+    return await result(namespace.erase({"prefix": thread_prefix(thread_id)}, wait=wait, runs_of=runs_of))
 
 
 async def finish_deletion(objects: ThreadObjects, thread_id: str, mark_seq: int) -> None:

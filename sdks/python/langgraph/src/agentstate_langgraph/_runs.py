@@ -1,16 +1,18 @@
 """Serves the runs of AgentState with a graph."""
 
+import copy
 import json
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from agentstate import AsyncRunContext, RunContext, RunEvent, RunInterrupted
+from agentstate import AsyncRunContext, RunContext, RunEvent, RunFailed, RunInterrupted
 from langchain_core.messages import AIMessage, ToolMessage, convert_to_messages
 from langchain_core.runnables import RunnableConfig, ensure_config
 from langgraph.checkpoint.base import CheckpointTuple
 
 from ._connection import result
+from ._ownership import Ownership
 from ._readable_fields import texts_of
 from ._tokens import Tokens, step_of
 from .saver import AgentStateSaver
@@ -19,6 +21,7 @@ from .saver import AgentStateSaver
 _RUN = "agentstate_run"
 _END = "__end__"
 _NO_RESULT = ("__error__", "__error_source_node__", "__interrupt__", "__resume__")
+_LOST_THREAD = "the checkpoints of this run have expired or were deleted; starting over would repeat its finished steps"
 _UNFINISHED_CALL = "The run ended before this tool call had a result. It may or may not have had an effect."
 
 
@@ -54,19 +57,23 @@ class _GraphRun:
             raise ValueError(f"the checkpointer uses the namespace {namespace!r}; use {run.namespace!r}, as the runs")
         self._run = run
         self._is_async = isinstance(run, AsyncRunContext)
-        self._saver = saver.fenced_by(run.thread, run.lease)
+        # The token is the position of the claim, which is later than all writes of earlier attempts and runs.
+        self._saver = saver._owned_by(Ownership(run.thread, run.lease), min_seq=run.lease.token)
         self._graph = graph.copy({"checkpointer": self._saver})
         self._config = config
         self._thread: RunnableConfig = {"configurable": {"thread_id": run.thread}}
 
     async def advance(self) -> Any:
         run, state = self._run, await self._state()
+        if not state.metadata and (run.is_replaying or any(event.step for event in run.output)):
+            raise RunFailed(_LOST_THREAD)
         repeated = await self._unfinished_output(state)
         kept = [event for event in run.output if event.offset not in repeated]
         await result(run.resume(kept, lambda: step_of(ensure_config().get("metadata"))))
         try:
-            input = await (self._resumption(state) if self._is_own(state) else self._beginning(state))
-            interrupts = await self._stream(input)
+            is_own = self._is_own(state)
+            input = await (self._resumption(state) if is_own else self._beginning(state))
+            interrupts, values = await self._stream(input, is_resumed=is_own)
         except BaseException:
             if run.is_stopped:
                 await self._keep_unfinished_answer()
@@ -78,7 +85,9 @@ class _GraphRun:
                 with suppress(RunInterrupted):
                     await result(run.ask(ids[one.id], _plain(one.value)))
             return None
-        values = (await self._state()).values
+        if not _messages_in(values):
+            # Unlike the stream, the stored state has no untracked values, which must not become the output.
+            values = (await self._state()).values
         return "".join(texts_of(messages[-1:])) if (messages := _messages_in(values)) else _plain(values)
 
     async def _beginning(self, state: Any) -> Any:
@@ -102,24 +111,30 @@ class _GraphRun:
         resume = {interrupt: answers[question] for interrupt, question in ids.items() if question in answers}
         return Command(resume=resume) if resume else None
 
-    async def _stream(self, input: Any) -> list[Any]:
-        """Runs the graph, and returns its interrupts."""
+    async def _stream(self, input: Any, *, is_resumed: bool) -> tuple[list[Any], Any]:
+        """Runs the graph, and returns its interrupts and its last state."""
         tokens, given = Tokens(self._run), self._config
         config = {
             **given,
             "configurable": {**given.get("configurable", {}), **self._thread["configurable"]},
             "metadata": {**given.get("metadata", {}), _RUN: self._run.key},
         }
-        # A stored step is not repeated, so its tokens must be durable first.
-        saver = self._saver.fenced_by(self._run.thread, self._run.lease)
-        saver._before_put = tokens.flush
+        saver = copy.copy(self._saver)
+        saver._before_put = self._flush
+        if is_resumed:
+            # Its nodes start without a write, which would end the reads without a quorum.
+            saver._after_get = self._require_quorum
         graph = self._graph.copy({"checkpointer": saver}).with_config(callbacks=[tokens])
         # The mode "messages" makes the models stream.
-        options = {"stream_mode": ["messages", "updates"], "durability": "sync"}
+        options = {"stream_mode": ["messages", "updates", "values"], "durability": "sync"}
         interrupts: dict[str, Any] = {}
+        values: Any = None
 
         def take(mode: str, chunk: Any) -> None:
-            if mode == "updates":
+            nonlocal values
+            if mode == "values":
+                values = chunk
+            elif mode == "updates":
                 interrupts.update({one.id: one for one in chunk.get("__interrupt__", ())})
             self._run.raise_if_interrupted()
 
@@ -129,7 +144,14 @@ class _GraphRun:
         else:
             for mode, chunk in graph.stream(input, config, **options):
                 take(mode, chunk)
-        return list(interrupts.values())
+        return list(interrupts.values()), values
+
+    async def _flush(self) -> None:
+        """A stored step is not repeated, so its tokens must be durable first."""
+        await result(self._run.flush())
+
+    def _require_quorum(self) -> None:
+        self._saver._checkpoints.objects.connection.min_seq = None
 
     async def _question_ids(self) -> dict[str, str]:
         """Names the stored interrupts, with the number of answers that their tasks have used.

@@ -59,6 +59,7 @@ class ThreadObjects:
 
     async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
         """Returns the commit position. No earlier write that was cancelled or has failed is applied after this one."""
+        self.connection.min_seq = None
         writer, prefix = self.connection.writer, thread_prefix(thread_id)
         try:
             lease = await self.ownership.lease_for(thread_id) if self.ownership else None
@@ -66,6 +67,9 @@ class ThreadObjects:
             return await writer.batch(prefix, operations, lease, is_checked=True)
         except (FenceStaleError, LeaseLostError) as error:
             raise StaleWriteOwnerError(thread_id) from error
+
+    async def check_ownership(self, thread_id: str) -> None:
+        await self.write(thread_id, [{"op": "check", "id": thread_prefix(thread_id), "if_none_match": "*"}])
 
     async def upload(self, streams: Streams, ttl_seconds: int | None) -> None:
         options: Any = {"ttl_seconds": ttl_seconds} if ttl_seconds else {}

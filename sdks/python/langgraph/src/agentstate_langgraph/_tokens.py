@@ -1,8 +1,7 @@
 """Emits the text of a graph's models as the output of a run."""
 
-import asyncio
 from collections.abc import Mapping
-from concurrent.futures import Future
+from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -24,11 +23,10 @@ class Tokens(BaseCallbackHandler):
     raise_error = True
 
     def __init__(self, run: RunContext | AsyncRunContext) -> None:
-        self._run = run
-        self._loop = asyncio.get_running_loop() if isinstance(run, AsyncRunContext) else None
+        # A callback can't await, and a synchronous node calls it from another thread.
+        self._buffer = run.emit_nowait if isinstance(run, AsyncRunContext) else partial(run.emit, wait=False)
         self._steps: dict[UUID, str | None] = {}
         self._streamed: set[UUID] = set()
-        self._pending: list[Future[None]] = []
 
     def on_chat_model_start(self, *_: Any, run_id: UUID, **fields: Any) -> None:
         if "nostream" not in (fields.get("tags") or ()):
@@ -43,16 +41,5 @@ class Tokens(BaseCallbackHandler):
             self._emit(run_id, response.generations[0][0].text)
 
     def _emit(self, call: UUID, text: str) -> None:
-        if not text or call not in self._steps:
-            return
-        emitting: Any = self._run.emit(str(text), step=self._steps[call])
-        # The model doesn't wait for each token. A synchronous node calls this from another thread.
-        if self._loop:
-            self._pending.append(asyncio.run_coroutine_threadsafe(emitting, self._loop))
-
-    async def flush(self) -> None:
-        """Waits until the tokens so far are durable. After a failure, every call raises it."""
-        for emitted in self._pending.copy():
-            await asyncio.shield(asyncio.wrap_future(emitted))
-            if self._pending and self._pending[0] is emitted:
-                del self._pending[0]
+        if text and call in self._steps:
+            self._buffer(str(text), step=self._steps[call])

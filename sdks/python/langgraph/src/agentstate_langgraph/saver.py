@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import builtins
 import copy
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
@@ -31,7 +31,7 @@ from ._backfill import Backfill, Description
 from ._changes import Changes
 from ._checkpoints import Base, Checkpoints, Draft, Found, RecentCheckpoints, scope_of
 from ._connection import Connection, Work
-from ._deletion import delete_thread, erase_thread
+from ._deletion import erase_thread, remove_thread
 from ._expiry import Expiry
 from ._filters import contains
 from ._ids import Scope, segment, thread_prefix
@@ -89,6 +89,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._backfill = Backfill(self._checkpoints, self._describe)
         self._written = WrittenMessages()
         self._before_put: Work[None] = _nothing
+        self._after_get: Callable[[], None] = lambda: None
 
     @property
     def _is_opaque(self) -> bool:
@@ -119,10 +120,12 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         """Returns a checkpointer that writes a thread only while a lease of the same namespace is held."""
         return self._owned_by(Ownership(thread_id, lease))
 
-    def _owned_by(self, ownership: Ownership) -> AgentStateSaver:
+    def _owned_by(self, ownership: Ownership, min_seq: int | None = None) -> AgentStateSaver:
+        """With ``min_seq``, the reads before the first write need no quorum."""
         saver = copy.copy(self)
+        connection = self._connection if min_seq is None else self._connection.reading_from(min_seq)
         shared = self._checkpoints.changes.summaries
-        summaries = Summaries(ThreadObjects(self._connection, ownership), shared.expiry, shared.own_type)
+        summaries = Summaries(ThreadObjects(connection, ownership), shared.expiry, shared.own_type)
         saver._checkpoints = Checkpoints(Changes(summaries), self._checkpoints.recent)
         return saver
 
@@ -138,8 +141,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         objects = self._checkpoints.objects
         if objects.ownership is None:
             raise ValueError("this saver owns no thread; use the result of claim_write_ownership")
-        thread_id = objects.ownership.thread_id
-        await objects.write(thread_id, [{"op": "check", "id": thread_prefix(thread_id), "if_none_match": "*"}])
+        await objects.check_ownership(objects.ownership.thread_id)
 
     def get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         """Returns the checkpoint with the ``checkpoint_id`` of the config, or else the latest one of the thread."""
@@ -150,10 +152,11 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         return await self._connection.arun(self._get_tuple(config))
 
     async def _get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
-        while found := await self._checkpoints.find(_scope(config), get_checkpoint_id(config)):
-            if loaded := await self._checkpoints.unless_deleted(found, self._tuple_of(found, {})):
-                return loaded
-        return None
+        loaded = None
+        while not loaded and (found := await self._checkpoints.find(_scope(config), get_checkpoint_id(config))):
+            loaded = await self._checkpoints.unless_deleted(found, self._tuple_of(found, {}))
+        self._after_get()
+        return loaded
 
     def list(
         self,
@@ -325,7 +328,6 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
         """Like ``put``."""
-        await self._before_put()
         put = partial(self._put, config, checkpoint, metadata, new_versions)
         return await self._connection.awrite(_prefix(config), put, is_put=True)
 
@@ -336,6 +338,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         metadata: CheckpointMetadata,
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
+        await self._before_put()
         checkpoint = storable(checkpoint, is_msgpack=is_standard(self.serde))
         values = checkpoint["channel_values"]
 
@@ -388,11 +391,11 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], task_id: str, task_path: str = ""
     ) -> None:
         """Like ``put_writes``."""
-        await self._before_put()
         put = partial(self._put_writes, config, writes, task_id=task_id, task_path=task_path)
         await self._connection.awrite(_prefix(config), put, is_put=True)
 
     async def _put_writes(self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], **task: str) -> None:
+        await self._before_put()
         scope, checkpoint_id = _scope(config), get_checkpoint_id(config)
         if not checkpoint_id:
             raise ValueError("the config has no checkpoint_id; pass the config that put returns")
@@ -405,16 +408,16 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized, fields)
 
     def delete_thread(self, thread_id: str) -> None:
-        """Deletes all checkpoints, values and writes of a thread. After a failure, call it again."""
-        self._connection.write(thread_prefix(thread_id), partial(delete_thread, self._checkpoints.objects, thread_id))
+        """Deletes all checkpoints, values and writes of a thread, and ends its runs. After a failure, call it again."""
+        self._connection.write(thread_prefix(thread_id), partial(remove_thread, self._checkpoints.objects, thread_id))
 
     async def adelete_thread(self, thread_id: str) -> None:
         """Like ``delete_thread``."""
-        delete = partial(delete_thread, self._checkpoints.objects, thread_id)
+        delete = partial(remove_thread, self._checkpoints.objects, thread_id)
         await self._connection.awrite(thread_prefix(thread_id), delete)
 
     def erase_thread(self, thread_id: str, *, wait: bool = False) -> Erasure:
-        """Deletes a thread, and erases its history and its streams from the files of every node.
+        """Deletes a thread, and erases its history, its streams and its runs from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
@@ -465,10 +468,10 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         for prefix, work in self._prunings(thread_ids, strategy):
             await self._connection.awrite(prefix, work)
 
-    def _prunings(self, thread_ids: Sequence[str], strategy: str) -> builtins.list[tuple[str, Work[None]]]:
+    def _prunings(self, thread_ids: Sequence[str], strategy: str) -> builtins.list[tuple[str, Work[object]]]:
         if strategy not in ("keep_latest", "delete"):
             raise ValueError(f"unknown strategy {strategy!r}; use 'keep_latest' or 'delete'")
-        prune = partial(delete_thread, self._checkpoints.objects) if strategy == "delete" else self._keep_latest
+        prune = partial(remove_thread, self._checkpoints.objects) if strategy == "delete" else self._keep_latest
         return [(thread_prefix(id), partial(prune, id)) for id in _checked(thread_ids, "thread_ids")]
 
     async def _keep_latest(self, thread_id: str) -> None:
