@@ -154,3 +154,29 @@
     - { replace_worker: true }
     - { events: k, after: 1, take: 2, result: [{ type: restart, data: { offset: 0 } }, { data: a }] }
     - { stop: k, result: { attempts: 1 } }
+
+- name: output without a wait keeps its place before questions and the end
+  calls:
+    - { send: l, input: [buffer: a, buffer: b, emit: c, buffer: d, ask: ok, buffer: e, buffer: f] }
+    - { wait: l, result: { status: waiting } }
+    - { answer: l, question: ok, value: true }
+    - { events: l, result: [data: a, data: b, data: c, data: d, type: waiting, data: e, data: f, type: end] }
+
+- name: a handler can fail its run at once, and a retry names a finished run
+  calls:
+    - { send: m, input: [abandon: no such order] }
+    - { wait: m, result: { status: failed, attempts: 1 }, message: no such order }
+    - { send: m2, input: [], retry_of: unknown, error: NotFoundError }
+    - { send: m2, input: [], retry_of: m }
+    - { wait: m2, result: { status: done } }
+
+- name: the runs of a thread can be terminated at once
+  calls:
+    - { send: o, input: [emit: so far, sleep: 600000] }
+    - { send: o2, input: [emit: never] }
+    - { events: o, take: 1 }
+    - { terminate: true }
+    - { list: null, result: [{ status: stopped }, { status: stopped, attempts: 0 }] }
+    - { events: o, result: [data: so far, { type: end, data: { status: stopped } }] }
+    - { send: o3, input: [], if_busy: reject }
+    - { wait: o3, result: { status: done } }

@@ -1,6 +1,6 @@
 // Serves runs whose input is a script of cases.yaml, until SIGTERM: node worker.mjs ENDPOINTS NAMESPACE NAME TTL ATTEMPTS
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client, currentRun, OnceInterruptedError } from '#client';
+import { Client, currentRun, OnceInterruptedError, RunFailed } from '#client';
 
 const [endpoints, namespace, owner, ttl, attempts] = process.argv.slice(2);
 const client = new Client({ endpoints, token: null, followLeader: false });
@@ -12,6 +12,7 @@ const effect = (run, name) => (key) => {
 
 const STEPS = {
   emit: (run, data) => currentRun().emit(data),
+  buffer: (run, data) => run.emit(data, { wait: false }),
   token: (run, text) => run.emit([text, run.lease.token]),
   once: (run, name) => run.once(name, effect(run, name)),
   ask: (run, id) => run.ask(id, { about: id }),
@@ -23,6 +24,9 @@ const STEPS = {
   large: (run, characters) => 'x'.repeat(characters),
   fail(run, count) {
     if (run.attempt <= count) throw new Error(`scripted failure ${run.attempt}`);
+  },
+  abandon(run, message) {
+    throw new RunFailed(message);
   },
   async lose(run, count) {
     if (run.attempt > count) return;

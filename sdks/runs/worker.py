@@ -29,6 +29,9 @@ class Steps:
     def emit(self, data: Any) -> Any:
         return agentstate.current_run().emit(data)
 
+    def buffer(self, data: Any) -> Any:
+        return self.run.emit(data, wait=False)
+
     def token(self, text: str) -> Any:
         return self.run.emit([text, self.run.lease.token])
 
@@ -69,6 +72,9 @@ class Steps:
     def fail(self, count: int) -> None:
         if self.run.attempt <= count:
             raise ValueError(f"scripted failure {self.run.attempt}")
+
+    def abandon(self, message: str) -> None:
+        raise agentstate.RunFailed(message)
 
     async def lose(self, count: int) -> None:
         if self.run.attempt <= count:

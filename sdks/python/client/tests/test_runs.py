@@ -59,7 +59,8 @@ def given_part(actual, expected):
 def perform(client, worker, thread, call):
     runs, (name, first) = client.runs(worker.ns), next(iter(call.items()))
     if name == "send":
-        return runs.send(call.get("thread", thread), call["input"], id=first, if_busy=call.get("if_busy", "queue"))
+        options = {option: call[option] for option in ("if_busy", "retry_of") if option in call}
+        return runs.send(call.get("thread", thread), call["input"], id=first, **options)
     if name == "events":
         return list(islice(runs.events(first, after=call.get("after")), call.get("take")))
     if name == "objects":
@@ -69,6 +70,7 @@ def perform(client, worker, thread, call):
         "wait": lambda: runs.wait(first, timeout_seconds=call.get("timeout_seconds", 120)),
         "answer": lambda: runs.answer(first, call["question"], call["value"]),
         "stop": lambda: runs.stop(first),
+        "terminate": lambda: runs.terminate(thread),
         "list": lambda: runs.list(thread=thread, status=first),
         "replace_worker": worker.replace,
     }[name]()
