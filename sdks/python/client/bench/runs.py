@@ -27,6 +27,10 @@ RUNS = 1_000
 SENDERS = 16
 TAKEOVER_SECONDS = 20
 IDLE_SECONDS = 5
+STREAMS = 500
+TOKENS_PER_SECOND = 20
+STREAM_SECONDS = 15
+RAMP_SECONDS = 3
 
 
 class Ours:
@@ -71,8 +75,8 @@ System = Ours | Dbos
 
 
 @asynccontextmanager
-async def worker(system: System) -> AsyncIterator[None]:
-    process = await asyncio.create_subprocess_exec(sys.executable, WORKERS, *system.arguments, stdout=-1)
+async def worker(system: System, *options: str) -> AsyncIterator[None]:
+    process = await asyncio.create_subprocess_exec(sys.executable, WORKERS, *system.arguments, *options, stdout=-1)
     try:
         assert process.stdout and await process.stdout.readline(), "the worker has not started"
         yield
@@ -130,6 +134,21 @@ async def idle_requests(system: Ours) -> float:
     return await total() - before
 
 
+async def token_delay_ms(system: Ours) -> float:
+    """One worker streams all runs, and this process reads them. Returns the 95th percentile."""
+    runs, delays, tokens = system.client.runs("streams"), list[float](), TOKENS_PER_SECOND * STREAM_SECONDS
+
+    async def chat(number: int) -> None:
+        await asyncio.sleep(number / STREAMS * RAMP_SECONDS)
+        run = await runs.send(uuid.uuid4().hex, {"tokens": tokens, "pause": 1 / TOKENS_PER_SECOND})
+        delays.extend([time.time() - event.data async for event in runs.events(run.id) if event.type == "output"])
+
+    async with worker(system, "streams", str(STREAMS)):
+        await asyncio.gather(*map(chat, range(STREAMS)))
+    assert len(delays) == STREAMS * tokens, f"{len(delays)} of {STREAMS * tokens} tokens have arrived"
+    return sorted(delays)[int(len(delays) * 0.95)] * 1_000
+
+
 async def add_old_runs(system: Ours, count: int) -> None:
     """Stores copies of a finished run, and as many of a waiting run with its queue."""
     sent = [await system.runs.wait(await system.send(kind)) for kind in ("emit", "ask")]
@@ -154,6 +173,7 @@ async def compare(name: str, system: System, old_runs: int = 0) -> None:
         await row("runs with three steps, per second", runs_per_second, system)
         if isinstance(system, Ours):
             await row(f"requests of an idle worker in {IDLE_SECONDS} s", idle_requests, system)
+            await row(f"{STREAMS} runs x {TOKENS_PER_SECOND} tokens/s, delay p95 ms", token_delay_ms, system)
             await add_old_runs(system, old_runs)
             print(f"  after {old_runs} finished and {old_runs} waiting runs:")
             await row("send to first event, median ms", first_event_ms, system)

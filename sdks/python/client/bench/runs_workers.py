@@ -1,31 +1,45 @@
-"""A worker of runs.py, with one handler for each system. Arguments: the system, its URL, and a polling interval."""
+"""A worker of runs.py, with one handler for each system.
+
+Arguments: the system and its URL; then a namespace and a concurrency for AgentState, or a polling interval for DBOS.
+"""
 
 import asyncio
 import os
 import sys
 import threading
+import time
 from typing import Any
 
-system, url, *polling_seconds = sys.argv[1:]
+system, url, *options = sys.argv[1:]
 
 
-async def serve_runs() -> None:
+async def serve_runs(namespace: str = "bench", concurrency: str = "64") -> None:
     from agentstate import AsyncClient, AsyncRunContext
 
     async def step(key: str) -> str:
         return "done"
+
+    async def stream(run: AsyncRunContext, tokens: int, pause: float) -> None:
+        """Each token is the time at which it was due, so a slow worker shows as delay."""
+        start = time.time()
+        for due in (start + number * pause for number in range(tokens)):
+            await asyncio.sleep(due - time.time())
+            await run.emit(due, wait=False)
 
     async def handle(run: AsyncRunContext) -> Any:
         if run.input == "steps":
             return [await run.once(name, step) for name in "abc"]
         if run.input == "ask":
             return await run.ask("approve")
+        if isinstance(run.input, dict):
+            return await stream(run, **run.input)
         await run.emit(os.getpid())
         if run.input == "hang":
             await asyncio.Event().wait()
 
     print("ready", flush=True)
-    await AsyncClient(url).runs("bench").serve(handle, concurrency=64)
+    client = AsyncClient(url)
+    await client.runs(namespace).serve(handle, concurrency=int(concurrency))
 
 
 def serve_dbos() -> None:
@@ -49,7 +63,7 @@ def serve_dbos() -> None:
         return [step() for _ in "abc"] if kind == "steps" else emit(kind)
 
     DBOS.launch()
-    DBOS.register_queue("bench", **({"polling_interval_sec": float(polling_seconds[0])} if polling_seconds else {}))
+    DBOS.register_queue("bench", **({"polling_interval_sec": float(options[0])} if options else {}))
     print("ready", flush=True)
     threading.Event().wait()
 
@@ -57,4 +71,4 @@ def serve_dbos() -> None:
 if system == "dbos":
     serve_dbos()
 else:
-    asyncio.run(serve_runs())
+    asyncio.run(serve_runs(*options))
