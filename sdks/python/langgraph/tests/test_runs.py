@@ -2,6 +2,7 @@
 
 import asyncio
 import operator
+import os
 import threading
 from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
@@ -246,7 +247,7 @@ async def test_a_turn_reads_without_a_quorum_only_before_its_nodes_and_stores_to
     async with httpx2.AsyncClient(event_hooks={"request": [record], "response": [record_tokens]}) as http:
         async with serving(agentstate.AsyncClient(http=http), ns, builder) as (runs, _):
             run = await runs.wait((await runs.send("t", HELLO)).id)
-            assert set(sent[: sent.index("said")]) == {"local", "batch"}
+            assert sent[: sent.index("said")] == ["local", "local", "batch"]
             assert sent[sent.index("said") :][:3] == ["said", "tokens", "batch"]
             assert sent[sent.index("node") + 1] == "quorum"
             sent.clear()
@@ -254,3 +255,28 @@ async def test_a_turn_reads_without_a_quorum_only_before_its_nodes_and_stores_to
             assert (await runs.wait(run.id)).status == "done"
             assert sent[0] == "local" and "local" not in sent[sent.index("node") :]
             assert sent.count("quorum") == 1
+
+
+@pytest.mark.parametrize("text", ["hello", "x" * 3_000, os.urandom(200_000).hex()], ids=["small", "part", "large"])
+@pytest.mark.parametrize("has_router", [False, True])
+async def test_runs_store_the_same_history_as_direct_calls(either, ns, text, has_router):
+    builder, saver = StateGraph(MessagesState).add_node("say", says("hi")), AgentStateSaver(either, ns)
+    if has_router:
+        builder.add_conditional_edges(START, lambda state: "say")
+    else:
+        builder.add_edge(START, "say")
+    async with serving(either, ns, builder) as (runs, _):
+        for _ in range(3):
+            assert (await runs.wait((await runs.send("t", {"messages": [text]})).id)).output == "hi"
+            direct = {"configurable": {"thread_id": "direct"}}
+            await builder.compile(saver).ainvoke({"messages": [text]}, direct, durability="sync")
+
+    async def history(thread):
+        def described(one):
+            messages = [message.content for message in one.checkpoint["channel_values"].get("messages", [])]
+            return one.metadata["step"], messages, [write[1] for write in one.pending_writes], bool(one.parent_config)
+
+        return [described(one) async for one in saver.alist({"configurable": {"thread_id": thread}})]
+
+    assert await history("t") == await history("direct") and len(await history("t")) == 9
+    assert [one.status for one in await saver.alist_threads()] == ["idle", "idle"]

@@ -32,6 +32,9 @@ _DEFERRED_BYTES = 64 * 1024
 # An operation without its body.
 _OPERATION_BYTES = 1_024
 
+Writes = Sequence[tuple[str, int, Serialized]]
+"""The channel, index and value of each write of a task."""
+
 
 class Found(NamedTuple):
     """A checkpoint's object, and the objects of its writes."""
@@ -125,6 +128,19 @@ def _bundled(scope: Scope, body: Mapping[str, Any], known: Mapping[str, str | No
     return parts if len(parts) == len(ids) and fit_into_bundles(parts) else {}
 
 
+def _described(task: Mapping[str, str], writes: Writes) -> dict[str, Any]:
+    return {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
+
+
+def writes_put(
+    scope: Scope, checkpoint_id: str, task: Mapping[str, str], writes: Writes, streams: Streams
+) -> Operation:
+    """Returns the put of a task's writes. Adds large content to ``streams``."""
+    content, body = b"".join([value[1] for _, _, value in writes]), _described(task, writes)
+    id = scope.checkpoints(checkpoint_id) + digest(to_json(body) + content)
+    return {"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}
+
+
 class Checkpoints:
     def __init__(self, changes: Changes, recent: RecentCheckpoints) -> None:
         self.changes = changes
@@ -204,34 +220,26 @@ class Checkpoints:
         return values, puts
 
     async def put_writes(
-        self,
-        scope: Scope,
-        checkpoint_id: str,
-        task: Mapping[str, str],
-        writes: Sequence[tuple[str, int, Serialized]],
-        summary_fields: Mapping[str, Any],
+        self, scope: Scope, checkpoint_id: str, task: Mapping[str, str], writes: Writes, fields: Mapping[str, Any]
     ) -> None:
-        """Stores the writes of one call as one object. Its checkpoint need not exist yet."""
-        content = b"".join([value[1] for _, _, value in writes])
-        body = {**task, "writes": [(channel, index, value[0], len(value[1])) for channel, index, value in writes]}
-        prefix, channels = scope.checkpoints(checkpoint_id), [channel for channel, _, _ in writes]
-        fields = {} if scope.checkpoint_ns else summary_fields
+        """Stores the writes of one call as one object, with fields for the summary. Its checkpoint need not exist."""
+        channels, content_bytes = [channel for channel, _, _ in writes], sum(len(value[1]) for _, _, value in writes)
+        fields = {} if scope.checkpoint_ns else fields
         # No checkpoint follows an error or an interrupt.
         expects_put = "__error__" not in channels and "__interrupt__" not in channels
-        described, writer = to_json(body), Task(f"{prefix} {task['task_id']}", expects_put)
+        writer = Task(f"{scope.checkpoints(checkpoint_id)} {task['task_id']}", expects_put)
 
         def operations(streams: Streams) -> list[Operation]:
-            id = prefix + digest(described + content)
-            return [{"op": "put", "id": id, "type": WRITES, "body": {**body, **pack(content, streams)}}]
+            return [writes_put(scope, checkpoint_id, task, writes, streams)]
 
         async def build() -> Change:
             streams: Streams = {}
             return Change(scope, operations(streams), (), streams, fields, writer)
 
-        if len(content) > _DEFERRED_BYTES:
+        if content_bytes > _DEFERRED_BYTES:
             await self.changes.store(await build(), build)
         else:
-            size = len(described) + 2 * len(content) + _OPERATION_BYTES
+            size = len(to_json(_described(task, writes))) + 2 * content_bytes + _OPERATION_BYTES
             await self.changes.send(Plan(scope, Entry.deferred(lambda: operations({}), size, fields, writer)), build)
 
     async def find(self, scope: Scope, checkpoint_id: str | None = None) -> Found | None:

@@ -5,7 +5,6 @@ The package is written as coroutines. With the synchronous client they never sus
 
 import asyncio
 import concurrent.futures
-import copy
 import itertools
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -48,12 +47,6 @@ class Connection:
         self._note_loop()
         self.min_seq: int | None = None
         """While it is set, ``get`` and ``query`` need no quorum. A write clears it."""
-
-    def reading_from(self, min_seq: int) -> "Connection":
-        """Returns a copy for the only writer of a thread, which has taken it over at this commit position."""
-        connection = copy.copy(self)
-        connection.min_seq = min_seq
-        return connection
 
     @property
     def _freshness(self) -> dict[str, Any]:

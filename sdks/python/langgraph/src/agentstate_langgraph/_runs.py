@@ -1,6 +1,5 @@
 """Serves the runs of AgentState with a graph."""
 
-import copy
 import json
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -12,8 +11,8 @@ from langchain_core.runnables import RunnableConfig, ensure_config
 from langgraph.checkpoint.base import CheckpointTuple
 
 from ._connection import result
-from ._ownership import Ownership
 from ._readable_fields import texts_of
+from ._run_checkpoints import RunCheckpoints
 from ._tokens import Tokens, step_of
 from .saver import AgentStateSaver
 
@@ -57,8 +56,9 @@ class _GraphRun:
             raise ValueError(f"the checkpointer uses the namespace {namespace!r}; use {run.namespace!r}, as the runs")
         self._run = run
         self._is_async = isinstance(run, AsyncRunContext)
-        # The token is the position of the claim, which is later than all writes of earlier attempts and runs.
-        self._saver = saver._owned_by(Ownership(run.thread, run.lease), min_seq=run.lease.token)
+        self._saver = saver.fenced_by(run.thread, run.lease)
+        self._checkpoints = RunCheckpoints(self._saver._checkpoints, run.lease.token, lambda: result(run.flush()))
+        self._saver._checkpoints = self._checkpoints
         self._graph = graph.copy({"checkpointer": self._saver})
         self._config = config
         self._thread: RunnableConfig = {"configurable": {"thread_id": run.thread}}
@@ -73,7 +73,9 @@ class _GraphRun:
         try:
             is_own = self._is_own(state)
             input = await (self._resumption(state) if is_own else self._beginning(state))
-            interrupts, values = await self._stream(input, is_resumed=is_own)
+            self._checkpoints.begin(is_resumed=is_own, may_hold_input=_starts_with_fixed_nodes(self._graph))
+            interrupts, values = await self._stream(input)
+            await self._checkpoints.store_input()
         except BaseException:
             if run.is_stopped:
                 await self._keep_unfinished_answer()
@@ -111,7 +113,7 @@ class _GraphRun:
         resume = {interrupt: answers[question] for interrupt, question in ids.items() if question in answers}
         return Command(resume=resume) if resume else None
 
-    async def _stream(self, input: Any, *, is_resumed: bool) -> tuple[list[Any], Any]:
+    async def _stream(self, input: Any) -> tuple[list[Any], Any]:
         """Runs the graph, and returns its interrupts and its last state."""
         tokens, given = Tokens(self._run), self._config
         config = {
@@ -119,12 +121,7 @@ class _GraphRun:
             "configurable": {**given.get("configurable", {}), **self._thread["configurable"]},
             "metadata": {**given.get("metadata", {}), _RUN: self._run.key},
         }
-        saver = copy.copy(self._saver)
-        saver._before_put = self._flush
-        if is_resumed:
-            # Its nodes start without a write, which would end the reads without a quorum.
-            saver._after_get = self._require_quorum
-        graph = self._graph.copy({"checkpointer": saver}).with_config(callbacks=[tokens])
+        graph = self._graph.with_config(callbacks=[tokens])
         # The mode "messages" makes the models stream.
         options = {"stream_mode": ["messages", "updates", "values"], "durability": "sync"}
         interrupts: dict[str, Any] = {}
@@ -145,13 +142,6 @@ class _GraphRun:
             for mode, chunk in graph.stream(input, config, **options):
                 take(mode, chunk)
         return list(interrupts.values()), values
-
-    async def _flush(self) -> None:
-        """A stored step is not repeated, so its tokens must be durable first."""
-        await result(self._run.flush())
-
-    def _require_quorum(self) -> None:
-        self._saver._checkpoints.objects.connection.min_seq = None
 
     async def _question_ids(self) -> dict[str, str]:
         """Names the stored interrupts, with the number of answers that their tasks have used.
@@ -222,6 +212,12 @@ class _GraphRun:
 
     def _call(self, target: Any, method: str, *args: Any) -> Any:
         return getattr(target, f"a{method}" if self._is_async else method)(*args)
+
+
+def _starts_with_fixed_nodes(graph: Any) -> bool:
+    """A conditional edge from the start runs the application's code, which may emit or have effects."""
+    branches = getattr(getattr(graph, "builder", None), "branches", None)
+    return branches is not None and not branches.get("__start__")
 
 
 def _messages_in(values: Any) -> list[Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import builtins
 import copy
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
@@ -88,8 +88,6 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
         self._backfill = Backfill(self._checkpoints, self._describe)
         self._written = WrittenMessages()
-        self._before_put: Work[None] = _nothing
-        self._after_get: Callable[[], None] = lambda: None
 
     @property
     def _is_opaque(self) -> bool:
@@ -120,10 +118,10 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         """Returns a checkpointer that writes a thread only while a lease of the same namespace is held."""
         return self._owned_by(Ownership(thread_id, lease))
 
-    def _owned_by(self, ownership: Ownership, min_seq: int | None = None) -> AgentStateSaver:
-        """With ``min_seq``, the reads before the first write need no quorum."""
+    def _owned_by(self, ownership: Ownership) -> AgentStateSaver:
         saver = copy.copy(self)
-        connection = self._connection if min_seq is None else self._connection.reading_from(min_seq)
+        # A run sets the `min_seq` of this copy.
+        connection = copy.copy(self._connection)
         shared = self._checkpoints.changes.summaries
         summaries = Summaries(ThreadObjects(connection, ownership), shared.expiry, shared.own_type)
         saver._checkpoints = Checkpoints(Changes(summaries), self._checkpoints.recent)
@@ -152,11 +150,10 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         return await self._connection.arun(self._get_tuple(config))
 
     async def _get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
-        loaded = None
-        while not loaded and (found := await self._checkpoints.find(_scope(config), get_checkpoint_id(config))):
-            loaded = await self._checkpoints.unless_deleted(found, self._tuple_of(found, {}))
-        self._after_get()
-        return loaded
+        while found := await self._checkpoints.find(_scope(config), get_checkpoint_id(config)):
+            if loaded := await self._checkpoints.unless_deleted(found, self._tuple_of(found, {})):
+                return loaded
+        return None
 
     def list(
         self,
@@ -338,7 +335,6 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         metadata: CheckpointMetadata,
         new_versions: ChannelVersions,
     ) -> RunnableConfig:
-        await self._before_put()
         checkpoint = storable(checkpoint, is_msgpack=is_standard(self.serde))
         values = checkpoint["channel_values"]
 
@@ -395,7 +391,6 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         await self._connection.awrite(_prefix(config), put, is_put=True)
 
     async def _put_writes(self, config: RunnableConfig, writes: Sequence[tuple[str, Any]], **task: str) -> None:
-        await self._before_put()
         scope, checkpoint_id = _scope(config), get_checkpoint_id(config)
         if not checkpoint_id:
             raise ValueError("the config has no checkpoint_id; pass the config that put returns")

@@ -40,10 +40,10 @@ class Signal:
 
     def __init__(self) -> None:
         self._is_set = False
-        self._waiters: set[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = set()
+        self._waiters: list[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = []
 
     def set(self) -> None:
-        """Ends all current and later waits."""
+        """Ends all current waits in their order, and all later ones."""
         self._is_set = True
         for loop, event in list(self._waiters):
             with contextlib.suppress(RuntimeError):  # The loop is closed.
@@ -52,12 +52,12 @@ class Signal:
     async def wait(self) -> None:
         """Waits until the signal is set."""
         waiter = asyncio.get_running_loop(), asyncio.Event()
-        self._waiters.add(waiter)
+        self._waiters.append(waiter)
         try:
             if not self._is_set:
                 await waiter[1].wait()
         finally:
-            self._waiters.discard(waiter)
+            self._waiters.remove(waiter)
 
 
 class Background:
