@@ -19,7 +19,7 @@ from ._jobs import Flag, Job, Timers
 from ._routes import ClaimedRun, Routes
 
 # The longest time that output waits for other output, if no handler waits for it.
-_LINGER_SECONDS = 0.035
+_LINGER_SECONDS = 0.045
 # Such a request fits into the server's allowance, whatever its limit is.
 _REQUEST_BYTES = 196_608
 # The least room that a report and a result take. The server also limits their numbers.
@@ -241,12 +241,12 @@ class Outbox:
                 self._start(self._take())
 
     def _take(self) -> dict[Reports, bytes]:
-        """Takes the reports of one request. Output that could still wait goes with them."""
+        """Takes the reports of one request. Output that can still wait stays: each report wakes the run's readers."""
         taken: dict[Reports, bytes] = {}
         room = _REQUEST_BYTES
-        for reports in [*self._pending]:
+        for reports in [one for one in self._pending if one.is_urgent and one.is_ready]:
             is_alone = reports.suspects > 0
-            if not reports.is_ready or (is_alone and taken) or (json := reports.take(room, bool(taken))) is None:
+            if (is_alone and taken) or (json := reports.take(room, bool(taken))) is None:
                 continue
             taken[reports] = json
             del self._pending[reports]
