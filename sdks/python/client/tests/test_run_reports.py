@@ -265,3 +265,20 @@ def test_a_reader_resumes_after_a_restart_of_its_node(kind):
             finally:
                 stop.set()
                 worker.join()
+
+
+def test_a_slow_reader_gets_all_events(url, runs, serving):
+    async def handle(run):
+        for number in range(40):
+            await result(run.emit([number, "x" * 100_000], wait=False))
+
+    async def read(id):
+        numbers = []
+        async with agentstate.AsyncClient(url) as client:
+            async for event in client.runs(runs.namespace).events(id):
+                numbers += event.data[:1] if event.type == "output" else []
+                await asyncio.sleep(0.005)
+        return numbers
+
+    with serving(handle):
+        assert asyncio.run(read(runs.send("thread", None).id)) == list(range(40))

@@ -89,8 +89,9 @@ class AsyncTransport(_Layers):
     async def send(self, request: Request) -> Answer:
         return await self._sharing.send(request)
 
-    async def open(self, request: Request, silence: float) -> AsyncOpenStream:
-        return AsyncOpenStream(await self._retries.open(request, silence), self.runtime)
+    async def open(self, request: Request, silence: float, *, may_be_direct: bool = False) -> AsyncOpenStream:
+        """A direct stream is cheaper for many small reads, but ``close`` of the client doesn't end it."""
+        return AsyncOpenStream(await self._retries.open(request, silence, may_be_direct), self.runtime)
 
     async def close(self) -> None:
         await self._chains.close()

@@ -15,7 +15,7 @@ from functools import partial
 
 import httpx2
 
-from .._answers import Answer
+from .._answers import Answer, timeout_error
 from .._concurrency.per_loop import PerLoop
 from .._concurrency.per_process import PerProcess
 from .._concurrency.runtimes import Asyncio, Blocking, Runtime
@@ -24,6 +24,7 @@ from .carrier import Attempt, Carrier
 from .channels import ChannelCarrier
 from .connections import AsyncConnection, BlockingConnection
 from .direct import DirectCarrier
+from .direct_stream import DirectStream
 from .httpx import HttpClient, HttpxCarrier, use_borrowed
 from .instrumentation import Instrumentation
 from .proxies import AsyncProxyTransport, ProxyTransport
@@ -56,10 +57,12 @@ class _Chain:
         is_async = isinstance(runtime, Asyncio)
         client = _new_client(is_async) if http is None else http() if callable(http) else http
         self.httpx = HttpxCarrier(client, runtime, timeout)
+        self.direct: DirectCarrier | None = None
         self._channels: ChannelCarrier | None = None
         if http is None:
             kind = AsyncConnection if is_async else BlockingConnection
-            self._channels = ChannelCarrier(DirectCarrier(kind, _certificates(), self.httpx))
+            self.direct = DirectCarrier(kind, _certificates(), self.httpx)
+            self._channels = ChannelCarrier(self.direct)
         self.first: Carrier = self._channels or self.httpx
 
     async def close(self) -> None:
@@ -88,6 +91,14 @@ class Chains(ABC):
     async def handle_request(self, attempt: Attempt) -> Answer:
         chain = await self._chain()
         return await (chain.httpx if self.instrumentation.is_active() else chain.first).handle_request(attempt)
+
+    async def open_directly(self, attempt: Attempt) -> tuple[Answer, DirectStream] | None:
+        """Like ``DirectCarrier.open``, for ``AsyncClient``."""
+        direct = None if self.instrumentation.is_active() else (await self._chain()).direct
+        try:
+            return await self.runtime.during(attempt.wait, direct.open(attempt)) if direct else None
+        except TimeoutError as error:
+            raise timeout_error(attempt.endpoint, attempt.timeout) from error
 
     async def httpx(self) -> HttpxCarrier:
         """Returns the last carrier, which can also open watches and probe addresses."""

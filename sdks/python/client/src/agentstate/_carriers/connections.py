@@ -150,6 +150,11 @@ class AsyncConnection(asyncio.Protocol):
             timer.cancel()
             self._pending = None
 
+    def hand_over(self, protocol: asyncio.Protocol) -> asyncio.Transport:
+        """Passes a new connection to another protocol, which must close it."""
+        self._transport.set_protocol(protocol)
+        return self._transport
+
     def interrupt(self) -> None:
         """Makes a round trip fail."""
         self.close()

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import ssl
+from typing import cast
 
 import httpx2
 
 from .._answers import Answer, connection_error, timeout_error
 from ..errors import ConnectionError
 from .carrier import Attempt, Carrier
-from .connections import Connection, IdleConnections
+from .connections import AsyncConnection, Connection, IdleConnections
+from .direct_stream import DirectStream
 from .messages import Origin, ResponseReader
 from .proxies import Proxies
 
@@ -38,6 +40,26 @@ class DirectCarrier:
             return await self._send(origin, message, attempt)
         except OSError as error:
             raise socket_error(attempt, error) from error
+
+    async def open(self, attempt: Attempt) -> tuple[Answer, DirectStream] | None:
+        """Returns a response and its unread body; ``None`` if it needs httpx2. Only an event loop can call it."""
+        request, origin = attempt.request, self.origin(attempt.endpoint)
+        message = origin.encode(request.method, attempt.path, attempt.headers, request.content) if origin else None
+        if origin is None or message is None:
+            return None
+        stream, is_open = None, False
+        try:
+            connection, _ = await AsyncConnection.open(origin, self._tls, attempt.connect_timeout)
+            stream = DirectStream(cast(AsyncConnection, connection), attempt.timeout)
+            head = await stream.request(message)
+            is_plain = "content-encoding" not in head.headers and "set-cookie" not in head.headers
+            is_open = is_plain and 200 <= head.status < 300
+            return (head, stream) if is_plain else None
+        except OSError as error:
+            raise socket_error(attempt, error) from error
+        finally:
+            if stream and not is_open:
+                await stream.aclose()
 
     def origin(self, url: str) -> Origin | None:
         """Returns ``None`` if the endpoint needs httpx2."""

@@ -134,6 +134,16 @@ class ResponseReader:
             raise InvalidResponse("the headers of the response are too long")
         return None
 
+    @property
+    def head_of_success(self) -> Answer | None:
+        """A response with a 2xx status and without its body, once its headers are complete."""
+        return Answer(self._status, self._headers, b"") if 200 <= self._status < 300 else None
+
+    def take_body(self) -> bytes:
+        """Removes and returns the body so far. It is not decompressed."""
+        chunks, self._chunks, self._size = self._chunks, [], 0
+        return b"".join(chunks)
+
     def on_message_begin(self) -> None:
         if self._is_complete:
             raise InvalidResponse("a second response to one request")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 import httpx2
 
@@ -12,13 +12,14 @@ from .._concurrency.runtimes import Runtime, complete
 from .._concurrency.signals import raise_if_from_signal
 from .._concurrency.waits import Wait
 from ..errors import ConnectionError
+from .direct_stream import DirectStream
 from .sockets import shut_down
 
 
 class Opened(NamedTuple):
     """A successful response whose body is unread."""
 
-    response: httpx2.Response
+    response: httpx2.Response | DirectStream
     avoid_node: Callable[[], None]
     guard: Callable[[Callable[[Wait], Awaitable[bytes | None]]], Coroutine[Any, Any, bytes | None]] | None
     """Ends a read when the node becomes silent; ``None`` if there is no other endpoint."""
@@ -28,7 +29,7 @@ class OpenStream:
     """An open stream. A forked child shares its socket, and therefore neither interrupts nor closes it."""
 
     def __init__(self, opened: Opened) -> None:
-        self._response = response = opened.response
+        self._response = response = cast(httpx2.Response, opened.response)
         self._guard = opened.guard
         self.avoid_node = opened.avoid_node
         """Makes the next connection try other nodes first."""
@@ -105,6 +106,6 @@ class AsyncOpenStream:
 
 def _failure(error: Exception) -> ConnectionError:
     raise_if_from_signal(error)
-    if isinstance(error, httpx2.TimeoutException):
+    if isinstance(error, (httpx2.TimeoutException, TimeoutError)):
         return ConnectionError("no data on the watch connection for too long")
     return ConnectionError("the watch connection failed")

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
+import httpx2
+
 from .._answers import Answer, Request, redirect_error, response_error
 from .._carriers.carrier import Attempt, Carrier
 from .._carriers.chains import Chains
+from .._carriers.direct_stream import DirectStream
 from .._carriers.open_streams import Opened
 from .._concurrency.signals import raise_if_from_signal
 from .._concurrency.waits import Wait
@@ -45,9 +48,9 @@ class Retries:
         """Returns the successful response. A ``failure`` counts as the result of the first attempt."""
         return self._retry(self._carrier, request, self._settings.timeout + request.wait, failure)
 
-    async def open(self, request: Request, silence: float) -> Opened:
+    async def open(self, request: Request, silence: float, may_be_direct: bool = False) -> Opened:
         """Opens a stream, which fails after ``silence`` seconds without data."""
-        opening = _Opening(self._carrier)
+        opening = _Opening(self._carrier, may_be_direct)
         await self._retry(opening, request, silence, None)
         guard = self._watchdog(opening.url).guard if len(self._pool) > 1 else None
         return Opened(opening.response, partial(self._pool.failed, opening.url), guard)
@@ -169,11 +172,16 @@ class Retries:
 class _Opening:
     """A carrier that leaves the body of a successful response unread."""
 
-    def __init__(self, chains: Chains) -> None:
+    def __init__(self, chains: Chains, may_be_direct: bool) -> None:
         self._chains = chains
+        self._may_be_direct = may_be_direct
 
     async def handle_request(self, attempt: Attempt) -> Answer:
-        httpx, self.url = await self._chains.httpx(), attempt.endpoint
+        self.url = attempt.endpoint
+        if self._may_be_direct and (opened := await self._chains.open_directly(attempt)):
+            self.response: httpx2.Response | DirectStream = opened[1]
+            return opened[0]
+        httpx = await self._chains.httpx()
         self.response = response = await httpx.open(attempt)
         if response.is_success:
             return Answer(response.status_code, response.headers, b"")

@@ -195,7 +195,9 @@ class Routes:
     async def _open(self, path: str) -> Any:
         request = Request("GET", path, {"accept": "text/event-stream"})
         try:
-            return await result_of(self.transport.open(request, _SILENCE_SECONDS))
+            if isinstance(self.transport, AsyncTransport):
+                return await self.transport.open(request, _SILENCE_SECONDS, may_be_direct=True)
+            return self.transport.open(request, _SILENCE_SECONDS)
         except UnknownRouteError as error:
             raise _explained(error) from None
 
