@@ -122,8 +122,7 @@ class _GraphRun:
             "metadata": {**given.get("metadata", {}), _RUN: self._run.key},
         }
         graph = self._graph.with_config(callbacks=[tokens])
-        # The mode "messages" makes the models stream.
-        options = {"stream_mode": ["messages", "updates", "values"], "durability": "sync"}
+        options = {"stream_mode": ["updates", "values"], "durability": "sync"}
         interrupts: dict[str, Any] = {}
         values: Any = None
 

@@ -9,6 +9,8 @@ from agentstate import AsyncRunContext, RunContext
 from langchain_core.callbacks import BaseCallbackHandler
 from langchain_core.outputs import LLMResult
 
+from ._connection import T
+
 
 def step_of(metadata: Mapping[str, Any] | None) -> str | None:
     """Names the current task by the number of its step, and its path through the subgraphs."""
@@ -27,6 +29,12 @@ class Tokens(BaseCallbackHandler):
         self._buffer = run.emit_nowait if isinstance(run, AsyncRunContext) else partial(run.emit, wait=False)
         self._steps: dict[UUID, str | None] = {}
         self._streamed: set[UUID] = set()
+
+    def tap_output_iter(self, run_id: UUID, output: T) -> T:
+        """With both tap methods, models stream. The stream mode "messages" does that too, but handles each token."""
+        return output
+
+    tap_output_aiter = tap_output_iter
 
     def on_chat_model_start(self, *_: Any, run_id: UUID, **fields: Any) -> None:
         if "nostream" not in (fields.get("tags") or ()):
