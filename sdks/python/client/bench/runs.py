@@ -145,7 +145,9 @@ async def token_delay_ms(system: Ours) -> float:
 
     async with worker(system, "streams", str(STREAMS)):
         await asyncio.gather(*map(chat, range(STREAMS)))
-    assert len(delays) == STREAMS * tokens, f"{len(delays)} of {STREAMS * tokens} tokens have arrived"
+    assert len(delays) >= STREAMS * tokens, f"{len(delays)} of {STREAMS * tokens} tokens have arrived"
+    if repeated := len(delays) - STREAMS * tokens:
+        print(f"  overloaded: runs have lost their leases, and repeated {repeated} tokens")
     return sorted(delays)[int(len(delays) * 0.95)] * 1_000
 
 
