@@ -140,10 +140,13 @@ def test_a_refused_token_fails_only_its_attempt_and_leaves_no_gap(runs, serving,
         with suppress(agentstate.ApiError):
             for fields in ({"data": "a"}, {"data": "b"}, refused if run.input else {"data": "c"}, {"data": "d"}):
                 await result(run.emit(**fields, wait=False))
+            await result(run.flush())
+        with suppress(agentstate.ApiError):
+            await result(run.emit("e", wait=False))
 
     bad, good = runs.send("bad", True), runs.send("good", False)
     with serving(handle, concurrency=2, max_attempts=1):
-        assert (data_of(runs, bad), data_of(runs, good)) == (["a", "b"], ["a", "b", "c", "d"])
+        assert (data_of(runs, bad), data_of(runs, good)) == (["a", "b"], ["a", "b", "c", "d", "e"])
         assert [runs.get(run.id).status for run in (bad, good)] == ["failed", "done"]
 
 
