@@ -8,7 +8,7 @@ export interface FitOptions {
   readonly digest: Digest;
   readonly timeMs: number;
   /** Reserves room for a growth, or returns the error if it doesn't fit. */
-  readonly reserve: (growth: Usage) => StateError | undefined;
+  readonly reserve: (growth: Usage, call: Call) => StateError | undefined;
 }
 
 /** Measures the calls of a shared request in order. Returns a command in which only the calls that fit will run. */
@@ -30,7 +30,7 @@ export function* fitCalls(
       // If it ran, a condition that fails now could hold by then. The positions of earlier calls are not final yet.
       decided ??= ids.some((id) => written.has(id)) ? SKIPPED : onlyOutcome(outcome);
     } else {
-      const error = reserve(growth);
+      const error = reserve(growth, call);
       if (error)
         decided = { kind: 'rejected', code: error.code, detail: error.message, extras: error.extras };
     }

@@ -1,5 +1,5 @@
 import { commandTime, encodeCommand } from '#codec';
-import type { CommandOutcome, StateError } from '#contracts';
+import type { Call, CommandOutcome, StateError } from '#contracts';
 import {
   addUsage,
   type Digest,
@@ -15,7 +15,14 @@ import type { PageTurns } from '../../group/page-turns';
 import type { NextStage, Proposal } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import { fitCalls } from './fit-calls';
-import { exceededResource, type GrowingCommand, maxGrowth, operationsOf, quotaExceeded } from './quota';
+import {
+  exceededResource,
+  type GrowingCommand,
+  maxGrowth,
+  operationsOf,
+  quotaExceeded,
+  quotaFor,
+} from './quota';
 
 /** Writes that wait for a dry run in one namespace, and their bytes. Further writes are refused with `overloaded`. */
 const WAITING_WRITES = 1_000;
@@ -139,8 +146,8 @@ export class QuotaGate {
     // Refusals don't pass through the log, so a deposed leader must not decide them.
     await replica.readLinearizable(() => undefined, deadlineMs);
     let used = counted;
-    const reserve = (growth: Usage): StateError | undefined => {
-      const resource = exceededResource(quota(), used, growth);
+    const reserve = (growth: Usage, write: GrowingCommand | Call): StateError | undefined => {
+      const resource = exceededResource(quotaFor(write, quota()), used, growth);
       if (resource !== undefined) return quotaExceeded(quota(), resource);
       used = addUsage(used, withoutSavings(growth));
       return undefined;
@@ -158,7 +165,7 @@ export class QuotaGate {
       const { outcome, changes, growth } = yield* dryRun(replica.reader, digest, ns, write.bytes);
       // If it were proposed, a condition that fails now could hold by then.
       if (changes.length === 0) return write.resolve(outcome);
-      const refusal = reserve(growth);
+      const refusal = reserve(growth, command);
       if (refusal) throw refusal;
       this.commit(write);
     };

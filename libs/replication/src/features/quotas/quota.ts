@@ -48,6 +48,16 @@ export function exceedsAllowance({ objects = Infinity, bytes = Infinity }: Quota
   );
 }
 
+/** Returns the quota for a write. Under the lease of a run, it can use the allowance: it may store the result of a step. */
+export function quotaFor(write: GrowingCommand | Call, quota: Quota): Quota {
+  const parts = [write, ...operationsOf(write)];
+  const fences = parts.flatMap((part) => ('fence' in part && part.fence) || []);
+  if (!fences.some(({ key }) => key.startsWith(RUN_IDS.queue))) return quota;
+  const { objects = Infinity, bytes = Infinity, streams = Infinity } = quota;
+  const { runAllowanceObjects: more, runAllowanceBytes } = LIMITS;
+  return { objects: objects + more, bytes: bytes + runAllowanceBytes, streams: streams + more };
+}
+
 export function quotaExceeded(quota: Quota, resource: QuotaResource): StateError {
   const limit = quota[resource];
   return new StateError(
