@@ -7,7 +7,7 @@ import {
   type MergeMark,
   type Operation,
   parseExactJson,
-  RUN_TYPES,
+  RUN_IDS,
   StateError,
   type StreamOperation,
   type Tags,
@@ -15,6 +15,7 @@ import {
 import { fieldsOf, findValue, hasSameContent, isCompactedVersion, NO_OBJECT } from '#state-machine';
 import { upgradePending } from '../../errors';
 import type { MergeRequest } from './fork-operations';
+import { MergedRuns } from './merged-runs';
 import { type StreamChange, streamChanges } from './merged-streams';
 import type { Difference, PastReads } from './past-reads';
 
@@ -58,6 +59,8 @@ export async function planMerge(
     await compareAll(reads, plan, found);
     after = next;
   } while (after !== undefined);
+  for (const prefix of plan.runs.resultsToRestore) await compareWithPrefix(reads, plan, prefix);
+  plan.dropIgnored();
   if (copies) {
     const sides = { ns, fork: from, forkedSeq: origin.source.seq, mergedSeq: range.fromSeq };
     for await (const change of streamChanges(reads, sides, request.onConflict === 'theirs'))
@@ -107,14 +110,34 @@ async function compareAll(reads: PastReads, plan: MergePlan, changes: readonly D
   }
 }
 
+/** Compares objects of the fork as if it had created them. */
+async function compareWithPrefix(reads: PastReads, plan: MergePlan, prefix: string): Promise<void> {
+  const query = {
+    kind: 'query',
+    ns: plan.request.from,
+    prefix,
+    order: 'id',
+    limit: LIMITS.objectsByIds,
+  } as const;
+  let cursor: string | undefined;
+  do {
+    const page = await reads.read({ ...query, tags: {}, cursor }, 'page');
+    const found = page.objects.map((after) => ({ id: headOf(after).id ?? '', before: NO_OBJECT, after }));
+    const unplanned = found.filter(({ id }) => !plan.has(id));
+    if (unplanned.length > 0) await compareAll(reads, plan, unplanned);
+    cursor = page.nextCursor;
+  } while (cursor !== undefined);
+}
+
 class MergePlan {
+  readonly runs = new MergedRuns();
   readonly streams = { compared: [] as ComparedStream[], operations: [] as StreamOperation[] };
   deletes = false;
   expires = false;
   readonly counts = { added: 0, changed: 0, removed: 0, conflicts: 0 };
   /** Only with `fail`. */
   readonly conflicts: NonNullable<ErrorExtras['conflicts']>[number][] = [];
-  private readonly changes: { readonly operation: Operation; readonly theirs: ObjectHead }[] = [];
+  private readonly changes = new Map<string, Change>();
   private contentBytes = 0;
   private changedTags = 0;
   private listedBytes = 0;
@@ -146,17 +169,32 @@ class MergePlan {
           ours: this.listed(ours),
           theirs: this.listed(theirs),
         }));
-      if (this.request.onConflict !== 'theirs' || (isRenewal && ours.length > 0)) return;
+      const takesTheirs = this.request.onConflict === 'theirs' && !(isRenewal && ours.length > 0);
+      if (id.startsWith(RUN_IDS.run)) this.runs.resolved(takesTheirs, headOf(ours), headOf(theirs));
+      if (!takesTheirs) return;
     }
     // A time to live eventually deletes the object that it replaces.
     this.deletes ||= theirs.length === 0 || (ours.length > 0 && expiryMs < Infinity);
     this.add(id, ours, theirs);
   }
 
+  has(id: string): boolean {
+    return this.changes.has(id);
+  }
+
+  /** The results of a run are compared before the run. */
+  dropIgnored(): void {
+    for (const [id, { kind }] of this.changes) {
+      if (!this.runs.ignores(id)) continue;
+      this.changes.delete(id);
+      this.counts[kind] -= 1;
+    }
+  }
+
   addStream({ ours, isConflict, operations }: StreamChange): void {
     if (isConflict)
       this.addConflict(() => ({ id: ours.id, stream: true, base: null, ours: null, theirs: null }));
-    if (operations.length === 0) return;
+    if (operations.length === 0 || this.runs.ignoresStream(ours)) return;
     this.streams.compared.push(ours);
     for (const operation of operations) {
       this.streams.operations.push(operation);
@@ -170,7 +208,7 @@ class MergePlan {
   operations(copies: boolean): readonly Operation[] {
     let mergeOrder = 0;
     let previous: ObjectHead | undefined;
-    return [...this.changes]
+    return [...this.changes.values()]
       .sort((left, right) => byCommit(left.theirs, right.theirs))
       .map(({ operation, theirs }) => {
         if (operation.op !== 'put') return operation;
@@ -195,20 +233,17 @@ class MergePlan {
   private add(id: string, ours: Uint8Array, theirs: Uint8Array): void {
     const operation = theirs.length === 0 ? ({ op: 'delete', id } as const) : this.putOf(id, theirs);
     const replaced = headOf(ours);
-    // Its worker has effects and output that the fork lacks.
-    if (replaced.type === RUN_TYPES.run && replaced.tags?.['status'] === 'running')
-      throw new StateError(
-        'conflict',
-        `The merge would replace the running run ${JSON.stringify(id)}. Stop it, or wait for it.`,
-      );
     // With `theirs`, every version is replaced, so a busy object can't delay the merge. A renewal may lack that permission.
     const isUnconditional = this.request.onConflict === 'theirs' && !hasSameContent(ours, theirs);
     const ifMatch = isUnconditional ? undefined : replaced.commit_seq;
-    this.changes.push({
+    const change: Change = {
       operation: { ifMatch, ifNoneMatch: ours.length === 0, ...operation },
       theirs: headOf(theirs),
-    });
-    this.counts[theirs.length === 0 ? 'removed' : ours.length === 0 ? 'added' : 'changed'] += 1;
+      kind: theirs.length === 0 ? 'removed' : ours.length === 0 ? 'added' : 'changed',
+    };
+    this.changes.set(id, change);
+    this.counts[change.kind] += 1;
+    this.runs.taken(replaced, change.theirs);
     this.countTags(replaced, operation.op === 'put' ? operation : {});
     this.refuseTooLarge();
   }
@@ -224,7 +259,7 @@ class MergePlan {
   private refuseTooLarge(): void {
     const { mergedChanges, changedTags, writeBytes } = LIMITS;
     if (
-      this.changes.length + this.streams.compared.length > mergedChanges ||
+      this.changes.size + this.streams.compared.length > mergedChanges ||
       this.changedTags > changedTags ||
       this.contentBytes > writeBytes
     ) {
@@ -272,6 +307,12 @@ class MergePlan {
     this.listedBytes += json.length;
     return parseExactJson(decodeUtf8(json));
   }
+}
+
+interface Change {
+  readonly operation: Operation;
+  readonly theirs: ObjectHead;
+  readonly kind: 'added' | 'changed' | 'removed';
 }
 
 interface ObjectHead {

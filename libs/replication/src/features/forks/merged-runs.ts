@@ -1,0 +1,52 @@
+import { type ComparedStream, RUN_IDS, RUN_TYPES, StateError, type Tags } from '#contracts';
+import { resultsOf } from '#state-machine';
+
+/** An object that doesn't exist has no fields. */
+interface Version {
+  readonly id?: string;
+  readonly type?: string;
+  readonly tags?: Tags;
+}
+
+/** Makes a merge take a run, its results and its events from the same side. A run without its results repeats effects. */
+export class MergedRuns {
+  /** The beginnings of the ids of the fork's results that the origin may have deleted. */
+  readonly resultsToRestore: string[] = [];
+  private readonly keptKeys = new Set<string>();
+  private readonly takenKeys = new Set<string>();
+
+  /** Both sides have changed an object. */
+  resolved(takesTheirs: boolean, ours: Version, theirs: Version): void {
+    if (takesTheirs) this.resultsToRestore.push(...keysOf(theirs).map(resultsOf));
+    else for (const key of [ours, theirs].flatMap(keysOf)) this.keptKeys.add(key);
+  }
+
+  /** The fork's version of an object replaces that of the origin. Throws if that is not safe. */
+  taken(ours: Version, theirs: Version): void {
+    // Its worker has effects and output that the fork lacks.
+    if (ours.type === RUN_TYPES.run && ours.tags?.['status'] === 'running')
+      throw new StateError(
+        'conflict',
+        `The merge would replace the running run ${JSON.stringify(ours.id)}. Stop it, or wait for it.`,
+      );
+    for (const key of keysOf(theirs)) this.takenKeys.add(key);
+  }
+
+  /** Whether an object is the result of a run that the origin keeps. */
+  ignores(id: string): boolean {
+    return id.startsWith(RUN_IDS.result) && this.keptKeys.has(id.split('/')[2] ?? '');
+  }
+
+  /** Events are only added with their run, which the origin may have erased. */
+  ignoresStream({ id, incarnation }: ComparedStream): boolean {
+    if (!id.startsWith(RUN_IDS.events)) return false;
+    const key = id.slice(RUN_IDS.events.length);
+    return this.keptKeys.has(key) || (incarnation === '' && !this.takenKeys.has(key));
+  }
+}
+
+function keysOf({ type, tags: { events = '' } = {} }: Version): readonly string[] {
+  return type === RUN_TYPES.run && events.startsWith(RUN_IDS.events)
+    ? [events.slice(RUN_IDS.events.length)]
+    : [];
+}
