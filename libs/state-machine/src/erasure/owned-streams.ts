@@ -1,7 +1,10 @@
 import { decodeUtf8 } from '#codec';
+import { RUN_IDS, RUN_TYPES } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
 import type { ChangeRow } from '../rows/change-row';
 import { readLabels } from '../rows/head-row';
+import { hasRunRules } from '../runs/rules';
+import type { StateReader } from '../store/state-reader';
 import { removeStream } from '../streams/stored-streams';
 import { readStreamRow } from '../streams/stream-row';
 
@@ -9,9 +12,11 @@ import { readStreamRow } from '../streams/stream-row';
  * Returns the id of the stream that an object owns. Such streams have random ids, so nothing leads to them once the
  * object is erased. See the FORMAT.md of the LangGraph adapter, and that of runs.
  */
-function ownedStream(owner: Pick<ChangeRow, 'id' | 'labels'>): string | undefined {
+export function ownedStream(rows: StateReader, owner: Pick<ChangeRow, 'id' | 'labels'>): string | undefined {
   const { type, tags } = readLabels(owner.labels);
-  if (type === 'runs.run') return tags['events'];
+  // A copy of a run under another id must not take the events of the original with it.
+  if (type === RUN_TYPES.run)
+    return decodeUtf8(owner.id).startsWith(RUN_IDS.run) || !hasRunRules(rows) ? tags['events'] : undefined;
   return type === 'langgraph.stream' ? decodeUtf8(owner.id).split('/').at(-1) : undefined;
 }
 
@@ -22,7 +27,7 @@ export function removeOwnedStream(
   owner: Pick<ChangeRow, 'id' | 'labels'>,
   tsMs: number,
 ): boolean {
-  const id = ownedStream(owner);
+  const id = ownedStream(state.rows, owner);
   if (id === undefined) return false;
   const stream = readStreamRow(state.rows, ns, id);
   return stream !== undefined && removeStream(state, ns, { id, stream }, tsMs);

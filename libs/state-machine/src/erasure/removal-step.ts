@@ -33,7 +33,10 @@ import { costOf, meets } from '../where/where';
 import { decodeVersionEntry } from '../rows/version-index';
 import { type Erasure, PHASES } from '../rows/erasure-rows';
 import { eraseStream } from '../streams/stored-streams';
-import { removeOwnedStream } from './owned-streams';
+import { matchesWholeThreads } from '../runs/filters';
+import { hasRunRules } from '../runs/rules';
+import { resultsOf } from '../runs/stored-run';
+import { ownedStream, removeOwnedStream } from './owned-streams';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
@@ -46,6 +49,7 @@ interface Version {
 
 const SEQUENCE_BYTES = 8;
 const CALL_BYTES = 512;
+const RESULTS = new ObjectFilter({ prefix: RUN_IDS.result });
 const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
 
 /**
@@ -77,6 +81,7 @@ export class RemovalStep {
     const { phase } = this.erasure;
     if (phase === 'objects') return this.deleteObjects();
     if (phase === 'versions') this.eraseVersions();
+    if (phase === 'versions' && this.erasure.phase !== phase) this.repeatForResults();
     if (phase === 'streams') this.eraseRemovedStreams();
     if (phase === 'records') for (const [row] of this.scan(Table.idempotencyRecords)) this.checkRecord(row);
     if (phase === 'marks') for (const [[key]] of this.scan(Table.erasureMarks)) this.state.rows.delete(key);
@@ -118,7 +123,7 @@ export class RemovalStep {
     const events: ChangeEvent[] = [];
     for (const [[key, value]] of this.scan(Table.heads)) {
       const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
-      if (!selects(this.filter, id, head.labels) && !selects(this.runs, id, head.labels)) continue;
+      if (!selects(this.filter, id, head.labels) && !this.belongsToErasedRun(id, head.labels)) continue;
       this.spend(head.jsonBytes);
       if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
       events.push(
@@ -195,6 +200,28 @@ export class RemovalStep {
     const { state, ns, erasure, step } = this;
     if (erasure.streams === undefined || this.headOf(owner.id)) return;
     if (removeOwnedStream(state, ns.number, owner, step.tsMs)) erasure.streams += 1;
+    const events = ownedStream(state.rows, owner);
+    if (!events?.startsWith(RUN_IDS.events) || !hasRunRules(state.rows)) return;
+    if (selects(this.runs, owner.id, owner.labels) || matchesWholeThreads(erasure.filter ?? {})) return;
+    const results = resultsOf(events.slice(RUN_IDS.events.length));
+    if (this.markOf(results) === 0) for (const name of [results, this.repetition]) this.mark(name, 1);
+  }
+
+  /** The name of the mark that requests another pass. */
+  private get repetition(): string {
+    return `repeat ${this.erasure.id}`;
+  }
+
+  /** The results of a run are erased with it. Their ids sort before its id, so they need another pass. */
+  private repeatForResults(): void {
+    if (this.markOf(this.repetition) === 0) return;
+    this.state.rows.delete(this.markKey(this.repetition));
+    this.erasure.phase = 'objects';
+  }
+
+  private belongsToErasedRun(id: Uint8Array, labels: Uint8Array): boolean {
+    if (selects(this.runs, id, labels)) return true;
+    return RESULTS.matchesId(id) && this.markOf(resultsOf(decodeUtf8(id).split('/')[2] ?? '')) > 0;
   }
 
   /** The data of a deleted stream stays until expire commands remove it, and a snapshot runs none. */
@@ -312,7 +339,7 @@ export class RemovalStep {
   private matches(change: ChangeRow): boolean {
     if (!change.isPut || change.createdSeq > this.erasure.id) return false;
     const { id, labels } = change;
-    if (selects(this.runs, id, labels)) return true;
+    if (this.belongsToErasedRun(id, labels)) return true;
     return selects(this.filter, id, labels) && this.matchesBody(change.json, change.body.start);
   }
 
@@ -321,7 +348,7 @@ export class RemovalStep {
     return meets(json, start, this.where);
   }
 
-  /** `name` is an id as JSON, or the commit position of a deletion. */
+  /** `name` is an id as JSON, the commit position of a deletion, or the prefix of a run's results. */
   private mark(name: string, through: number): void {
     this.state.rows.put(this.markKey(name), encodeUtf8(`${Math.max(through, this.markOf(name))}`));
   }
