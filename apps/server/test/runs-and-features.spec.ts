@@ -17,6 +17,7 @@ beforeEach(() => {
   api = new RunsApi(test, `n${++namespaces}`);
 });
 
+const PAYMENT = { name: 'pay', value: 1 };
 const admin = (): RunsApi => api.as('admin', [...ALL, 'ADMIN'], ['*', 'admin://global']);
 const configure = (settings: object) => admin().call('PUT', `/admin/namespaces/${api.ns}`, settings);
 const startedIds = async (where = api): Promise<string[]> => (await where.claim()).map(({ run }) => run.id);
@@ -64,6 +65,17 @@ describe('a direct write', () => {
     expect(await copy.claim()).toMatchObject([{ run: { answers: [{ by: null }] } }]);
   });
 
+  it('that replaces a finished run and its events makes readers start again', async () => {
+    const { key } = await api.waiting('a');
+    const { type, body, tags } = (await api.object('GET', 'run/a')).json<Record<string, unknown>>();
+    await api.finish('a', 'approved');
+    await api.call('DELETE', `streams/${encodeURIComponent(`runs/events/${key}`)}`);
+    await api.call('PUT', `streams/${encodeURIComponent(`runs/events/${key}`)}`, output('before'));
+    await api.object('PUT', 'run/a', { type, body, tags });
+    await api.finish('a', 'declined');
+    expect((await api.events('a', '?after=3')).status).toBe(410);
+  });
+
   it.each([
     ['PATCH', { body: { runs: [] } }],
     ['PATCH', { body: 'no queue' }],
@@ -91,14 +103,25 @@ describe('a direct write', () => {
 describe('an erasure', () => {
   it('of one run fences it, and frees its thread', async () => {
     const claimed = await api.start('a');
-    await api.report(claimed, { results: [{ name: 'pay', value: 1 }] });
-    await api.send('b');
+    await api.report(claimed, { results: [PAYMENT] });
+    const seq = (await api.send('b')).headers['x-commit-seq'] as string;
     await erase({ prefix: 'runs/run/a' });
     const headers = { 'if-resource': claimed.lease.key, 'if-fence': `${claimed.lease.token}` };
     expect((await api.call('PUT', 'objects/checkpoint', {}, headers)).json()).toMatchObject({
       code: 'fence_stale',
     });
     expect([await startedIds(), await api.ids()]).toEqual([['b'], ['runs/queue/t', 'runs/run/b']]);
+    const past = (await api.call('GET', `objects?at_seq=${seq}`)).json<{ id: string }[]>();
+    expect(past.map(({ id }) => id)).toEqual(['runs/queue/t', 'runs/run/b']);
+  });
+
+  it('of a copy of a run keeps the events of the original', async () => {
+    await api.waiting('a');
+    const { type, tags } = (await api.object('GET', 'run/a')).json<Record<string, unknown>>();
+    await api.call('PUT', 'objects/archive', { type, tags });
+    await erase({ prefix: 'archive' });
+    await api.finish('a', 'approved');
+    expect((await api.events('a')).shown).toEqual(['before', 'waiting', 'approved', 'end']);
   });
 
   it('of a thread covers its runs', async () => {
@@ -131,7 +154,49 @@ it('refuses a send in a full namespace, and lets an accepted run finish within i
   expect([await api.claim(), await api.ids()]).toEqual([[], ['runs/run/a']]);
 });
 
+it('gives the allowance to writes under the lease of a run', async () => {
+  await configure({ quota: { objects: 2 } });
+  const { lease } = await api.start('a');
+  const own = (await api.call('POST', 'lease/acquire', { key: 'own', owner: 'w', ttl: 600 })).json<{
+    token: number;
+  }>();
+  const put = async (key: string, token: number): Promise<number> =>
+    (await api.call('PUT', 'objects/checkpoint', {}, { 'if-resource': key, 'if-fence': `${token}` })).status;
+  expect([await put('own', own.token), await put(lease.key, lease.token)]).toEqual([507, 200]);
+});
+
 describe('a fork', () => {
+  it.each(['ours', 'theirs'])(
+    'that is merged with %s keeps the results of the run that wins',
+    async (how) => {
+      const end = { type: 'wait', questions: [{ id: 'ok' }] };
+      await api.report(await api.start('a'), { events: output('paid'), results: [PAYMENT], end });
+      const sides = [api, await fork()];
+      const [winner, loser] = how === 'ours' ? sides : sides.reverse();
+      await winner!.answer('a');
+      await loser!.object('DELETE', 'run/a');
+      expect((await merge(how)).status).toBe(200);
+      expect(await api.claim()).toMatchObject([{ results: [PAYMENT], events: [{ data: 'paid' }, {}] }]);
+    },
+  );
+
+  it('brings back no events of a run that the origin has erased', async () => {
+    await api.waiting('a');
+    await fork();
+    await erase({ prefix: 'runs/' });
+    expect([(await merge()).status, (await api.call('GET', 'streams')).json()]).toEqual([200, []]);
+  });
+
+  it('refuses the event ids of an earlier fork with its name', async () => {
+    await api.waiting('a');
+    const first = await fork();
+    await first.finish('a', 'approved');
+    const { ids } = await first.events('a');
+    await admin().call('DELETE', `/v1/${first.ns}`);
+    await (await fork()).finish('a', 'declined');
+    expect((await first.events('a', `?after=${ids[2]}`)).status).toBe(410);
+  });
+
   it('of the past has the events of that moment, and the same keys', async () => {
     const { key } = await api.waiting('a');
     const seq = Number((await api.send('b')).headers['x-commit-seq']);

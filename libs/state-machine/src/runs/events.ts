@@ -76,7 +76,9 @@ export function alignEvents(commit: RunsCommit, run: StoredRun, { hasReaders = t
   const stream = commit.stream(run.events);
   const own = stream && ownEvents(commit, stream, run, new Set(asked.map(({ id }) => id)));
   if (stream && !own) return !stream.isClosed;
-  if (stream && own && (stream.isClosed || own.bytes.length < stream.tail)) {
+  // In a new fork, a new stream refuses the event ids of an earlier fork with that name.
+  const isNewCopy = !hasReaders && stream?.forks === 0;
+  if (stream && own && (isNewCopy || stream.isClosed || own.bytes.length < stream.tail)) {
     if (stream.forks > 0) return false;
     commit.changeStream({ op: 'delete', id: run.events });
     createEvents(commit, run.events, own.bytes);

@@ -78,7 +78,12 @@ class Repair {
     else if (run) this.changeOf(run.thread);
 
     const { type, tags: { thread, status, events = '' } = {} } = previous ? readLabels(previous.labels) : {};
-    if (type !== RUN_TYPES.run || !isRunName(thread) || !isUnfinished(status)) return;
+    if (type !== RUN_TYPES.run || !isRunName(thread)) return;
+    if (!isUnfinished(status)) {
+      // An import has replaced a finished run with an earlier state of it.
+      if (run?.isFinished === false && !this.merge) markReplaced(threads.commit, run.events, 0);
+      return;
+    }
     const isGone = run?.thread !== thread;
     if (isGone) this.changeOf(thread).gone.add(id);
     if (status === 'running' && (isGone || this.merge)) threads.release(thread);
