@@ -194,6 +194,17 @@ def test_a_retry_has_the_keys_of_the_failed_run(runs, serving):
     assert keys[0] == keys[1] != keys[2]
 
 
+def test_a_write_that_a_quota_refuses_fails_the_run_at_once(url, runs, serving):
+    httpx2.put(f"{url}/admin/namespaces/{runs.namespace}", json={"quota": {"objects": 2}}).raise_for_status()
+
+    async def handle(run):
+        runs.client.put(runs.namespace, {"id": "unfenced"})
+
+    with serving(handle):
+        run = runs.wait(runs.send("thread", None).id)
+    assert (run.status, run.attempts) == ("failed", 1)
+
+
 def test_a_stopped_worker_stores_its_buffer_and_hands_over(runs, serving):
     emitted = []
 

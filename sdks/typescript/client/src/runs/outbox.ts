@@ -23,10 +23,12 @@ const REQUESTS_IN_FLIGHT = 4;
 /** Above this size of a run's unsent output, `emit` waits even with `wait: false`. */
 const BUFFER_CHARACTERS = 1_048_576;
 
+export const isOverQuota = (error: unknown): boolean =>
+  error instanceof ApiError && error.code === 'quota_exceeded';
+
 /** Whether the server has refused a value, for its size or form or because of a quota. */
 export const isRefusedContent = (error: unknown): error is ApiError =>
-  error instanceof ApiError &&
-  (error.status === 400 || error.status === 413 || error.code === 'quota_exceeded');
+  error instanceof ApiError && (error.status === 400 || error.status === 413 || isOverQuota(error));
 
 interface Item {
   readonly field: 'events' | 'results' | 'end';
@@ -64,6 +66,10 @@ export class Reports {
 
   get hasRoom(): boolean {
     return this.waitingCharacters <= BUFFER_CHARACTERS;
+  }
+
+  get hasGap(): boolean {
+    return this.gap !== undefined;
   }
 
   /** Throws the error of earlier output that no one has waited for. */

@@ -5,7 +5,7 @@ import { reasonOf, unlessAborted, wait } from '../transport/waiting.js';
 import { textOf } from '../work.js';
 import { Attempt, type Reason } from './attempt.js';
 import { type RunHandler, withRun } from './context.js';
-import { type AttemptEnd, isRefusedContent, type Outbox } from './outbox.js';
+import { type AttemptEnd, isOverQuota, isRefusedContent, type Outbox } from './outbox.js';
 import type { ClaimedRun } from './routes.js';
 
 /** Options of `serve`. */
@@ -101,8 +101,10 @@ export class Turn {
     const [message, { stack }] = [textOf(error), Object(error) as { readonly stack?: unknown }];
     const text =
       typeof stack !== 'string' ? message : stack.includes(message) ? stack : `${message}\n${stack}`;
+    // A full namespace would refuse the same write again, after its work was repeated.
+    const isFull = this.attempt.hasLostResult || isOverQuota(error);
     // By its name, because a program can load this package twice.
-    const isFinal = (error instanceof Error && error.name === RunFailed.name) || this.attempt.hasLostResult;
+    const isFinal = isFull || (error instanceof Error && error.name === RunFailed.name);
     return {
       type: isFinal ? 'fail' : 'retry',
       error: text.slice(0, ERROR_CHARACTERS) || 'an error without a message',

@@ -103,7 +103,9 @@ class Turn:
         self._report(f"attempt {self.attempt.claimed.run.attempts} failed", error)
         # The server counts UTF-16 code units and keeps the beginning, but a traceback ends with its message.
         text = "".join(traceback.format_exception(error)).encode("utf-16-le", "replace")[-2 * _ERROR_CHARACTERS :]
-        is_final = isinstance(error, RunFailed) or self.attempt.has_lost_result
+        # A full namespace would refuse the same write again, after its work was repeated.
+        is_full = self.attempt.has_lost_result or (isinstance(error, ApiError) and error.code == "quota_exceeded")
+        is_final = is_full or isinstance(error, RunFailed)
         return {"type": "fail" if is_final else "retry", "error": text.decode("utf-16-le", "ignore")}
 
     def _report(self, problem: str, error: BaseException) -> None:
