@@ -124,6 +124,29 @@ describe('a worker', () => {
   const isEmpty = (ns: string) => async () =>
     (await client.count(ns)) === 0 && JSON.stringify(await streamsOf(ns)) === '[]';
 
+  it('survives a stop that refuses an emit which nobody awaits', async () => {
+    const [ns, runs] = ['unawaited', client.runs('unawaited')];
+    const worker = new RunWorker('typescript', { endpoints: [url], ns, ttlSeconds: 1, maxAttempts: 5 });
+    const { id } = await runs.send('t', [{ unawaited: 'late' }, { emit: 'a' }, { sleep: 600_000 }]);
+    await eventsOf(runs, id, { take: 1 });
+    await runs.stop(id);
+    await until('the end', async () => worker.process.exitCode ?? (await runs.get(id)).status === 'stopped');
+    worker.process.kill('SIGKILL');
+    expect(worker.process.exitCode).toBeNull();
+  });
+
+  it('fails a run at once if a quota refuses its write', async () => {
+    await client.request('PUT', '/admin/namespaces/full', { body: { quota: { objects: 2 } } });
+    const runs = client.runs('full');
+    const { id } = await runs.send('t', null);
+    await serving(
+      runs,
+      () => client.put('full', { id: 'unfenced' }),
+      () => runs.wait(id),
+    );
+    expect(await runs.get(id)).toMatchObject({ status: 'failed', attempts: 1 });
+  });
+
   it('lets threads take turns, and keeps the order of concurrent calls', async () => {
     const runs = client.runs('turns');
     const order: unknown[] = [];

@@ -13,6 +13,7 @@ const effect = (run, name) => (key) => {
 const STEPS = {
   emit: (run, data) => currentRun().emit(data),
   buffer: (run, data) => run.emit(data, { wait: false }),
+  unawaited: (run, data) => run.signal.addEventListener('abort', () => void run.emit(data, { wait: false })),
   token: (run, text) => run.emit([text, run.lease.token]),
   once: (run, name) => run.once(name, effect(run, name)),
   ask: (run, id) => run.ask(id, { about: id }),

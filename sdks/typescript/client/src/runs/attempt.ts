@@ -4,7 +4,14 @@ import { OnceInterruptedError, RunInterrupted } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
 import { Sha256 } from '../streams/digest.js';
 import type { EmitOptions, OnceOptions, RunContext } from './context.js';
-import { type AttemptEnd, isRefusedContent, type Message, type Outbox, Reports } from './outbox.js';
+import {
+  type AttemptEnd,
+  isOverQuota,
+  isRefusedContent,
+  type Message,
+  type Outbox,
+  Reports,
+} from './outbox.js';
 import type { ClaimedRun, Journal, OnceResult } from './routes.js';
 import { checkedName, type OutputEvent, type RunEvent, validOutput } from './run.js';
 
@@ -23,7 +30,7 @@ export class Attempt {
   hasLostResult = false;
   private readonly controller = new AbortController();
   /** The events of all attempts, including those that are not committed yet. */
-  private readonly messages: Message[] = [];
+  private readonly events: RunEvent[] = [];
   private readonly results = new Map<string, OnceResult>();
   /** The stored answers and results that the handler has not requested yet. */
   private readonly unreached = new Set<object>();
@@ -51,7 +58,7 @@ export class Attempt {
     const { id, thread, input, attempts: attempt } = run;
     const { unreached } = this;
     const isStopped = (): boolean => this.reason === 'stopped';
-    const output = (): readonly OutputEvent[] => validOutput(this.events());
+    const output = (): readonly OutputEvent[] => validOutput(this.events);
     return {
       ...{ id, key, thread, input, attempt, lease, signal: this.signal },
       namespace: this.outbox.routes.ns.name,
@@ -65,9 +72,9 @@ export class Attempt {
       get output() {
         return output();
       },
-      emit: (data, options) => this.emit(data ?? null, options),
+      emit: (data, options) => this.unwatched(this.emit(data ?? null, options)),
       flush: () => this.reports.flush(),
-      once: (name, call, options) => this.once(name, call, options) as Promise<never>,
+      once: (name, call, options) => this.unwatched(this.once(name, call, options)) as Promise<never>,
       ask: (questionId, data) =>
         new Promise((resolve) => resolve(this.ask(questionId, data ?? null) as never)),
       resume: (kept, stepOf) => this.resume(kept, stepOf),
@@ -89,15 +96,15 @@ export class Attempt {
 
   /** Reads the events and results of earlier attempts. The claim usually has them all. */
   async load(): Promise<void> {
-    const { claimed, messages } = this;
+    const { claimed, events } = this;
     for (let page: Journal = claimed; ; page = await this.outbox.routes.journal(claimed.run.id, page.next)) {
-      for (const event of page.events) messages.push(event);
+      for (const event of page.events) this.remember(event);
       for (const result of page.results) this.results.set(result.name, result);
       if (page.next === null || this.reason) break;
     }
     for (const one of [...claimed.run.answers, ...this.results.values()]) this.unreached.add(one);
-    for (const [at, event] of this.events().entries()) {
-      const together = messages[at - 1]?.type === 'waiting' ? this.mutedUntil : [];
+    for (const [at, event] of events.entries()) {
+      const together = events[at - 1]?.type === 'waiting' ? this.mutedUntil : [];
       if (event.type === 'waiting') this.mutedUntil = [...together, event.data.id];
     }
   }
@@ -106,7 +113,7 @@ export class Attempt {
   restart(): void {
     if (!this.needsRestart) return;
     this.needsRestart = false;
-    const offset = this.messages.map(({ type }) => type).lastIndexOf('waiting') + 1;
+    const offset = this.events.map(({ type }) => type).lastIndexOf('waiting') + 1;
     void this.append({ type: 'restart', data: { offset } }, false);
   }
 
@@ -127,10 +134,10 @@ export class Attempt {
     this.throwIfInterrupted();
     [this.stepOf, this.mutedUntil] = [stepOf ?? this.stepOf, []];
     const offsets = new Set(kept.map(({ offset }) => offset));
-    const voided = validOutput(this.events()).find(({ offset }) => !offsets.has(offset));
+    const voided = validOutput(this.events).find(({ offset }) => !offsets.has(offset));
     if (!voided && !this.needsRestart) return;
     this.needsRestart = false;
-    const offset = voided ? voided.offset - 1 : this.messages.length;
+    const offset = voided ? voided.offset - 1 : this.events.length;
     void this.append({ type: 'restart', data: { offset } }, false);
     for (const { type, data, step } of kept.filter((event) => event.offset > offset))
       void this.append({ type, data, step }, false);
@@ -162,7 +169,7 @@ export class Attempt {
   private async save(result: OnceResult): Promise<unknown> {
     const stored = this.outbox.routes.asStored(result);
     await this.reports.result(result).catch((error: unknown) => {
-      this.hasLostResult ||= isRefusedContent(error) && error.code === 'quota_exceeded';
+      this.hasLostResult ||= isOverQuota(error);
       throw error;
     });
     this.results.set(result.name, stored);
@@ -192,15 +199,32 @@ export class Attempt {
     return new RunInterrupted(`run ${JSON.stringify(this.claimed.run.id)} ${text}`);
   }
 
-  private events(): RunEvent[] {
-    return this.messages.map((message, at) => ({ ...message, offset: at + 1 }) as RunEvent);
+  /** A call that nobody awaits must not end the process with an error that ends the attempt anyway. */
+  private unwatched<Result>(call: Promise<Result>): Promise<Result> {
+    const result: Promise<Result> = call.catch((error: unknown) => {
+      if (this.reason || this.questions.size > 0 || this.reports.hasGap) result.catch(() => undefined);
+      throw error;
+    });
+    return result;
+  }
+
+  /** Each event stays the same object, so that handlers can keep those of `output` in a set. */
+  private remember(message: Message): RunEvent {
+    const event = { ...message, offset: this.events.length + 1 } as RunEvent;
+    this.events.push(event);
+    return event;
+  }
+
+  private forget({ offset }: RunEvent): void {
+    this.events.splice(offset - 1, 1);
+    for (const later of this.events.slice(offset - 1)) Object.assign(later, { offset: later.offset - 1 });
   }
 
   private append(message: Message, isAwaited: boolean): Promise<void> {
     const stored = this.reports.event(message, isAwaited);
-    this.messages.push(message);
+    const event = this.remember(message);
     stored.catch((error: unknown) => {
-      if (isRefusedContent(error)) this.messages.splice(this.messages.lastIndexOf(message), 1);
+      if (isRefusedContent(error)) this.forget(event);
     });
     return stored;
   }
