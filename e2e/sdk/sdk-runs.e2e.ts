@@ -124,7 +124,7 @@ describe('a worker', () => {
   const isEmpty = (ns: string) => async () =>
     (await client.count(ns)) === 0 && JSON.stringify(await streamsOf(ns)) === '[]';
 
-  it('survives a stop that refuses an emit which nobody awaits', async () => {
+  it('survives a stop that refuses an emit without await', async () => {
     const [ns, runs] = ['unawaited', client.runs('unawaited')];
     const worker = new RunWorker('typescript', { endpoints: [url], ns, ttlSeconds: 1, maxAttempts: 5 });
     const { id } = await runs.send('t', [{ unawaited: 'late' }, { emit: 'a' }, { sleep: 600_000 }]);
@@ -324,7 +324,7 @@ describe('a worker', () => {
   });
 });
 
-it('tells the user of a server without runs to upgrade it', async () => {
+it('asks for an upgrade of a server without runs', async () => {
   const problem = { status: 404, code: 'unknown_route', detail: 'No route has this path.' };
   const fetch = (): Promise<Response> => Promise.resolve(Response.json(problem, { status: 404 }));
   await expect(new Client(url, { token: null, fetch }).runs('old').send('t', null)).rejects.toThrow(

@@ -56,7 +56,7 @@ export interface SendRun {
   readonly retryOf?: string | undefined;
 }
 
-/** How a worker repeats failed attempts. */
+/** The retry policy of a worker. */
 export interface RetryPolicy {
   readonly maxAttempts: number;
   readonly retryDelayMs: number;

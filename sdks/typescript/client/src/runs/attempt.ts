@@ -199,7 +199,7 @@ export class Attempt {
     return new RunInterrupted(`run ${JSON.stringify(this.claimed.run.id)} ${text}`);
   }
 
-  /** A call that nobody awaits must not end the process with an error that ends the attempt anyway. */
+  /** A call without `await` must not end the process with an error that ends the attempt anyway. */
   private unwatched<Result>(call: Promise<Result>): Promise<Result> {
     const result: Promise<Result> = call.catch((error: unknown) => {
       if (this.reason || this.questions.size > 0 || this.reports.hasGap) result.catch(() => undefined);
