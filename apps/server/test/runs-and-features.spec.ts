@@ -65,6 +65,16 @@ describe('a direct write', () => {
     expect(await copy.claim()).toMatchObject([{ run: { answers: [{ by: null }] } }]);
   });
 
+  it('that replaces the events with text fails the run, and frees its thread', async () => {
+    const path = `streams/${encodeURIComponent(`runs/events/${(await api.waiting('a')).key}`)}`;
+    await api.call('DELETE', path);
+    await api.call('PUT', path, 'x', { 'content-type': 'text/plain' });
+    await api.raw(path, '{"waiting" x', { 'content-type': 'text/plain' });
+    await api.answer('a');
+    await api.send('b');
+    expect([await startedIds(), (await api.run('a'))['status']]).toEqual([['b'], 'failed']);
+  });
+
   it('that replaces a finished run and its events makes readers start again', async () => {
     const { key } = await api.waiting('a');
     const { type, body, tags } = (await api.object('GET', 'run/a')).json<Record<string, unknown>>();

@@ -4,7 +4,7 @@ import type { StoredRun } from './stored-run';
 import { isQueue, type Threads } from './threads';
 import { after } from './transitions';
 
-export const EVENTS_ARE_LOST = 'the stream with its events was closed, and could not be restored';
+export const EVENTS_ARE_LOST = 'the stream with its events was closed or replaced, and could not be restored';
 
 export interface Started {
   readonly id: string;

@@ -1,6 +1,6 @@
 // The stream with the events of a run.
 import { ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
-import { type ProducerPosition, type StreamResult, stringifyExactJson } from '#contracts';
+import { isJsonStream, type ProducerPosition, type StreamResult, stringifyExactJson } from '#contracts';
 import { NO_VALUE } from '../store/format';
 import { splitMessages } from '../streams/json-messages';
 import { storeStream } from '../streams/stored-streams';
@@ -74,6 +74,7 @@ export function markReplaced(commit: RunsCommit, id: string, from: number): void
 export function alignEvents(commit: RunsCommit, run: StoredRun, { hasReaders = true } = {}): boolean {
   const asked = [...run.answers, ...run.questions];
   const stream = commit.stream(run.events);
+  if (stream && !isJsonStream(stream.contentType)) return false;
   const own = stream && ownEvents(commit, stream, run, new Set(asked.map(({ id }) => id)));
   if (stream && !own) return !stream.isClosed;
   // In a new fork, a new stream refuses the event ids of an earlier fork with that name.
