@@ -1,6 +1,6 @@
 import type { ClaimCommand } from './commands';
 import type { QueryRequest } from './reads';
-import type { RetryPolicy } from './runs';
+import type { WorkerSettings } from './runs';
 
 /** Selects objects by the conditions of a query. */
 export type ClaimFilter = Pick<QueryRequest, 'tags' | 'type' | 'prefix' | 'where'> & {
@@ -21,5 +21,5 @@ export interface ClaimRequest extends Pick<
   /** Objects that become free wait behind those that are free. A leader of an earlier release ignores it. */
   readonly isFair?: boolean | undefined;
   /** Set if the objects are queues. The claim then starts their first runs, and returns those. */
-  readonly runs?: RetryPolicy | undefined;
+  readonly runs?: WorkerSettings | undefined;
 }

@@ -114,6 +114,11 @@ export const LIMITS = {
   streamOperations: 1_024,
   /** Unfinished runs of a thread. Each write of its queue stores all their ids again. */
   threadRuns: 1_000,
+  /** Levels of children below a run that a client has sent, and all its descendants. */
+  runDepth: 16,
+  runDescendants: 1_000,
+  /** Sleeps of a run that are not over. */
+  runSleeps: 1_000,
   /** Default time to live of a finished run (seven days), and the longest delay of a retry. */
   runRetentionSecondsDefault: 604_800,
   runRetryDelayMs: 300_000,

@@ -19,6 +19,8 @@ export const RUN_TYPES = {
   run: 'runs.run',
   queue: 'runs.queue',
   laterQueue: 'runs.queue.2',
+  /** Its first run has an agent. Workers without one claim only the types that begin with that of `queue`. */
+  agentQueue: 'runs.agent-queue',
   result: 'runs.result',
 } as const;
 
@@ -42,28 +44,39 @@ export interface RunsCommand {
 export type RunAction =
   SendRun | ClaimRuns | WithdrawClaim | ReportRuns | AnswerRun | StopRun | TerminateRuns | AlignRuns;
 
+/** The fields that a caller or a parent gives to a new run. */
+export interface NewRun {
+  readonly inputJson: string;
+  readonly agent?: string | undefined;
+  readonly metadataJson?: string | undefined;
+  /** The limit of its time as `running`. */
+  readonly timeoutMs?: number | undefined;
+}
+
 /** The result is the run's object. */
-export interface SendRun {
+export interface SendRun extends NewRun {
   readonly type: 'send';
   readonly id: string;
   readonly thread: string;
   /** Random, and never used again. */
   readonly key: string;
-  readonly inputJson: string;
+  readonly delayMs?: number | undefined;
   readonly ifBusy: 'queue' | 'reject' | 'interrupt';
   readonly retentionSeconds: number;
   /** The finished run whose idempotency keys this one gets. */
   readonly retryOf?: string | undefined;
 }
 
-/** The retry policy of a worker. */
-export interface RetryPolicy {
+/** The settings of a worker. */
+export interface WorkerSettings {
   readonly maxAttempts: number;
   readonly retryDelayMs: number;
+  readonly agent?: string | undefined;
+  readonly timeoutMs?: number | undefined;
 }
 
 /** Leases queues that a leader has found free, and starts their first runs. The results are each run and its lease. */
-export interface ClaimRuns extends RetryPolicy {
+export interface ClaimRuns extends WorkerSettings {
   readonly type: 'claim';
   readonly owner: string;
   readonly ttlMs: number;
@@ -94,18 +107,52 @@ export interface RunReport {
   readonly seq: number;
   /** Messages for the run's stream, each followed by a comma. */
   readonly eventsJson: string;
-  readonly results: readonly { readonly name: string; readonly valueJson?: string | undefined }[];
+  readonly results: readonly OnceResult[];
+  readonly starts?: readonly WaitStart[] | undefined;
+  /** The earlier failures of the run no longer count. */
+  readonly hasProgressed?: true | undefined;
   readonly end?: AttemptEnd | undefined;
+}
+
+export interface OnceResult {
+  readonly name: string;
+  /** Set if the value describes the error of one call. */
+  readonly call?: string | undefined;
+  readonly valueJson?: string | undefined;
+  /** The worker's notes for a replay. */
+  readonly replayJson?: string | undefined;
+}
+
+/** Has no effect if the run has started a wait of that type and name before. */
+export type WaitStart =
+  | { readonly type: 'sleep'; readonly name: string; readonly delayMs: number }
+  | ({ readonly type: 'child'; readonly name: string } & NewRun);
+
+export interface AskedQuestion {
+  readonly id: string;
+  readonly dataJson: string;
+  readonly timeoutMs?: number | undefined;
+  /** Set if the question replaces one with other data: its name, and the number of such replacements in a row. */
+  readonly name?: string | undefined;
+  readonly repeats?: number | undefined;
+}
+
+/** The waits that have ended an attempt. */
+export interface WaitEnd {
+  readonly type: 'wait';
+  readonly questions: readonly AskedQuestion[];
+  readonly sleeps?: readonly string[] | undefined;
+  readonly children?: readonly string[] | undefined;
+  /** The number of the run's events, and the worker's name for the place that the handler has reached. */
+  readonly offset?: number | undefined;
+  readonly place?: string | undefined;
 }
 
 export type AttemptEnd =
   | { readonly type: 'done'; readonly outputJson: string }
-  | {
-      readonly type: 'wait';
-      readonly questions: readonly { readonly id: string; readonly dataJson: string }[];
-    }
+  | WaitEnd
   /** `retry` fails the run only if it has no attempt left. */
-  | { readonly type: 'retry' | 'fail'; readonly error: string }
+  | { readonly type: 'retry' | 'fail'; readonly error: string; readonly delayMs?: number | undefined }
   /** Neither counts an attempt. After `decline`, the handler has not been called. */
   | { readonly type: 'hand_over' | 'decline' };
 

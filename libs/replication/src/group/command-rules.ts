@@ -159,7 +159,9 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
 /** A run can still be answered, stopped and ended. */
 function growsRuns({ action }: RunsCommand): boolean {
   if (action.type !== 'report') return action.type === 'send' || action.type === 'claim';
-  return action.reports.some(({ eventsJson, results }) => eventsJson !== '' || results.length > 0);
+  return action.reports.some(
+    ({ eventsJson, results, starts }) => eventsJson !== '' || results.length > 0 || starts !== undefined,
+  );
 }
 
 function copiesVersions({ operations }: Pick<WriteCommand, 'operations'>): boolean {

@@ -13,7 +13,7 @@ import { dropLease } from '../leases/apply-lease';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { ChangeRow, decodeCommit, encodeCommit, withoutEnded } from '../rows/change-row';
 import { Table } from '../store/format';
-import { HeadRow } from '../rows/head-row';
+import { HeadRow, readLabels } from '../rows/head-row';
 import { eraseRecord, isDigest, outcomeOfRecord } from '../batch/idempotency';
 import { findValue } from '../json/json-spans';
 import {
@@ -50,6 +50,7 @@ interface Version {
 const SEQUENCE_BYTES = 8;
 const CALL_BYTES = 512;
 const RESULTS = new ObjectFilter({ prefix: RUN_IDS.result });
+const RUNS = new ObjectFilter({ prefix: RUN_IDS.run });
 const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
 
 /**
@@ -202,9 +203,15 @@ export class RemovalStep {
     if (removeOwnedStream(state, ns.number, owner, step.tsMs)) erasure.streams += 1;
     const events = ownedStream(state.rows, owner);
     if (!events?.startsWith(RUN_IDS.events) || !hasRunRules(state.rows)) return;
-    if (selects(this.runs, owner.id, owner.labels) || matchesWholeThreads(erasure.filter ?? {})) return;
-    const results = resultsOf(events.slice(RUN_IDS.events.length));
-    if (this.markOf(results) === 0) for (const name of [results, this.repetition]) this.mark(name, 1);
+    const { parent, children } = readLabels(owner.labels).tags;
+    const isOfThread =
+      selects(this.runs, owner.id, owner.labels) || matchesWholeThreads(erasure.filter ?? {});
+    if (!isOfThread || parent !== undefined) this.eraseLater(resultsOf(events.slice(RUN_IDS.events.length)));
+    if (children !== undefined) this.eraseLater(`children of ${decodeUtf8(owner.id)}`);
+  }
+
+  private eraseLater(mark: string): void {
+    if (this.markOf(mark) === 0) for (const name of [mark, this.repetition]) this.mark(name, 1);
   }
 
   /** The name of the mark that requests another pass. */
@@ -212,7 +219,7 @@ export class RemovalStep {
     return `repeat ${this.erasure.id}`;
   }
 
-  /** The results of a run are erased with it. Their ids sort before its id, so they need another pass. */
+  /** The results and children of a run are erased with it. Their ids can sort before its id, so they need another pass. */
   private repeatForResults(): void {
     if (this.markOf(this.repetition) === 0) return;
     this.state.rows.delete(this.markKey(this.repetition));
@@ -221,6 +228,8 @@ export class RemovalStep {
 
   private belongsToErasedRun(id: Uint8Array, labels: Uint8Array): boolean {
     if (selects(this.runs, id, labels)) return true;
+    const parent = RUNS.matchesId(id) ? readLabels(labels).tags['parent'] : undefined;
+    if (parent !== undefined) return this.markOf(`children of ${RUN_IDS.run}${parent}`) > 0;
     return RESULTS.matchesId(id) && this.markOf(resultsOf(decodeUtf8(id).split('/')[2] ?? '')) > 0;
   }
 
@@ -348,7 +357,7 @@ export class RemovalStep {
     return meets(json, start, this.where);
   }
 
-  /** `name` is an id as JSON, the commit position of a deletion, or the prefix of a run's results. */
+  /** `name` is an id as JSON, the commit position of a deletion, or names a run's results or children. */
   private mark(name: string, through: number): void {
     this.state.rows.put(this.markKey(name), encodeUtf8(`${Math.max(through, this.markOf(name))}`));
   }

@@ -1,12 +1,28 @@
 import { decodeUtf8 } from '#codec';
-import type { Applied, ChangeBatch, ChangeEvent, CommitSeq, ExpireCommand } from '#contracts';
+import {
+  type Applied,
+  type ChangeBatch,
+  type ChangeEvent,
+  type CommitSeq,
+  type ExpireCommand,
+  RUN_IDS,
+} from '#contracts';
 import { dropLease } from '../leases/apply-lease';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { sweepDraft } from '../forks/drafts';
 import { ExpiryKind } from '../store/format';
 import { HeadRow } from '../rows/head-row';
 import { expireRecords } from '../batch/idempotency';
-import { type ExpiryKey, expiryKey, expiryRange, headKey, readExpiryKey } from '../store/keys';
+import {
+  type ExpiryKey,
+  expiryKey,
+  expiryRange,
+  headKey,
+  namespaceNameKey,
+  readExpiryKey,
+} from '../store/keys';
+import { readNamespaceName } from '../rows/namespaces';
+import { hasRunRules } from '../runs/rules';
 import type { Steps } from '../store/steps';
 import { eraseStream, expireStream } from '../streams/stored-streams';
 import { UnservedRows } from '../moves/unserved-rows';
@@ -24,6 +40,9 @@ interface NamespaceEvents {
 const MAX_ROWS = 10_000;
 /** Idempotency records that are removed between two chances to pause. Each can have megabytes. */
 const STEP_RECORDS = 2;
+/** One command rings the alarms of 32 small runs, or of fewer large ones, so that other callers keep their share. */
+const ALARMS_BYTES = 1_048_576;
+const ALARM_BYTES = 32_768;
 
 /**
  * Removes rows that expired by `tsMs`, soonest first, at most `limit`: objects (all at one commit position), leases,
@@ -37,6 +56,7 @@ export function* applyExpire(state: BatchState, command: ExpireCommand, tsMs: nu
   let { nextMs } = found;
   const objects: ExpiryKey[] = [];
   let recordsLeft = limit;
+  let alarmBytes = 0;
   const draft = due.find(({ kind }) => kind === ExpiryKind.draft);
   for (const row of due) {
     if (state.takePause()) yield;
@@ -52,8 +72,8 @@ export function* applyExpire(state: BatchState, command: ExpireCommand, tsMs: nu
       if (row === draft) sweepDraft(state, row.ns, tsMs);
       else nextMs = Math.min(nextMs, row.expiresAtMs);
     } else if (row.kind === ExpiryKind.notBefore) {
-      // The object is due. Nothing else depends on this row.
-      state.rows.delete(expiryKey(row.expiresAtMs, row.kind, row.ns, row.id));
+      if (alarmBytes >= ALARMS_BYTES) nextMs = Math.min(nextMs, row.expiresAtMs);
+      else alarmBytes += makeDue(state, row);
     } else {
       const records = yield* expireRecordsInSteps(state, row.ns, tsMs, recordsLeft);
       recordsLeft -= records.dropped;
@@ -62,6 +82,19 @@ export function* applyExpire(state: BatchState, command: ExpireCommand, tsMs: nu
   }
   counters.expiryFromMs = nextMs;
   return expireObjects(state, objects, tsMs);
+}
+
+/** Claims follow the deletion of the row. For a run, it is an alarm, which the repair rings; returns the cost of that. */
+function makeDue(state: BatchState, { expiresAtMs, kind, ns, id }: ExpiryKey): number {
+  const { rows } = state;
+  rows.delete(expiryKey(expiresAtMs, kind, ns, id));
+  // An unfinished fork has no name yet. It rings its alarms at its end.
+  const isRun = decodeUtf8(id).startsWith(RUN_IDS.run) && hasRunRules(rows) && rows.get(namespaceNameKey(ns));
+  const row = isRun && rows.get(headKey(ns, id, 0, id.length));
+  if (!row) return 0;
+  const previous = new HeadRow(row);
+  state.touchedRuns.push({ ns: readNamespaceName(rows, ns), id, previous });
+  return ALARM_BYTES + previous.jsonBytes;
 }
 
 function* expireRecordsInSteps(

@@ -1,7 +1,7 @@
 import { type Applied, type OperationResult, RUN_IDS, type RunAction, type RunsCommand } from '#contracts';
 import { rejected } from '../rows/rejection';
 import type { Steps } from '../store/steps';
-import { answer, endAll, missingRun, type RunOutcome, send, stop } from './callers';
+import { answer, endAll, missingRun, type RunOutcome, send } from './callers';
 import { claim, EVENTS_ARE_LOST } from './claim';
 import { alignEvents } from './events';
 import { report, withdraw } from './report';
@@ -10,6 +10,7 @@ import { type CommitContext, RunsCommit } from './runs-commit';
 import { StoredRun } from './stored-run';
 import { Threads } from './threads';
 import { after } from './transitions';
+import { ringAlarm } from './alarms';
 
 /** The id of a run stands for its object, which exists only after the commit. */
 type Result = OperationResult | string;
@@ -39,7 +40,7 @@ function perform(threads: Threads, action: RunAction): readonly Result[] | Appli
     case 'stop': {
       const run = threads.run(action.id);
       if (!run) return rejected('not_found', missingRun(action.id));
-      return resultsOf(action.type === 'stop' ? stop(threads, run) : answer(threads, run, action));
+      return resultsOf(action.type === 'stop' ? threads.stop(run) : answer(threads, run, action));
     }
     case 'terminate': {
       let count = 0;
@@ -74,6 +75,7 @@ function align(threads: Threads, ids: readonly string[]): readonly Result[] {
     const hasWorker = run?.status === 'running' && threads.lease(run.thread) !== undefined;
     if (run?.isFinished === false && !hasWorker && !alignEvents(commit, run, { hasReaders: false }))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
+    ringAlarm(threads, id);
     results.push({ kind: 'checked', commitSeq: commit.seq });
   }
   return results;

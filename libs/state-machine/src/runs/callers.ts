@@ -2,10 +2,9 @@
 import { utf8Length } from '#codec';
 import { type AnswerRun, type Applied, LIMITS, parseExactJson, RUN_IDS, type SendRun } from '#contracts';
 import { rejected } from '../rows/rejection';
-import { createEvents } from './events';
-import { jsonOfFields, StoredRun } from './stored-run';
+import { jsonOfFields, StoredRun, timeText, untilMs } from './stored-run';
 import { isQueue, type Threads } from './threads';
-import { after, allows } from './transitions';
+import { woken } from './waits';
 
 /** The run to return, a rejection, or `undefined` if the command must be repeated. */
 export type RunOutcome = StoredRun | Applied | undefined;
@@ -15,7 +14,7 @@ const quoted = (name: string): string => JSON.stringify(name);
 export const missingRun = (id: string): string => `run ${quoted(id)} does not exist, or has expired`;
 
 export function send(threads: Threads, action: SendRun): RunOutcome {
-  const { id, thread, key, ifBusy, retryOf } = action;
+  const { id, thread, key, ifBusy, retryOf, delayMs } = action;
   const { commit } = threads;
   if (commit.head(RUN_IDS.run + id)) {
     const sent = threads.run(id);
@@ -46,19 +45,19 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
       'thread_busy',
       `thread ${quoted(thread)} has the unfinished run ${quoted(busy)}; wait for it, or stop it`,
     );
-  if (ifBusy !== 'interrupt' && ids.length >= LIMITS.threadRuns)
+  if (ifBusy !== 'interrupt' && !delayMs && ids.length >= LIMITS.threadRuns)
     return rejected(
       'thread_busy',
       `thread ${quoted(thread)} has ${LIMITS.threadRuns} unfinished runs; wait for them, or stop them`,
     );
-  if (ifBusy === 'interrupt' && !endAll(threads, thread, (run) => stop(threads, run))) return undefined;
+  if (ifBusy === 'interrupt' && !endAll(threads, thread, (run) => threads.stop(run))) return undefined;
 
   const retry = earlier && { retry_of: earlier.id, once_key: earlier.onceKey };
-  const fields = { thread, key, retention_seconds: action.retentionSeconds, ...retry };
-  const run = threads.save(StoredRun.create(id, fields, action.inputJson));
-  createEvents(commit, run.events);
-  threads.setQueue(thread, { ids: [...threads.queue(thread).ids.filter((one) => one !== id), id] });
-  return run;
+  const fields = {
+    ...{ thread, key, retention_seconds: action.retentionSeconds, trace: commit.provenance?.trace, ...retry },
+    start_at: delayMs ? timeText(commit.tsMs + delayMs) : undefined,
+  };
+  return threads.create(StoredRun.create(id, fields, action));
 }
 
 export function answer(
@@ -78,26 +77,24 @@ export function answer(
     );
   }
   const asked = questions.find((one) => one.id === question);
-  if (!asked || !allows(run, 'answer'))
+  const isLate = asked
+    ? untilMs(asked) <= threads.commit.tsMs
+    : run.unanswered.some((one) => one.id === question && one.timed_out);
+  if (isLate) return rejected('conflict', `question ${quoted(question)} of run ${quoted(id)} has timed out`);
+  if (!asked || run.isFinished)
     return rejected(
       'not_found',
       `run ${quoted(id)} is ${run.status}, and has no open question ${quoted(question)}`,
     );
-  const given = { ...asked, value: parseExactJson(valueJson), by: threads.commit.provenance?.by ?? null };
+  const by = threads.commit.provenance?.by ?? null;
+  const given = { ...asked, until: undefined, value: parseExactJson(valueJson), by };
   const changes = { questions: questions.filter((one) => one.id !== question), answers: [...answers, given] };
-  const answered = changes.questions.length > 0 ? run.with(changes) : after(run, 'answer', changes);
+  const answered = changes.questions.length > 0 ? run.with(changes) : woken(run.with(changes));
   const refusal = refuseTooLarge(answered, limitBytes);
   if (refusal) return refusal;
   threads.save(answered);
   threads.setQueue(thread, {});
   return answered;
-}
-
-/** A run with a worker only gets a request, so that its handler can save its work. */
-export function stop(threads: Threads, run: StoredRun): StoredRun {
-  if (run.isFinished) return run;
-  if (!allows(run, 'request_stop') || !threads.lease(run.thread)) return threads.finish(after(run, 'stop'));
-  return run.isStopping ? run : threads.save(after(run, 'request_stop'));
 }
 
 /** Ends the runs of a thread, the last one first, so that none of them starts. Returns `false` if some remain. */

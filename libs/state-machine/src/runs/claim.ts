@@ -1,8 +1,9 @@
 import { type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
 import { alignEvents } from './events';
-import type { StoredRun } from './stored-run';
+import { type StoredRun, timeText } from './stored-run';
 import { isQueue, type Threads } from './threads';
 import { after } from './transitions';
+import { withWorkedTime } from './waits';
 
 export const EVENTS_ARE_LOST = 'the stream with its events was closed or replaced, and could not be restored';
 
@@ -45,8 +46,9 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
     else if (run.isStopping) threads.finish(after(run, 'stop'));
     else if (!alignEvents(threads.commit, run))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
-    else if (run.status === 'waiting' && run.questions.length > 0)
+    else if ((run.status === 'waiting' && run.questions.length > 0) || run.isPaused)
       return void threads.setQueue(thread, { waits: true });
+    else if (run.name('agent') !== action.agent) return void threads.setQueue(thread, {});
     else {
       const started = start(threads, run, action);
       if (!started.isFinished) return started;
@@ -55,17 +57,25 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
   return undefined;
 }
 
-function start(threads: Threads, run: StoredRun, { owner, maxAttempts, retryDelayMs }: ClaimRuns): StoredRun {
+function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun {
+  const { owner, maxAttempts, retryDelayMs, timeoutMs = Infinity } = action;
+  const { tsMs } = threads.commit;
+  const run = withWorkedTime(found, tsMs);
   const hasDied = run.status === 'running';
   const failures = run.count('failures') + (hasDied ? 1 : 0);
   const death = hasDied ? { failures, error: `the worker ${run.text('worker')} died or lost its lease` } : {};
-  if (hasDied && failures >= maxAttempts) return threads.finish(after(run, 'fail', death));
+  if (hasDied && run.recentFailures + 1 >= maxAttempts) return threads.finish(after(run, 'fail', death));
+  const leftMs = Math.min(run.count('timeout_ms') || Infinity, timeoutMs) - run.count('worked_ms');
   return threads.save(
     after(run, 'start', {
       ...death,
       attempts: failures + 1,
       worker: owner,
-      questions: [],
+      ...(leftMs < Infinity && {
+        running_at: timeText(tsMs),
+        timeout_at: timeText(tsMs + Math.max(0, leftMs)),
+      }),
+      ...{ start_at: null, retry_at: null },
       restart: run.value('interrupted') === true,
       interrupted: true,
       max_attempts: maxAttempts,

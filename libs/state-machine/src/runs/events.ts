@@ -72,7 +72,7 @@ export function markReplaced(commit: RunsCommit, id: string, from: number): void
  * none, and a worker of 0.2 can die before it has appended its questions. Returns `false` if that is not possible.
  */
 export function alignEvents(commit: RunsCommit, run: StoredRun, { hasReaders = true } = {}): boolean {
-  const asked = [...run.answers, ...run.questions];
+  const asked = [...run.answers, ...run.unanswered, ...run.questions];
   const stream = commit.stream(run.events);
   if (stream && !isJsonStream(stream.contentType)) return false;
   const own = stream && ownEvents(commit, stream, run, new Set(asked.map(({ id }) => id)));
@@ -110,14 +110,16 @@ function ownEvents(
   const announced = new Set<string>();
   const kept = new ByteWriter(256);
   const own = (): OwnEvents => ({ bytes: kept.finish(), announced });
-  // Between two attempts that ended with questions, the last event is the last question.
-  const isComplete = (): boolean => announced.size === asked.size && run.value('interrupted') !== true;
-  let appends = 0;
+  const [isInterrupted, { lastWaitOffset }] = [run.value('interrupted') === true, run];
+  let [appends, events] = [0, 0];
+  // Between two attempts, the last event is the last one of a wait.
+  const isComplete = (): boolean =>
+    !isInterrupted && announced.size === asked.size && events >= lastWaitOffset;
   for (const { bytes } of piecesFrom(commit.state.rows, commit.ns, stream, 0)) {
     if (isComplete()) break;
     if (++appends > COMPARED_APPENDS || kept.length + bytes.length > COMPARED_BYTES) return undefined;
     commit.spend(bytes.length);
-    if (!decodeUtf8(bytes).includes('"waiting"')) {
+    if (events >= lastWaitOffset && !decodeUtf8(bytes).includes('"waiting"')) {
       kept.raw(bytes);
       continue;
     }
@@ -126,13 +128,16 @@ function ownEvents(
       if (isComplete() || (question !== undefined && !asked.has(question))) return own();
       if (question !== undefined) announced.add(question);
       kept.raw(message);
+      events += 1;
     }
   }
   return own();
 }
 
 function questionOf(message: Uint8Array): string | undefined {
-  const event = JSON.parse(decodeUtf8(message, 0, message.length - 1)) as {
+  const json = decodeUtf8(message, 0, message.length - 1);
+  if (!json.includes('"waiting"')) return undefined;
+  const event = JSON.parse(json) as {
     type?: unknown;
     data?: { id?: unknown } | null;
   } | null;

@@ -1,15 +1,20 @@
-// Restores the invariant of runs after a direct write, a merge, an erasure or an expiry: each unfinished run is in the queue
-// of its thread, and a queue waits only for a question. The states between the steps of an SDK of 0.2 meet it.
+// Restores the invariant of runs after a direct write, a merge, an erasure, an expiry or an alarm: each unfinished run is delayed
+// or in the queue of its thread, a queue waits only with its first run, and no parent or child waits for a run that is gone.
+// The states between the steps of an SDK of 0.2 meet it.
 import { decodeUtf8, type WriteView } from '#codec';
 import { type ChangeBatch, RUN_IDS, RUN_TYPES } from '#contracts';
 import type { TouchedObject } from '../batch/batch-state';
 import { type HeadRow, readLabels } from '../rows/head-row';
 import type { Steps } from '../store/steps';
+import { readVersion } from '../query/matches';
+import { ringAlarm } from './alarms';
+import { abandonFamily, endFamily } from './children';
 import { markReplaced } from './events';
 import { hasRunRules } from './rules';
 import { type CommitContext, RunsCommit } from './runs-commit';
-import { isRunName, isUnfinished, resultsOf } from './stored-run';
+import { isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
 import { Threads } from './threads';
+import { after } from './transitions';
 
 const REMOVED = 'it was removed from the queue of its thread';
 
@@ -73,11 +78,11 @@ class Repair {
 
   private examineRun(id: string, previous: HeadRow | undefined): void {
     const { threads } = this;
-    const run = threads.run(id);
-    if (run && !run.isFinished) this.changeOf(run.thread).unfinished.push(id);
+    const { type, tags = {} } = previous ? readLabels(previous.labels) : {};
+    const { thread, status, events = '' } = tags;
+    const run = this.withWaitsInOrder(id, status);
+    if (run && !run.isFinished && !run.isDelayed) this.changeOf(run.thread).unfinished.push(id);
     else if (run) this.changeOf(run.thread);
-
-    const { type, tags: { thread, status, events = '' } = {} } = previous ? readLabels(previous.labels) : {};
     if (type !== RUN_TYPES.run || !isRunName(thread)) return;
     if (!isUnfinished(status)) {
       // An import has replaced a finished run with an earlier state of it.
@@ -87,8 +92,28 @@ class Repair {
     const isGone = run?.thread !== thread;
     if (isGone) this.changeOf(thread).gone.add(id);
     if (status === 'running' && (isGone || this.merge)) threads.release(thread);
+    if (isGone && previous && (tags['parent'] ?? tags['children']) !== undefined) {
+      const gone = StoredRun.parse(readVersion(threads.commit.state.rows, threads.commit.ns, previous).json);
+      if (gone) abandonFamily(threads, gone);
+    }
     if (!threads.commit.head(RUN_IDS.run + id) && events.startsWith(RUN_IDS.events))
       this.removeRemains(events);
+  }
+
+  /** An SDK of 0.2 can answer or stop any run, but doesn't know its alarm, its newer tags, its parent or its children. */
+  private withWaitsInOrder(id: string, earlierStatus: string | undefined): StoredRun | undefined {
+    const { threads } = this;
+    const [run, head] = [threads.run(id), threads.commit.head(RUN_IDS.run + id)];
+    if (!run || !head || !(run.needsLaterWorker || run.alarmMs < Infinity)) return run;
+    const { tags } = readLabels(head.labels);
+    // That SDK queues a run with its last answer, even if a timer has already woken it.
+    const isAnsweredEarly = earlierStatus === 'running' && run.status === 'queued' && !this.merge;
+    if (isAnsweredEarly && threads.lease(run.thread)) threads.save(after(run, 'start'));
+    else if (Object.entries(run.tags).some(([name, value]) => tags[name] !== value)) threads.save(run);
+    else if (run.alarmMs < Infinity && run.alarmMs !== head.notBeforeMs) threads.save(run);
+    if (run.isFinished) endFamily(threads, run);
+    else ringAlarm(threads, id);
+    return threads.run(id);
   }
 
   /** The events and results of an unfinished run never expire. */

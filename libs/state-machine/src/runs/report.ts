@@ -1,4 +1,4 @@
-// The reports of workers: events, results of `once`, and the ends of attempts.
+// The reports of workers: events, results of `once`, the starts of sleeps and children, and the ends of attempts.
 import { encodeUtf8 } from '#codec';
 import {
   type Applied,
@@ -6,7 +6,6 @@ import {
   type CallOutcome,
   type ErrorCode,
   LIMITS,
-  parseExactJson,
   type ReportRuns,
   RUN_IDS,
   RUN_TYPES,
@@ -14,10 +13,13 @@ import {
 } from '#contracts';
 import { isRepeatedAppend } from '../streams/append-to-stream';
 import { missingRun, refuseTooLarge } from './callers';
+import { startChild } from './children';
 import { announce, appendEvents } from './events';
-import { resultsOf, type StoredRun } from './stored-run';
+import { hasOutcome, storeOnce } from './results';
+import { type StoredRun, timeText } from './stored-run';
 import type { Threads } from './threads';
 import { after } from './transitions';
+import { afterWait, newQuestions, startSleep, withQuestions, withWorkedTime } from './waits';
 
 /** The producer whose epoch is the fencing token. Its sequence number counts the reports. */
 const PRODUCER = 'worker';
@@ -28,7 +30,7 @@ const refused = (code: ErrorCode, detail: string): CallOutcome => ({ kind: 'reje
 
 /** Applies a report completely or not at all. One that has only events doesn't read the body of its run. */
 export function report(threads: Threads, action: ReportRuns, one: RunReport): CallOutcome {
-  const { id, token, seq, eventsJson, results, end } = one;
+  const { id, token, seq, eventsJson, results, starts = [], hasProgressed, end } = one;
   const { commit } = threads;
   const tags = commit.tags(RUN_IDS.run + id, RUN_TYPES.run);
   if (!tags) return refused('not_found', missingRun(id));
@@ -46,13 +48,17 @@ export function report(threads: Threads, action: ReportRuns, one: RunReport): Ca
 
   const stale = refused('fence_stale', `run ${JSON.stringify(id)} is not running with token ${token}`);
   if (status !== 'running' || threads.lease(thread)?.token !== token) return stale;
-  if (action.isFull && (eventsJson !== '' || results.length > 0)) return refused('quota_exceeded', FULL);
-  const needsBody = end !== undefined || results.length > 0;
+  const hasWork = results.length + starts.length > 0;
+  if (action.isFull && (eventsJson !== '' || hasWork)) return refused('quota_exceeded', FULL);
+  const needsBody = end !== undefined || hasWork || hasProgressed === true;
   if (needsBody && commit.isSpent) return { kind: 'skipped' };
   const run = needsBody ? threads.run(id) : undefined;
   if (needsBody && (run?.status !== 'running' || run.thread !== thread)) return stale;
-  const ended = run && end && afterAttempt(run, end, action.limitBytes);
-  if (ended && 'outcome' in ended) return ended.outcome;
+  const refusal = run && end && refuseEnd(run, end, action.limitBytes);
+  if (refusal) return refusal.outcome;
+  const sleeps = starts.filter(({ type }) => type === 'sleep').length;
+  if (run && sleeps > 0 && run.sleeps.length + sleeps > LIMITS.runSleeps)
+    return refused('invalid_request', `a run can have ${LIMITS.runSleeps} sleeps at a time`);
 
   const appended = appendEvents(commit, events, eventsJson, producer);
   if (appended.kind === 'refused')
@@ -60,52 +66,68 @@ export function report(threads: Threads, action: ReportRuns, one: RunReport): Ca
       'fence_stale',
       `the events of run ${JSON.stringify(id)} were changed or restored: ${appended.detail}`,
     );
-  if (run) for (const result of results) storeResult(threads, run, result);
-  if (ended) endAttempt(threads, ended, end.type === 'retry');
+  if (!run) return applied;
+  const isForgiven = hasProgressed && run.recentFailures > 0;
+  storeWork(
+    threads,
+    isForgiven ? threads.save(run.with({ past_failures: run.count('failures') })) : run,
+    one,
+  );
+  if (end) endAttempt(threads, threads.run(id) as StoredRun, end);
   return applied;
 }
 
-function storeResult(
-  { commit }: Threads,
-  run: StoredRun,
-  { name, valueJson }: RunReport['results'][number],
-): void {
-  const digest = commit.state.digest(encodeUtf8(`${run.onceKey}/${name}`)).slice(0, 32);
-  const bodyJson = `{"name":${JSON.stringify(name)}${valueJson === undefined ? '' : `,"value":${valueJson}`}}`;
-  const tags = { thread: run.thread };
-  commit.put({
-    op: 'put',
-    id: resultsOf(run.key) + digest,
-    type: RUN_TYPES.result,
-    bodyJson,
-    tags,
-    parents: [],
-  });
+/** Stores the results, and starts the sleeps and children. */
+function storeWork(threads: Threads, before: StoredRun, { results, starts = [] }: RunReport): void {
+  for (const result of results) storeOnce(threads.commit, before, result);
+  if (results.some(({ call }) => call !== undefined) && !before.needsLaterWorker) {
+    threads.save(before.with({ later_worker: true }));
+    threads.setQueue(before.thread, {});
+  }
+  for (const start of starts) {
+    const run = threads.run(before.id) as StoredRun;
+    if (hasOutcome(threads.commit, run, start.type, start.name)) continue;
+    if (start.type === 'sleep') startSleep(threads, run, start);
+    else startChild(threads, run, start);
+  }
+  if (starts.length > 0) threads.setQueue(before.thread, {});
 }
 
-/** Returns the run after its attempt, or a rejection. */
-function afterAttempt(run: StoredRun, end: AttemptEnd, limitBytes: number): StoredRun | Applied {
+/** Returns the rejection of an end that would make its run too large. */
+function refuseEnd(run: StoredRun, end: AttemptEnd, limitBytes: number): Applied | undefined {
+  if (end.type === 'done' && end.outputJson !== 'null')
+    return refuseTooLarge(run.withJson('output', end.outputJson), limitBytes);
+  if (end.type !== 'wait' || run.isStopping || end.questions.length === 0) return undefined;
+  return refuseTooLarge(withQuestions(run, end, 0), limitBytes);
+}
+
+function endAttempt(threads: Threads, running: StoredRun, end: AttemptEnd): void {
+  const { commit } = threads;
+  const run = afterAttempt(threads, withWorkedTime(running, commit.tsMs), end);
+  threads.release(run.thread);
+  if (run.isFinished) return void threads.finish(run);
+  threads.save(run);
+  announce(commit, run, newQuestions(running, run));
+  // A run can wait again without a new event.
+  if (run.status === 'waiting') commit.wakeReaders(run.events);
+  const notBeforeMs = end.type === 'retry' ? run.time('retry_at') : 0;
+  threads.setQueue(run.thread, { waits: run.status === 'waiting', notBeforeMs });
+}
+
+function afterAttempt(threads: Threads, run: StoredRun, end: AttemptEnd): StoredRun {
   if (run.isStopping && end.type !== 'done') return after(run, 'stop');
   switch (end.type) {
-    case 'done': {
-      const done = after(run, 'done', { error: null }).withJson('output', end.outputJson);
-      return (end.outputJson === 'null' ? undefined : refuseTooLarge(done, limitBytes)) ?? done;
-    }
-    case 'wait': {
-      const answered = new Set(run.answers.map(({ id }) => id));
-      const open = end.questions.filter(({ id }) => !answered.has(id));
-      if (open.length === 0) return after(run, 'hand_over');
-      const questions = open.map(({ id, dataJson }) => ({ id, data: parseExactJson(dataJson) }));
-      const waiting = after(run, 'wait', { questions, interrupted: false });
-      return refuseTooLarge(waiting, limitBytes) ?? waiting;
-    }
+    case 'done':
+      return after(run, 'done', { error: null }).withJson('output', end.outputJson);
+    case 'wait':
+      return afterWait(run, end, threads.commit.tsMs);
     case 'retry':
     case 'fail': {
-      const failures = run.count('failures') + 1;
-      return after(run, failures < run.count('max_attempts') ? end.type : 'fail', {
-        failures,
-        error: end.error,
-      });
+      const failed = run.with({ failures: run.count('failures') + 1, error: end.error });
+      if (end.type === 'fail' || failed.recentFailures >= run.count('max_attempts'))
+        return after(failed, 'fail');
+      const delayMs = end.delayMs ?? retryDelayMs(threads, failed);
+      return after(failed, 'retry', { retry_at: timeText(threads.commit.tsMs + delayMs) });
     }
     case 'hand_over':
       return after(run, 'hand_over');
@@ -114,18 +136,9 @@ function afterAttempt(run: StoredRun, end: AttemptEnd, limitBytes: number): Stor
   }
 }
 
-function endAttempt(threads: Threads, run: StoredRun, isDelayed: boolean): void {
-  threads.release(run.thread);
-  if (run.isFinished) return void threads.finish(run);
-  threads.save(run);
-  announce(threads.commit, run, run.questions);
-  const notBeforeMs = isDelayed ? threads.commit.tsMs + retryDelayMs(threads, run) : 0;
-  threads.setQueue(run.thread, { waits: run.status === 'waiting', notBeforeMs });
-}
-
 /** Doubles with each failure. A share of 50 to 100% spreads the retries of runs that failed together. */
 function retryDelayMs({ commit }: Threads, run: StoredRun): number {
-  const failures = run.count('failures');
+  const failures = run.recentFailures;
   const fullMs = Math.min(
     run.count('retry_delay_ms') * 2 ** Math.min(failures - 1, 32),
     LIMITS.runRetryDelayMs,
@@ -142,5 +155,5 @@ export function withdraw(threads: Threads, id: string, token: number): void {
   const stream = threads.commit.stream(run.events);
   const first = { id: PRODUCER, epoch: token, seq: 0 };
   if (stream && isRepeatedAppend(threads.commit.state, threads.commit.ns, stream, first)) return;
-  endAttempt(threads, afterAttempt(run, { type: 'decline' }, Infinity) as StoredRun, false);
+  endAttempt(threads, run, { type: 'decline' });
 }

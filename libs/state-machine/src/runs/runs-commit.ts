@@ -70,6 +70,12 @@ export class RunsCommit {
     return head?.isLive(this.tsMs) ? head : undefined;
   }
 
+  /** Unlike the other reads, this one includes the changes of this commit. */
+  has(id: string): boolean {
+    const changed = this.objects.get(id);
+    return changed ? changed.op === 'put' : this.head(id) !== undefined;
+  }
+
   /** Returns the tags of an object of this type, which is cheaper than its body. */
   tags(id: string, wanted: string): Tags | undefined {
     const head = this.head(id);

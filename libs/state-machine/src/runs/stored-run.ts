@@ -2,6 +2,7 @@
 import { decodeUtf8, utf8Length } from '#codec';
 import {
   LIMITS,
+  type NewRun,
   parseExactJson,
   type PutOperation,
   RUN_IDS,
@@ -13,16 +14,23 @@ import {
   UNFINISHED_STATUSES,
 } from '#contracts';
 import { members } from '../json/json-spans';
-import { ttlError } from '../objects/object-rules';
+import { parseTime, ttlError } from '../objects/object-rules';
 
 const FORMAT = 1;
+const LATER_FIELDS = ['later_worker', 'once_key', 'agent', 'metadata', 'timeout_ms', 'parent'];
 const KEY = /^[0-9a-f]{32}$/;
 const CONTROL_OR_SURROGATE = /[\p{Cc}\p{Surrogate}]/u;
 
 export interface Question {
   readonly id: string;
   readonly data?: unknown;
+  /** The time at which it times out. */
+  readonly until?: string | undefined;
+  readonly timed_out?: true;
 }
+
+/** A sleep that is not over; `id` is its name. */
+export type Sleep = Pick<Question, 'id' | 'until'>;
 
 export interface Answer extends Question {
   readonly value?: unknown;
@@ -42,7 +50,31 @@ export interface RunChanges {
   readonly worker?: string;
   readonly max_attempts?: number;
   readonly retry_delay_ms?: number;
+  readonly past_failures?: number;
+  readonly later_worker?: true;
+  readonly unanswered?: readonly Question[];
+  readonly sleeps?: readonly Sleep[];
+  readonly children?: readonly string[];
+  readonly descendants?: number;
+  readonly paused?: boolean;
+  readonly early_wakes?: number;
+  readonly last_wait?: { readonly offset: number; readonly place: string | undefined };
+  readonly worked_ms?: number;
+  readonly start_at?: Time;
+  readonly wake_at?: Time;
+  readonly retry_at?: Time;
+  readonly running_at?: Time;
+  readonly timeout_at?: Time;
 }
+
+/** RFC 3339. */
+type Time = string | null;
+type TimeField = keyof RunChanges & `${string}_at`;
+/** The fields that are set once, when a run is created. */
+type FixedField = 'agent' | 'parent' | 'parent_name' | 'root' | 'depth' | 'timeout_ms' | 'trace';
+
+export const timeText = (ms: number): string => new Date(ms).toISOString();
+export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
 
 /** The JSON texts of an object's members. Values of clients stay text, so that they keep their numbers and order. */
 export type Fields = ReadonlyMap<string, string>;
@@ -92,12 +124,14 @@ export class StoredRun {
     readonly meta: Readonly<Record<string, unknown>> = {},
   ) {}
 
-  static create(id: string, fields: Readonly<Record<string, unknown>>, inputJson: string): StoredRun {
-    const run = new StoredRun(id, new Map([['format', `${FORMAT}`]]), false);
+  static create(id: string, fields: Readonly<Record<string, unknown>>, given: NewRun): StoredRun {
+    const { inputJson, metadataJson, agent, timeoutMs } = given;
     const counts = { attempts: 0, failures: 0, interrupted: false, restart: false };
-    return run
-      .with({ id, ...fields, status: 'queued', ...counts, questions: [], answers: [] } as RunChanges)
+    const all = { id, ...fields, agent, timeout_ms: timeoutMs, status: 'queued', ...counts };
+    const run = new StoredRun(id, new Map([['format', `${FORMAT}`]]), false)
+      .with({ ...all, questions: [], answers: [] } as RunChanges)
       .withJson('input', inputJson);
+    return metadataJson === undefined ? run : run.withJson('metadata', metadataJson);
   }
 
   /** Returns `undefined` unless the object is a run of this format. */
@@ -159,6 +193,49 @@ export class StoredRun {
     return entriesOf(this.fields.get('answers')) as readonly Answer[];
   }
 
+  /** The questions that have timed out, or that a later attempt has not asked again. */
+  get unanswered(): readonly Question[] {
+    return entriesOf(this.fields.get('unanswered'));
+  }
+
+  get sleeps(): readonly Sleep[] {
+    return entriesOf(this.fields.get('sleeps'));
+  }
+
+  /** The names of its unfinished children. */
+  get children(): readonly string[] {
+    const names = this.value('children');
+    return Array.isArray(names) ? names.filter(isRunName) : [];
+  }
+
+  /** The number of its events when it last began to wait; 0 if its last `waiting` event marks that moment. */
+  get lastWaitOffset(): number {
+    const { offset } = Object(this.value('last_wait')) as { readonly offset?: unknown };
+    return typeof offset === 'number' ? offset : 0;
+  }
+
+  /** It has not joined the queue of its thread yet. */
+  get isDelayed(): boolean {
+    return this.status === 'queued' && this.time('start_at') < Infinity;
+  }
+
+  /** It waits for a sleep or a child, but for no answer. */
+  get isPaused(): boolean {
+    return this.status === 'queued' && this.value('paused') === true;
+  }
+
+  /** The next time at which the server must act on it; `Infinity` if there is none. */
+  get alarmMs(): number {
+    if (this.isFinished) return this.time('wake_at');
+    const own = this.time(this.status === 'running' ? 'timeout_at' : this.isDelayed ? 'start_at' : 'wake_at');
+    return [...this.sleeps, ...this.questions].reduce((first, one) => Math.min(first, untilMs(one)), own);
+  }
+
+  /** The failed attempts since its last progress. */
+  get recentFailures(): number {
+    return Math.max(0, this.count('failures') - this.count('past_failures'));
+  }
+
   get retentionSeconds(): number {
     const seconds = this.value('retention_seconds');
     return ttlError(seconds) === undefined ? (seconds as number) : LIMITS.runRetentionSecondsDefault;
@@ -169,21 +246,31 @@ export class StoredRun {
     return RUN_IDS.events + this.key;
   }
 
-  /** A worker of 0.2 would derive other idempotency keys. */
+  /** A worker of 0.2 would serve it wrongly; for example, with other idempotency keys. */
   get needsLaterWorker(): boolean {
-    return this.fields.has('once_key');
+    return LATER_FIELDS.some((name) => this.fields.has(name));
   }
 
   value(name: string): unknown {
     return JSON.parse(this.fields.get(name) ?? 'null');
   }
 
-  text(name: keyof RunChanges): string | null {
+  text(name: keyof RunChanges | FixedField): string | null {
     const text = this.value(name);
     return typeof text === 'string' ? text : null;
   }
 
-  count(name: keyof RunChanges): number {
+  /** Returns a field that names an agent or a run. */
+  name(field: FixedField): string | undefined {
+    const name = this.value(field);
+    return isRunName(name) ? name : undefined;
+  }
+
+  time(name: TimeField): number {
+    return parseTime(this.value(name)) ?? Infinity;
+  }
+
+  count(name: keyof RunChanges | FixedField): number {
     const count = this.value(name);
     return Number.isSafeInteger(count) ? Math.max(0, count as number) : 0;
   }
@@ -191,22 +278,38 @@ export class StoredRun {
   with(changes: RunChanges, isStopping = this.isStopping): StoredRun {
     const fields = new Map(this.fields);
     for (const [name, value] of Object.entries(changes))
-      if (value !== undefined) fields.set(name, stringifyExactJson(value));
+      if (value === null && name.endsWith('_at')) fields.delete(name);
+      else if (value !== undefined) fields.set(name, stringifyExactJson(value));
     return new StoredRun(this.id, fields, isStopping);
   }
 
-  withJson(name: 'input' | 'output', json: string): StoredRun {
+  withJson(name: 'input' | 'output' | 'metadata', json: string): StoredRun {
     return new StoredRun(this.id, new Map(this.fields).set(name, json), this.isStopping);
   }
 
-  toPut(): PutOperation {
+  get tags(): Tags {
     const { thread, status, events } = this;
+    const [agent, parent] = [this.name('agent'), this.name('parent')];
+    return {
+      ...{ thread, status, events },
+      ...(this.isStopping && { stopping: 'true' }),
+      ...(agent !== undefined && { agent }),
+      ...(parent !== undefined && { parent }),
+      ...(this.fields.has('children') && { children: 'true' }),
+      ...((this.isDelayed || this.isPaused) && { paused: this.isDelayed ? 'delay' : 'wait' }),
+    };
+  }
+
+  /** The object's `not_before` is the alarm. Only a future time is put into the index of expiries. */
+  toPut(nowMs: number): PutOperation {
+    const { alarmMs } = this;
     return {
       op: 'put',
       id: RUN_IDS.run + this.id,
       type: RUN_TYPES.run,
       bodyJson: jsonOfFields(this.fields),
-      tags: { thread, status, events, ...(this.isStopping && { stopping: 'true' }) },
+      tags: this.tags,
+      notBeforeMs: alarmMs === Infinity ? undefined : Math.max(alarmMs, nowMs + 1),
       parents: [],
       ttlSeconds: this.isFinished ? this.retentionSeconds : undefined,
     };

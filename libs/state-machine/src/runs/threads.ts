@@ -4,15 +4,16 @@ import { findValue } from '../json/json-spans';
 import { dropLease, holdLease } from '../leases/apply-lease';
 import { type HeadRow, readLabels } from '../rows/head-row';
 import { heldLease, type LeaseRow } from '../rows/lease-row';
-import { closeEvents } from './events';
+import { endFamily } from './children';
+import { closeEvents, createEvents } from './events';
 import type { RunsCommit } from './runs-commit';
 import { fieldsAt, isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
-import { after } from './transitions';
+import { after, allows } from './transitions';
 
 /** The runs of a thread in order. Only the first one can start. */
 export interface Queue {
   readonly ids: readonly string[];
-  /** Whether no worker claims it, because its first run waits for an answer. */
+  /** Whether no worker claims it, because its first run waits. */
   readonly waits: boolean;
   /** The time of the first run's retry, or 0. */
   readonly notBeforeMs: number;
@@ -20,7 +21,10 @@ export interface Queue {
 
 const NO_QUEUE: Queue = { ids: [], waits: false, notBeforeMs: 0 };
 
-export const isQueue = ({ labels }: HeadRow): boolean => readLabels(labels).type.startsWith(RUN_TYPES.queue);
+export function isQueue({ labels }: HeadRow): boolean {
+  const { type } = readLabels(labels);
+  return type.startsWith(RUN_TYPES.queue) || type === RUN_TYPES.agentQueue;
+}
 
 /** Reads and changes the runs, queues and leases of one namespace within a commit. Reads see the earlier changes. */
 export class Threads {
@@ -45,7 +49,15 @@ export class Threads {
 
   save(run: StoredRun): StoredRun {
     this.runs.set(run.id, run);
-    this.commit.put(run.toPut());
+    this.commit.put(run.toPut(this.commit.tsMs));
+    return run;
+  }
+
+  /** Stores a new run, and queues it unless it is delayed. */
+  create(run: StoredRun): StoredRun {
+    this.save(run);
+    createEvents(this.commit, run.events);
+    if (!run.isDelayed) this.enqueue(run);
     return run;
   }
 
@@ -75,11 +87,9 @@ export class Threads {
     const { ids = before.ids } = changes;
     const kept = ids[0] === before.ids[0] ? before : NO_QUEUE;
     const first = ids[0] === undefined ? undefined : this.run(ids[0]);
-    const waits =
-      (changes.waits ?? kept.waits) &&
-      first?.thread === thread &&
-      first.status === 'waiting' &&
-      first.questions.length > 0;
+    // A worker of 0.2 sets the status before the state of the queue.
+    const asks = (changes.waits ?? kept.waits) && first?.status === 'waiting' && first.questions.length > 0;
+    const waits = first?.thread === thread && (asks || first.isPaused);
     const notBeforeMs = first?.isFinished === false ? (changes.notBeforeMs ?? kept.notBeforeMs) : 0;
     const queue = { ids, waits, notBeforeMs };
     this.queues.set(thread, queue);
@@ -88,13 +98,16 @@ export class Threads {
     const head = this.commit.head(id);
     if (head && !isQueue(head)) return;
     if (ids.length === 0 || !isRunName(thread)) return this.commit.delete(id);
-    const type = first?.needsLaterWorker ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
+    const agent = first?.name('agent');
+    const withoutAgent = first?.needsLaterWorker ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
+    const type = agent === undefined ? withoutAgent : RUN_TYPES.agentQueue;
     const isSame =
       waits === before.waits &&
       notBeforeMs === before.notBeforeMs &&
       ids.join('\n') === before.ids.join('\n');
-    if (isSame && head && readLabels(head.labels).type === type) return;
-    const tags = { thread, state: waits ? 'waiting' : 'ready' };
+    const stored = head && readLabels(head.labels);
+    if (isSame && stored?.type === type && stored.tags['agent'] === agent) return;
+    const tags = { thread, state: waits ? 'waiting' : 'ready', ...(agent !== undefined && { agent }) };
     const bodyJson = JSON.stringify({ thread, runs: ids });
     this.commit.put({
       op: 'put',
@@ -107,22 +120,33 @@ export class Threads {
     });
   }
 
+  enqueue({ thread, id }: StoredRun): void {
+    this.setQueue(thread, { ids: [...this.queue(thread).ids.filter((one) => one !== id), id] });
+  }
+
   dequeue(thread: string, id: string): void {
     this.setQueue(thread, { ids: this.queue(thread).ids.filter((one) => one !== id) });
   }
 
   /** Stores a run that has got its final status. */
   finish(run: StoredRun): StoredRun {
-    const finished = this.save(run.with({ questions: [] }));
+    const finished = this.save(run.with({ questions: [], wake_at: null }));
     this.cleanUp(finished);
-    return finished;
+    return endFamily(this, finished);
   }
 
-  /** Stops a run without its worker. The tag `stopping` stays, so that the worker ends the handler. */
-  terminate(run: StoredRun, error?: string): void {
+  /** A run with a worker only gets a request, so that its handler can save its work. */
+  stop(run: StoredRun): StoredRun {
+    if (run.isFinished) return run;
+    if (!allows(run, 'request_stop') || !this.lease(run.thread)) return this.finish(after(run, 'stop'));
+    return run.isStopping ? run : this.save(after(run, 'request_stop'));
+  }
+
+  /** Ends a run without its worker. The tag `stopping` stays, so that the worker ends the handler. */
+  terminate(run: StoredRun, error?: string, as: 'stop' | 'fail' = 'stop'): void {
     const isRunning = run.status === 'running';
     if (isRunning) this.release(run.thread);
-    this.finish(after(run, 'stop', { error }).with({}, isRunning));
+    this.finish(after(run, as, { error }).with({}, isRunning));
   }
 
   /** Closes the events of a finished run, and deletes its results. It stays in its queue while some are left. */

@@ -1,7 +1,7 @@
 import type { AttemptEnd, RunStatus } from '#contracts';
 import type { RunChanges, StoredRun } from './stored-run';
 
-type Transition = 'start' | 'answer' | 'request_stop' | 'stop' | 'give_up' | AttemptEnd['type'];
+type Transition = 'start' | 'wake' | 'pause' | 'request_stop' | 'stop' | 'give_up' | AttemptEnd['type'];
 
 /**
  * The transitions of a run after `send`, which creates it as `queued`. docs/reference/runs.md draws this table. A run that is
@@ -10,7 +10,8 @@ type Transition = 'start' | 'answer' | 'request_stop' | 'stop' | 'give_up' | Att
 export const TRANSITIONS = {
   start: { from: ['queued', 'running', 'waiting'], to: 'running' },
   wait: { from: ['running'], to: 'waiting' },
-  answer: { from: ['waiting'], to: 'queued' },
+  pause: { from: ['running'], to: 'queued' },
+  wake: { from: ['waiting', 'queued'], to: 'queued' },
   retry: { from: ['running'], to: 'queued' },
   hand_over: { from: ['running'], to: 'queued' },
   decline: { from: ['running'], to: 'queued' },

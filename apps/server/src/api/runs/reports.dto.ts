@@ -1,5 +1,12 @@
 import type { Type } from '@nestjs/common';
-import { type AttemptEnd, LIMITS, type RunReport, stringifyExactJson } from '#contracts';
+import {
+  type AttemptEnd,
+  LIMITS,
+  type RunReport,
+  stringifyExactJson,
+  type WaitEnd,
+  type WaitStart,
+} from '#contracts';
 import { invalidField } from '../../http/errors';
 import { refuseLoneSurrogates } from '../../http/json-text';
 import { validatorOf } from '../../pipeline';
@@ -12,10 +19,11 @@ import {
   OptionalField,
   rule,
   type Rule,
+  SWITCH,
   TEXT,
   wholeNumber,
 } from '../requests/fields';
-import { JSON_VALUE, RUN_NAME } from './runs.dto';
+import { DELAY, JSON_VALUE, millisecondsOf, NewRunDto, newRunOf, RUN_NAME, type Seconds } from './runs.dto';
 
 function itemsOf(dto: Type<unknown>): Rule {
   return rule({ type: [dto] }, (value) => {
@@ -27,6 +35,12 @@ function itemsOf(dto: Type<unknown>): Rule {
     return undefined;
   });
 }
+
+const NAMES = rule({ type: [String] }, (value) =>
+  Array.isArray(value) && value.every((name) => RUN_NAME(name) === undefined)
+    ? undefined
+    : 'must be a list of names',
+);
 
 class EventDto {
   @Field(oneOf(['output', 'restart']), { example: 'output' })
@@ -48,6 +62,25 @@ class ResultDto {
     description: 'Without it, the result only records that the effect has begun',
   })
   value?: unknown;
+
+  @OptionalField(TEXT, {
+    description: 'Set if the value describes an error: identifies the call that has raised it',
+  })
+  call?: string | null;
+
+  @OptionalField(ANY_VALUE, { ...JSON_VALUE, description: 'Notes of the worker for a replay' })
+  replay?: unknown;
+}
+
+class StartDto extends NewRunDto {
+  @Field(oneOf(['sleep', 'child']), { example: 'sleep' })
+  type!: WaitStart['type'];
+
+  @Field(RUN_NAME, { example: 'delivery' })
+  name!: string;
+
+  @OptionalField(DELAY, { description: 'The length of a sleep' })
+  seconds?: Seconds | null;
 }
 
 class QuestionDto {
@@ -56,6 +89,17 @@ class QuestionDto {
 
   @OptionalField(ANY_VALUE, JSON_VALUE)
   data?: unknown;
+
+  @OptionalField(DELAY)
+  timeout_seconds?: Seconds | null;
+
+  @OptionalField(RUN_NAME, {
+    description: 'Set if the id has a suffix, because the name was asked with other data',
+  })
+  name?: string | null;
+
+  @OptionalField(wholeNumber(0), { description: 'The number of times in a row that its data has changed' })
+  repeats?: number | null;
 }
 
 class EndDto {
@@ -68,8 +112,25 @@ class EndDto {
   @OptionalField(itemsOf(QuestionDto), { description: 'With wait' })
   questions?: readonly QuestionDto[] | null;
 
+  @OptionalField(NAMES, { description: 'With wait: the names of started sleeps' })
+  sleeps?: readonly string[] | null;
+
+  @OptionalField(NAMES, { description: 'With wait: the names of started children' })
+  children?: readonly string[] | null;
+
+  @OptionalField(wholeNumber(0), {
+    description: "With wait: the number of the run's events. Required with sleeps or children",
+  })
+  offset?: number | null;
+
+  @OptionalField(TEXT, { description: 'With wait: later claims return it in last_wait' })
+  place?: string | null;
+
   @OptionalField(TEXT, { description: 'With retry and fail' })
   error?: string | null;
+
+  @OptionalField(DELAY, { description: 'With retry: replaces the usual delay' })
+  delay_seconds?: Seconds | null;
 }
 
 class ReportDto {
@@ -88,6 +149,12 @@ class ReportDto {
   @OptionalField(itemsOf(ResultDto))
   results?: readonly ResultDto[] | null;
 
+  @OptionalField(itemsOf(StartDto), { description: 'Sleeps and children. Each name starts once' })
+  starts?: readonly StartDto[] | null;
+
+  @OptionalField(SWITCH, { description: 'Earlier failures no longer count towards max_attempts' })
+  progress?: boolean | null;
+
   @OptionalField(nested(EndDto), { description: 'Ends the attempt, and releases the lease' })
   end?: EndDto | null;
 }
@@ -103,9 +170,18 @@ export const LEVELS_AROUND_DATA = 5;
 /** Validates one report. `fitting` returns the JSON of an event or a result, or throws if that is too large. */
 export function readReport(given: unknown, at: number, fitting: (json: string) => string): RunReport {
   const field = `reports[${at}]`;
-  const { run: id, token, seq, events, results, end } = validatorOf(ReportDto).read(given, field);
+  const {
+    run: id,
+    token,
+    seq,
+    events,
+    results,
+    starts,
+    progress,
+    end,
+  } = validatorOf(ReportDto).read(given, field);
   // Events keep them, as streams do: the tokens of a model can divide a character.
-  refuseLoneSurrogates({ results, end }, field);
+  refuseLoneSurrogates({ results, starts, end }, field);
   let eventsJson = '';
   for (const { type, data = null, step } of events ?? []) {
     // Numbers in `data` stay as written, so `1.0` is no plain number.
@@ -119,30 +195,58 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
     token,
     seq,
     eventsJson,
-    results: (results ?? []).map(({ name, value }) => ({
+    results: (results ?? []).map(({ name, value, call, replay }) => ({
       name,
+      call: call ?? undefined,
+      replayJson: replay === undefined ? undefined : stringifyExactJson(replay),
       valueJson: value === undefined ? undefined : fitting(stringifyExactJson(value)),
     })),
+    starts: starts?.length ? starts.map((start) => startOf(start, fitting)) : undefined,
+    hasProgressed: progress || undefined,
     end: end ? endOf(end, `${field}.end`) : undefined,
   };
 }
 
-function endOf({ type, output = null, questions, error }: EndDto, field: string): AttemptEnd {
+function startOf(start: StartDto, fitting: (json: string) => string): WaitStart {
+  const { type, name } = start;
+  if (type === 'sleep') return { type, name, delayMs: millisecondsOf(start.seconds) ?? 0 };
+  const child = newRunOf(start);
+  fitting(child.inputJson + (child.metadataJson ?? ''));
+  return { type, name, ...child };
+}
+
+function waitOf(end: EndDto, field: string): WaitEnd {
+  const [questions, sleeps, children] = [end.questions ?? [], end.sleeps ?? [], end.children ?? []];
+  const others = sleeps.length + children.length;
+  if (questions.length + others === 0 || new Set(questions.map(({ id }) => id)).size < questions.length)
+    throw invalidField(`${field}.questions`, 'must have at least one question, and no id twice');
+  const [offset, place] = [end.offset ?? undefined, end.place?.slice(0, 2 * LIMITS.tagBytes)];
+  if (others > 0 && offset === undefined) throw invalidField(`${field}.offset`, 'is missing');
+  return {
+    ...{ type: 'wait', sleeps, children, offset, place },
+    questions: questions.map(({ id, data = null, timeout_seconds: timeout, name, repeats }) => ({
+      ...{ id, dataJson: stringifyExactJson(data), timeoutMs: millisecondsOf(timeout) },
+      ...{ name: name ?? undefined, repeats: repeats ?? undefined },
+    })),
+  };
+}
+
+function endOf(end: EndDto, field: string): AttemptEnd {
+  const { type, output = null, error } = end;
   switch (type) {
     case 'done':
       return { type, outputJson: stringifyExactJson(output) };
     case 'wait':
-      if (!questions?.length || new Set(questions.map(({ id }) => id)).size < questions.length)
-        throw invalidField(`${field}.questions`, 'must have at least one question, and no id twice');
-      return {
-        type,
-        questions: questions.map(({ id, data = null }) => ({ id, dataJson: stringifyExactJson(data) })),
-      };
+      return waitOf(end, field);
     case 'retry':
     case 'fail':
       if (!error) throw invalidField(`${field}.error`, 'is missing');
       // The cut must not divide a pair of surrogates.
-      return { type, error: error.slice(0, LIMITS.runErrorCharacters).replace(/\p{Surrogate}$/u, '') };
+      return {
+        type,
+        error: error.slice(0, LIMITS.runErrorCharacters).replace(/\p{Surrogate}$/u, ''),
+        delayMs: millisecondsOf(end.delay_seconds),
+      };
     case 'hand_over':
     case 'decline':
       return { type };

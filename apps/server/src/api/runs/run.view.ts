@@ -12,6 +12,22 @@ class QuestionView {
   data!: unknown;
 }
 
+class WaitView {
+  @ApiProperty({ enum: ['delay', 'worker', 'retry', 'question', 'sleep', 'child'], example: 'worker' })
+  type!: string;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'The name of the question, the sleep or the child; for a worker, the agent',
+  })
+  name!: string | null;
+
+  @ApiProperty({ type: String, format: 'date-time', nullable: true, example: null })
+  until!: string | null;
+}
+
 class AnswerView extends QuestionView {
   @ApiProperty(JSON_VALUE)
   value!: unknown;
@@ -65,6 +81,23 @@ export class RunView {
   @ApiProperty({ type: String, nullable: true, example: null })
   retry_of!: string | null;
 
+  @ApiProperty({ type: String, nullable: true, example: null })
+  agent!: string | null;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'The run that has called this one',
+  })
+  parent!: string | null;
+
+  @ApiProperty(JSON_VALUE)
+  metadata!: unknown;
+
+  @ApiProperty({ type: [WaitView], description: 'The things that an unfinished run waits for' })
+  waits_for!: readonly WaitView[];
+
   @ApiProperty({
     type: 'integer',
     example: 12,
@@ -77,6 +110,20 @@ export class RunView {
 
   @ApiProperty({ format: 'date-time', example: '2026-11-23T09:00:00.000Z' })
   updated_at!: string;
+}
+
+function waitsOf(run: StoredRun): readonly WaitView[] {
+  if (run.isFinished) return [];
+  if (run.isDelayed) return [{ type: 'delay', name: null, until: run.text('start_at') }];
+  const waits: WaitView[] = [
+    ...run.questions.map(({ id, until = null }) => ({ type: 'question', name: id, until })),
+    ...run.sleeps.map(({ id, until = null }) => ({ type: 'sleep', name: id, until })),
+    ...run.children.map((name) => ({ type: 'child', name, until: null })),
+  ];
+  if (run.status !== 'queued' || run.isPaused) return waits;
+  const until = run.text('retry_at');
+  const retry = until === null ? [] : [{ type: 'retry', name: null, until }];
+  return [...retry, { type: 'worker', name: run.text('agent'), until: null }, ...waits];
 }
 
 /** Without `GET`, a token receives only the names and the status of a run. */
@@ -95,6 +142,10 @@ export function runJson(run: StoredRun, { capability }: Pick<Access, 'capability
     answers: stringifyExactJson(run.answers),
     worker: JSON.stringify(run.text('worker')),
     retry_of: run.fields.get('retry_of') ?? 'null',
+    agent: JSON.stringify(run.text('agent')),
+    parent: JSON.stringify(run.text('parent')),
+    metadata: run.fields.get('metadata') ?? 'null',
+    waits_for: JSON.stringify(waitsOf(run)),
     created_seq: JSON.stringify(meta['created_seq']),
     created_at: JSON.stringify(meta['created_at'] ?? meta['ts']),
     updated_at: JSON.stringify(meta['ts']),

@@ -23,6 +23,8 @@ import {
   AnswerDto,
   EventsParameters,
   ListRunsParameters,
+  millisecondsOf,
+  newRunOf,
   RUN_NAME,
   RunParameters,
   SendRunDto,
@@ -80,7 +82,8 @@ export class RunsController {
       id: body.id ?? randomBytes(16).toString('hex'),
       thread: body.thread,
       key,
-      inputJson: stringifyExactJson(body.input ?? null),
+      ...newRunOf(body),
+      delayMs: millisecondsOf(body.delay_seconds),
       ifBusy: body.if_busy ?? 'queue',
       retentionSeconds: body.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
       retryOf: body.retry_of ?? undefined,
@@ -100,8 +103,13 @@ export class RunsController {
     { access, query }: HttpRequest<unknown, ListRunsParameters>,
     reply: FastifyReply,
   ): Promise<void> {
-    const { thread, status, order = 'id', limit = LIMITS.pageRowsDefault, cursor } = query;
-    const tags = { ...(thread !== undefined && { thread }), ...(status && { status }) };
+    const { thread, status, agent, parent, order = 'id', limit = LIMITS.pageRowsDefault, cursor } = query;
+    const tags = {
+      ...(thread && { thread }),
+      ...(status && { status }),
+      ...(agent && { agent }),
+      ...(parent && { parent }),
+    };
     const filter = { prefix: RUN_IDS.run, type: RUN_TYPES.run, tags };
     const { outcome, commitSeq } = await this.engine.read(
       { kind: 'query', ns: access.ns, ...filter, order, limit, cursor },
@@ -156,7 +164,14 @@ export class RunsController {
     path: RUN_PATH,
     response: RunView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: ['not_found', 'already_answered', 'idempotency_key_reused', 'overloaded', 'not_ready'],
+    errors: [
+      'not_found',
+      'already_answered',
+      'conflict',
+      'idempotency_key_reused',
+      'overloaded',
+      'not_ready',
+    ],
   })
   async answer(request: HttpRequest<AnswerDto>, reply: FastifyReply): Promise<void> {
     const { access, body } = request;
@@ -199,9 +214,40 @@ export class RunsController {
     errors: ['idempotency_key_reused', 'overloaded', 'not_ready'],
   })
   async terminate(request: HttpRequest<ThreadDto>, reply: FastifyReply): Promise<void> {
-    const { commitSeq } = await this.commit(reply, { type: 'terminate', thread: request.body.thread });
+    const { thread } = request.body;
+    refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to runs');
+    await this.stopDelayed(request, reply);
+    const { commitSeq } = await this.commit(reply, { type: 'terminate', thread });
     const terminated: TerminatedView = { commit_seq: commitSeq };
     sendJson(reply, commitSeq, JSON.stringify(terminated));
+  }
+
+  /** The queue of a thread doesn't list its delayed runs. */
+  private async stopDelayed(request: HttpRequest<ThreadDto>, reply: FastifyReply): Promise<void> {
+    const { access, body } = request;
+    const filter = {
+      prefix: RUN_IDS.run,
+      type: RUN_TYPES.run,
+      tags: { thread: body.thread, paused: 'delay' },
+    };
+    let cursor: string | undefined;
+    do {
+      const query = {
+        kind: 'query',
+        ns: access.ns,
+        ...filter,
+        order: 'id',
+        limit: LIMITS.pageRows,
+        cursor,
+      } as const;
+      const { outcome } = await this.engine.read(query, readOptions(access, {}));
+      if (outcome.kind !== 'page') return;
+      for (const { id } of outcome.objects.flatMap((json) => StoredRun.parse(json) ?? [])) {
+        const command = { kind: 'runs', ns: access.ns, action: { type: 'stop', id } } as const;
+        await this.writes.commit(request, reply, { ...command, provenance: provenanceOf(request) });
+      }
+      cursor = outcome.nextCursor;
+    } while (cursor !== undefined);
   }
 
   /** Repeats the command while it has reached its limit of work. */

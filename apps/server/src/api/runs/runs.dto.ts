@@ -1,6 +1,24 @@
-import { LIMITS, RUN_STATUSES, type RunStatus, type SendRun } from '#contracts';
+import { IntersectionType } from '@nestjs/swagger';
+import {
+  JsonNumber,
+  LIMITS,
+  type NewRun,
+  RUN_STATUSES,
+  type RunStatus,
+  type SendRun,
+  stringifyExactJson,
+} from '#contracts';
 import { isRunName } from '#state-machine';
-import { ANY_VALUE, Field, oneOf, OptionalField, rule, TEXT, wholeNumber } from '../requests/fields';
+import {
+  ANY_VALUE,
+  Field,
+  oneOf,
+  OptionalField,
+  rule,
+  type Rule,
+  TEXT,
+  wholeNumber,
+} from '../requests/fields';
 import { PageParameters } from '../requests/parameters';
 
 export const RUN_NAME = rule({ type: String }, (value) =>
@@ -12,6 +30,26 @@ export const RUN_NAME = rule({ type: String }, (value) =>
 /** Documents a field that takes any JSON value. */
 export const JSON_VALUE = { type: Object, nullable: true } as const;
 
+/** A body with exact numbers has `1.0` as an object. */
+export type Seconds = number | JsonNumber;
+
+const secondsOf = (value: unknown): unknown => (value instanceof JsonNumber ? value.double : value);
+
+function seconds(minimum: number): Rule {
+  return rule({ type: Number, minimum, maximum: LIMITS.ttlSeconds }, (value) => {
+    const given = secondsOf(value);
+    const isValid = typeof given === 'number' && given >= minimum && given <= LIMITS.ttlSeconds;
+    return isValid ? undefined : `must be a number of seconds from ${minimum} to ${LIMITS.ttlSeconds}`;
+  });
+}
+
+export const DELAY = seconds(0);
+export const TIMEOUT = seconds(0.001);
+
+export function millisecondsOf(given: Seconds | null | undefined): number | undefined {
+  return given === null || given === undefined ? undefined : Math.ceil((secondsOf(given) as number) * 1_000);
+}
+
 export class ThreadDto {
   @Field(RUN_NAME, {
     example: 'thread-7',
@@ -20,13 +58,42 @@ export class ThreadDto {
   thread!: string;
 }
 
-export class SendRunDto extends ThreadDto {
+/** The fields that a send and the start of a child share. */
+export class NewRunDto {
   @OptionalField(ANY_VALUE, {
     ...JSON_VALUE,
     example: { text: 'Refund my kettle' },
     description: 'Any JSON value',
   })
   input?: unknown;
+
+  @OptionalField(RUN_NAME, { description: 'Only workers of this agent claim the run' })
+  agent?: string | null;
+
+  @OptionalField(ANY_VALUE, { ...JSON_VALUE, description: 'Any JSON value, for the application' })
+  metadata?: unknown;
+
+  @OptionalField(TIMEOUT, { description: 'The run fails after this much time as running' })
+  timeout_seconds?: Seconds | null;
+}
+
+export function newRunOf({
+  input = null,
+  agent,
+  metadata = null,
+  timeout_seconds: timeout,
+}: NewRunDto): NewRun {
+  return {
+    inputJson: stringifyExactJson(input),
+    agent: agent ?? undefined,
+    metadataJson: metadata === null ? undefined : stringifyExactJson(metadata),
+    timeoutMs: millisecondsOf(timeout),
+  };
+}
+
+export class SendRunDto extends IntersectionType(ThreadDto, NewRunDto) {
+  @OptionalField(DELAY, { description: 'The run joins the queue of its thread after this time' })
+  delay_seconds?: Seconds | null;
 
   @OptionalField(RUN_NAME, {
     example: 'message-1',
@@ -72,6 +139,12 @@ export class ListRunsParameters extends PageParameters {
 
   @OptionalField(oneOf(RUN_STATUSES))
   status?: RunStatus;
+
+  @OptionalField(RUN_NAME)
+  agent?: string;
+
+  @OptionalField(RUN_NAME, { description: 'Selects the children of this run' })
+  parent?: string;
 
   @OptionalField(oneOf(['id', '-commit_seq']), {
     default: 'id',

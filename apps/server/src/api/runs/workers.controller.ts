@@ -4,6 +4,7 @@ import type { FastifyReply } from 'fastify';
 import {
   type CallOutcome,
   type CallResult,
+  type ClaimFilter,
   type CommitSeq,
   type Lease,
   LIMITS,
@@ -11,6 +12,7 @@ import {
   RUN_TYPES,
   type RunReport,
   StateError,
+  stringifyExactJson,
 } from '#contracts';
 import { StoredRun } from '#state-machine';
 import { type Access, bodyTooLarge, type CapabilityOperation } from '../../auth';
@@ -31,16 +33,22 @@ import { denied } from '../writes/permissions';
 import { LEVELS_AROUND_DATA, readReport, ReportsDto } from './reports.dto';
 import { JOURNAL_START, journalJson, RunReads } from './run-reads';
 import { runJson, RunView } from './run.view';
+import { millisecondsOf, RUN_NAME, type Seconds, TIMEOUT } from './runs.dto';
 import { RUN_PATH, runIdOf } from './runs.controller';
 
 const READY = { prefix: RUN_IDS.queue, typePrefix: RUN_TYPES.queue, tags: { state: 'ready' } };
+const readyFor = (agent: string): ClaimFilter => ({
+  prefix: RUN_IDS.queue,
+  type: RUN_TYPES.agentQueue,
+  tags: { ...READY.tags, agent },
+});
 const MAX_ATTEMPTS_DEFAULT = 5;
 const RETRY_DELAY_MS_DEFAULT = 1_000;
 
 class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_seconds']) {
   @OptionalField(wholeNumber(1), {
     default: MAX_ATTEMPTS_DEFAULT,
-    description: 'Failed attempts after which a run fails',
+    description: 'Failed attempts without progress after which a run fails',
   })
   max_attempts?: number | null;
 
@@ -49,6 +57,12 @@ class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_se
     description: 'Delay of the first retry; it doubles with each',
   })
   retry_delay_ms?: number | null;
+
+  @OptionalField(RUN_NAME, { description: 'Claims the runs of this agent. Default: those without an agent' })
+  agent?: string | null;
+
+  @OptionalField(TIMEOUT, { description: 'A run fails after this much time as running' })
+  timeout_seconds?: Seconds | null;
 }
 
 class JournalParameters {
@@ -85,6 +99,24 @@ class ClaimedRunView extends JournalView {
 
   @ApiProperty({ example: false, description: 'Whether the attempt must begin with a restart event' })
   restart!: boolean;
+
+  @ApiProperty({
+    type: [Object],
+    example: [],
+    description: 'Questions that have timed out or were not asked again',
+  })
+  unanswered!: readonly unknown[];
+
+  @ApiProperty({
+    type: Object,
+    nullable: true,
+    example: null,
+    description: 'offset and place of the last wait',
+  })
+  last_wait!: object | null;
+
+  @ApiProperty({ type: String, nullable: true, example: null, description: 'The traceparent of the send' })
+  trace!: string | null;
 
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
   lease!: LeaseView;
@@ -131,8 +163,11 @@ export class WorkersController {
     const runs = {
       maxAttempts: body.max_attempts ?? MAX_ATTEMPTS_DEFAULT,
       retryDelayMs: body.retry_delay_ms ?? RETRY_DELAY_MS_DEFAULT,
+      agent: body.agent ?? undefined,
+      timeoutMs: millisecondsOf(body.timeout_seconds),
     };
-    const done = await this.claims.take(request, reply, { filter: READY, isFair: true, runs });
+    const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
+    const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
     if (!done) return;
     const { commitSeq, results } = done;
     if (results.length === 0) return sendDeleted(reply, commitSeq);
@@ -196,8 +231,16 @@ export class WorkersController {
         views[at] = refusalOf(error);
       }
     }
-    if ([...pending.values()].reduce((sum, { results }) => sum + results.length, 0) > LIMITS.runReportResults)
-      throw invalidField('reports', `must have at most ${LIMITS.runReportResults} results in total`);
+    const items = [...pending.values()].flatMap(({ results, starts = [] }) => [
+      ...results,
+      ...starts,
+      ...starts,
+    ]);
+    if (items.length > LIMITS.runReportResults)
+      throw invalidField(
+        'reports',
+        `must have at most ${LIMITS.runReportResults} results in total; a start counts twice`,
+      );
     let position = 0 as CommitSeq;
     while (pending.size > 0) {
       const action = {
@@ -234,10 +277,12 @@ export class WorkersController {
     const later = (): string => journalJson({ next: JOURNAL_START });
     let journal = journalJson({});
     // The run has started, so its worker must get it even if this read fails.
-    if (restart || run.answers.length > 0)
+    if (restart || run.answers.length > 0 || run.fields.has('paused'))
       journal = hasRoom ? await this.reads.journal(access, { run, seq }).catch(later) : later();
     const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)}`;
-    return `{"run":${runJson(run)},${keys},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    const past = `"unanswered":${stringifyExactJson(run.unanswered)},"last_wait":${run.fields.get('last_wait') ?? 'null'}`;
+    const trace = JSON.stringify(run.text('trace'));
+    return `{"run":${runJson(run)},${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
 }
 

@@ -1,0 +1,53 @@
+// The timers of a run. Its object has the earliest as `not_before`, so the index of expiries rings it, at the log's time.
+import { LIMITS } from '#contracts';
+import { endFamily } from './children';
+import { storeOutcome } from './results';
+import { type Sleep, type StoredRun, timeText, untilMs } from './stored-run';
+import type { Threads } from './threads';
+import { withWorkedTime, woken } from './waits';
+
+/** A delayed run whose thread is full tries again after this time. */
+const FULL_THREAD_MS = 60_000;
+
+/** Acts on the timers of a run that are due. */
+export function ringAlarm(threads: Threads, id: string): void {
+  const run = threads.run(id);
+  const { tsMs } = threads.commit;
+  if (!run || run.alarmMs > tsMs) return;
+  if (run.isFinished) endFamily(threads, run);
+  else if (run.isDelayed) join(threads, run);
+  else if (run.status === 'running' && run.time('timeout_at') <= tsMs) timeOut(threads, run);
+  else wake(threads, run);
+}
+
+function join(threads: Threads, run: StoredRun): void {
+  const isFull = threads.queue(run.thread).ids.length >= LIMITS.threadRuns;
+  const saved = threads.save(
+    run.with({ start_at: isFull ? timeText(threads.commit.tsMs + FULL_THREAD_MS) : null }),
+  );
+  if (!isFull) threads.enqueue(saved);
+}
+
+function timeOut(threads: Threads, run: StoredRun): void {
+  const ended = withWorkedTime(run, Math.min(run.time('timeout_at'), threads.commit.tsMs));
+  const error = `the run has timed out after ${ended.count('worked_ms') / 1_000} s of work (timeout_seconds)`;
+  threads.terminate(ended, error, run.isStopping ? 'stop' : 'fail');
+}
+
+function wake(threads: Threads, run: StoredRun): void {
+  const { commit } = threads;
+  const isDue = (one: Sleep): boolean => untilMs(one) <= commit.tsMs;
+  const [over, late] = [run.sleeps.filter(isDue), run.questions.filter(isDue)];
+  for (const { id: name } of over) storeOutcome(commit, run, { type: 'sleep', name });
+  const timedOut = late.map((one) => ({ ...one, timed_out: true as const }));
+  const changed = run.with({
+    wake_at: null,
+    ...(over.length > 0 && { sleeps: run.sleeps.filter((one) => !isDue(one)) }),
+    ...(late.length > 0 && {
+      questions: run.questions.filter((one) => !isDue(one)),
+      unanswered: [...run.unanswered, ...timedOut],
+    }),
+  });
+  threads.save(woken(changed));
+  threads.setQueue(run.thread, {});
+}

@@ -1,0 +1,95 @@
+// Parents and children. A parent lists the names of its unfinished children, and gets the outcome of each as a result.
+import { LIMITS, RUN_IDS, type WaitStart } from '#contracts';
+import { digestOf, storeOutcome } from './results';
+import { jsonOfFields, StoredRun, timeText } from './stored-run';
+import type { Threads } from './threads';
+import { woken, wokenSoon } from './waits';
+
+/** The id, the thread and the key of a child. They are the same in every attempt of its parent, and after a restore. */
+const childId = ({ commit }: Threads, parentKey: string, name: string): string =>
+  digestOf(commit, `${parentKey}\nchild\n${name}`);
+
+export function startChild(threads: Threads, parent: StoredRun, start: WaitStart & { type: 'child' }): void {
+  const { name } = start;
+  const { children } = parent;
+  if (children.includes(name)) return;
+  const id = childId(threads, parent.key, name);
+  const rootId = parent.name('root') ?? parent.id;
+  const depth = parent.count('depth') + 1;
+  const error = refusalOf(threads, id, depth, threads.run(rootId));
+  if (error !== undefined) {
+    storeOutcome(threads.commit, parent, start, JSON.stringify({ id: null, status: 'failed', error }));
+    return void threads.save(parent.with({ later_worker: true }));
+  }
+  threads.save(parent.with({ children: [...children, name], early_wakes: 0, later_worker: true }));
+  const root = threads.run(rootId);
+  if (root) threads.save(root.with({ descendants: root.count('descendants') + 1 }));
+  const fields = {
+    ...{ thread: id, key: id, parent: parent.id, parent_name: name, root: rootId, depth },
+    once_key: childId(threads, parent.onceKey, name),
+    retention_seconds: parent.retentionSeconds,
+    trace: parent.name('trace'),
+  };
+  threads.create(StoredRun.create(id, fields, start));
+}
+
+function refusalOf(
+  { commit }: Threads,
+  id: string,
+  depth: number,
+  root: StoredRun | undefined,
+): string | undefined {
+  if (depth > LIMITS.runDepth)
+    return `children can be nested ${LIMITS.runDepth} levels deep; check whether an agent calls itself`;
+  if ((root?.count('descendants') ?? 0) >= LIMITS.runDescendants)
+    return `a run can have ${LIMITS.runDescendants} descendants; check whether an agent calls itself, or send separate runs`;
+  if (commit.has(RUN_IDS.run + id) || commit.has(RUN_IDS.queue + id))
+    return `the id ${id} of the child is already in use`;
+  return undefined;
+}
+
+/** Passes the end of a run on to its parent and its children. Repeating it changes nothing. Returns the run. */
+export function endFamily(threads: Threads, run: StoredRun): StoredRun {
+  const outcome = new Map([
+    ['status', `"${run.status}"`],
+    ['output', run.fields.get('output') ?? 'null'],
+    ['error', JSON.stringify(run.text('error'))],
+  ]);
+  reportToParent(threads, run, outcome);
+  const children = [...run.children];
+  if (children.length === 0 && run.time('wake_at') === Infinity) return run;
+  // At least one, so that large children don't keep the alarm ringing.
+  do stopChild(threads, run, children.pop());
+  while (children.length > 0 && !threads.commit.isSpent);
+  return threads.save(
+    run.with({ children, wake_at: children.length > 0 ? timeText(threads.commit.tsMs) : null }),
+  );
+}
+
+/** The same for the last version of an unfinished run that was deleted or erased. */
+export function abandonFamily(threads: Threads, gone: StoredRun): void {
+  const outcome = new Map([
+    ['status', '"stopped"'],
+    ['error', '"it was deleted"'],
+  ]);
+  reportToParent(threads, gone, outcome);
+  for (const name of gone.children) stopChild(threads, gone, name);
+}
+
+function stopChild(threads: Threads, parent: StoredRun, name: string | undefined): void {
+  const child = name === undefined ? undefined : threads.run(childId(threads, parent.key, name));
+  if (child) threads.stop(child);
+}
+
+function reportToParent(threads: Threads, child: StoredRun, outcome: ReadonlyMap<string, string>): void {
+  const [parentId, name] = [child.name('parent'), child.name('parent_name')];
+  const parent = parentId === undefined ? undefined : threads.run(parentId);
+  if (name === undefined || parent?.isFinished !== false || !parent.children.includes(name)) return;
+  if (childId(threads, parent.key, name) !== child.id) return;
+  const valueJson = jsonOfFields(new Map([['id', `"${child.id}"`], ...outcome]));
+  storeOutcome(threads.commit, parent, { type: 'child', name }, valueJson);
+  const children = parent.children.filter((one) => one !== name);
+  const rest = parent.with({ children });
+  threads.save(children.length === 0 ? woken(rest) : wokenSoon(rest, threads.commit.tsMs));
+  threads.setQueue(parent.thread, {});
+}

@@ -1,0 +1,58 @@
+// The objects with the results of a run: those of `once`, and the outcomes of its sleeps and children.
+import { encodeUtf8 } from '#codec';
+import { type OnceResult, RUN_TYPES, type WaitStart } from '#contracts';
+import type { RunsCommit } from './runs-commit';
+import { jsonOfFields, resultsOf, type StoredRun } from './stored-run';
+
+/** Returns 32 hex digits. Names have no line breaks, so those can separate the parts of a text. */
+export const digestOf = ({ state }: RunsCommit, text: string): string =>
+  state.digest(encodeUtf8(text)).slice(0, 32);
+
+export function storeOnce(commit: RunsCommit, run: StoredRun, result: OnceResult): void {
+  const { name, call, valueJson, replayJson } = result;
+  const isError = call !== undefined;
+  store(commit, run, isError ? `\nerror\n${call}\n${name}` : `${run.onceKey}/${name}`, {
+    name: JSON.stringify(name),
+    ...(isError && { kind: '"error"', call: JSON.stringify(call) }),
+    ...(valueJson !== undefined && { value: valueJson }),
+    ...(replayJson !== undefined && { replay: replayJson }),
+  });
+}
+
+export function storeOutcome(
+  commit: RunsCommit,
+  run: StoredRun,
+  { type, name }: Pick<WaitStart, 'type' | 'name'>,
+  valueJson = 'null',
+): void {
+  store(commit, run, `\n${type}\n${name}`, {
+    name: JSON.stringify(name),
+    kind: `"${type}"`,
+    value: valueJson,
+  });
+}
+
+export function hasOutcome(
+  commit: RunsCommit,
+  run: StoredRun,
+  type: WaitStart['type'],
+  name: string,
+): boolean {
+  return commit.has(resultsOf(run.key) + digestOf(commit, `\n${type}\n${name}`));
+}
+
+function store(
+  commit: RunsCommit,
+  run: StoredRun,
+  text: string,
+  fields: Readonly<Record<string, string>>,
+): void {
+  commit.put({
+    op: 'put',
+    id: resultsOf(run.key) + digestOf(commit, text),
+    type: RUN_TYPES.result,
+    bodyJson: jsonOfFields(new Map(Object.entries(fields))),
+    tags: { thread: run.thread },
+    parents: [],
+  });
+}

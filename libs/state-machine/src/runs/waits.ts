@@ -1,0 +1,91 @@
+// A run waits without a worker for answers, sleeps and children. It continues when a sleep is over, a question has timed
+// out, all its questions are answered, or all its children have finished.
+import { parseExactJson, type WaitEnd, type WaitStart } from '#contracts';
+import { type Question, type StoredRun, timeText } from './stored-run';
+import type { Threads } from './threads';
+import { after } from './transitions';
+
+/** The delay of a wake while other children are unfinished. It grows until the run starts something new. */
+const EARLY_WAKE_MS = 1_000;
+const EARLY_WAKE_FACTOR = 4;
+const EARLY_WAKE_STEPS = 8;
+
+export function startSleep(threads: Threads, run: StoredRun, start: WaitStart & { type: 'sleep' }): void {
+  const { sleeps } = run;
+  if (sleeps.some(({ id }) => id === start.name)) return;
+  const sleep = { id: start.name, until: timeText(threads.commit.tsMs + start.delayMs) };
+  threads.save(run.with({ sleeps: [...sleeps, sleep], later_worker: true }));
+}
+
+/** Returns a run with the open questions of an attempt. One that was asked before keeps its data and its time. */
+export function withQuestions(run: StoredRun, end: WaitEnd, nowMs: number): StoredRun {
+  const answered = new Set(run.answers.map(({ id }) => id));
+  const known = new Map([...run.unanswered, ...run.questions].map((one) => [one.id, one]));
+  const questions: Question[] = [];
+  for (const { id, dataJson, timeoutMs, ...repetition } of end.questions) {
+    if (answered.has(id) || known.get(id)?.timed_out) continue;
+    const until = timeoutMs === undefined ? undefined : timeText(nowMs + timeoutMs);
+    questions.push(known.get(id) ?? { id, data: parseExactJson(dataJson), until, ...repetition });
+    known.delete(id);
+  }
+  const isLater = end.questions.some(({ timeoutMs, name }) => (timeoutMs ?? name) !== undefined);
+  return run.with({
+    questions,
+    ...((known.size > 0 || run.fields.has('unanswered')) && { unanswered: [...known.values()] }),
+    ...(isLater && { later_worker: true }),
+  });
+}
+
+/** Returns the questions that have no `waiting` event yet. */
+export function newQuestions(before: StoredRun, run: StoredRun): readonly Question[] {
+  const known = new Set([...before.unanswered, ...before.questions].map(({ id }) => id));
+  return run.questions.filter(({ id }) => !known.has(id));
+}
+
+/** Returns a run after an attempt that has ended with waits. Some of them may have ended during that attempt. */
+export function afterWait(running: StoredRun, end: WaitEnd, nowMs: number): StoredRun {
+  const { sleeps = [], children = [], offset, place } = end;
+  const asked = withQuestions(running, end, nowMs);
+  const { questions } = asked;
+  if (!asked.needsLaterWorker && questions.length === 0) return after(asked, 'hand_over');
+  const run = after(asked, questions.length > 0 ? 'wait' : 'pause', {
+    interrupted: false,
+    ...(asked.needsLaterWorker && { paused: questions.length === 0 }),
+    ...(asked.needsLaterWorker &&
+      offset !== undefined && { last_wait: { offset: offset + newQuestions(running, asked).length, place } }),
+  });
+  const openSleeps = new Set(run.sleeps.map(({ id }) => id));
+  const timedOut = new Set(run.unanswered.flatMap(({ id, timed_out: isOver }) => (isOver ? id : [])));
+  const openChildren = new Set(run.children);
+  const finished = children.filter((name) => !openChildren.has(name)).length;
+  const isOver =
+    sleeps.some((name) => !openSleeps.has(name)) ||
+    end.questions.some(({ id }) => timedOut.has(id)) ||
+    (end.questions.length > 0 && questions.length === 0) ||
+    (finished > 0 && finished === children.length);
+  return isOver ? woken(run) : finished > 0 ? wokenSoon(run, nowMs) : run;
+}
+
+const isAsleep = (run: StoredRun): boolean => run.status === 'waiting' || run.isPaused;
+
+/** Returns a run that a worker can claim. Its open questions can still be answered. */
+export function woken(run: StoredRun): StoredRun {
+  if (!isAsleep(run)) return run;
+  return after(run, 'wake', { wake_at: null, ...(run.fields.has('paused') && { paused: false }) });
+}
+
+/** A branch of the handler may wait for only one child, but a parent must not restart for each of a hundred. */
+export function wokenSoon(run: StoredRun, nowMs: number): StoredRun {
+  if (!isAsleep(run) || run.time('wake_at') < Infinity) return run;
+  const wakes = run.count('early_wakes');
+  const delayMs = EARLY_WAKE_MS * EARLY_WAKE_FACTOR ** Math.min(wakes, EARLY_WAKE_STEPS);
+  return run.with({ wake_at: timeText(nowMs + delayMs), early_wakes: wakes + 1 });
+}
+
+/** Adds the time of the attempt that ends, if the run has a limit on that. */
+export function withWorkedTime(run: StoredRun, nowMs: number): StoredRun {
+  const sinceMs = run.time('running_at');
+  if (sinceMs === Infinity) return run;
+  const workedMs = run.count('worked_ms') + Math.max(0, nowMs - sinceMs);
+  return run.with({ worked_ms: workedMs, running_at: null, timeout_at: null });
+}
