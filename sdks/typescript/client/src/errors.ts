@@ -1,6 +1,9 @@
 import type { StoredObject } from './objects.js';
 import type { ResyncReason } from './watch/events.js';
 
+/** @internal The longest time to live, delay or timeout: 100 years. */
+export const MAX_SECONDS = 3_155_760_000;
+
 /** Base class of all errors of this client. Calls also throw the reason of an aborted signal, or a `TypeError`. */
 export class AgentStateError extends Error {
   /** The name of the class. */
@@ -191,6 +194,45 @@ export class OnceInterruptedError extends AgentStateError {
 
 /** A handler throws it to fail its run without another attempt. */
 export class RunFailed extends AgentStateError {}
+
+/** A handler throws it to fail its attempt, and to set the delay of the retry. */
+export class RetryLater extends AgentStateError {
+  constructor(
+    /** The delay. */
+    readonly seconds: number,
+    options?: ErrorOptions,
+  ) {
+    super(`the handler has requested a retry after ${seconds} s`, options);
+    if (!(typeof seconds === 'number' && seconds >= 0 && seconds <= MAX_SECONDS))
+      throw new ConfigurationError(`the delay of a retry is ${seconds}; use 0 seconds to 100 years`);
+  }
+}
+
+/** No answer has come within the `timeoutSeconds` of a question. */
+export class QuestionTimeoutError extends AgentStateError {
+  /** @internal */
+  constructor(
+    /** The id of the question. */
+    readonly question: string,
+  ) {
+    super(`question ${JSON.stringify(question)} has timed out`);
+  }
+}
+
+/** A child of `call` has failed or was stopped. */
+export class ChildRunError extends AgentStateError {
+  /** The id of the child; `null` if a limit has kept it from starting. */
+  readonly id: string | null;
+  /** `failed` or `stopped`. */
+  readonly status: string;
+
+  /** @internal */
+  constructor(name: string, child: Pick<ChildRunError, 'id' | 'status'> & { readonly error: string | null }) {
+    const outcome = child.status === 'failed' ? 'has failed' : 'was stopped';
+    super(`child ${JSON.stringify(name)} ${outcome}${child.error === null ? '' : `: ${child.error}`}`);
+    [this.id, this.status] = [child.id, child.status];
+  }
+}
 
 /** Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it. */
 export class RunInterrupted extends AgentStateError {}

@@ -30,6 +30,9 @@ export {
   RateLimitedError,
   RegionNotAllowedError,
   ResyncRequired,
+  ChildRunError,
+  QuestionTimeoutError,
+  RetryLater,
   RunFailed,
   RunInterrupted,
   ServerError,
@@ -81,6 +84,8 @@ export type {
   WriteOptions,
 } from './request-options.js';
 export {
+  type AskOptions,
+  type ChildOptions,
   currentRun,
   type EmitOptions,
   type OnceOptions,
@@ -94,6 +99,7 @@ export {
   type RunEvent,
   type RunQuestion,
   type RunStatus,
+  type RunWait,
   validOutput,
 } from './runs/run.js';
 export type {

@@ -1,231 +1,177 @@
-// One call of a handler: its events, its results of `once`, and its questions.
-import { CallOrder } from '../call-order.js';
-import { OnceInterruptedError, RunInterrupted } from '../errors.js';
+// One call of a handler: its context, and the end that its outcome leads to.
+import { ChildRunError, QuestionTimeoutError, RetryLater, RunFailed, RunInterrupted } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
-import { Sha256 } from '../streams/digest.js';
-import type { EmitOptions, OnceOptions, RunContext } from './context.js';
-import {
-  type AttemptEnd,
-  isOverQuota,
-  isRefusedContent,
-  type Message,
-  type Outbox,
-  Reports,
-} from './outbox.js';
-import type { ClaimedRun, Journal, OnceResult } from './routes.js';
-import { checkedName, type OutputEvent, type RunEvent, validOutput } from './run.js';
+import { textOf } from '../work.js';
+import { Activity } from './activity.js';
+import type { EmitOptions, RunContext } from './context.js';
+import { type AttemptParts, Effects, STORE_A_FILE } from './effects.js';
+import { type AttemptEnd, isOverQuota, isRefusedContent, type Outbox, Reports } from './outbox.js';
+import { Output } from './output.js';
+import { Past } from './past.js';
+import type { ClaimedRun, Journal } from './routes.js';
+import { type OutputEvent, validOutput } from './run.js';
+import { causesOf, type ErrorClass, traceOf, withoutTrap } from './stored-errors.js';
+import { Waits } from './waits.js';
 
-const REASONS = {
-  stopped: 'was stopped',
-  shutdown: 'moves to another worker, because this one stops',
-  lost: 'has lost its lease',
-  ended: 'has ended this attempt',
-};
-export type Reason = keyof typeof REASONS;
+/** The return value or the error of a handler. */
+export type Outcome = { readonly output: unknown } | { readonly error: unknown };
+
+/** Another attempt would get these errors again. */
+const FINAL_ERRORS = [RunFailed, ChildRunError, QuestionTimeoutError];
+
+/** By its name, because a program can load this package twice. */
+export function isErrorOf(error: unknown, { name }: { readonly name: string }): boolean {
+  for (let one = Object(error) as object | null; one; one = Object.getPrototypeOf(one) as object | null)
+    if (Object.hasOwn(one, 'constructor') && one.constructor.name === name) return true;
+  return false;
+}
 
 export class Attempt {
-  reason: Reason | undefined;
-  readonly questions = new Map<string, unknown>();
-  /** A quota has refused the result of an effect. Another attempt would repeat that effect. */
-  hasLostResult = false;
-  private readonly controller = new AbortController();
-  /** The events of all attempts, including those that are not committed yet. */
-  private readonly events: RunEvent[] = [];
-  private readonly results = new Map<string, OnceResult>();
-  /** The stored answers and results that the handler has not requested yet. */
-  private readonly unreached = new Set<object>();
-  private readonly order = new CallOrder();
-  private readonly reports: Reports;
-  private needsRestart: boolean;
-  private mutedUntil: readonly string[] = [];
-  private stepOf: (() => string | undefined) | undefined;
+  readonly activity: Activity;
+  private readonly parts: AttemptParts;
+  private readonly effects: Effects;
+  private readonly waits: Waits;
+  /** The errors of values that are too large or not JSON. */
+  private readonly refusals = new Set<unknown>();
 
   constructor(
-    private readonly claimed: ClaimedRun,
+    claimed: ClaimedRun,
     private readonly outbox: Outbox,
+    errorClasses: readonly ErrorClass[],
+    warn: (text: string) => void,
   ) {
-    this.reports = new Reports(outbox, claimed, (reason) => this.interrupt(reason));
-    this.needsRestart = claimed.restart;
-  }
-
-  get signal(): AbortSignal {
-    return this.controller.signal;
-  }
-
-  /** Its methods work without `this`, so that a handler can destructure it. */
-  context(): RunContext {
-    const { run, key, lease } = this.claimed;
-    const { id, thread, input, attempts: attempt } = run;
-    const { unreached } = this;
-    const isStopped = (): boolean => this.reason === 'stopped';
-    const output = (): readonly OutputEvent[] => validOutput(this.events);
-    return {
-      ...{ id, key, thread, input, attempt, lease, signal: this.signal },
-      namespace: this.outbox.routes.ns.name,
-      answers: new Map(run.answers.map((one) => [one.id, one.value])),
-      get isStopped() {
-        return isStopped();
-      },
-      get isReplaying() {
-        return unreached.size > 0;
-      },
-      get output() {
-        return output();
-      },
-      emit: (data, options) => this.unwatched(this.emit(data ?? null, options)),
-      flush: () => this.reports.flush(),
-      once: (name, call, options) => this.unwatched(this.once(name, call, options)) as Promise<never>,
-      ask: (questionId, data) =>
-        new Promise((resolve) => resolve(this.ask(questionId, data ?? null) as never)),
-      resume: (kept, stepOf) => this.resume(kept, stepOf),
-    };
-  }
-
-  interrupt(reason: Reason): void {
-    if (this.reason) return;
-    this.reason = reason;
-    this.controller.abort(this.interruption(REASONS[reason]));
-  }
-
-  throwIfInterrupted(): void {
-    const { lease } = this.claimed;
-    if (!lease.isHeld || lease.isOverdue) this.interrupt('lost');
-    this.signal.throwIfAborted();
-    if (this.questions.size > 0) throw this.interruption('waits for an answer');
+    const activity = (this.activity = new Activity(claimed));
+    const reports = new Reports(outbox, claimed, (reason) => activity.interrupt(reason));
+    const [output, past] = [new Output(reports), new Past(claimed, activity, reports)];
+    const warned = new Set<string>();
+    const warnOnce = (text: string): void => void (warned.has(text) || (warned.add(text), warn(text)));
+    this.parts = { claimed, activity, reports, output, past, warn: warnOnce };
+    this.effects = new Effects(this.parts, errorClasses);
+    this.waits = new Waits(this.parts, this.effects);
   }
 
   /** Reads the events and results of earlier attempts. The claim usually has them all. */
   async load(): Promise<void> {
-    const { claimed, events } = this;
+    const { claimed, output, past } = this.parts;
     for (let page: Journal = claimed; ; page = await this.outbox.routes.journal(claimed.run.id, page.next)) {
-      for (const event of page.events) this.remember(event);
-      for (const result of page.results) this.results.set(result.name, result);
-      if (page.next === null || this.reason) break;
+      for (const event of page.events) output.events.push(event);
+      for (const result of page.results) past.load(result);
+      if (page.next === null || this.activity.reason) break;
     }
-    for (const one of [...claimed.run.answers, ...this.results.values()]) this.unreached.add(one);
-    for (const [at, event] of events.entries()) {
-      const together = events[at - 1]?.type === 'waiting' ? this.mutedUntil : [];
-      if (event.type === 'waiting') this.mutedUntil = [...together, event.data.id];
-    }
+    output.begin(claimed);
   }
 
-  /** Voids the output after the last question. Not before the handler acts, because it may call `resume`. */
-  restart(): void {
-    if (!this.needsRestart) return;
-    this.needsRestart = false;
-    const offset = this.events.map(({ type }) => type).lastIndexOf('waiting') + 1;
-    void this.append({ type: 'restart', data: { offset } }, false);
+  /** Its methods work without `this`, so that a handler can destructure it. */
+  context(): RunContext {
+    const { claimed, activity, reports, output, past } = this.parts;
+    const { effects, waits } = this;
+    const { id, thread, input, metadata, agent, parent, attempts: attempt, answers } = claimed.run;
+    return {
+      ...{ id, thread, input, metadata, agent, parent, attempt },
+      ...{ key: claimed.key, lease: claimed.lease, signal: activity.signal },
+      namespace: this.outbox.routes.ns.name,
+      answers: new Map(answers.map((one) => [one.id, one.value])),
+      get isStopped(): boolean {
+        return activity.reason === 'stopped';
+      },
+      get isEnding(): boolean {
+        return activity.ending !== undefined;
+      },
+      get isReplaying(): boolean {
+        return past.isReplaying;
+      },
+      get output(): readonly OutputEvent[] {
+        return validOutput(output.events);
+      },
+      emit: (data, options) => this.watched(this.emit(data ?? null, options), true),
+      flush: () => this.watched(reports.flush(), true),
+      once: (name, call, options) => this.watched(effects.once(name, call, options)) as Promise<never>,
+      ask: (name, data, options) =>
+        this.watched(waits.ask(name, data ?? null, options), true) as Promise<never>,
+      answerOf: (name) => waits.answerOf(name),
+      sleep: (name, seconds) => this.watched(waits.sleep(name, seconds), true),
+      call: (name, given, options) =>
+        this.watched(waits.call(name, given ?? null, options), true) as Promise<never>,
+      hold: (work) => this.watched(this.hold(work)),
+      progressed: () => past.progress(),
+      resume: (kept, stepOf) => this.watched(this.resume(kept, stepOf), true),
+    };
   }
 
-  end(end: AttemptEnd): Promise<void> {
-    return this.reports.end(end);
+  /** Returns the end of the attempt. Without an outcome, the handler was interrupted. */
+  endOf(outcome: Outcome | undefined): AttemptEnd | { readonly type: 'error'; readonly error: unknown } {
+    const { activity, output } = this.parts;
+    const error = outcome && 'error' in outcome ? outcome : undefined;
+    const has = (kind: { readonly name: string }): boolean =>
+      error !== undefined && causesOf(error.error).some((one) => isErrorOf(one, kind));
+    if (activity.fatal) return { type: 'error', error: activity.fatal };
+    // A handler that catches its interruption may have stopped halfway.
+    const isCut = !outcome || (activity.ending === 'shutdown' && (activity.hasThrown || has(RunInterrupted)));
+    // A handler can go on beside a wait that it no longer needs, as with `Promise.race`.
+    const waits = activity.ending === 'waits' && !has(RunFailed) ? this.waits.end : undefined;
+    if (isCut || waits || error) this.effects.end(!isCut && !waits);
+    if (isCut) return { type: 'hand_over' };
+    if (error && !waits) return { type: 'error', ...error };
+    output.restart();
+    output.endReplay();
+    return waits ? { ...waits, offset: output.events.length } : { type: 'done', output: null, ...outcome };
+  }
+
+  /** `isRefused`: the error is that of the handler's result. */
+  failure(error: unknown, isRefused: boolean): AttemptEnd {
+    const causes = causesOf(error);
+    const isUnstorable = isRefused || causes.some((one) => this.refusals.has(one));
+    // A full namespace would refuse the same write again, after its work was repeated.
+    const isFull = causes.some(isOverQuota);
+    const text = `${traceOf(error) || 'an error without a message'}${isUnstorable && !isFull ? `\n${STORE_A_FILE}` : ''}`;
+    const later = causes.find((one) => isErrorOf(one, RetryLater)) as RetryLater | undefined;
+    // A handler can wrap the error of a child or a timeout to request a retry.
+    const isFinal =
+      causes.some((one) => isErrorOf(one, RunFailed)) ||
+      FINAL_ERRORS.some((one) => isErrorOf(withoutTrap(error), one));
+    if (isUnstorable || isFull || (isFinal && later !== causes[0])) return { type: 'fail', error: text };
+    return { type: 'retry', error: text, delay_seconds: later?.seconds };
+  }
+
+  report(end: AttemptEnd): Promise<void> {
+    return this.parts.reports.end(end);
   }
 
   private async emit(data: unknown, { step, wait = true }: EmitOptions = {}): Promise<void> {
-    this.throwIfInterrupted();
-    this.reports.throwIfIncomplete();
-    this.restart();
-    if (this.mutedUntil.length > 0) return;
-    const stored = this.append({ type: 'output', data, step: step ?? this.stepOf?.() }, wait);
-    if (wait || !this.reports.hasRoom) await stored;
+    const { activity, output, reports } = this.parts;
+    const { scope } = activity;
+    activity.throwIfInterrupted();
+    reports.throwIfIncomplete();
+    if (typeof data === 'function' || typeof data === 'symbol') jsonBytes(data);
+    if (output.isRepeated(data, scope)) return;
+    if (!activity.mayEmit()) return activity.refuse();
+    const stored = output.emit({ data, step }, scope, wait);
+    if (wait || !reports.hasRoom) await stored;
   }
 
-  private async resume(kept: readonly OutputEvent[], stepOf: Attempt['stepOf']): Promise<void> {
-    this.throwIfInterrupted();
-    [this.stepOf, this.mutedUntil] = [stepOf ?? this.stepOf, []];
-    const offsets = new Set(kept.map(({ offset }) => offset));
-    const voided = validOutput(this.events).find(({ offset }) => !offsets.has(offset));
-    if (!voided && !this.needsRestart) return;
-    this.needsRestart = false;
-    const offset = voided ? voided.offset - 1 : this.events.length;
-    void this.append({ type: 'restart', data: { offset } }, false);
-    for (const { type, data, step } of kept.filter((event) => event.offset > offset))
-      void this.append({ type, data, step }, false);
-    await this.reports.flush();
+  private async hold<Result>(work: () => Result | Promise<Result>): Promise<Result> {
+    const { activity } = this;
+    activity.throwIfInterrupted();
+    return activity.mayStart() ? activity.within(undefined, work) : activity.refuse();
   }
 
-  private async once(
-    name: string,
-    call: (key: string) => unknown,
-    { repeat = true }: OnceOptions = {},
-  ): Promise<unknown> {
-    const key = this.onceKey(checkedName('name of a step', name));
-    return this.order.run(key, async () => {
-      this.throwIfInterrupted();
-      this.restart();
-      const known = this.results.get(name);
-      if (known) this.unreached.delete(known);
-      if (known && 'value' in known) return known.value;
-      if (!repeat) {
-        if (known) throw new OnceInterruptedError(name, key);
-        await this.save({ name });
-        this.throwIfInterrupted();
-      }
-      return this.save({ name, value: (await call(key)) ?? null });
-    });
-  }
-
-  /** Returns the value as a later attempt will get it. */
-  private async save(result: OnceResult): Promise<unknown> {
-    const stored = this.outbox.routes.asStored(result);
-    await this.reports.result(result).catch((error: unknown) => {
-      this.hasLostResult ||= isOverQuota(error);
-      throw error;
-    });
-    this.results.set(result.name, stored);
-    return stored.value;
-  }
-
-  private onceKey(name: string): string {
-    const digest = new Sha256();
-    digest.update(new TextEncoder().encode(`${this.claimed.once_key}/${name}`));
-    return digest.digest().slice(0, 32);
-  }
-
-  private ask(questionId: string, data: unknown): unknown {
-    const answer = this.claimed.run.answers.find(({ id }) => id === questionId);
-    if (answer) {
-      this.unreached.delete(answer);
-      if (this.mutedUntil.includes(questionId)) this.mutedUntil = [];
-      return answer.value;
-    }
-    jsonBytes(data);
-    if (!this.questions.has(checkedName('id of a question', questionId)))
-      this.questions.set(questionId, data);
-    return this.throwIfInterrupted();
-  }
-
-  private interruption(text: string): Error {
-    return new RunInterrupted(`run ${JSON.stringify(this.claimed.run.id)} ${text}`);
+  private async resume(
+    kept: readonly OutputEvent[],
+    stepOf: (() => string | undefined) | undefined,
+  ): Promise<void> {
+    const { activity, output } = this.parts;
+    activity.throwIfInterrupted();
+    await (activity.mayStart() ? output.resume(kept, stepOf) : activity.refuse());
   }
 
   /** A call without `await` must not end the process with an error that ends the attempt anyway. */
-  private unwatched<Result>(call: Promise<Result>): Promise<Result> {
+  private watched<Result>(call: Promise<Result>, storesValue = false): Promise<Result> {
     const result: Promise<Result> = call.catch((error: unknown) => {
-      if (this.reason || this.questions.size > 0 || this.reports.hasGap) result.catch(() => undefined);
+      if (this.activity.ending || this.parts.reports.hasGap) result.catch(() => undefined);
+      const isNoJson = (): boolean => !isErrorOf(error, ChildRunError) && textOf(error).includes('JSON');
+      if (storesValue && (isRefusedContent(error) || isNoJson())) this.refusals.add(error);
       throw error;
     });
     return result;
-  }
-
-  /** Each event stays the same object, so that handlers can keep those of `output` in a set. */
-  private remember(message: Message): RunEvent {
-    const event = { ...message, offset: this.events.length + 1 } as RunEvent;
-    this.events.push(event);
-    return event;
-  }
-
-  private forget({ offset }: RunEvent): void {
-    this.events.splice(offset - 1, 1);
-    for (const later of this.events.slice(offset - 1)) Object.assign(later, { offset: later.offset - 1 });
-  }
-
-  private append(message: Message, isAwaited: boolean): Promise<void> {
-    const stored = this.reports.event(message, isAwaited);
-    const event = this.remember(message);
-    stored.catch((error: unknown) => {
-      if (isRefusedContent(error)) this.forget(event);
-    });
-    return stored;
   }
 }

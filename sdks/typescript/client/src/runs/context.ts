@@ -1,6 +1,6 @@
 // The context that a handler gets for its run.
 import type { Lease } from '../lease/lease.js';
-import type { OutputEvent } from './run.js';
+import type { OutputEvent, RunAnswer } from './run.js';
 
 /** Options of `once`. */
 export interface OnceOptions {
@@ -17,6 +17,22 @@ export interface EmitOptions extends Pick<OutputEvent, 'step'> {
   readonly wait?: boolean;
 }
 
+/** Options of `ask`. */
+export interface AskOptions {
+  /** Throws `QuestionTimeoutError` if no answer has come after this time. Default: no limit. */
+  readonly timeoutSeconds?: number | undefined;
+}
+
+/** Options of `call`, which `send` has too. */
+export interface ChildOptions {
+  /** Only workers of this agent serve the run. Default: workers without an agent. */
+  readonly agent?: string | undefined;
+  /** A JSON value for the application. */
+  readonly metadata?: unknown;
+  /** The run fails after this much time as `running`. Default: no limit. */
+  readonly timeoutSeconds?: number | undefined;
+}
+
 /** One attempt of a run. */
 export interface RunContext<Input = unknown> {
   /** The id of the run. */
@@ -27,6 +43,12 @@ export interface RunContext<Input = unknown> {
   readonly thread: string;
   /** The JSON value that was sent. */
   readonly input: Input;
+  /** The JSON value that was sent for the application. */
+  readonly metadata: unknown;
+  /** The agent of the run. */
+  readonly agent: string | null;
+  /** The id of the run that has called this one. */
+  readonly parent: string | null;
   /** The number of this attempt, from 1. */
   readonly attempt: number;
   /** Whether earlier attempts have left answers or results of `once` that this one has not reached yet. */
@@ -40,10 +62,12 @@ export interface RunContext<Input = unknown> {
    * the claim, so a read with it as `minSeq` includes the writes of all earlier attempts.
    */
   readonly lease: Lease;
-  /** Aborted if the run is stopped, the worker stops, or the lease is lost. Pass it on, for example to `fetch`. */
+  /** Aborted if the run is stopped, the worker has drained, or the lease is lost. Pass it on, for example to `fetch`. */
   readonly signal: AbortSignal;
   /** Whether a client has stopped the run. The handler then has 3 seconds to save its work. */
   readonly isStopped: boolean;
+  /** Whether the attempt starts no new outermost `once` or `hold`: its worker stops, it waits, or it is over. */
+  readonly isEnding: boolean;
   /** The `output` events so far that no `restart` has voided, including those of earlier attempts. */
   readonly output: readonly OutputEvent[];
 
@@ -61,10 +85,27 @@ export interface RunContext<Input = unknown> {
     options?: OnceOptions,
   ) => Promise<Result>;
   /**
-   * Returns the answer to a question. Until there is one, it ends the attempt with `RunInterrupted`. After the answer,
-   * the handler starts again, and its output before this call is dropped.
+   * Returns the answer to a question with this id and data. Until there is one, it ends the attempt with `RunInterrupted`.
+   * After the answer, the handler starts again, and its output before this call is not repeated.
    */
-  readonly ask: <Answer = unknown>(questionId: string, data?: unknown) => Promise<Answer>;
+  readonly ask: <Answer = unknown>(
+    questionId: string,
+    data?: unknown,
+    options?: AskOptions,
+  ) => Promise<Answer>;
+  /** Returns the answer that `ask` has last returned for this id, with its author; otherwise the stored one. */
+  readonly answerOf: (questionId: string) => RunAnswer | undefined;
+  /** Waits without a worker, like `ask`. The time counts from the first call with this name. */
+  readonly sleep: (name: string, seconds: number) => Promise<void>;
+  /**
+   * Sends a child run, once for each name, and waits without a worker, like `ask`. Returns its output, or throws
+   * `ChildRunError`. Concurrent calls run in parallel.
+   */
+  readonly call: <Output = unknown>(name: string, input?: unknown, options?: ChildOptions) => Promise<Output>;
+  /** Calls a function that a shutdown or a wait lets finish, as it does one of `once`. Its result is not stored. */
+  readonly hold: <Result>(work: () => Result | Promise<Result>) => Promise<Result>;
+  /** For frameworks that have stored a step: earlier failures no longer count towards `maxAttempts`. */
+  readonly progressed: () => void;
   /**
    * For frameworks that continue from a stored step: keeps these events of `output`, and voids the others. Call it before
    * `emit` and `once`. `stepOf` returns the `step` of later events that have none.
@@ -75,27 +116,32 @@ export interface RunContext<Input = unknown> {
 /** Processes one attempt of a run. Its JSON result becomes the run's `output`. If it throws, the run is retried. */
 export type RunHandler<Input = unknown, Output = unknown> = (run: RunContext<Input>) => Promise<Output>;
 
-interface Storage {
-  run<Result>(context: RunContext, work: () => Result): Result;
-  getStore(): RunContext | undefined;
+interface Storage<Value> {
+  run<Result>(value: Value, work: () => Result): Result;
+  getStore(): Value | undefined;
 }
 
 /** A program can load this package with both `import` and `require`. */
-const STORAGE = Symbol.for('agentstate.currentRun');
+const RUNS = Symbol.for('agentstate.currentRun');
 const host = globalThis as {
-  [STORAGE]?: Storage | undefined;
+  [name: symbol]: Storage<unknown> | undefined;
   readonly process?: {
-    getBuiltinModule?(name: string): { readonly AsyncLocalStorage: new () => Storage } | undefined;
+    getBuiltinModule?(name: string): { readonly AsyncLocalStorage: new () => Storage<unknown> } | undefined;
   };
 };
 
+/** @internal Returns `undefined` if the runtime has no `AsyncLocalStorage`. */
+export function asyncStorage<Value>(name: symbol): Storage<Value> | undefined {
+  const hooks = host[name] ? undefined : host.process?.getBuiltinModule?.('node:async_hooks');
+  return (host[name] ??= hooks && new hooks.AsyncLocalStorage()) as Storage<Value> | undefined;
+}
+
 /** Returns the context anywhere below a handler, and `undefined` elsewhere. The runtime needs `AsyncLocalStorage`. */
 export function currentRun<Input = unknown>(): RunContext<Input> | undefined {
-  return host[STORAGE]?.getStore() as RunContext<Input> | undefined;
+  return host[RUNS]?.getStore() as RunContext<Input> | undefined;
 }
 
 export function withRun<Result>(context: RunContext, work: () => Result): Result {
-  const hooks = host.process?.getBuiltinModule?.('node:async_hooks');
-  const storage = (host[STORAGE] ??= hooks && new hooks.AsyncLocalStorage());
+  const storage = asyncStorage<RunContext>(RUNS);
   return storage ? storage.run(context, work) : work();
 }

@@ -1,18 +1,28 @@
 // Sends the events, results and ends of all runs of a worker in shared requests.
 import { ApiError, apiError } from '../errors.js';
-import { stringifyJson } from '../json.js';
 import { isTransient } from '../transport/sender.js';
 import { wellFormedJson } from '../unicode.js';
-import type { ClaimedRun, OnceResult, Reported, RunRoutes } from './routes.js';
-import type { OutputEvent, RunEvent, RunQuestion } from './run.js';
+import type { ClaimedRun, Reported, RunRoutes, StoredQuestion, StoredResult } from './routes.js';
+import type { OutputEvent, RunEvent } from './run.js';
 
 export type Message = Pick<OutputEvent, 'data' | 'step'> & { readonly type: RunEvent['type'] };
 
 export type AttemptEnd =
   | { readonly type: 'done'; readonly output: unknown }
-  | { readonly type: 'wait'; readonly questions: readonly RunQuestion[] }
-  | { readonly type: 'retry' | 'fail'; readonly error: string }
+  | {
+      readonly type: 'wait';
+      readonly questions: readonly StoredQuestion[];
+      readonly sleeps: readonly string[];
+      readonly children: readonly string[];
+      readonly offset: number;
+      readonly place: string;
+    }
+  | { readonly type: 'retry' | 'fail'; readonly error: string; readonly delay_seconds?: number | undefined }
   | { readonly type: 'hand_over' | 'decline' };
+
+export type WaitStart =
+  | { readonly type: 'sleep'; readonly name: string; readonly seconds: number }
+  | { readonly type: 'child'; readonly name: string; readonly input: unknown };
 
 /** The longest time that output waits for other output, if no handler waits for it. */
 const LINGER_MS = 35;
@@ -31,7 +41,7 @@ export const isRefusedContent = (error: unknown): error is ApiError =>
   error instanceof ApiError && (error.status === 400 || error.status === 413 || isOverQuota(error));
 
 interface Item {
-  readonly field: 'events' | 'results' | 'end';
+  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'end';
   readonly json: string;
   /** It must not be stored behind a gap in the output. */
   readonly needsOutput: boolean;
@@ -64,6 +74,10 @@ export class Reports {
     return this.sent.length === 0 && this.waiting.length > 0;
   }
 
+  get isBusy(): boolean {
+    return this.sent.length + this.waiting.length > 0;
+  }
+
   get hasRoom(): boolean {
     return this.waitingCharacters <= BUFFER_CHARACTERS;
   }
@@ -78,16 +92,31 @@ export class Reports {
   }
 
   /** The first output goes at once, because a user waits for it. */
-  event(message: Message, isAwaited: boolean): Promise<void> {
+  event(json: string, isAwaited: boolean): Promise<void> {
     const isUrgent = isAwaited || this.last === undefined || !this.hasRoom;
-    return this.add(
-      { field: 'events', json: stringifyJson(message), needsOutput: true, isAwaited },
-      isUrgent,
-    );
+    return this.add({ field: 'events', json, needsOutput: true, isAwaited }, isUrgent);
   }
 
-  result(result: OnceResult): Promise<void> {
-    return this.add({ field: 'results', json: wellFormedJson(result), needsOutput: false, isAwaited: true });
+  result({ name, call, value, replay }: StoredResult): Promise<void> {
+    const json = wellFormedJson({ name, call, value, replay });
+    return this.add({ field: 'results', json, needsOutput: false, isAwaited: true });
+  }
+
+  start(start: WaitStart): Promise<void> {
+    return this.add({ field: 'starts', json: wellFormedJson(start), needsOutput: false, isAwaited: true });
+  }
+
+  progress(): void {
+    void this.add({ field: 'progress', json: 'true', needsOutput: false, isAwaited: true });
+  }
+
+  /** Returns a value as the server would return it. */
+  asStored<Value extends object>(value: Value): Value {
+    return this.parse(wellFormedJson(value)) as Value;
+  }
+
+  parse(json: string): unknown {
+    return this.outbox.routes.parse(json);
   }
 
   end(end: AttemptEnd): Promise<void> {
@@ -116,7 +145,11 @@ export class Reports {
       sent.flatMap(({ field, json }) => (field === name ? json : [])).join(',');
     const { run, lease } = this.claimed;
     const head = `"run":${JSON.stringify(run.id)},"token":${lease.token},"seq":${this.seq}`;
-    return `{${head},"events":[${joined('events')}],"results":[${joined('results')}],"end":${joined('end') || 'null'}}`;
+    const lists = (['events', 'results', 'starts'] as const).map(
+      (name) => joined(name) && `"${name}":[${joined(name)}]`,
+    );
+    const values = (['progress', 'end'] as const).map((name) => joined(name) && `"${name}":${joined(name)}`);
+    return `{${[head, ...lists, ...values].filter(Boolean).join(',')}}`;
   }
 
   accepted({ stopping }: Reported): void {

@@ -4,16 +4,18 @@ import { randomId } from '../ids.js';
 import type { Lease, LeaseRecord } from '../lease/lease.js';
 import { type ClientParts, type Namespace, objectOf, pageOf, positionOf } from '../namespace.js';
 import type { Page } from '../pages.js';
+import { activeTraceparent } from '../sharing/trace.js';
 import { isTransient, type JsonAnswer } from '../transport/sender.js';
 import type { OutgoingRequest } from '../transport/transport.js';
 import { backoffMs, wait } from '../transport/waiting.js';
 import { wellFormedJson } from '../unicode.js';
 import { CONNECTION_DEFAULTS, EventConnection } from '../watch/connection.js';
 import { CLAIM_WAIT_MS } from '../work.js';
-import { checkedName, type Run, type RunEvent } from './run.js';
+import { checkedName, type Run, type RunEvent, type RunQuestion, type RunWait } from './run.js';
 
 /** A run as the server sends it. */
-export interface RunJson extends Omit<Run, 'retryOf' | 'createdAt' | 'updatedAt'> {
+export interface RunJson extends Omit<Run, 'retryOf' | 'waitsFor' | 'createdAt' | 'updatedAt'> {
+  readonly waits_for: readonly RunWait[];
   readonly retry_of: string | null;
   readonly created_seq: number;
   readonly created_at: string;
@@ -23,14 +25,35 @@ export interface RunJson extends Omit<Run, 'retryOf' | 'createdAt' | 'updatedAt'
 /** A page of the events and results of earlier attempts. */
 export interface Journal {
   readonly events: readonly RunEvent[];
-  readonly results: readonly OnceResult[];
+  readonly results: readonly StoredResult[];
   readonly next: string | null;
 }
 
-export interface OnceResult {
+/** The first and the last of consecutive events. */
+export type OffsetRange = readonly [number, number];
+
+/** A result of `once`, the error of one of its calls, or the outcome of a sleep or a child. */
+export interface StoredResult {
   readonly name: string;
-  /** Absent until the function has returned. */
+  readonly kind?: 'error' | 'sleep' | 'child';
+  readonly call?: string | undefined;
+  /** Absent until the function has returned, and if an error no longer counts. */
   readonly value?: unknown;
+  readonly replay?:
+    | {
+        readonly output?: readonly OffsetRange[];
+        readonly nested?: readonly string[];
+        readonly tentative?: boolean;
+      }
+    | undefined;
+}
+
+export interface StoredQuestion extends RunQuestion {
+  /** Set if the id has a suffix. `repeats` counts the changes of its data in a row. */
+  readonly name?: string | undefined;
+  readonly repeats?: number | undefined;
+  readonly timeout_seconds?: number | undefined;
+  readonly timed_out?: true;
 }
 
 export interface ClaimedRun extends Journal {
@@ -38,6 +61,9 @@ export interface ClaimedRun extends Journal {
   readonly key: string;
   readonly once_key: string;
   readonly restart: boolean;
+  readonly unanswered: readonly StoredQuestion[];
+  readonly last_wait: { readonly offset: number; readonly place?: string } | null;
+  readonly trace: string | null;
   readonly lease: Lease;
   /** An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it. */
   readonly isInDoubt: boolean;
@@ -49,6 +75,8 @@ export interface RunClaim {
   readonly ttlSeconds: number;
   readonly maxAttempts: number | undefined;
   readonly retryDelayMs: number | undefined;
+  readonly agent: string | undefined;
+  readonly timeoutSeconds: number | undefined;
 }
 
 /** The result of one report: the status 200, or an error. */
@@ -62,9 +90,7 @@ const WAIT_SECONDS = CLAIM_WAIT_MS / 1_000;
 const MAX_RECONNECT_MS = 10_000;
 
 export function runOf<Input, Output>(json: RunJson): Run<Input, Output> {
-  const { id, thread, input, status, output, error, attempts, questions, answers, worker } = json;
-  const renamed = { retryOf: json.retry_of, createdAt: json.created_at, updatedAt: json.updated_at };
-  return {
+  const {
     id,
     thread,
     input,
@@ -75,6 +101,27 @@ export function runOf<Input, Output>(json: RunJson): Run<Input, Output> {
     questions,
     answers,
     worker,
+    agent,
+    parent,
+    metadata,
+  } = json;
+  const renamed = {
+    retryOf: json.retry_of,
+    waitsFor: json.waits_for,
+    createdAt: json.created_at,
+    updatedAt: json.updated_at,
+  };
+  return {
+    id,
+    thread,
+    input,
+    status,
+    output,
+    error,
+    attempts,
+    questions,
+    answers,
+    ...{ worker, agent, parent, metadata },
     ...renamed,
   } as Run<Input, Output>;
 }
@@ -94,7 +141,8 @@ export class RunRoutes {
   }
 
   send(body: object): Promise<RunJson> {
-    return this.object('POST', '', body);
+    const traceparent = activeTraceparent();
+    return this.object('POST', '', body, traceparent === undefined ? {} : { headers: { traceparent } });
   }
 
   get(id: string): Promise<RunJson> {
@@ -163,11 +211,19 @@ export class RunRoutes {
   }
 
   async claim(
-    { owner, limit, ttlSeconds, maxAttempts, retryDelayMs }: RunClaim,
+    { owner, limit, ttlSeconds, maxAttempts, retryDelayMs, agent, timeoutSeconds }: RunClaim,
     signal: AbortSignal,
   ): Promise<readonly ClaimedRun[]> {
     const retries = { max_attempts: maxAttempts, retry_delay_ms: retryDelayMs && Math.ceil(retryDelayMs) };
-    const body = wellFormedJson({ owner, limit, ttl: ttlSeconds, wait_seconds: WAIT_SECONDS, ...retries });
+    const body = wellFormedJson({
+      owner,
+      limit,
+      ttl: ttlSeconds,
+      wait_seconds: WAIT_SECONDS,
+      agent,
+      timeout_seconds: timeoutSeconds,
+      ...retries,
+    });
     const requestedMs = performance.now();
     let isInDoubt = false;
     const answer = await this.request('POST', '/claim', body, {
@@ -197,9 +253,8 @@ export class RunRoutes {
       .items;
   }
 
-  /** Returns a value as the server would return it. */
-  asStored<Value extends object>(value: Value): Value {
-    return this.client.sender.parseJson(wellFormedJson(value)) as Value;
+  parse(json: string): unknown {
+    return this.client.sender.parseJson(json);
   }
 
   /** Waits before the next attempt. Throws an error that another attempt would get, too. */

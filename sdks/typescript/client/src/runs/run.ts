@@ -1,4 +1,4 @@
-import { ConfigurationError } from '../errors.js';
+import { ConfigurationError, MAX_SECONDS } from '../errors.js';
 
 /** The state of a run. The last three are final. */
 export type RunStatus = 'queued' | 'running' | 'waiting' | 'done' | 'stopped' | 'failed';
@@ -17,6 +17,16 @@ export interface RunAnswer extends RunQuestion {
   readonly value: unknown;
   /** The author of the answer: the subject of the token or, on a server without keys, the client's `actor`. */
   readonly by: string | null;
+}
+
+/** Something that an unfinished run waits for. */
+export interface RunWait {
+  /** `delay`: that of `send`. `worker`: a free worker of its agent, or its turn on the thread. */
+  readonly type: 'delay' | 'worker' | 'retry' | 'question' | 'sleep' | 'child';
+  /** The name of the question, the sleep or the child; for a worker, the agent. */
+  readonly name: string | null;
+  /** The time at which the wait ends, RFC 3339. */
+  readonly until: string | null;
 }
 
 /** One turn of an agent on a thread. */
@@ -43,6 +53,14 @@ export interface Run<Input = unknown, Output = unknown> {
   readonly worker: string | null;
   /** The id of the run whose idempotency keys this one has. */
   readonly retryOf: string | null;
+  /** The agent whose workers serve it. */
+  readonly agent: string | null;
+  /** The id of the run that has called it. */
+  readonly parent: string | null;
+  /** The JSON value that was sent for the application. */
+  readonly metadata: unknown;
+  /** The things that it waits for. A run that waits only for a time or for children is `queued`. */
+  readonly waitsFor: readonly RunWait[];
   /** The time at which it was sent, RFC 3339. */
   readonly createdAt: string;
   /** The time of its last change. */
@@ -98,6 +116,12 @@ export function checkedName(kind: string, name: unknown): string {
   throw new ConfigurationError(
     `${JSON.stringify(name)} is not a valid ${kind}; use a string of 1 to ${NAME_BYTES} bytes without control characters`,
   );
+}
+
+export function checkedSeconds(option: string, seconds: number | undefined, least = 0): number | undefined {
+  if (seconds === undefined || (typeof seconds === 'number' && seconds >= least && seconds <= MAX_SECONDS))
+    return seconds;
+  throw new ConfigurationError(`${option} is ${String(seconds)}; use ${least} seconds to 100 years`);
 }
 
 /** Returns the `output` events of a run that no `restart` has voided. */

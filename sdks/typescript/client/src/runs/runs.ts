@@ -1,12 +1,12 @@
-import { ConfigurationError, WaitTimeoutError } from '../errors.js';
+import { ConfigurationError, MAX_SECONDS, WaitTimeoutError } from '../errors.js';
 import { randomId } from '../ids.js';
 import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
-import type { RunHandler } from './context.js';
+import type { ChildOptions, RunHandler } from './context.js';
 import { runOf, RunRoutes } from './routes.js';
-import { checkedName, type Run, type RunEvent, type RunStatus, STATUSES } from './run.js';
-import type { ServeOptions } from './turn.js';
+import { checkedName, checkedSeconds, type Run, type RunEvent, type RunStatus, STATUSES } from './run.js';
+import { MAX_TIMER_MS, type ServeOptions } from './turn.js';
 import { Worker } from './worker.js';
 
 /** Options of `client.runs`. */
@@ -16,7 +16,9 @@ export interface RunsOptions {
 }
 
 /** Options of `send`. */
-export interface SendOptions {
+export interface SendOptions extends ChildOptions {
+  /** The run joins the order of its thread after this time. Default 0. */
+  readonly delaySeconds?: number | undefined;
   /** The id of the run. One that was sent before returns that run. Default: a random id. */
   readonly id?: string | undefined;
   /**
@@ -34,6 +36,10 @@ export interface ListRunsOptions {
   readonly thread?: string | undefined;
   /** Their status. */
   readonly status?: RunStatus | undefined;
+  /** Their agent. */
+  readonly agent?: string | undefined;
+  /** The id of the run that has called them. */
+  readonly parent?: string | undefined;
   /** Selects this many runs: those that changed last. Default: all. */
   readonly limit?: number | undefined;
 }
@@ -54,10 +60,6 @@ export interface EventsOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The longest time to live of an object: 100 years. */
-const MAX_RETENTION_SECONDS = 3_155_760_000;
-/** Longer timers fire at once. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
 const PAGE_RUNS = 1_000;
 
 /**
@@ -74,11 +76,7 @@ export class Runs<Input = unknown, Output = unknown> {
     private readonly client: ClientParts,
     { retentionSeconds = 7 * 86_400 }: RunsOptions = {},
   ) {
-    if (
-      !Number.isInteger(retentionSeconds) ||
-      retentionSeconds < 1 ||
-      retentionSeconds > MAX_RETENTION_SECONDS
-    )
+    if (!Number.isInteger(retentionSeconds) || retentionSeconds < 1 || retentionSeconds > MAX_SECONDS)
       throw new ConfigurationError(`retentionSeconds is ${retentionSeconds}; use 1 second to 100 years`);
     this.routes = new RunRoutes(client, ns);
     this.retentionSeconds = retentionSeconds;
@@ -88,7 +86,15 @@ export class Runs<Input = unknown, Output = unknown> {
   async send(
     thread: string,
     input: Input,
-    { id = randomId(), ifBusy = 'queue', retryOf }: SendOptions = {},
+    {
+      id = randomId(),
+      ifBusy = 'queue',
+      retryOf,
+      agent,
+      metadata,
+      delaySeconds,
+      timeoutSeconds,
+    }: SendOptions = {},
   ): Promise<Run<Input, Output>> {
     if (!['queue', 'reject', 'interrupt'].includes(ifBusy))
       throw new ConfigurationError(
@@ -101,6 +107,10 @@ export class Runs<Input = unknown, Output = unknown> {
       if_busy: ifBusy,
       retention_seconds: this.retentionSeconds,
       retry_of: retryOf,
+      agent: agent === undefined ? undefined : checkedName('agent', agent),
+      metadata,
+      delay_seconds: checkedSeconds('delaySeconds', delaySeconds),
+      timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds, 0.001),
     };
     return runOf(
       await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => this.routes.send(body)),
@@ -113,13 +123,15 @@ export class Runs<Input = unknown, Output = unknown> {
   }
 
   /** Returns the matching runs in the order of sending. */
-  async list({ thread, status, limit }: ListRunsOptions = {}): Promise<Run<Input, Output>[]> {
+  async list({ thread, status, agent, parent, limit }: ListRunsOptions = {}): Promise<Run<Input, Output>[]> {
     if (status !== undefined && !STATUSES.includes(status))
       throw new ConfigurationError(
         `unknown status ${JSON.stringify(status)}; use one of ${STATUSES.join(', ')}`,
       );
     const search = {
       ...(thread !== undefined && { thread: checkedName('thread', thread) }),
+      ...(agent !== undefined && { agent: checkedName('agent', agent) }),
+      ...(parent !== undefined && { parent: checkedName('id of a run', parent) }),
       ...(status && { status }),
       ...(limit !== undefined && { order: '-commit_seq' }),
     };
@@ -136,8 +148,10 @@ export class Runs<Input = unknown, Output = unknown> {
     const timeout = new AbortController();
     const onTimeout = (): void => {
       const name = JSON.stringify(id);
+      const workers =
+        run.agent === null ? 'its workers' : `the workers of agent ${JSON.stringify(run.agent)}`;
       timeout.abort(
-        new WaitTimeoutError(`run ${name} is not finished after ${timeoutSeconds} s; check its workers`),
+        new WaitTimeoutError(`run ${name} is not finished after ${timeoutSeconds} s; check ${workers}`),
       );
     };
     const timer =

@@ -1,19 +1,51 @@
 // A worker of runs: one waiting claim for its free slots, and one watch for requests to stop a run.
-import { ConfigurationError } from '../errors.js';
+import { ConfigurationError, RunInterrupted } from '../errors.js';
 import { randomId } from '../ids.js';
 import { isTransient } from '../transport/sender.js';
 import { backoffMs, wait } from '../transport/waiting.js';
 import { OUTAGE_DELAYS, withClaimGrace } from '../work.js';
+import { isErrorOf } from './attempt.js';
 import type { RunHandler } from './context.js';
 import { Outbox } from './outbox.js';
 import type { RunRoutes } from './routes.js';
+import { checkedName, checkedSeconds } from './run.js';
+import { causesOf } from './stored-errors.js';
 import { type ServeOptions, Turn } from './turn.js';
 
 const CLAIM_LIMIT = 100;
 
+const IS_GUARDED = Symbol.for('agentstate.ignoresInterruptions');
+
+interface Process {
+  [IS_GUARDED]?: true;
+  on?(event: 'unhandledRejection', listener: (reason: unknown) => void): void;
+  listenerCount(event: 'unhandledRejection'): number;
+  readonly execArgv: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+/** An interruption can end a branch of a handler that nothing awaits yet. That must not end the process with all its runs. */
+function ignoreUnhandledInterruptions(): void {
+  const { process } = globalThis as { readonly process?: Process };
+  if (!process?.on || process[IS_GUARDED]) return;
+  process[IS_GUARDED] = true;
+  // In the other modes of Node.js, a listener changes nothing, or no rejection ends the process.
+  if (
+    /--unhandled-rejections[= ](?!throw)/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))
+  )
+    return;
+  process.on('unhandledRejection', (reason) => {
+    const isInterruption = causesOf(reason).some((one) => isErrorOf(one, RunInterrupted));
+    // Without any listener, the runtime would throw it, too.
+    if (!isInterruption && process.listenerCount('unhandledRejection') === 1) throw reason;
+  });
+}
+
 export class Worker {
   private readonly turns = new Map<Turn, Promise<void>>();
   private readonly ending = new AbortController();
+  /** Aborted when the running effects of a stopped worker have finished. */
+  private readonly drained = new AbortController();
   private readonly owner: string;
   private readonly outbox: Outbox;
   /** The keys of runs. The request to stop one can overtake the response to its claim. */
@@ -33,20 +65,30 @@ export class Worker {
     }
     if (typeof handler !== 'function')
       throw new ConfigurationError('the handler is not a function; pass one');
+    if (options.agent !== undefined) checkedName('agent', options.agent);
+    checkedSeconds('timeoutSeconds', options.timeoutSeconds, 0.001);
+    checkedSeconds('drainSeconds', options.drainSeconds);
     this.owner = options.owner ?? `worker-${randomId().slice(0, 8)}`;
-    this.outbox = new Outbox(routes, this.ending.signal);
+    this.outbox = new Outbox(routes, this.drained.signal);
   }
 
   async serve(): Promise<void> {
     const { signal } = this.options;
     const stop = (): void => {
+      if (this.ending.signal.aborted) return;
       this.ending.abort();
       this.onRoom();
-      for (const turn of this.turns.keys()) turn.interrupt('shutdown');
+      void Promise.all(Array.from(this.turns.keys(), (turn) => turn.drain())).then(() =>
+        this.drained.abort(),
+      );
     };
+    ignoreUnhandledInterruptions();
     signal?.addEventListener('abort', stop);
     if (signal?.aborted) stop();
-    const loops = [this.repeat(() => this.followStops()), this.repeat(() => this.claim())];
+    const loops = [
+      this.repeat(() => this.followStops(), this.drained),
+      this.repeat(() => this.claim(), this.ending),
+    ];
     try {
       await Promise.all(loops);
     } finally {
@@ -58,8 +100,7 @@ export class Worker {
   }
 
   /** Continues after an outage of the server. Any other error ends the worker. */
-  private async repeat(work: () => Promise<void>): Promise<void> {
-    const { signal } = this.ending;
+  private async repeat(work: () => Promise<void>, { signal }: AbortController): Promise<void> {
     // A function, because the compiler assumes that the property doesn't change.
     const isEnding = (): boolean => signal.aborted;
     for (let failures = 0; !isEnding();) {
@@ -76,10 +117,17 @@ export class Worker {
   }
 
   private async claim(): Promise<void> {
-    const { concurrency = 1, ttlSeconds = 15, maxAttempts, retryDelayMs } = this.options;
+    const {
+      concurrency = 1,
+      ttlSeconds = 15,
+      maxAttempts,
+      retryDelayMs,
+      agent,
+      timeoutSeconds,
+    } = this.options;
     const limit = Math.min(concurrency - this.turns.size, CLAIM_LIMIT);
     if (limit === 0 || !this.isWatching) return new Promise((resolve) => (this.onRoom = resolve));
-    const claim = { limit, ttlSeconds, owner: this.owner, maxAttempts, retryDelayMs };
+    const claim = { limit, ttlSeconds, owner: this.owner, maxAttempts, retryDelayMs, agent, timeoutSeconds };
     this.stoppedDuringClaim.clear();
     for (const claimed of await withClaimGrace(this.ending.signal, (signal) =>
       this.routes.claim(claim, signal),
@@ -102,7 +150,7 @@ export class Worker {
       ...filter,
       bookmarks: true,
       resync: 'continue',
-      signal: this.ending.signal,
+      signal: this.drained.signal,
     })) {
       if (!this.isWatching) this.onRoom();
       this.isWatching = true;

@@ -4,8 +4,11 @@ const OPEN_TELEMETRY = Symbol.for('opentelemetry.js.api.1');
 type Carrier = Record<string, string | undefined>;
 
 interface Tracing {
-  readonly context?: { active(): unknown };
-  readonly propagation?: { inject(context: unknown, carrier: Carrier, setter: typeof SETTER): void };
+  readonly context?: { active(): unknown; with<Result>(context: unknown, work: () => Result): Result };
+  readonly propagation?: {
+    inject(context: unknown, carrier: Carrier, setter: typeof SETTER): void;
+    extract(context: unknown, carrier: Carrier, getter: typeof GETTER): unknown;
+  };
 }
 
 const SETTER = {
@@ -14,9 +17,23 @@ const SETTER = {
   },
 };
 
+const GETTER = {
+  get: (carrier: Carrier, name: string): string | undefined => carrier[name],
+  keys: (carrier: Carrier): string[] => Object.keys(carrier),
+};
+
+const tracing = (): Tracing => (globalThis as { [OPEN_TELEMETRY]?: Tracing })[OPEN_TELEMETRY] ?? {};
+
+/** Makes a span of another process the parent of the spans that a function starts. */
+export function withTraceparent<Result>(traceparent: string | null, work: () => Result): Result {
+  const { context, propagation } = tracing();
+  if (traceparent === null || context === undefined || propagation === undefined) return work();
+  return context.with(propagation.extract(context.active(), { traceparent }, GETTER), work);
+}
+
 /** Returns the `traceparent` of the caller's active span. An instrumentation sees only requests, not their calls. */
 export function activeTraceparent(): string | undefined {
-  const { context, propagation } = (globalThis as { [OPEN_TELEMETRY]?: Tracing })[OPEN_TELEMETRY] ?? {};
+  const { context, propagation } = tracing();
   if (context === undefined || propagation === undefined) return undefined;
   const carrier: Carrier = {};
   propagation.inject(context.active(), carrier, SETTER);
