@@ -42,6 +42,9 @@ from .errors import (
     RateLimitedError,
     RegionNotAllowedError,
     ResyncRequired,
+    ChildRunError,
+    QuestionTimeoutError,
+    RetryLater,
     RunFailed,
     RunInterrupted,
     ServerError,
@@ -97,6 +100,7 @@ from .options import (
     QueryOptions,
     ReadOptions,
     Retry,
+    ChildOptions,
     ServeOptions,
     StreamExpiry,
     StreamReadOptions,
@@ -107,7 +111,7 @@ from .options import (
 )
 from .pages import AsyncPages, Pages
 from .runs import AsyncRuns, Runs
-from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, valid_output
+from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, RunWait, valid_output
 from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
@@ -222,6 +226,11 @@ __all__ = [
     "RunContext",
     "RunEvent",
     "RunFailed",
+    "ChildRunError",
+    "QuestionTimeoutError",
+    "RetryLater",
+    "RunWait",
+    "ChildOptions",
     "RunInterrupted",
     "RunQuestion",
     "RunStatus",

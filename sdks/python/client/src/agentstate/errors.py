@@ -5,6 +5,9 @@ from __future__ import annotations
 import builtins
 from typing import Any, Literal
 
+# The longest time to live, delay or timeout: 100 years.
+MAX_SECONDS = 3_155_760_000
+
 
 class AgentStateError(Exception):
     """Base class of all errors of this package."""
@@ -194,6 +197,47 @@ class RunFailed(AgentStateError):
     """A handler raises it to fail its run without another attempt."""
 
 
+class RetryLater(AgentStateError):
+    """A handler raises it to fail its attempt, and to set the delay of the retry."""
+
+    def __init__(self, seconds: float) -> None:
+        if not isinstance(seconds, (int, float)) or not 0 <= seconds <= MAX_SECONDS:
+            raise ConfigurationError(f"the delay of a retry is {seconds!r}; use 0 seconds to 100 years")
+        self.seconds = seconds
+        """The delay."""
+        super().__init__(seconds)
+
+    def __str__(self) -> str:
+        return f"the handler has requested a retry after {self.seconds} s"
+
+
+class QuestionTimeoutError(AgentStateError):
+    """No answer has come within the ``timeout_seconds`` of a question."""
+
+    def __init__(self, question: str) -> None:
+        self.question = question
+        """The id of the question."""
+        super().__init__(question)
+
+    def __str__(self) -> str:
+        return f"question {self.question!r} has timed out"
+
+
+class ChildRunError(AgentStateError):
+    """A child of ``call`` has failed or was stopped."""
+
+    def __init__(self, name: str, id: str | None, status: str, error: str | None) -> None:
+        self.id = id
+        """The id of the child; ``None`` if a limit has kept it from starting."""
+        self.status = status
+        """``failed`` or ``stopped``."""
+        super().__init__(name, id, status, error)
+
+    def __str__(self) -> str:
+        name, _, status, error = self.args
+        return f"child {name!r} {'has failed' if status == 'failed' else 'was stopped'}{f': {error}' if error else ''}"
+
+
 class RunInterrupted(BaseException):
     """Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it."""
 
@@ -268,7 +312,4 @@ def _message(problem: dict[str, Any]) -> str:
     advice = "that the gateway reaches a running node" if 502 <= problem["status"] <= 504 else "the endpoint"
     text = problem.get("detail", f"the response does not come from an AgentState node; check {advice}")
     request = problem.get("request_id")
-    return (
-        f"{problem['status']} {f'{code}: ' if code else ''}{text}"
-        f"{f' (request {request})' if request else ''}"
-    )
+    return f"{problem['status']} {f'{code}: ' if code else ''}{text}{f' (request {request})' if request else ''}"

@@ -210,13 +210,30 @@ class WorkOptions(TypedDict, total=False):
     """Receives the errors of handlers and requests, with their tasks. Default: logs those of tasks."""
 
 
+class ChildOptions(TypedDict, total=False):
+    """Options of ``call``, which ``send`` has too."""
+
+    agent: str | None
+    """Only workers of this agent serve the run. Default: workers without an agent."""
+    metadata: Any
+    """A JSON value for the application."""
+    timeout_seconds: float | None
+    """The run fails after this much time as ``running``. Default: no limit."""
+
+
 class ServeOptions(TypedDict, total=False):
     """Options of ``serve``."""
 
+    agent: str | None
+    """Serves the runs of this agent. Default: those without an agent."""
+    timeout_seconds: float | None
+    """A run fails after this much time as ``running``, or after its own limit if that is lower. Default: none."""
+    drain_seconds: float
+    """The longest wait for running effects and steps, after a shutdown, a question or an error. Default 20."""
     ttl_seconds: float
     """Seconds after which another worker continues the runs of a worker that died. Default 15."""
     max_attempts: int
-    """The number of failed attempts after which a run fails. Default 5."""
+    """The number of failed attempts without progress after which a run fails. Default 5."""
     retry_delay: float
     """Seconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1."""
     owner: str

@@ -14,26 +14,33 @@ from .._calls import random_name
 from .._concurrency.runtimes import complete
 from .._concurrency.write_order import turn_of
 from .._transport import AsyncTransport, Transport
-from ..errors import ConfigurationError
-from ..options import ServeOptions
+from ..errors import MAX_SECONDS, ConfigurationError
+from ..options import ChildOptions, ServeOptions
 from ._routes import Routes
-from ._run import Run, RunEvent, RunStatus, checked_name
+from ._run import Run, RunEvent, RunStatus, checked_name, checked_seconds, child_fields
 from ._worker import Worker
 from .context import AsyncRunContext, RunContext
 
 _IfBusy = Literal["queue", "reject", "interrupt"]
-# The longest time to live of an object: 100 years.
-_MAX_RETENTION_SECONDS = 3_155_760_000
 
 
 class _Runs:
     def __init__(self, transport: Transport | AsyncTransport, ns: Any, retention_seconds: int) -> None:
-        if type(retention_seconds) is not int or not 1 <= retention_seconds <= _MAX_RETENTION_SECONDS:
+        if type(retention_seconds) is not int or not 1 <= retention_seconds <= MAX_SECONDS:
             raise ConfigurationError(f"retention_seconds is {retention_seconds!r}; use 1 second to 100 years")
         self._routes = Routes(transport, ns)
         self._retention = retention_seconds
 
-    async def _send(self, thread: str, input: Any, id: str | None, if_busy: _IfBusy, retry_of: str | None) -> Run:
+    async def _send(
+        self,
+        thread: str,
+        input: Any,
+        id: str | None,
+        if_busy: _IfBusy,
+        retry_of: str | None,
+        delay: float | None,
+        options: ChildOptions,
+    ) -> Run:
         if if_busy not in get_args(_IfBusy):
             raise ConfigurationError(f"if_busy is {if_busy!r}; use 'queue', 'reject' or 'interrupt'")
         fields = {
@@ -43,6 +50,8 @@ class _Runs:
             "if_busy": if_busy,
             "retention_seconds": self._retention,
             "retry_of": None if retry_of is None else checked_name("id of a run", retry_of),
+            "delay_seconds": checked_seconds("delay_seconds", delay),
+            **child_fields(options),
         }
         return await self._routes.send(fields)
 
@@ -51,26 +60,41 @@ class AsyncRuns(_Runs):
     """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``."""
 
     async def send(
-        self, thread: str, input: Any, *, id: str | None = None, if_busy: _IfBusy = "queue", retry_of: str | None = None
+        self,
+        thread: str,
+        input: Any,
+        *,
+        id: str | None = None,
+        if_busy: _IfBusy = "queue",
+        retry_of: str | None = None,
+        delay_seconds: float | None = None,
+        **options: Unpack[ChildOptions],
     ) -> Run:
         """Stores a run, and returns it. An ``id`` that was sent before returns that run.
 
         If the thread has unfinished runs, ``queue`` waits behind them, ``reject`` raises ``ThreadBusyError``, and
-        ``interrupt`` stops them first. ``retry_of`` names a finished run, whose idempotency keys this one gets.
+        ``interrupt`` stops them first. ``retry_of`` names a finished run, whose idempotency keys this one gets. With
+        ``delay_seconds``, the run joins the order of its thread after that time.
         """
         with turn_of((self._routes.transport, self._routes.ns.name, "runs"), [{"id": thread}]) as turn:
             await turn.wait()
-            return await self._send(thread, input, id, if_busy, retry_of)
+            return await self._send(thread, input, id, if_busy, retry_of, delay_seconds, options)
 
     async def get(self, id: str) -> Run:
         """Returns a run."""
         return await self._routes.get(id)
 
     async def list(
-        self, *, thread: str | None = None, status: RunStatus | None = None, limit: int | None = None
+        self,
+        *,
+        thread: str | None = None,
+        status: RunStatus | None = None,
+        agent: str | None = None,
+        parent: str | None = None,
+        limit: int | None = None,
     ) -> builtins.list[Run]:
         """Returns the matching runs in the order of sending. A ``limit`` selects those that changed last."""
-        return [*await self._routes.list(thread, status, limit)]
+        return [*await self._routes.list({"thread": thread, "agent": agent, "parent": parent}, status, limit)]
 
     async def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Returns a run when it is waiting or finished. Raises ``WaitTimeoutError`` if the time ends first."""
@@ -107,7 +131,7 @@ class AsyncRuns(_Runs):
     ) -> None:
         """Calls the handler for ``concurrency`` runs at a time. Its JSON result becomes the run's ``output``.
 
-        Cancel the call to stop the worker. That cancels its handlers, and other workers continue their runs at once.
+        Cancel the call to stop the worker. After their running effects, it cancels its handlers, and others continue.
         """
         await Worker(self._routes, handler, concurrency, options).serve()
 
@@ -116,20 +140,34 @@ class Runs(_Runs):
     """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``."""
 
     def send(
-        self, thread: str, input: Any, *, id: str | None = None, if_busy: _IfBusy = "queue", retry_of: str | None = None
+        self,
+        thread: str,
+        input: Any,
+        *,
+        id: str | None = None,
+        if_busy: _IfBusy = "queue",
+        retry_of: str | None = None,
+        delay_seconds: float | None = None,
+        **options: Unpack[ChildOptions],
     ) -> Run:
         """Like ``AsyncRuns.send``."""
-        return complete(self._send(thread, input, id, if_busy, retry_of))
+        return complete(self._send(thread, input, id, if_busy, retry_of, delay_seconds, options))
 
     def get(self, id: str) -> Run:
         """Returns a run."""
         return complete(self._routes.get(id))
 
     def list(
-        self, *, thread: str | None = None, status: RunStatus | None = None, limit: int | None = None
+        self,
+        *,
+        thread: str | None = None,
+        status: RunStatus | None = None,
+        agent: str | None = None,
+        parent: str | None = None,
+        limit: int | None = None,
     ) -> builtins.list[Run]:
         """Like ``AsyncRuns.list``."""
-        return [*complete(self._routes.list(thread, status, limit))]
+        return [*complete(self._routes.list({"thread": thread, "agent": agent, "parent": parent}, status, limit))]
 
     def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Like ``AsyncRuns.wait``."""
@@ -167,6 +205,6 @@ class Runs(_Runs):
     ) -> None:
         """Calls the handler for ``concurrency`` runs at a time, each in a thread. Its result is the run's ``output``.
 
-        Set ``stop`` or press Ctrl-C to stop the worker. That interrupts its handlers, and other workers continue.
+        Set ``stop`` or press Ctrl-C to stop the worker. After their running effects, it interrupts its handlers.
         """
         complete(Worker(self._routes, handler, concurrency, options).serve((stop or threading.Event()).is_set))

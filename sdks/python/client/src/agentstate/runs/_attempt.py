@@ -1,173 +1,150 @@
-"""One call of a handler: its events, its results of ``once``, and its questions. Both clients share it."""
+"""One call of a handler: its parts, and the end that its outcome leads to. Both clients share it.
+
+A method that can wait takes ``is_async``, because a plain function can also call the context of an ``AsyncClient``.
+"""
 
 from __future__ import annotations
 
-import asyncio
-import hashlib
 import json
-import threading
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Literal
+import logging
+import traceback
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
 
 from .._calls import json_of
-from .._concurrency.runtimes import result_of
-from ..errors import ApiError, OnceInterruptedError, RunInterrupted
-from ..streams._content import json_bytes
-from ._jobs import Flag, holding
+from ..errors import ApiError, ChildRunError, QuestionTimeoutError, RetryLater, RunFailed, RunInterrupted
+from ._activity import SCOPE, Activity
+from ._effects import STORE_A_FILE, Effects, Parts
 from ._outbox import Item, Outbox, Reports, is_refused_content
+from ._output import Output
+from ._past import Past
 from ._routes import ClaimedRun
-from ._run import RunEvent, checked_name, valid_output
+from ._run import RunEvent
+from ._stored_errors import causes_of
+from ._waits import Waits
 
-Reason = Literal["stopped", "shutdown", "lost", "ended"]
-_REASONS: dict[Reason | None, str] = {
-    None: "waits for an answer",
-    "stopped": "was stopped",
-    "shutdown": "moves to another worker, because this one stops",
-    "lost": "has lost its lease",
-    "ended": "has ended this attempt",
-}
+_ERROR_CHARACTERS = 16_384
+LOG = logging.getLogger("agentstate")
 
 
 class Attempt:
     def __init__(self, claimed: ClaimedRun, outbox: Outbox) -> None:
         self.claimed = claimed
         self.routes = outbox.routes
-        self.reports = Reports(outbox, claimed, self.interrupt)
-        self.reason: Reason | None = None
-        self.over = Flag(self.routes.is_async)
-        """Set when the handler has ended, or must end."""
-        self.questions: dict[str, Any] = {}
-        self.unreached: set[tuple[Literal["answer", "result"], str]] = set()
-        """The stored answers and results that the handler has not requested yet."""
-        self.has_lost_result = False
-        """A quota has refused the result of an effect. Another attempt would repeat that effect."""
-        self._messages: list[tuple[Mapping[str, Any], Item | None]] = []
-        """The events of all attempts. Those of this one have an item, and may not be committed yet."""
-        self._results: dict[str, Mapping[str, Any]] = {}
-        self._needs_restart = claimed.needs_restart
-        self._muted_until: set[str] = set()
-        self._step_of: Callable[[], str | None] = lambda: None
-        self._lock = outbox.lock
-        self._once_locks: dict[str, Any] = {}
-
-    @property
-    def events(self) -> list[RunEvent]:
-        kept = (message for message, item in self._messages if not (item and is_refused_content(item.error)))
-        return [RunEvent(one["type"], one.get("data"), offset, one.get("step")) for offset, one in enumerate(kept, 1)]
-
-    def interrupt(self, reason: Reason) -> None:
-        self.reason = self.reason or reason
-        self.over.set()
-
-    def raise_if_interrupted(self) -> None:
-        lease = self.claimed.lease
-        # After a pause of the process, the handler can run before the renewals notice the loss.
-        if not lease.is_held or lease._held.remaining() <= 0:
-            self.interrupt("lost")
-        if self.reason or self.questions:
-            raise RunInterrupted(f"run {self.claimed.run.id!r} {_REASONS[self.reason]}")
+        self.activity = Activity(claimed, outbox.lock)
+        self.reports = Reports(outbox, claimed, self.activity.interrupt)
+        self.output = Output(self.reports)
+        self.past = Past(claimed, self.activity, self.reports)
+        parts = Parts(claimed, self.activity, self.reports, self.output, self.past, self._warn, outbox.loop)
+        self.effects = Effects(parts)
+        self.waits = Waits(parts, self.effects)
+        self.unawaited: dict[object, str] = {}
+        """The calls that have had no effect yet, with their descriptions."""
+        self._unencodable: list[BaseException] = []
+        self._warnings: set[str] = set()
 
     async def load(self) -> None:
         """Reads the events and results of earlier attempts. The claim usually has them all."""
-        run, page = self.claimed.run, self.claimed.journal
+        page, messages = self.claimed.fields, list[Mapping[str, Any]]()
         while True:
-            self._messages += [(event, None) for event in page["events"]]
-            self._results.update({result["name"]: result for result in page["results"]})
-            if page["next"] is None or self.reason:
+            messages += page["events"]
+            for result in page["results"]:
+                self.past.load(result)
+            if page["next"] is None or self.activity.reason:
                 break
-            page = await self.routes.journal(run.id, page["next"])
-        self.unreached.update(("answer", answer.id) for answer in run.answers)
-        self.unreached.update(("result", name) for name in self._results)
-        events = self.events
-        for before, event in zip([None, *events], events, strict=False):
-            if event.type == "waiting":
-                together = self._muted_until if before and before.type == "waiting" else set()
-                self._muted_until = {*together, event.data["id"]}
+            page = await self.routes.journal(self.claimed.run.id, page["next"])
+        self.output.begin(messages, self.claimed)
 
-    async def emit(self, data: Any, step: str | None, wait: bool) -> None:
-        item = self.buffer(data, step, is_awaited=wait)
-        if item and (wait or not self.reports.has_room):
-            await self.reports.stored(item)
+    def captured(self, value: Any) -> Any:
+        """Returns a copy, as the server would return it."""
+        try:
+            return json.loads(json_of(value))
+        except Exception as error:
+            self._unencodable.append(error)
+            raise
 
     def buffer(self, data: Any, step: str | None, *, is_awaited: bool = False) -> Item | None:
         """Adds an ``output`` event to the next report, unless an earlier attempt has emitted it."""
-        self.raise_if_interrupted()
+        activity = self.activity
+        activity.raise_if_interrupted()
         self.reports.raise_if_incomplete()
-        self.restart()
-        if self._muted_until:
-            return None
-        step = step or self._step_of()
-        return self._append({"type": "output", "data": data, **({"step": step} if step else {})}, is_awaited)
+        scope = activity.scope
+        try:
+            if self.output.is_repeated(data, scope):
+                return None
+            if not activity.may_emit():
+                raise activity.interruption()
+            return self.output.emit(data, step, scope, is_awaited)
+        except Exception:
+            self.captured(data)
+            raise
 
-    def restart(self) -> None:
-        """Voids the output after the last question. Not before the handler acts, because it may call ``resume``."""
-        with self._lock:
-            if self._needs_restart:
-                self._needs_restart = False
-                offset = max((event.offset for event in self.events if event.type == "waiting"), default=0)
-                self._append({"type": "restart", "data": {"offset": offset}})
+    def raise_unless_may_start(self) -> None:
+        self.activity.raise_if_interrupted()
+        if not self.activity.may_start():
+            raise self.activity.interruption()
 
-    async def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> None:
-        self.raise_if_interrupted()
-        self._step_of, self._muted_until = step_of or self._step_of, set()
-        with self._lock:
-            events, offsets = self.events, {event.offset for event in kept}
-            voided = [event.offset for event in valid_output(events) if event.offset not in offsets]
-            if not voided and not self._needs_restart:
-                return
-            self._needs_restart = False
-            offset = voided[0] - 1 if voided else len(events)
-            self._append({"type": "restart", "data": {"offset": offset}})
-            for event in kept:
-                if event.offset > offset:
-                    self._append({"type": "output", "data": event.data, "step": event.step})
-        await self.reports.flush()
+    @contextmanager
+    def hold(self) -> Iterator[None]:
+        self.raise_unless_may_start()
+        SCOPE.set(scope := self.activity.open(None))
+        try:
+            yield
+        finally:
+            self.activity.close(scope)
 
-    async def once(self, name: str, function: Callable[[str], Any], repeat: bool) -> Any:
-        named = f"{self.claimed.once_key}/{checked_name('name of a step', name)}"
-        key, is_async = hashlib.sha256(named.encode()).hexdigest()[:32], self.routes.is_async
-        async with holding(self._once_locks.setdefault(name, asyncio.Lock() if is_async else threading.Lock())):
-            self.raise_if_interrupted()
-            self.restart()
-            self.unreached.discard(("result", name))
-            if "value" not in self._results.get(name, {}):
-                if not repeat:
-                    if name in self._results:
-                        raise OnceInterruptedError(name, key)
-                    await self._save({"name": name})
-                    self.raise_if_interrupted()
-                await self._save({"name": name, "value": await result_of(function(key))})
-            return self._results[name]["value"]
+    async def resume(self, is_async: bool, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> None:
+        self.raise_unless_may_start()
+        await self.output.resume(is_async, kept, step_of)
 
-    async def ask(self, question_id: str, data: Any) -> Any:
-        for answer in self.claimed.run.answers:
-            if answer.id == question_id:
-                self.unreached.discard(("answer", question_id))
-                if question_id in self._muted_until:
-                    self._muted_until = set()
-                return answer.value
-        self.questions.setdefault(checked_name("id of a question", question_id), json.loads(json_of(data)))
-        self.raise_if_interrupted()
+    def end_of(self, outcome: Mapping[str, Any]) -> Mapping[str, Any] | BaseException:
+        """Returns the end of the attempt, or its error. Without ``output`` or ``error``, it was interrupted."""
+        activity, error = self.activity, outcome.get("error")
+        kinds = [type(one) for one in causes_of(error)] if error else []
+        if activity.fatal:
+            return activity.fatal
+        # A handler that catches its interruption may have stopped halfway.
+        is_cut = not outcome or (activity.ending == "shutdown" and (activity.has_raised or RunInterrupted in kinds))
+        is_final = any(issubclass(kind, RunFailed) for kind in kinds)
+        waits = self.waits.end if activity.ending == "waits" and not is_final else None
+        if is_cut or waits or error:
+            self.effects.end(has_failed=not is_cut and not waits)
+        if is_cut:
+            return {"type": "hand_over"}
+        if isinstance(error, BaseException) and not waits:
+            return error
+        if self.unawaited and not waits:
+            call = next(iter(self.unawaited.values()))
+            return RunFailed(f"{call} was never awaited, so it had no effect; await it, or call it from a thread")
+        self.output.restart()
+        self.output.end_replay()
+        return {**waits, "offset": self.output.count} if waits else {"type": "done", **outcome}
 
-    async def _save(self, result: Mapping[str, Any]) -> None:
-        content = json_of(result)
-        item = self.reports.result(content)
+    def failure(self, error: BaseException) -> Mapping[str, Any]:
+        causes = causes_of(error)
+        # A full namespace would refuse the same write again, after its work was repeated.
+        is_full = any(isinstance(one, ApiError) and one.code == "quota_exceeded" for one in causes)
+        refused = [*self._unencodable, *filter(is_refused_content, self.reports.refusals)]
+        is_unstorable = any(one is other for one in causes for other in refused)
+        text = "".join(traceback.format_exception(error))
+        text += STORE_A_FILE if is_unstorable and not is_full and STORE_A_FILE not in text else ""
+        # The server counts UTF-16 code units and keeps the beginning, but a traceback ends with its message.
+        text = text.encode("utf-16-le", "replace")[-2 * _ERROR_CHARACTERS :].decode("utf-16-le", "ignore")
+        # Another attempt would get these errors again. A handler can wrap the last two to request a retry.
+        unwrapped = [one for one in causes if not any(one is other.__cause__ for other in causes)]
+        is_final = any(isinstance(one, RunFailed) for one in causes) and not isinstance(error, RetryLater)
+        if (
+            is_full
+            or is_unstorable
+            or is_final
+            or any(isinstance(one, (ChildRunError, QuestionTimeoutError)) for one in unwrapped)
+        ):
+            return {"type": "fail", "error": text}
+        delay = next((one.seconds for one in causes if isinstance(one, RetryLater)), None)
+        return {"type": "retry", "error": text, "delay_seconds": delay}
 
-        async def remember() -> None:
-            try:
-                await self.reports.stored(item)
-            except ApiError as error:
-                self.has_lost_result |= error.code == "quota_exceeded"
-                raise
-            # The handler gets the value as a later attempt will.
-            self._results[result["name"]] = json.loads(content)
-
-        # The function has had its effect, so a cancellation must not drop its result.
-        await (asyncio.shield(remember()) if self.routes.is_async else remember())
-
-    def _append(self, message: Mapping[str, Any], is_awaited: bool = False) -> Item:
-        content = json_bytes(message)
-        with self._lock:
-            item = self.reports.event(content, is_output=message["type"] == "output", is_awaited=is_awaited)
-            self._messages.append((message, item))
-        return item
+    def _warn(self, text: str) -> None:
+        if text not in self._warnings:
+            self._warnings.add(text)
+            LOG.warning("run %r: %s", self.claimed.run.id, text)

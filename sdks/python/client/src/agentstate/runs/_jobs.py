@@ -3,37 +3,111 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextvars
 import threading
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, Callable, Coroutine
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from .._concurrency.per_loop import within
-from .._concurrency.runtimes import complete
+from .._concurrency.runtimes import complete, result_of
 
 # The event loop keeps only weak references to its tasks.
-_TASKS: set[asyncio.Task[None]] = set()
+_TASKS: set[asyncio.Task[Any]] = set()
+_FLAGS = threading.Lock()
 
 
 class Flag:
-    """An event of threads or of tasks."""
+    """An event that threads and the tasks of any loop can set and wait for."""
 
-    def __init__(self, is_async: bool) -> None:
-        self.event = asyncio.Event() if is_async else threading.Event()
+    __slots__ = ("_waiters", "is_set")
+
+    def __init__(self) -> None:
+        self.is_set = False
+        self._waiters: list[Callable[[], object]] = []
 
     def set(self) -> None:
-        self.event.set()
+        with _FLAGS:
+            self.is_set, waiters, self._waiters = True, self._waiters, []
+        for wake in waiters:
+            wake()
 
-    async def wait(self, seconds: float | None = None) -> bool:
+    async def wait(self, is_async: bool, seconds: float | None = None) -> bool:
         """Returns whether the flag was set in time."""
-        if isinstance(self.event, threading.Event):
-            return self.event.wait(seconds)
-        if not self.event.is_set():
-            with suppress(TimeoutError):
-                await (self.event.wait() if seconds is None else within(seconds, self.event.wait()))
-        return self.event.is_set()
+        if self.is_set:
+            return True
+        waiter: Any = _TaskWaiter() if is_async else threading.Event()
+        with _FLAGS:
+            self._waiters.append(wake := waiter.set)
+        try:
+            if not self.is_set:
+                await result_of(waiter.wait(seconds))
+        finally:
+            with _FLAGS, suppress(ValueError):
+                self._waiters.remove(wake)
+        return self.is_set
+
+    async def take(self, is_async: bool, seconds: float | None = None) -> None:
+        """Waits, and resets the flag."""
+        await self.wait(is_async, seconds)
+        self.is_set = False
+
+
+class _TaskWaiter:
+    def __init__(self) -> None:
+        self._loop, self._thread = asyncio.get_running_loop(), threading.get_ident()
+        self._future = self._loop.create_future()
+
+    def set(self) -> None:
+        if threading.get_ident() != self._thread:
+            # The loop may have been closed.
+            with suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self.set)
+        elif not self._future.done():
+            self._future.set_result(None)
+
+    async def wait(self, seconds: float | None) -> None:
+        timer = None if seconds is None else self._loop.call_later(seconds, self.set)
+        try:
+            await self._future
+        finally:
+            if timer:
+                timer.cancel()
+
+
+async def pause(is_async: bool, seconds: float) -> None:
+    await Flag().wait(is_async, seconds)
+
+
+def start_task(work: Coroutine[Any, Any, Any], *on_end: Callable[[Any], object]) -> asyncio.Task[Any]:
+    """Starts a task whose error may have no reader."""
+    _TASKS.add(task := asyncio.create_task(work))
+    for callback in (_TASKS.discard, *on_end, lambda _: task.cancelled() or task.exception()):
+        task.add_done_callback(callback)
+    return task
+
+
+async def in_thread(function: Callable[[], Any]) -> Any:
+    """Unlike an executor, it has no limit of threads, and a hung function doesn't block the exit of the program."""
+    future = concurrent.futures.Future[Any]()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:
+            future.set_exception(error)
+
+    ended = Flag()
+    future.add_done_callback(lambda _: ended.set())
+    _start_thread(run)
+    await ended.wait(True)
+    return future.result()
+
+
+def _start_thread(function: Callable[[], None]) -> None:
+    context = contextvars.copy_context()
+    threading.Thread(target=context.run, args=[function], name="agentstate-runs", daemon=True).start()
 
 
 class Job:
@@ -42,7 +116,7 @@ class Job:
     def __init__(
         self, is_async: bool, work: Coroutine[Any, Any, None], on_end: Callable[[], None] = lambda: None
     ) -> None:
-        self.ended = Flag(is_async)
+        self.ended = Flag()
         self._task = asyncio.create_task(work) if is_async else None
 
         def end(_: object = None) -> None:
@@ -60,8 +134,7 @@ class Job:
             self._task.add_done_callback(_TASKS.discard)
             self._task.add_done_callback(end)
         else:
-            context = contextvars.copy_context()
-            threading.Thread(target=context.run, args=[run], name="agentstate-runs", daemon=True).start()
+            _start_thread(run)
 
     def cancel(self) -> None:
         """Has no effect on a thread."""
@@ -92,17 +165,6 @@ class Timers:
             timer.start()
         else:
             self.call_soon(partial(self._loop.call_later, seconds, function))
-
-
-@asynccontextmanager
-async def holding(lock: asyncio.Lock | threading.Lock) -> AsyncIterator[None]:
-    acquired = lock.acquire()
-    if not isinstance(acquired, bool):
-        await acquired
-    try:
-        yield
-    finally:
-        lock.release()
 
 
 async def each(source: Any) -> AsyncGenerator[Any, None]:

@@ -12,7 +12,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Literal
 
 from .._calls import json_of
-from .._concurrency.per_loop import Signal
 from .._retries.attempts import backoff, is_transient
 from ..errors import ApiError, api_error
 from ._jobs import Flag, Job, Timers
@@ -22,15 +21,15 @@ from ._routes import ClaimedRun, Routes
 _LINGER_SECONDS = 0.045
 # Such a request fits into the server's allowance, whatever its limit is.
 _REQUEST_BYTES = 196_608
-# The least room that a report and a result take. The server also limits their numbers.
+# The least room that a report and its items take. The server also limits their numbers.
 _REPORT_BYTES = 256
-_RESULT_BYTES = 64
+_LEAST_BYTES = {"results": 64, "starts": 128}
 _REQUESTS_IN_FLIGHT = 4
 # Above this size of a run's unsent output, ``emit`` waits even with ``wait=False``.
 _BUFFER_BYTES = 1_048_576
 _MAX_BACKOFF_STEPS = 4
 
-Field = Literal["events", "results", "end"]
+Field = Literal["events", "results", "starts", "progress", "end"]
 
 
 def is_refused_content(error: BaseException | None) -> bool:
@@ -46,13 +45,13 @@ class Item:
     def __init__(self, field: Field, json: bytes, *, needs_output: bool, is_awaited: bool = True) -> None:
         self.field = field
         self.json = json
-        self.size = max(len(json) + 1, _RESULT_BYTES if field == "results" else 0)
+        self.size = max(len(json) + 1, _LEAST_BYTES.get(field, 0))
         self.needs_output = needs_output
         """It must not be stored behind a gap in the output."""
         self.is_awaited = is_awaited
         self.is_settled = False
         self.error: Exception | None = None
-        self.settled: Signal | threading.Event | None = None
+        self.settled: Flag | None = None
         """Created by the first wait, because most tokens have none."""
 
     def settle(self, error: Exception | None) -> None:
@@ -68,6 +67,8 @@ class Reports:
         self, outbox: Outbox, claimed: ClaimedRun, interrupt: Callable[[Literal["stopped", "lost"]], None]
     ) -> None:
         self.lease = claimed.lease
+        self.lock = outbox.lock
+        self.refusals: list[Exception] = []
         self.is_urgent = False
         self.suspects = 0
         """The number of the next items that are sent one by one, to find the one that the server has refused."""
@@ -90,6 +91,10 @@ class Reports:
         return not self._sent and bool(self._waiting)
 
     @property
+    def is_busy(self) -> bool:
+        return bool(self._sent or self._waiting)
+
+    @property
     def has_room(self) -> bool:
         return self._waiting_bytes <= _BUFFER_BYTES
 
@@ -107,36 +112,43 @@ class Reports:
     def result(self, json: bytes) -> Item:
         return self._add(Item("results", json, needs_output=False), True)
 
+    def start(self, json: bytes) -> Item:
+        return self._add(Item("starts", json, needs_output=False), True)
+
+    def progress(self) -> None:
+        self._add(Item("progress", b"true", needs_output=False), True)
+
     def end(self, end: Mapping[str, Any]) -> Item:
         return self._add(Item("end", json_of(end), needs_output=end["type"] in ("done", "wait")), True)
 
-    async def stored(self, item: Item) -> None:
+    async def stored(self, is_async: bool, item: Item) -> None:
         """Waits for the commit of an item, or raises its error."""
-        await self._settled(item)
+        await self._settled(is_async, item)
         if item.error:
             raise item.error
 
-    async def flush(self) -> None:
+    async def flush(self, is_async: bool) -> None:
         if self._last:
-            await self._settled(self._last)
+            await self._settled(is_async, self._last)
         self.raise_if_incomplete()
 
     def take(self, room: int, must_fit: bool) -> bytes | None:
         """Returns the next report; ``None`` if its first item needs more room."""
         waiting, sent = self._waiting, self._sent
-        fields: dict[Field, list[bytes]] = {"events": [], "results": [], "end": []}
+        fields: dict[Field, list[bytes]] = {}
         while waiting and not (sent and self.suspects) and (waiting[0].size <= room or not (sent or must_fit)):
             sent.append(item := waiting.popleft())
-            fields[item.field].append(item.json)
+            fields.setdefault(item.field, []).append(item.json)
             room -= item.size
             self._waiting_bytes -= item.size
         if not sent:
             return None
         self.is_urgent = self.is_urgent and bool(waiting)
-        report = b'{%b,"seq":%d,"events":[%b]' % (self._head, self._seq, b",".join(fields["events"]))
-        if fields["results"]:
-            report += b',"results":[%b]' % b",".join(fields["results"])
-        return report + (b',"end":%b}' % fields["end"][0] if fields["end"] else b"}")
+        report = b'{%b,"seq":%d' % (self._head, self._seq)
+        for field, items in fields.items():
+            form = b',"%b":%b' if field in ("progress", "end") else b',"%b":[%b]'
+            report += form % (field.encode(), b",".join(items))
+        return report + b"}"
 
     @property
     def sent_bytes(self) -> int:
@@ -171,6 +183,7 @@ class Reports:
         return sent
 
     def _reject(self, items: list[Item], error: Exception) -> None:
+        self.refusals.append(error)
         if not all(item.is_awaited for item in items):
             self._gap = error
             items += [item for item in self._waiting if item.needs_output]
@@ -188,17 +201,14 @@ class Reports:
             self._outbox.schedule(self, is_urgent)
         return item
 
-    async def _settled(self, item: Item) -> None:
+    async def _settled(self, is_async: bool, item: Item) -> None:
         with self._outbox.lock:
             if item.is_settled:
                 return
             if self._waiting:
                 self._outbox.schedule(self, True)
-            settled = item.settled = item.settled or (Signal() if self._outbox.routes.is_async else threading.Event())
-        if isinstance(settled, Signal):
-            await settled.wait()
-        else:
-            settled.wait()
+            settled = item.settled = item.settled or Flag()
+        await settled.wait(is_async)
 
 
 class Outbox:
@@ -207,7 +217,8 @@ class Outbox:
         self.routes = routes
         self.lock = threading.RLock()
         self._ending = ending
-        self._timers = Timers(asyncio.get_running_loop() if routes.is_async else None)
+        self.loop = asyncio.get_running_loop() if routes.is_async else None
+        self._timers = Timers(self.loop)
         self._pending: dict[Reports, None] = {}
         """The attempts with items that are not sent yet, in the order of their turns."""
         self._requests = 0
@@ -284,7 +295,7 @@ class Outbox:
                 if not is_transient(error) or not any(reports.lease.is_held for reports in taken):
                     raise
                 failures = min(failures + 1, _MAX_BACKOFF_STEPS)
-                if await self._ending.wait(backoff(failures, self.routes.reconnects)):
+                if await self._ending.wait(self.routes.is_async, backoff(failures, self.routes.reconnects)):
                     raise
 
     def _settle(self, senders: Sequence[Reports], outcome: Sequence[dict[str, Any]] | Exception) -> None:

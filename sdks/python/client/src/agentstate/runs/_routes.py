@@ -20,6 +20,7 @@ from ..models import LeaseRecord
 from ..options import Retry
 from ..watch._event_stream import EventStreamParser
 from ._run import STATUSES, Run, RunEvent, checked_name
+from ._trace import trace_headers
 
 # Shorter than the idle timeout of most proxies.
 _WAIT_SECONDS = 50
@@ -39,9 +40,8 @@ class ClaimedRun(NamedTuple):
     run: Run
     key: str
     once_key: str
-    needs_restart: bool
-    journal: Mapping[str, Any]
-    """The first page of the ``events`` and ``results`` of earlier attempts, with the cursor ``next``."""
+    fields: Mapping[str, Any]
+    """The item of the response. It has the first page of the ``events`` and ``results`` of earlier attempts."""
     lease: Lease | AsyncLease
     is_in_doubt: bool
     """An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it."""
@@ -60,16 +60,17 @@ class Routes:
         self._root = f"{'/v1/%73tream' if ns.name == 'stream' else ns_path(ns.name)}/runs"
 
     async def send(self, fields: Mapping[str, Any]) -> Run:
-        return _run_of(await self._post("", json_of(fields)))
+        request = self._write("", json_of(fields))
+        return _run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
 
     async def get(self, id: str, wait_seconds: int = 0) -> Run:
         query = f"?wait_seconds={wait_seconds}" if wait_seconds else ""
         return _run_of(await self._get(_path_of(id) + query, wait_seconds))
 
-    async def list(self, thread: str | None, status: str | None, limit: int | None) -> Sequence[Run]:
+    async def list(self, names: Mapping[str, str | None], status: str | None, limit: int | None) -> Sequence[Run]:
         if status is not None and status not in STATUSES:
             raise ConfigurationError(f"unknown status {status!r}; use one of {', '.join(STATUSES)}")
-        search: dict[str, object] = {} if thread is None else {"thread": checked_name("thread", thread)}
+        search: dict[str, object] = {kind: checked_name(kind, name) for kind, name in names.items() if name is not None}
         search |= {"status": status} if status else {}
         search |= {} if limit is None else {"order": "-commit_seq"}
         found: list[Any] = []
@@ -96,7 +97,8 @@ class Routes:
         run, failures, runtime = await self.get(id), 0, self.transport.runtime
         while run.status in ("queued", "running"):
             if (remaining := deadline - time.monotonic()) <= 0:
-                raise WaitTimeoutError(f"run {id!r} is not finished after {seconds} s; check its workers")
+                workers = "its workers" if run.agent is None else f"the workers of agent {run.agent!r}"
+                raise WaitTimeoutError(f"run {id!r} is not finished after {seconds} s; check {workers}")
             if remaining < 1:
                 await runtime.sleep(min(remaining, _POLL_SECONDS))
             try:
@@ -156,7 +158,7 @@ class Routes:
         for one in [] if response.status == 204 else _parsed(response.content, list):
             run, record = Run.model_validate(one["run"]), LeaseRecord.model_validate(one["lease"])
             lease = claimed_lease(self.transport, self.ns.name, record, fields["ttl"], requested)
-            claimed.append(ClaimedRun(run, one["key"], one["once_key"], one["restart"], one, lease, bool(timeouts)))
+            claimed.append(ClaimedRun(run, one["key"], one["once_key"], one, lease, bool(timeouts)))
         return claimed
 
     async def journal(self, id: str, cursor: str) -> Mapping[str, Any]:

@@ -7,8 +7,9 @@ from collections.abc import Iterable
 from typing import Any, Literal, NamedTuple, get_args
 
 from .._input.unicode import check_characters
-from ..errors import ConfigurationError
+from ..errors import MAX_SECONDS, ConfigurationError
 from ..models import WireModel
+from ..options import ChildOptions
 
 RunStatus = Literal["queued", "running", "waiting", "done", "stopped", "failed"]
 """The state of a run. The last three are final."""
@@ -37,6 +38,17 @@ class RunAnswer(RunQuestion):
     """The author of the answer: the subject of the token or, on a server without keys, the client's ``actor``."""
 
 
+class RunWait(WireModel):
+    """Something that an unfinished run waits for."""
+
+    type: str
+    """``delay``, ``worker``, ``retry``, ``question``, ``sleep`` or ``child``."""
+    name: str | None = None
+    """The name of the question, the sleep or the child; for a worker, the agent."""
+    until: str | None = None
+    """The time at which the wait ends."""
+
+
 class Run(WireModel):
     """One turn of an agent on a thread."""
 
@@ -62,6 +74,14 @@ class Run(WireModel):
     """The name of the current or last worker."""
     retry_of: str | None = None
     """The id of the run whose idempotency keys this one has."""
+    agent: str | None = None
+    """The agent whose workers serve it."""
+    parent: str | None = None
+    """The id of the run that has called it."""
+    metadata: Any = None
+    """The JSON value that was sent for the application."""
+    waits_for: list[RunWait] = []
+    """The things that it waits for. A run that waits only for a time or for children is ``queued``."""
     created_at: str | None = None
     """The time at which it was sent."""
     updated_at: str = ""
@@ -89,6 +109,25 @@ def checked_name(kind: str, name: object) -> str:
     raise ConfigurationError(
         f"{name!r} is not a valid {kind}; use a string of 1 to {_NAME_BYTES} bytes without control characters"
     )
+
+
+def checked_seconds(option: str, seconds: float | None, least: float = 0) -> float | None:
+    if seconds is None or (
+        type(seconds) is not bool and isinstance(seconds, (int, float)) and least <= seconds <= MAX_SECONDS
+    ):
+        return seconds
+    raise ConfigurationError(f"{option} is {seconds!r}; use {least} seconds to 100 years")
+
+
+def child_fields(options: ChildOptions) -> dict[str, Any]:
+    if unknown := options.keys() - ChildOptions.__annotations__.keys():
+        raise TypeError(f"unknown option {min(unknown)!r}")
+    agent = options.get("agent")
+    return {
+        "agent": None if agent is None else checked_name("agent", agent),
+        "metadata": options.get("metadata"),
+        "timeout_seconds": checked_seconds("timeout_seconds", options.get("timeout_seconds"), 0.001),
+    }
 
 
 def valid_output(events: Iterable[RunEvent]) -> list[RunEvent]:

@@ -4,53 +4,55 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import logging
-import traceback
+import math
+import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from .._calls import json_of
 from .._concurrency.runtimes import result_of
-from ..errors import ApiError, ConfigurationError, RunFailed
+from ..errors import ApiError, ConfigurationError
 from ..options import ServeOptions
-from ._attempt import Attempt
-from ._jobs import Job
+from ._activity import settle_seconds
+from ._attempt import LOG, Attempt
+from ._jobs import Job, pause
 from ._outbox import is_refused_content
+from ._trace import continue_trace
 from .context import CURRENT, AsyncRunContext, RunContext
 
+DRAIN_SECONDS = 20.0
 # Seconds that an interrupted handler has to save its work. After that, the fence refuses its writes.
 _STOP_GRACE = 3.0
 _HANDOVER_GRACE = 1.0
 _LEASE_CHECK_SECONDS = 0.25
-_ERROR_CHARACTERS = 16_384
-_LOG = logging.getLogger("agentstate")
 
 
 class Turn:
     def __init__(self, attempt: Attempt, handler: Callable[[Any], Any], options: ServeOptions) -> None:
         self.attempt = attempt
+        self.activity = attempt.activity
+        self._is_async = attempt.routes.is_async
         self._lease = attempt.claimed.lease
         self._handler = handler
         self._options = options
 
     async def take(self) -> None:
-        attempt, reports = self.attempt, self.attempt.reports
+        activity, reports = self.activity, self.attempt.reports
         try:
-            await attempt.load()
-            end = {"type": "decline"} if attempt.reason else await self._handle()
-            if attempt.reason == "lost":
+            await self.attempt.load()
+            end = {"type": "decline"} if activity.ending else await self._handle()
+            if activity.reason == "lost":
                 cause = reports.failure or self._lease._held.lost
                 raise cause or RuntimeError("the lease has expired, or the handler has released it")
             try:
-                await reports.stored(reports.end(end))
+                await reports.stored(self._is_async, reports.end(end))
             except ApiError as error:
                 if not is_refused_content(error):
                     raise
-                await reports.stored(reports.end(self._failure(error)))
+                await reports.stored(self._is_async, reports.end(self._failure(error)))
         except Exception as error:
-            # A run whose thread was terminated has already ended.
-            if attempt.reason != "stopped":
+            # A run that was terminated or has timed out has already ended.
+            if activity.reason != "stopped":
                 self._report("this worker could not continue it", error)
         finally:
             # The end has released the lease. After an error, a release would let the next claim repeat it at once.
@@ -60,57 +62,68 @@ class Turn:
 
     async def _handle(self) -> Mapping[str, Any]:
         """Runs the handler, and returns the end of the attempt."""
-        attempt, outcome = self.attempt, dict[str, Any]()
-        is_async = attempt.routes.is_async
-
-        async def call() -> None:
-            CURRENT.set(context := AsyncRunContext(attempt) if is_async else RunContext(attempt))
-            try:
-                attempt.raise_if_interrupted()
-                output = self._handler(context)
-                if inspect.iscoroutine(output) and not is_async:
-                    output.close()
-                    raise ConfigurationError("the handler is a coroutine; use an AsyncClient")
-                output = await result_of(output)
-                json_of(output)
-                # A handler that catches its cancellation may have stopped halfway.
-                if not attempt.reason:
-                    outcome["output"] = output
-            except BaseException as error:
-                outcome["error"] = error
-
-        job = Job(is_async, call(), attempt.over.set)
+        activity, is_async, outcome = self.activity, self._is_async, dict[str, Any]()
+        job = Job(is_async, self._call(outcome), activity.changed.set)
         try:
-            while not await attempt.over.wait(_LEASE_CHECK_SECONDS):
-                if not self._lease.is_held:
-                    attempt.interrupt("lost")
+            await self._until_settled(job)
         except asyncio.CancelledError:
             # At its end, ``asyncio.run`` cancels all tasks at once.
-            attempt.interrupt("shutdown")
+            activity.interrupt("shutdown")
+            if isinstance(outcome.get("error"), asyncio.CancelledError):
+                outcome.clear()
+        activity.interrupt("ended" if job.ended.is_set else "shutdown")
         job.cancel()
-        await job.ended.wait(_STOP_GRACE if attempt.reason == "stopped" else _HANDOVER_GRACE)
-        attempt.interrupt("ended")
-        if attempt.reason != "ended" and "output" not in outcome:
-            return {"type": "hand_over"}
-        if "error" in outcome and not attempt.questions:
-            return self._failure(outcome["error"])
-        attempt.restart()
-        if attempt.questions:
-            return {"type": "wait", "questions": [{"id": id, "data": data} for id, data in attempt.questions.items()]}
-        return {"type": "done", "output": outcome["output"]}
+        activity.cancel_effects()
+        deadline = time.monotonic() + {"stopped": _STOP_GRACE, "ended": 0}.get(activity.reason or "", _HANDOVER_GRACE)
+        while (seconds := deadline - time.monotonic()) > 0 and (activity.scopes or not job.ended.is_set):
+            await activity.changed.take(is_async, seconds)
+        end = self.attempt.end_of(outcome)
+        return self._failure(end) if isinstance(end, BaseException) else end
+
+    async def _call(self, outcome: dict[str, Any]) -> None:
+        attempt, activity = self.attempt, self.activity
+        CURRENT.set(context := AsyncRunContext(attempt) if self._is_async else RunContext(attempt))
+        continue_trace(attempt.claimed.fields["trace"])
+        try:
+            activity.raise_if_interrupted()
+            output = self._handler(context)
+            if inspect.iscoroutine(output) and not self._is_async:
+                output.close()
+                raise ConfigurationError("the handler is a coroutine; use an AsyncClient")
+            result = {"output": attempt.captured(await result_of(output))}
+            attempt.effects.cancel_abandoned()
+        except BaseException as error:
+            result = {"error": error}
+        if not activity.reason:
+            outcome.update(result)
+        activity.end("ended")
+
+    async def _until_settled(self, job: Job) -> None:
+        """Returns when the handler must be interrupted, or it has ended together with its effects."""
+        activity, is_async, deadline, was_busy = self.activity, self._is_async, math.inf, False
+        while not activity.reason:
+            if job.ended.is_set or activity.is_draining:
+                deadline = min(deadline, time.monotonic() + self._options.get("drain_seconds", DRAIN_SECONDS))
+                if time.monotonic() >= deadline:
+                    return
+                if not activity.scopes:
+                    if was_busy:
+                        # The callers of the last effects may be about to return, or to reach their waits.
+                        await pause(is_async, settle_seconds(is_async))
+                    return
+                was_busy = True
+            seconds = min(self.attempt.waits.end_if_idle(), deadline - time.monotonic(), _LEASE_CHECK_SECONDS)
+            await activity.changed.take(is_async, seconds)
+            if not self._lease.is_held:
+                activity.interrupt("lost")
 
     def _failure(self, error: BaseException) -> Mapping[str, Any]:
         self._report(f"attempt {self.attempt.claimed.run.attempts} failed", error)
-        # The server counts UTF-16 code units and keeps the beginning, but a traceback ends with its message.
-        text = "".join(traceback.format_exception(error)).encode("utf-16-le", "replace")[-2 * _ERROR_CHARACTERS :]
-        # A full namespace would refuse the same write again, after its work was repeated.
-        is_full = self.attempt.has_lost_result or (isinstance(error, ApiError) and error.code == "quota_exceeded")
-        is_final = is_full or isinstance(error, RunFailed)
-        return {"type": "fail" if is_final else "retry", "error": text.decode("utf-16-le", "ignore")}
+        return self.attempt.failure(error)
 
     def _report(self, problem: str, error: BaseException) -> None:
         id = self.attempt.claimed.run.id
         if on_error := self._options.get("on_error"):
             on_error(error, id)
         else:
-            _LOG.warning("run %r: %s", id, problem, exc_info=error)
+            LOG.warning("run %r: %s", id, problem, exc_info=error)

@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import asyncio
+from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, cast
+
+from typing_extensions import Unpack
 
 from .._concurrency.runtimes import complete
+from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
+from ..options import ChildOptions
 from ._attempt import Attempt
-from ._run import RunEvent, valid_output
+from ._run import RunAnswer, RunEvent, checked_name, checked_seconds, child_fields, valid_output
+
+_Result = Coroutine[Any, Any, Any]
+_Work = Callable[[bool], Coroutine[Any, Any, Any]]
+"""Takes ``is_async``."""
 
 
 class _Context:
@@ -24,6 +34,12 @@ class _Context:
         """Its thread."""
         self.input: Any = run.input
         """The JSON value that was sent."""
+        self.metadata: Any = run.metadata
+        """The JSON value that was sent for the application."""
+        self.agent: str | None = run.agent
+        """The agent of the run."""
+        self.parent: str | None = run.parent
+        """The id of the run that has called this one."""
         self.attempt: int = run.attempts
         """The number of this attempt, from 1."""
         self.answers: dict[str, Any] = {one.id: one.value for one in run.answers}
@@ -39,64 +55,202 @@ class _Context:
     @property
     def output(self) -> list[RunEvent]:
         """The ``output`` events so far that no ``restart`` has voided, including those of earlier attempts."""
-        return valid_output(self._attempt.events)
+        return valid_output(self._attempt.output.events)
 
     @property
     def is_stopped(self) -> bool:
         """Whether a client has stopped the run. The handler then has 3 seconds to save its work."""
-        return self._attempt.reason == "stopped"
+        return self._attempt.activity.reason == "stopped"
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether the attempt starts no new outermost ``once`` or ``hold``: its worker stops, it waits, or is over."""
+        return self._attempt.activity.ending is not None
 
     @property
     def is_replaying(self) -> bool:
         """Whether earlier attempts have left answers or results of ``once`` that this one has not reached yet."""
-        return bool(self._attempt.unreached)
+        return bool(self._attempt.past.unreached)
 
     def raise_if_interrupted(self) -> None:
-        """Raises ``RunInterrupted`` if the attempt must end. ``emit`` and ``once`` call it."""
-        self._attempt.raise_if_interrupted()
+        """Raises ``RunInterrupted`` if the caller must end. ``emit`` and ``once`` call it."""
+        self._attempt.raise_unless_may_start()
+
+    def answer_of(self, question_id: str) -> RunAnswer | None:
+        """Returns the answer that ``ask`` has last returned for this id, with its author; otherwise the stored one."""
+        return self._attempt.waits.answer_of(question_id)
+
+    def hold(self) -> AbstractContextManager[None]:
+        """Use it in ``with``: a shutdown or a wait lets the block finish, as it does a function of ``once``."""
+        return self._attempt.hold()
+
+    def progressed(self) -> None:
+        """For frameworks that have stored a step: earlier failures no longer count towards ``max_attempts``."""
+        self._attempt.past.progress()
+
+    def _emit(self, data: Any, step: str | None, wait: bool) -> _Work:
+        """Like the following methods, it captures its values at once."""
+        attempt = self._attempt
+        if attempt.activity.ending == "waits" and not attempt.activity.may_emit():
+            attempt.activity.raise_if_interrupted()
+            if not attempt.output.is_repeated(data, attempt.activity.scope):
+                return attempt.activity.refuse
+            return _nothing
+        item = attempt.buffer(data, step, is_awaited=wait)
+        if item and (wait or not attempt.reports.has_room):
+            return lambda is_async: attempt.reports.stored(is_async, item)
+        return _nothing
+
+    def _once(self, name: str, function: Callable[[str], Any], repeat: bool) -> _Work:
+        return lambda is_async: self._attempt.effects.once(is_async, name, function, repeat)
+
+    def _ask(self, name: str, data: Any, timeout_seconds: float | None) -> _Work:
+        checked = checked_name("id of a question", name), self._attempt.captured(data)
+        seconds = checked_seconds("timeout_seconds", timeout_seconds)
+        return lambda is_async: self._attempt.waits.ask(is_async, *checked, seconds)
+
+    def _sleep(self, name: str, seconds: float) -> _Work:
+        start = {"type": "sleep", "name": checked_name("name of a sleep", name)}
+        checked = checked_seconds("seconds", -1 if seconds is None else seconds)
+        return lambda is_async: self._attempt.waits.sleep(is_async, {**start, "seconds": checked})
+
+    def _call_many(self, inputs: Mapping[str, Any], options: ChildOptions) -> _Work:
+        fields = {"type": "child", **child_fields(options)}
+        starts = [{**fields, "name": checked_name("name of a child", name), "input": inputs[name]} for name in inputs]
+        captured = self._attempt.captured(starts)
+        return lambda is_async: self._attempt.waits.call(is_async, captured)
+
+    def _call(self, name: str, input: Any, options: ChildOptions) -> _Work:
+        work = self._call_many({name: input}, options)
+
+        async def output(is_async: bool) -> Any:
+            return (await work(is_async))[name]
+
+        return output
+
+
+async def _nothing(is_async: bool) -> None:
+    pass
+
+
+class _Call(Coroutine[Any, Any, Any]):
+    """A coroutine that is not true. Otherwise, ``if run.ask(…)`` would skip an approval."""
+
+    __slots__ = ("_attempt", "_coroutine", "_work")
+
+    def __init__(self, attempt: Attempt, work: _Work, description: str | None) -> None:
+        """With a description, the run fails if the call is never awaited."""
+        self._attempt, self._work = attempt, work
+        self._coroutine: Coroutine[Any, Any, Any] | None = None
+        if description:
+            attempt.unawaited[self] = description
+
+    def _started(self) -> _Result:
+        if self._coroutine is None:
+            self._attempt.unawaited.pop(self, None)
+            self._coroutine = self._work(True)
+        return self._coroutine
+
+    def send(self, value: Any) -> Any:
+        return self._started().send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._started().throw(*error)
+
+    def close(self) -> None:
+        self._started().close()
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        return self._started().__await__()
+
+    def __bool__(self) -> bool:
+        if self not in self._attempt.unawaited:
+            return True
+        raise ConfigurationError(f"{self._attempt.unawaited[self]} is a coroutine; await it, or call it from a thread")
 
 
 class AsyncRunContext(_Context):
-    """One attempt of a run. The handler is cancelled if the run is stopped, the worker stops, or the lease is lost."""
+    """One attempt of a run. The handler is cancelled if the run is stopped, the worker stops, or the lease is lost.
 
-    async def emit(self, data: Any, *, step: str | None = None, wait: bool = True) -> None:
+    In a thread without an event loop, such as that of a tool that is a plain function, the methods block instead.
+    """
+
+    def _start(self, work: _Work, description: str | None = None) -> Any:
+        try:
+            asyncio.get_running_loop()
+        except RuntimeError:
+            pass
+        else:
+            return _Call(self._attempt, work, description)
+        value = complete(work(False))
+        # A thread may pass the result to ``run_coroutine_threadsafe``.
+        return value if description else _Call(self._attempt, _nothing, None)
+
+    def emit(self, data: Any, *, step: str | None = None, wait: bool = True) -> Coroutine[Any, Any, None]:
         """Appends an ``output`` event, and returns once it is durable. Concurrent calls share a request, in order.
 
         Use ``wait=False`` for tokens: it returns once the event is in a bounded buffer. The event is committed in
         order, and before any later result, question or end of the run. If the server refuses it, a later ``emit`` or
-        ``flush`` raises the error, and the attempt fails.
+        ``flush`` raises the error, and the run fails.
         """
-        await self._attempt.emit(data, step, wait)
+        try:
+            call: Coroutine[Any, Any, None] = self._start(self._emit(data, step, wait))
+        except (Exception, RunInterrupted) as caught:
+            error = caught
+
+            async def fail(is_async: bool) -> None:
+                raise error
+
+            call = self._start(fail, None if isinstance(error, RunInterrupted) else f"an emit with {error!r}")
+        return call
 
     def emit_nowait(self, data: Any, *, step: str | None = None) -> None:
         """Like ``emit(wait=False)``, for callbacks that can't await, in any thread. It exceeds a full buffer."""
         self._attempt.buffer(data, step)
 
-    async def flush(self) -> None:
+    def flush(self) -> Coroutine[Any, Any, None]:
         """Returns once all output so far is durable. Call it before you store a step that emitted without waiting."""
-        await self._attempt.reports.flush()
+        return cast(_Result, self._start(self._attempt.reports.flush))
 
-    async def once(self, name: str, function: Callable[[str], Any], *, repeat: bool = True) -> Any:
+    def once(self, name: str, function: Callable[[str], Any], *, repeat: bool = True) -> _Result:
         """Calls a function or coroutine with an idempotency key, and stores its JSON result for calls with that name.
 
         If an attempt ends before the result is stored, the next one calls the function again with the same key. With
-        ``repeat=False``, it raises ``OnceInterruptedError`` instead.
+        ``repeat=False``, it raises ``OnceInterruptedError`` instead. A plain function is called in a thread.
         """
-        return await self._attempt.once(name, function, repeat)
+        return cast(_Result, self._start(self._once(name, function, repeat), f"once({name!r})"))
 
-    async def ask(self, question_id: str, data: Any = None) -> Any:
-        """Returns the answer to a question. Until there is one, it ends the attempt with ``RunInterrupted``.
+    def ask(self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None) -> _Result:
+        """Returns the answer to a question with this id and data, or raises ``QuestionTimeoutError``.
 
-        After the answer, the handler starts again, and its output before this call is dropped.
+        Until then, it ends the attempt with ``RunInterrupted``. After the answer, the handler starts again, and its
+        output before this call is not repeated.
         """
-        return await self._attempt.ask(question_id, data)
+        return cast(_Result, self._start(self._ask(question_id, data, timeout_seconds), f"ask({question_id!r})"))
 
-    async def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None = None) -> None:
+    def sleep(self, name: str, seconds: float) -> Coroutine[Any, Any, None]:
+        """Waits without a worker, like ``ask``. The time counts from the first call with this name."""
+        return cast(_Result, self._start(self._sleep(name, seconds), f"sleep({name!r})"))
+
+    def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> _Result:
+        """Sends a child run, once for each name, and waits without a worker, like ``ask``.
+
+        Returns its output, or raises ``ChildRunError``. Concurrent calls run in parallel.
+        """
+        return cast(_Result, self._start(self._call(name, input, options), f"call({name!r})"))
+
+    def call_many(self, inputs: Mapping[str, Any], **options: Unpack[ChildOptions]) -> _Result:
+        """Like ``call``, for parallel children. Takes their inputs by name, and returns their outputs by name."""
+        return cast(_Result, self._start(self._call_many(inputs, options), "call_many()"))
+
+    def resume(
+        self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None = None
+    ) -> Coroutine[Any, Any, None]:
         """For frameworks that continue from a stored step: keeps these events of ``output``, and voids the others.
 
         Call it before ``emit`` and ``once``. ``step_of`` returns the ``step`` of later events that have none.
         """
-        await self._attempt.resume(kept, step_of)
+        return cast(_Result, self._start(lambda is_async: self._attempt.resume(is_async, kept, step_of)))
 
 
 class RunContext(_Context):
@@ -104,23 +258,35 @@ class RunContext(_Context):
 
     def emit(self, data: Any, *, step: str | None = None, wait: bool = True) -> None:
         """Like ``AsyncRunContext.emit``."""
-        complete(self._attempt.emit(data, step, wait))
+        complete(self._emit(data, step, wait)(False))
 
     def flush(self) -> None:
         """Like ``AsyncRunContext.flush``."""
-        complete(self._attempt.reports.flush())
+        complete(self._attempt.reports.flush(False))
 
     def once(self, name: str, function: Callable[[str], Any], *, repeat: bool = True) -> Any:
         """Like ``AsyncRunContext.once``."""
-        return complete(self._attempt.once(name, function, repeat))
+        return complete(self._once(name, function, repeat)(False))
 
-    def ask(self, question_id: str, data: Any = None) -> Any:
+    def ask(self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None) -> Any:
         """Like ``AsyncRunContext.ask``."""
-        return complete(self._attempt.ask(question_id, data))
+        return complete(self._ask(question_id, data, timeout_seconds)(False))
+
+    def sleep(self, name: str, seconds: float) -> None:
+        """Like ``AsyncRunContext.sleep``."""
+        complete(self._sleep(name, seconds)(False))
+
+    def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> Any:
+        """Like ``AsyncRunContext.call``."""
+        return complete(self._call(name, input, options)(False))
+
+    def call_many(self, inputs: Mapping[str, Any], **options: Unpack[ChildOptions]) -> dict[str, Any]:
+        """Like ``AsyncRunContext.call_many``."""
+        return dict(complete(self._call_many(inputs, options)(False)))
 
     def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None = None) -> None:
         """Like ``AsyncRunContext.resume``."""
-        complete(self._attempt.resume(kept, step_of))
+        complete(self._attempt.resume(False, kept, step_of))
 
 
 CURRENT: ContextVar[RunContext | AsyncRunContext | None] = ContextVar("agentstate.run", default=None)
