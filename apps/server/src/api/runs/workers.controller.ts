@@ -42,6 +42,8 @@ const readyFor = (agent: string): ClaimFilter => ({
   type: RUN_TYPES.agentQueue,
   tags: { ...READY.tags, agent },
 });
+/** Starting a child takes as long as storing this many results. */
+const START_RESULTS = 16;
 const MAX_ATTEMPTS_DEFAULT = 5;
 const RETRY_DELAY_MS_DEFAULT = 1_000;
 
@@ -231,15 +233,14 @@ export class WorkersController {
         views[at] = refusalOf(error);
       }
     }
-    const items = [...pending.values()].flatMap(({ results, starts = [] }) => [
-      ...results,
-      ...starts,
-      ...starts,
-    ]);
-    if (items.length > LIMITS.runReportResults)
+    const sizes = Array.from(
+      pending.values(),
+      ({ results, starts = [] }) => results.length + starts.length * START_RESULTS,
+    );
+    if (sizes.reduce((sum, size) => sum + size, 0) > LIMITS.runReportResults)
       throw invalidField(
         'reports',
-        `must have at most ${LIMITS.runReportResults} results in total; a start counts twice`,
+        `must have at most ${LIMITS.runReportResults} results in total; a start counts as ${START_RESULTS}`,
       );
     let position = 0 as CommitSeq;
     while (pending.size > 0) {

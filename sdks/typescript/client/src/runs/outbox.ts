@@ -29,6 +29,8 @@ const LINGER_MS = 35;
 /** With three bytes for each character, a request still fits into the server's allowance, whatever its limit is. */
 const REQUEST_CHARACTERS = 65_536;
 const REPORT_CHARACTERS = 400;
+/** The server also limits the number of starts in a request. */
+const START_CHARACTERS = 256;
 const REQUESTS_IN_FLIGHT = 4;
 /** Above this size of a run's unsent output, `emit` waits even with `wait: false`. */
 const BUFFER_CHARACTERS = 1_048_576;
@@ -103,7 +105,8 @@ export class Reports {
   }
 
   start(start: WaitStart): Promise<void> {
-    return this.add({ field: 'starts', json: wellFormedJson(start), needsOutput: false, isAwaited: true });
+    const json = wellFormedJson(start).padEnd(START_CHARACTERS);
+    return this.add({ field: 'starts', json, needsOutput: false, isAwaited: true });
   }
 
   progress(): void {

@@ -23,7 +23,7 @@ _LINGER_SECONDS = 0.045
 _REQUEST_BYTES = 196_608
 # The least room that a report and its items take. The server also limits their numbers.
 _REPORT_BYTES = 256
-_LEAST_BYTES = {"results": 64, "starts": 128}
+_LEAST_BYTES = {"results": 64, "starts": 1_024}
 _REQUESTS_IN_FLIGHT = 4
 # Above this size of a run's unsent output, ``emit`` waits even with ``wait=False``.
 _BUFFER_BYTES = 1_048_576
