@@ -14,8 +14,8 @@ import { checkedName } from './run.js';
 import { type ErrorClass, rebuiltError, type StoredError, storedError } from './stored-errors.js';
 
 export const STORE_A_FILE =
-  'Use a smaller JSON value. Store a file separately, and pass its reference, for example: ' +
-  'await ns.stream(id).create({ contentType }); await ns.stream(id).append(bytes); return { file: id };';
+  'Use a smaller JSON value. Store a file as a stream, in parts of up to 1 MiB, and return its reference: ' +
+  'await ns.stream(id).create({ contentType }); for (const part of parts) await ns.stream(id).append(part); return { file: id };';
 
 /** The objects that the parts of an attempt share. */
 export interface AttemptParts {

@@ -130,11 +130,9 @@ export class Output {
   /** The handler has reached a wait. If that was its last one, this resolves when the replay is over. */
   reach(place: string): Promise<void> | undefined {
     const { replay } = this;
-    if (replay?.places.has(place) && !replay.caughtUp) {
-      replay.variants = replay.held.length;
-      replay.caughtUp = this.catchUp(replay);
-    }
-    return replay?.caughtUp;
+    if (!replay?.places.has(place)) return undefined;
+    replay.variants ??= replay.held.length;
+    return (replay.caughtUp ??= this.catchUp(replay));
   }
 
   /** A new effect has ended, so the handler is on a new path, and the held output is new. */

@@ -27,8 +27,8 @@ from ._run import checked_name
 from ._stored_errors import rebuilt_error, stored_error
 
 STORE_A_FILE = (
-    "Use a smaller JSON value. Store a file separately, and return its reference, for example: "
-    'stream = ns.stream(id); stream.create(content_type=…); stream.append(content); return {"file": id}'
+    "Use a smaller JSON value. Store a file as a stream, in parts of up to 1 MiB, and return its reference: "
+    'ns.stream(id).create(content_type=…), then ns.stream(id).append(part) for each part, and return {"file": id}'
 )
 # A function whose caller was cancelled runs on for this time, because a parallel branch may be ending the attempt.
 _ABANDONED_SECONDS = 1.0
@@ -172,9 +172,7 @@ class Effects:
         output.repeat(notes.get("output", ()), self._parts.activity.scope)
         for place in notes.get("nested", ()):
             self._parts.past.reach(place)
-            output.reach(place)
-        if notes.get("nested"):
-            await output.caught_up(is_async)
+        await output.reach(is_async, notes.get("nested", ()))
 
     async def _raise_again(self, is_async: bool, stored: Mapping[str, Any]) -> None:
         name, value = stored["name"], stored["value"]

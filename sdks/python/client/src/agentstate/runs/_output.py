@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -149,19 +149,16 @@ class Output:
                 ranges.append([offset, offset])
         return ranges
 
-    def reach(self, place: str) -> None:
-        """The handler has reached a wait. If that was its last one, the replay is about to end."""
+    async def reach(self, is_async: bool, places: Iterable[str]) -> None:
+        """The handler has reached some waits. If one was its last, this returns when the replay is over."""
         with self._lock:
-            if (replay := self._replay) and place in replay.places and replay.variants is None:
+            if not (replay := self._replay) or replay.places.isdisjoint(places):
+                return
+            if replay.variants is None:
                 replay.variants, replay.until = len(replay.held), time.monotonic() + _CATCH_UP_SECONDS
-
-    async def caught_up(self, is_async: bool) -> None:
-        """After the last wait was reached, returns when the replay is over."""
-        while (replay := self._replay) and replay.variants is not None:
-            if (seconds := replay.until - time.monotonic()) > 0:
-                await replay.ended.wait(is_async, seconds)
-            else:
-                self.end_replay()
+        while self._replay is replay and (seconds := replay.until - time.monotonic()) > 0:
+            await replay.ended.wait(is_async, seconds)
+        self.end_replay()
 
     def release_held(self) -> None:
         """A new effect has ended, so the handler is on a new path, and the held output is new."""

@@ -161,18 +161,14 @@ class Waits:
         self._parts.past.note_news()
 
     async def _pass(self, is_async: bool, places: Sequence[str]) -> None:
-        for place in places:
-            self._parts.output.reach(place)
-        await self._parts.output.caught_up(is_async)
+        await self._parts.output.reach(is_async, places)
         await self._effects.confirm_errors(is_async)
 
     async def _wait_for(self, is_async: bool, places: Sequence[str]) -> NoReturn:
         activity = self._parts.activity
-        for place in places:
-            self._parts.output.reach(place)
         self._count_postponed(1)
         try:
-            await self._parts.output.caught_up(is_async)
+            await self._parts.output.reach(is_async, places)
             await activity.ended.wait(is_async)
         finally:
             self._count_postponed(-1)
