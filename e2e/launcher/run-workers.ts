@@ -18,6 +18,7 @@ interface Options {
   readonly ns: string;
   readonly ttlSeconds: number;
   readonly maxAttempts: number;
+  readonly agent?: string;
 }
 
 /** A process with the scripted worker of sdks/runs. `async` and `sync` are the two clients of Python. */
@@ -36,13 +37,13 @@ export class RunWorker {
   /** Ends the process, and starts a new one. Returns the exit code. */
   async replace(signal: 'SIGTERM' | 'SIGKILL'): Promise<unknown> {
     this.process.kill(signal);
-    const [code] = (await once(this.process, 'exit')) as unknown[];
+    const [code] = (await once(this.process, 'close')) as unknown[];
     this.process = this.spawn();
     return code;
   }
 
   private spawn(): ChildProcess {
-    const { endpoints, ns, ttlSeconds, maxAttempts } = this.options;
+    const { endpoints, ns, ttlSeconds, maxAttempts, agent } = this.options;
     const [program, file] =
       this.name === 'typescript' ? [process.execPath, 'worker.mjs'] : [PYTHON, 'worker.py'];
     const args = [
@@ -52,6 +53,7 @@ export class RunWorker {
       this.name,
       `${ttlSeconds}`,
       `${maxAttempts}`,
+      ...(agent === undefined ? [] : [agent]),
     ];
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     createInterface(child.stdout).on('line', (line) => this.effects.push(JSON.parse(line) as Effect));

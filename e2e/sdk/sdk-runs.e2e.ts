@@ -10,6 +10,7 @@ import {
   type Runs,
   type RunStatus,
   type SendOptions,
+  validOutput,
 } from '../../sdks/typescript/client/src';
 import { SessionLogs } from '../../sdks/typescript/client/src/session-log';
 import { Scratch } from '../../tools/launcher/scratch';
@@ -22,6 +23,9 @@ interface Call {
   readonly input?: unknown;
   readonly if_busy?: SendOptions['ifBusy'];
   readonly retry_of?: string;
+  readonly agent?: string;
+  readonly metadata?: unknown;
+  readonly delay_seconds?: number;
   readonly after?: number;
   readonly take?: number;
   readonly timeout_seconds?: number;
@@ -52,6 +56,18 @@ async function eventsOf(runs: Runs, id: string, { after, take }: Call = {}): Pro
   return events;
 }
 
+const snakeCase = (value: unknown): unknown =>
+  value && JSON.parse(JSON.stringify(value).replaceAll('"waitsFor"', '"waits_for"'));
+
+/** Answers the questions of a run until it is finished. */
+async function approved(runs: Runs, id: string): Promise<Run> {
+  for (;;) {
+    const run = await runs.wait(id);
+    if (run.status !== 'waiting') return run;
+    for (const question of run.questions) await runs.answer(id, question.id, true);
+  }
+}
+
 /** Goal: runs behave as in every other SDK. Method: the shared cases on a real node, with workers of both languages. */
 describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
   let worker: RunWorker;
@@ -63,14 +79,19 @@ describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
   async function perform(thread: string, call: Call): Promise<unknown> {
     const runs = new Client(url, { token: null, ...(call.actor && { actor: call.actor }) }).runs(ns);
     const [name, first] = Object.entries(call)[0] as [string, string];
-    const hasObjects = async (): Promise<boolean> => {
-      const objects = await client.query(ns, { tags: { thread } }).all();
-      return Promise.resolve()
-        .then(() => expect(objects).toMatchObject(first as never))
-        .then(
-          () => true,
-          () => false,
-        );
+    const { agent } = call;
+    const when = async (read: () => Promise<unknown>, expected: unknown): Promise<unknown> => {
+      let actual: unknown;
+      const matches = async (): Promise<boolean> => {
+        actual = snakeCase(await read());
+        return Promise.resolve()
+          .then(() => expect(actual).toMatchObject(expected as never))
+          .then(
+            () => true,
+            () => false,
+          );
+      };
+      return until(JSON.stringify(expected), matches).then(() => actual);
     };
     const calls: Record<string, () => Promise<unknown>> = {
       send: () =>
@@ -78,14 +99,23 @@ describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
           id: first,
           ifBusy: call.if_busy,
           retryOf: call.retry_of,
+          ...{
+            agent,
+            metadata: call.metadata,
+            delaySeconds: call.delay_seconds,
+            timeoutSeconds: call.timeout_seconds,
+          },
         }),
       wait: () => runs.wait(first, { timeoutSeconds: call.timeout_seconds ?? 120 }),
       events: () => eventsOf(runs, first, call),
       answer: () => runs.answer(first, call.question ?? '', call.value),
       stop: () => runs.stop(first),
       terminate: () => runs.terminate(thread),
-      list: () => runs.list({ thread, status: (first as RunStatus | null) ?? undefined }),
-      objects: () => until(`the objects ${JSON.stringify(first)}`, hasObjects),
+      list: () => runs.list({ thread, agent, status: (first as RunStatus | null) ?? undefined }),
+      children: () => runs.list({ parent: first }),
+      approve: () => approved(runs, first),
+      until: () => when(async () => (agent ? (await runs.list({ agent }))[0] : runs.get(first)), call.result),
+      objects: () => when(() => client.query(ns, { tags: { thread } }).all(), first),
       replace_worker: async () => expect(await worker.replace('SIGTERM')).toBe(0),
     };
     return calls[name]?.();
@@ -99,7 +129,7 @@ describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
         await expect(perform(name, call)).rejects.toMatchObject({ name: error, message: mentions });
         continue;
       }
-      const actual = await perform(name, call);
+      const actual = snakeCase(await perform(name, call));
       if (result) expect({ call, actual }).toMatchObject({ call, actual: result });
       if (message) expect((actual as Run).error).toEqual(mentions);
     }
@@ -289,8 +319,7 @@ describe('a worker', () => {
   it('refuses only the event that is too large, and never ends as done behind a gap', async () => {
     const runs = client.runs('refused');
     const deep = JSON.parse('['.repeat(300) + ']'.repeat(300)) as unknown;
-    const handler: RunHandler = async ({ emit, input, attempt }) => {
-      if (attempt > 1) throw new RunFailed('enough');
+    const handler: RunHandler = async ({ emit, input }) => {
       const values = ['a', 'x'.repeat(2 ** 20), 'b', deep, 'c'];
       const results = await Promise.allSettled(
         values.map((value) => emit(value, { wait: input === 'awaited' })),
@@ -306,7 +335,71 @@ describe('a worker', () => {
       { output: [true, false, true, false, true] },
     ]);
     expect(await eventsOf(runs, 'buffered')).toMatchObject([{ data: 'a' }, { type: 'end' }]);
-    expect(await runs.get('buffered')).toMatchObject({ status: 'failed', attempts: 2 });
+    expect(await runs.get('buffered')).toMatchObject({ status: 'failed', attempts: 1 });
+  });
+
+  it('calls a child that a Python worker serves', async () => {
+    const options = { endpoints: [url], ns: 'mixed', ttlSeconds: 600, maxAttempts: 5, agent: 'python' };
+    const [runs, worker] = [client.runs('mixed'), new RunWorker('async', options)];
+    const { id } = await runs.send('t', null);
+    const handler: RunHandler = ({ call }) => call('expert', [{ context: 1 }], { agent: 'python' });
+    await serving(runs, handler, () => runs.wait(id)).finally(() => worker.process.kill('SIGKILL'));
+    expect(await runs.get(id)).toMatchObject({ output: [['python', null, true]] });
+  });
+
+  it('drops the varying output of a replay, but nothing on another path', async () => {
+    const runs = client.runs('paths');
+    const handler: RunHandler = async ({ emit, ask, answers, input }) => {
+      await emit(`token ${answers.size}`);
+      if (input === 'same' || answers.size === 0) await ask('ok');
+      await emit('token 0');
+    };
+    const shown = async (path: string): Promise<unknown> => {
+      const { id } = await approved(runs, (await runs.send(path, path)).id);
+      return validOutput(await eventsOf(runs, id)).map(({ data }) => data);
+    };
+    await serving(runs, handler, async () => {
+      expect(await shown('same')).toEqual(['token 0', 'token 0']);
+      expect(await shown('other')).toEqual(['token 0', 'token 1']);
+    });
+  });
+
+  it('replays a handled error, and fails rather than misjudge its class', async () => {
+    class Unlisted extends Error {}
+    const runs = client.runs('errors');
+    const thrown = {
+      known: new TypeError('no', { cause: 7 }),
+      ignored: new Unlisted('no'),
+      tested: new Unlisted(),
+    };
+    const handler: RunHandler = async ({ once, ask, thread }) => {
+      const error = await once('card', () => Promise.reject(thrown[thread as 'known'])).catch(
+        (one: Error) => one,
+      );
+      const seen = [error.message, error.cause, thread === 'ignored' || error instanceof TypeError];
+      await ask('ok');
+      return seen;
+    };
+    const end = async (thread: string) => approved(runs, (await runs.send(thread, null)).id);
+    await serving(runs, handler, async () => {
+      expect(await end('known')).toMatchObject({ output: ['no', 7, true] });
+      expect(await end('ignored')).toMatchObject({ output: ['no', null, true] });
+      expect((await end('tested')).error).toContain('errorClasses');
+    });
+  });
+
+  it('retries an error that a question in another branch has only delayed', async () => {
+    const runs = client.runs('delayed-error');
+    let calls = 0;
+    const pay = (): Promise<number> =>
+      ++calls === 1 ? Promise.reject(new Error('down')) : Promise.resolve(calls);
+    const { id } = await runs.send('t', null);
+    await serving(
+      runs,
+      ({ once, ask }) => Promise.all([once('pay', pay), ask('ok')]),
+      () => approved(runs, id),
+    );
+    expect(await runs.get(id)).toMatchObject({ output: [2, true], attempts: 2 });
   });
 
   it('gives the retry of a run the same idempotency keys', async () => {

@@ -93,6 +93,11 @@
         result: [{ type: restart, data: { offset: 1 } }, { type: output, data: c }],
       }
 
+- name: the output of a function of once stays, although the function is not called again
+  calls:
+    - { send: e2, input: [effect: { name: model, steps: [emit: a] }, emit: b, fail: 1] }
+    - { events: e2, result: [data: a, data: b, type: restart, data: a, data: b, type: end] }
+
 - name: once can refuse to repeat a function
   calls:
     - { send: f, input: [strict: mail] }
@@ -106,7 +111,7 @@
     - { send: g4, input: [] }
     - { wait: g, result: { status: failed, attempts: 5 }, message: 'scripted failure 5' }
     - { wait: g2, result: { status: failed, attempts: 5 }, message: lost its lease }
-    - { wait: g3, result: { status: failed, attempts: 5 }, message: payload_too_large }
+    - { wait: g3, result: { status: failed, attempts: 1 }, message: Store a file }
     - { wait: g4, result: { status: done } }
     - { objects: [type: runs.run, type: runs.run, type: runs.run, type: runs.run] }
 
@@ -180,3 +185,130 @@
     - { events: o, result: [data: so far, { type: end, data: { status: stopped } }] }
     - { send: o3, input: [], if_busy: reject }
     - { wait: o3, result: { status: done } }
+
+- name: an answer belongs to the data that was shown
+  calls:
+    - {
+        send: p,
+        input:
+          [
+            question: { id: pay, data: { a: 40, b: 1 } },
+            question: { id: pay, data: { b: 1, a: 40 } },
+            question: { id: pay, data: 900 },
+          ],
+      }
+    - { wait: p }
+    - { answer: p, question: pay, value: true, actor: ann }
+    - { wait: p, result: { questions: [{ id: pay.2, data: 900 }] } }
+    - { objects: [type: runs.queue.2, type: runs.run] }
+    - { answer: p, question: pay.2, value: false, actor: bob }
+    - { wait: p, result: { output: [[true, ann], [true, ann], [false, bob]] } }
+
+- name: a question whose data keeps changing fails its run
+  calls:
+    - { send: q, input: [varying: ok] }
+    - {
+        approve: q,
+        result: { status: failed, attempts: 1, answers: [id: ok, {}, {}, {}, {}, id: ok.6] },
+        message: within once,
+      }
+
+- name: a result that can't be stored fails the run at once, even if the handler catches the error
+  calls:
+    - { send: r, input: [unstorable: pay] }
+    - { wait: r, result: { status: failed, attempts: 1 }, message: Store a file }
+
+- name: only the failures since the last progress count
+  calls:
+    - { send: s, input: [loop: [7, [stumble: step $]]] }
+    - { send: s2, input: [stumble: 'another name in attempt #'] }
+    - { send: s3, input: [later: 86400] }
+    - { wait: s, result: { status: done, attempts: 8 } }
+    - { wait: s2, result: { status: failed, attempts: 5 } }
+    - { until: s3, result: { attempts: 1, waits_for: [type: retry, type: worker] } }
+
+- name: a later message passes a delayed one
+  calls:
+    - { send: t, input: [], delay_seconds: 86400, result: { status: queued, waits_for: [type: delay] } }
+    - { send: t2, input: [context: all], delay_seconds: 0.05, metadata: { user: 7 }, if_busy: reject }
+    - { wait: t2, result: { output: [[null, { user: 7 }, false]], metadata: { user: 7 } } }
+    - { terminate: true }
+    - { wait: t, result: { status: stopped } }
+
+- name: a sleep keeps the output before it, and holds no worker
+  calls:
+    - { send: u, input: [emit: a, nap: [short, 0.05], emit: b, nap: [long, 86400]] }
+    - { until: u, result: { status: queued, attempts: 1, waits_for: [{ type: sleep, name: long }] } }
+    - { stop: u }
+    - { events: u, result: [data: a, data: b, type: end] }
+
+- name: a reminder is sent while a question stays open, and a late answer is refused
+  calls:
+    - {
+        send: v,
+        input:
+          [
+            all: [[question: { id: ok }], [nap: [reminder, 0.3], once: mail, emit: reminded]],
+            attempt: [[question: { id: quick, timeout: 0.05 }], []],
+            ask: last,
+          ],
+      }
+    - { events: v, take: 2, result: [type: waiting, data: reminded] }
+    - { answer: v, question: ok, value: true }
+    - { until: v, result: { questions: [id: last] } }
+    - { answer: v, question: quick, value: true, error: ConflictError, message: timed out }
+    - { approve: v, result: { output: [[[[true, null]], [1]], [QuestionTimeoutError], true] } }
+    - { events: v, result: [type: waiting, data: reminded, type: waiting, type: waiting, type: end] }
+
+- name: a run that works for too long fails, and frees its thread
+  calls:
+    - { send: w, input: [sleep: 600000], timeout_seconds: 0.2 }
+    - { send: w2, input: [] }
+    - { wait: w, result: { status: failed }, message: timed out }
+    - { wait: w2, result: { status: done } }
+
+- name: a run of an agent without a worker stays queued, and says so
+  calls:
+    - { send: x, input: [], agent: nobody }
+    - { send: x2, input: [], thread: beside x }
+    - { wait: x2, result: { status: done } }
+    - { wait: x, timeout_seconds: 0.05, error: WaitTimeoutError, message: nobody }
+    - {
+        list: null,
+        agent: nobody,
+        result: [{ id: x, attempts: 0, waits_for: [{ type: worker, name: nobody }] }],
+      }
+
+- name: a child starts once, and returns its output or its error
+  calls:
+    - {
+        send: y,
+        input:
+          [
+            all:
+              [
+                [call: { name: a, input: [context: all], metadata: 1 }],
+                [call: { name: b, input: [nap: [short, 0]] }],
+              ],
+            fail: 1,
+            attempt: [[call: { name: c, input: [abandon: no] }], []],
+          ],
+      }
+    - { wait: y, result: { output: [[[[[null, 1, true]]], [[]]], [ChildRunError]] } }
+    - { children: y, result: [{ parent: y }, { status: done }, { status: failed }] }
+
+- name: a stop reaches the descendants
+  calls:
+    - {
+        send: z,
+        input: [call: { name: child, input: [call: { name: grandchild, input: [], agent: below z }] }],
+      }
+    - { objects: [tags: { state: waiting }, tags: { paused: wait }] }
+    - { until: z, agent: below z, result: { status: queued } }
+    - { stop: z }
+    - { until: z, agent: below z, result: { status: stopped } }
+
+- name: an agent that calls itself fails
+  calls:
+    - { send: deep, input: [recurse: 1] }
+    - { wait: deep, result: { status: failed, attempts: 1 }, message: calls itself }

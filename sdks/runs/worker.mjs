@@ -1,12 +1,23 @@
-// Serves runs whose input is a script of cases.yaml, until SIGTERM: node worker.mjs ENDPOINTS NAMESPACE NAME TTL ATTEMPTS
+// Serves runs whose input is a script of cases.yaml, until SIGTERM: node worker.mjs ENDPOINTS NAMESPACE NAME TTL ATTEMPTS [AGENT]
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client, currentRun, OnceInterruptedError, RunFailed } from '#client';
+import {
+  ChildRunError,
+  Client,
+  currentRun,
+  OnceInterruptedError,
+  QuestionTimeoutError,
+  RetryLater,
+  RunFailed,
+} from '#client';
 
-const [endpoints, namespace, owner, ttl, attempts] = process.argv.slice(2);
+const [endpoints, namespace, owner, ttl, attempts, agent] = process.argv.slice(2);
 const client = new Client({ endpoints, token: null, followLeader: false });
 
+class Declined extends Error {}
+
+const log = (run, name, key) => process.stdout.write(`${JSON.stringify({ run: run.id, name, key })}\n`);
 const effect = (run, name) => (key) => {
-  process.stdout.write(`${JSON.stringify({ run: run.id, name, key })}\n`);
+  log(run, name, key);
   return run.attempt;
 };
 
@@ -42,11 +53,58 @@ const STEPS = {
       throw error;
     }
   },
+  context: ({ agent: name, metadata, parent }) => [name, metadata, parent !== null],
+  nap: (run, [name, seconds]) => (isOnePass(run) ? undefined : run.sleep(name, seconds)),
+  call: (run, { name, input, ...options }) =>
+    isOnePass(run) ? perform(run, input) : run.call(name, input, options),
+  recurse: (run, count) =>
+    Promise.all(Array.from({ length: count }, (_, at) => run.call(`${at}`, [{ recurse: count }]))),
+  async question(run, { id, data, timeout }) {
+    if (isOnePass(run)) return [data, null];
+    return [await run.ask(id, data, { timeoutSeconds: timeout }), run.answerOf(id).by];
+  },
+  varying: (run, id) => run.ask(id, run.answers.size),
+  unstorable: (run, name) => run.once(name, () => NaN).catch(() => 'caught'),
+  later(run, seconds) {
+    if (run.attempt === 1) throw new RetryLater(seconds);
+  },
+  async stumble(run, name) {
+    STEPS.fail(run, await STEPS.once(run, name.replace('#', run.attempt)));
+  },
+  async effect(run, { name, ms = 0, steps = [], fails }) {
+    const result = await run.once(name, async (key) => {
+      log(run, name, key);
+      const results = await perform(run, steps);
+      await sleep(ms);
+      if (fails) throw new Declined(name);
+      return [name, ...results];
+    });
+    log(run, name, 'stored');
+    return result;
+  },
+  all: (run, branches) => Promise.all(branches.map((steps) => perform(run, steps))),
+  async loop(run, [count, steps]) {
+    const results = [];
+    for (let at = 0; at < count; at++)
+      results.push(await perform(run, JSON.parse(JSON.stringify(steps).replaceAll('$', at))));
+    return results;
+  },
+  async attempt(run, [steps, fallback]) {
+    try {
+      return await perform(run, steps);
+    } catch (error) {
+      if (![Declined, QuestionTimeoutError, ChildRunError].some((kind) => error instanceof kind)) throw error;
+      return [error.constructor.name, ...(await perform(run, fallback))];
+    }
+  },
 };
 
-async function handle(run) {
+/** Such a run never waits: it answers a question with its data, and is its own children. */
+const isOnePass = (run) => run.metadata === 'one pass';
+
+async function perform(run, steps) {
   const results = [];
-  for (const step of run.input) {
+  for (const step of steps) {
     const [[name, argument]] = Object.entries(step);
     results.push(await STEPS[name](run, argument));
   }
@@ -55,8 +113,16 @@ async function handle(run) {
 
 const stop = new AbortController();
 process.on('SIGTERM', () => stop.abort());
-await client.runs(namespace).serve(handle, {
-  ...{ owner, concurrency: 3, ttlSeconds: Number(ttl), maxAttempts: Number(attempts), retryDelayMs: 1 },
+await client.runs(namespace).serve((run) => perform(run, run.input), {
+  errorClasses: [Declined],
+  ...{
+    owner,
+    agent,
+    concurrency: 3,
+    ttlSeconds: Number(ttl),
+    maxAttempts: Number(attempts),
+    retryDelayMs: 1,
+  },
   signal: stop.signal,
   onError: () => undefined,
 });

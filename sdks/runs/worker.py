@@ -1,6 +1,7 @@
 """Like worker.mjs. A name that starts with "sync" selects ``Client``, and any other ``AsyncClient``."""
 
 import asyncio
+import contextvars
 import inspect
 import json
 import os
@@ -8,12 +9,13 @@ import signal
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
 
 import agentstate
 
-endpoints, namespace, owner, ttl, attempts = sys.argv[1:]
+endpoints, namespace, owner, ttl, attempts, *agent = sys.argv[1:]
 IS_SYNC = owner.startswith("sync")
 client: Any = (agentstate.Client if IS_SYNC else agentstate.AsyncClient)(endpoints, token=False, follow_leader=False)
 
@@ -22,9 +24,28 @@ async def result(value: Any) -> Any:
     return await value if inspect.isawaitable(value) else value
 
 
+def blocking(coroutine: Any) -> Any:
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value
+
+
+class Declined(Exception):
+    pass
+
+
 class Steps:
     def __init__(self, run: Any) -> None:
         self.run = run
+        self.is_one_pass = run.metadata == "one pass"
+
+    async def perform(self, steps: Any) -> list[Any]:
+        results = [await result(getattr(self, name)(value)) for step in steps for name, value in step.items()]
+        return [one for one in results if one is not None]
+
+    def log(self, name: str, key: str) -> None:
+        os.write(1, json.dumps({"run": self.run.id, "name": name, "key": key}).encode() + b"\n")
 
     def emit(self, data: Any) -> Any:
         return agentstate.current_run().emit(data)
@@ -37,7 +58,7 @@ class Steps:
 
     def once(self, name: str) -> Any:
         def effect(key: str) -> Any:
-            os.write(1, json.dumps({"run": self.run.id, "name": name, "key": key}).encode() + b"\n")
+            self.log(name, key)
             return self.run.attempt
 
         return self.run.once(name, effect)
@@ -87,15 +108,80 @@ class Steps:
         except agentstate.OnceInterruptedError:
             return "not repeated"
 
+    def context(self, _: Any) -> Any:
+        return [self.run.agent, self.run.metadata, self.run.parent is not None]
+
+    def nap(self, named: Any) -> Any:
+        return None if self.is_one_pass else self.run.sleep(*named)
+
+    def call(self, child: Any) -> Any:
+        return self.perform(child["input"]) if self.is_one_pass else self.run.call(**child)
+
+    def recurse(self, count: int) -> Any:
+        return self.run.call_many({str(at): [{"recurse": count}] for at in range(count)})
+
+    async def question(self, asked: Any) -> Any:
+        if self.is_one_pass:
+            return [asked["data"], None]
+        value = await result(self.run.ask(asked["id"], asked.get("data"), timeout_seconds=asked.get("timeout")))
+        return [value, self.run.answer_of(asked["id"]).by]
+
+    def varying(self, id: str) -> Any:
+        return self.run.ask(id, len(self.run.answers))
+
+    async def unstorable(self, name: str) -> str:
+        with suppress(Exception):
+            await result(self.run.once(name, lambda key: object()))
+        return "caught"
+
+    def later(self, seconds: float) -> None:
+        if self.run.attempt == 1:
+            raise agentstate.RetryLater(seconds)
+
+    async def stumble(self, name: str) -> None:
+        self.fail(await result(self.once(name.replace("#", str(self.run.attempt)))))
+
+    async def effect(self, given: Any) -> Any:
+        async def function(key: str) -> Any:
+            self.log(given["name"], key)
+            results = await self.perform(given.get("steps", []))
+            await result((time.sleep if IS_SYNC else asyncio.sleep)(given.get("ms", 0) / 1000))
+            if given.get("fails"):
+                raise Declined(given["name"])
+            return [given["name"], *results]
+
+        value = await result(
+            self.run.once(given["name"], (lambda key: blocking(function(key))) if IS_SYNC else function)
+        )
+        self.log(given["name"], "stored")
+        return value
+
+    def all(self, branches: Any) -> Any:
+        if not IS_SYNC:
+            return asyncio.gather(*map(self.perform, branches))
+        with ThreadPoolExecutor(len(branches)) as pool:
+            futures = [pool.submit(contextvars.copy_context().run, blocking, self.perform(one)) for one in branches]
+        return [future.result() for future in futures]
+
+    async def loop(self, given: Any) -> Any:
+        return [await self.perform(json.loads(json.dumps(given[1]).replace("$", str(at)))) for at in range(given[0])]
+
+    async def attempt(self, given: Any) -> Any:
+        try:
+            return await self.perform(given[0])
+        except (Declined, agentstate.QuestionTimeoutError, agentstate.ChildRunError) as error:
+            return [type(error).__name__, *await self.perform(given[1])]
+
 
 async def handle(run: Any) -> list[Any]:
-    results = [await result(getattr(Steps(run), name)(value)) for step in run.input for name, value in step.items()]
-    return [one for one in results if one is not None]
+    return await Steps(run).perform(run.input)
 
 
 def serve(handler: Any, **more: Any) -> Any:
     limits = {"concurrency": 3, "ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001}
-    return client.runs(namespace).serve(handler, owner=owner, on_error=lambda *_: None, **limits, **more)
+    return client.runs(namespace).serve(
+        handler, owner=owner, agent=next(iter(agent), None), on_error=lambda *_: None, **limits, **more
+    )
 
 
 async def main() -> None:
@@ -108,6 +194,6 @@ async def main() -> None:
 if IS_SYNC:
     stop = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
-    serve(lambda run: asyncio.run(handle(run)), stop=stop)
+    serve(lambda run: blocking(handle(run)), stop=stop)
 else:
     asyncio.run(main())

@@ -16,7 +16,7 @@ export interface Claimed {
 
 /** The requests of one token in one namespace. */
 export class RunsApi {
-  private readonly reported = new Map<number, number>();
+  private readonly reported = new Map<string, number>();
 
   constructor(
     private readonly test: TestServer,
@@ -76,11 +76,11 @@ export class RunsApi {
 
   /** Sends the next report of a claim. */
   async report({ run, lease: { token } }: Claimed, fields: object): Promise<Record<string, unknown>> {
-    const seq = this.reported.get(token) ?? 0;
+    const seq = this.reported.get(`${run.id} ${token}`) ?? 0;
     const [result = {}] = (
       await this.call('POST', 'runs/reports', { reports: [{ run: run.id, token, seq, ...fields }] })
     ).json<Record<string, unknown>[]>();
-    if (result['status'] === 200) this.reported.set(token, seq + 1);
+    if (result['status'] === 200) this.reported.set(`${run.id} ${token}`, seq + 1);
     return result;
   }
 

@@ -3,7 +3,7 @@ import { RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
 import { SimulationFailure } from './failure';
 
 /** A step of the script that is a run's input. */
-export type Step = readonly ['emit' | 'once' | 'ask', name: string];
+export type Step = readonly ['emit' | 'once' | 'ask' | 'sleep' | 'child', name: string];
 
 export interface RunBody {
   readonly id: string;
@@ -16,6 +16,11 @@ export interface RunBody {
   readonly restart: boolean;
   readonly questions: readonly { readonly id: string }[];
   readonly answers: readonly { readonly id: string }[];
+  readonly unanswered?: readonly { readonly id: string }[];
+  readonly last_wait?: { readonly offset: number; readonly place: string };
+  readonly root?: string;
+  readonly paused?: boolean;
+  readonly start_at?: string;
 }
 
 export interface RunObject {
@@ -43,15 +48,14 @@ export function checkQueues(ns: string, objects: readonly RunObject[]): void {
   const idsOf = ({ body }: RunObject): readonly string[] =>
     (body as { readonly runs: readonly string[] }).runs;
   const runs = runsIn(objects);
-  for (const { id, thread, status } of runs.filter(isUnfinished))
+  for (const { id, thread, status } of runs.filter((run) => isUnfinished(run) && run.start_at === undefined))
     if (!queues.some((queue) => queue.tags['thread'] === thread && idsOf(queue).includes(id)))
       throw new SimulationFailure(`run ${id} of ${ns} is ${status}, but not in its queue`);
-  for (const queue of queues)
-    if (
-      queue.tags['state'] !== 'ready' &&
-      runs.find(({ id }) => id === idsOf(queue)[0])?.status !== 'waiting'
-    )
+  for (const queue of queues) {
+    const first = runs.find(({ id }) => id === idsOf(queue)[0]);
+    if (queue.tags['state'] !== 'ready' && first?.status !== 'waiting' && first?.paused !== true)
       throw new SimulationFailure(`${queue.id} of ${ns} waits, but its first run doesn't`);
+  }
 }
 
 /** A run that is done has the output of one pass through its script, and the results that were acknowledged. */

@@ -10,6 +10,17 @@ const DIES_SHARE = 0.05;
 const FAILS_SHARE = 0.05;
 const REPEATS_SHARE = 0.2;
 
+const CHILD = JSON.stringify([
+  ['emit', 'c0'],
+  ['once', 'c1'],
+  ['ask', 'c2'],
+]);
+
+interface Result {
+  readonly name: string;
+  readonly value: unknown;
+}
+
 export interface RunWorkerOptions {
   readonly name: string;
   readonly client: RunClient;
@@ -54,14 +65,17 @@ export class RunWorker {
     const { name, client, random, onStored } = this.options;
     const events = await client.events(ns, run.key);
     const stored = await client.objects(ns, `${RUN_IDS.result}${run.key}/`);
-    const results = new Map(stored.map(({ body }) => Object.values(body as object) as [string, string]));
-    const offset = events.map(({ type }) => type).lastIndexOf('waiting') + 1;
-    let mutedUntil = (events[offset - 1]?.data as { readonly id: string } | undefined)?.id;
+    const results = new Map(stored.map(({ body }) => body as Result).map((one) => [one.name, one.value]));
+    const lastQuestion = events.map(({ type }) => type).lastIndexOf('waiting') + 1;
+    const offset = run.last_wait?.offset ?? lastQuestion;
+    let mutedUntil =
+      run.last_wait?.place ?? (events[offset - 1]?.data as { readonly id: string } | undefined)?.id;
+    let count = events.length + Number(run.restart);
     let restart: readonly RunEvent[] = run.restart ? [{ type: 'restart', data: { offset } }] : [];
     let seq = 0;
     const report = async (added: readonly RunEvent[], more: Partial<RunReport> = {}): Promise<boolean> => {
       const eventsJson = [...restart, ...added].map((event) => `${JSON.stringify(event)},`).join('');
-      restart = [];
+      [restart, count] = [[], count + added.length];
       const reports = [{ id: run.id, token, seq: seq++, eventsJson, results: [], ...more }];
       const action = { type: 'report', reports, limitBytes: 1e6 } as const;
       if (random.chance(REPEATS_SHARE)) await client.act(ns, action);
@@ -72,9 +86,19 @@ export class RunWorker {
     const end = (how: AttemptEnd): Promise<boolean> => report([], { end: how });
     for (const [kind, text] of run.input) {
       if (random.chance(FAILS_SHARE)) return end({ type: 'retry', error: 'a scripted failure' });
+      const wait = { type: 'wait', questions: [], offset: count, place: text } as const;
       if (kind === 'ask') {
-        if (!run.answers.some(({ id }) => id === text))
-          return end({ type: 'wait', questions: [{ id: text, dataJson: '1' }] });
+        const timeoutMs = random.pick([undefined, 200]);
+        if (![...run.answers, ...(run.unanswered ?? [])].some(({ id }) => id === text))
+          return end({ ...wait, questions: [{ id: text, dataJson: '1', timeoutMs }] });
+        if (text === mutedUntil) mutedUntil = undefined;
+      } else if (kind === 'sleep' || kind === 'child') {
+        const start = { type: kind, name: text, delayMs: 150, inputJson: CHILD };
+        if (!results.has(text))
+          return (
+            (await report([], { starts: [start] })) &&
+            end({ ...wait, [kind === 'sleep' ? 'sleeps' : 'children']: [text] })
+          );
         if (text === mutedUntil) mutedUntil = undefined;
       } else if (kind === 'emit') {
         if (mutedUntil === undefined && !(await report([{ type: 'output', data: text }]))) return undefined;

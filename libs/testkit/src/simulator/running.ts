@@ -12,7 +12,7 @@ const ORIGIN = 'agent://runs';
 const FORK = 'agent://forked-runs';
 const THREADS = ['a', 'b', 'c'];
 const RUNS = 16;
-const KINDS = ['emit', 'emit', 'emit', 'once', 'once', 'ask'] as const;
+const KINDS = ['emit', 'emit', 'emit', 'once', 'once', 'ask', 'sleep', 'child'] as const;
 
 export interface RunningOptions {
   readonly world: World;
@@ -57,7 +57,7 @@ export class Running {
     for (const ns of this.namespaces) {
       for (const run of runsIn(await client.objects(ns))) {
         const results =
-          ns === ORIGIN && this.forked.has(run.key) ? undefined : this.acknowledged.get(`${ns} ${run.key}`);
+          ns === ORIGIN && this.isForked(run) ? undefined : this.acknowledged.get(`${ns} ${run.key}`);
         checkFinished(ns, run, await client.events(ns, run.key), results ?? new Map());
         if (run.status === 'done') this.sights.doneRuns++;
       }
@@ -65,11 +65,16 @@ export class Running {
     this.isDone = true;
   }
 
+  private isForked({ key, root }: RunBody): boolean {
+    return this.forked.has(root === undefined ? key : keyOf(Number(root.slice(1))));
+  }
+
   private async work(name: string): Promise<void> {
     const random = this.options.random.fork(name);
-    const onStored = (ns: string, { key }: RunBody, effect: string, value: string): void => {
+    const onStored = (ns: string, run: RunBody, effect: string, value: string): void => {
+      const { key } = run;
       const results = this.acknowledged.get(`${ns} ${key}`) ?? new Map<string, string>();
-      if (results.has(effect) && !this.forked.has(key))
+      if (results.has(effect) && !this.isForked(run))
         throw new SimulationFailure(`${name} has repeated the stored effect ${effect} in ${ns}`);
       this.acknowledged.set(`${ns} ${key}`, results.set(effect, value));
     };
@@ -93,6 +98,8 @@ export class Running {
         inputJson: JSON.stringify(input),
         ifBusy,
         retentionSeconds: 1e9,
+        delayMs: random.pick([0, 0, 0, 400]),
+        timeoutMs: random.pick([undefined, undefined, undefined, 1_000]),
       } as const;
       const ns = random.pick([...this.namespaces]);
       const outcome = await client.act(ns, action);

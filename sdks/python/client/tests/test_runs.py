@@ -59,19 +59,29 @@ def given_part(actual, expected):
 def perform(client, worker, thread, call):
     runs, (name, first) = client.runs(worker.ns), next(iter(call.items()))
     if name == "send":
-        options = {option: call[option] for option in ("if_busy", "retry_of") if option in call}
+        names = ("if_busy", "retry_of", "agent", "metadata", "delay_seconds", "timeout_seconds")
+        options = {option: call[option] for option in names if option in call}
         return runs.send(call.get("thread", thread), call["input"], id=first, **options)
     if name == "events":
         return list(islice(runs.events(first, after=call.get("after")), call.get("take")))
     if name == "objects":
         query = client.query(worker.ns, {"tags": {"thread": thread}})
         return until(f"the objects {first}", lambda: given_part(query.all(), first) == first)
+    if name == "until":
+        read = (lambda: [*runs.list(agent=call["agent"]), {}][0]) if "agent" in call else lambda: runs.get(first)
+        until(call["result"], lambda: given_part(read(), call["result"]) == call["result"])
+        return call["result"]
+    if name == "approve":
+        while (run := runs.wait(first)).status == "waiting":
+            runs.answer(first, run.questions[0].id, True)
+        return run
     return {
+        "children": lambda: runs.list(parent=first),
         "wait": lambda: runs.wait(first, timeout_seconds=call.get("timeout_seconds", 120)),
         "answer": lambda: runs.answer(first, call["question"], call["value"]),
         "stop": lambda: runs.stop(first),
         "terminate": lambda: runs.terminate(thread),
-        "list": lambda: runs.list(thread=thread, status=first),
+        "list": lambda: runs.list(thread=thread, status=first, agent=call.get("agent")),
         "replace_worker": worker.replace,
     }[name]()
 
