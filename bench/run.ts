@@ -13,6 +13,7 @@ import { forksBench } from './forks';
 import { nodeBench } from './many-objects';
 import { langgraphBench, runsBench } from './python';
 import { queriesBench } from './queries/queries-bench';
+import { runWaitsBench } from './run-waits';
 import { scaleBench } from './scale/scale-bench';
 import { sdkBench } from './sdk/sdk-bench';
 import { searchBench } from './search/search-bench';
@@ -110,8 +111,12 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     run: langgraphBench,
   },
   runs: {
-    about: 'the first event, throughput and takeover of runs, compared with DBOS on PostgreSQL',
-    run: (settings) => runsBench({ ...settings, objects: settings.objects ?? 100_000 }),
+    about:
+      'the first event, throughput and takeover of runs, compared with DBOS on PostgreSQL; timers and children',
+    run: async ({ objects = 100_000, rows = ['dbos', 'waits'], ...settings }) => {
+      if (rows.includes('dbos')) await runsBench({ ...settings, objects });
+      if (rows.includes('waits')) await runWaitsBench(objects, settings.print);
+    },
   },
   search: {
     about: 'searches among 100000 memories during writes, compared with pgvector and Redis',
@@ -152,6 +157,9 @@ Options of scale:
 
 Options of failures:
   --rows A,B        only these of ${Object.keys(FAULTS).join(', ')}
+
+Options of runs:
+  --rows A,B        only these of dbos, waits
 
 Options of stalls:
   --rows A,B        only these of tags, objects, large, json, operands, streams, calls

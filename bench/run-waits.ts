@@ -1,0 +1,123 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { Client, type RunContext, type Runs } from '#client';
+import { Scratch } from '../tools/launcher/scratch';
+import { until } from '../tools/launcher/until';
+import { cpuMsOf } from '../tools/launcher/usage';
+import { Latencies, median } from './percentiles';
+
+const SAMPLES = 30;
+const SENDERS = 64;
+const IDLE_MS = 10_000;
+const CHILDREN = 100;
+const DEADLINE_MS = 3_600_000;
+
+interface Input {
+  /** The time until which the run sleeps. */
+  readonly untilMs?: number;
+  /** The number of its children, which take from 0 to 10 seconds. */
+  readonly children?: number;
+}
+
+/** Measures timers and children on one node, with a worker in this process. A tenth of `sleeping` become due at once. */
+export async function runWaitsBench(sleeping: number, print: (line: string) => void): Promise<void> {
+  const [scratch, stop] = [new Scratch(), new AbortController()];
+  const node = await scratch.start({ dataDir: await scratch.folder() });
+  const client = new Client(node.url, { token: null });
+  const runs = client.runs<Input, number>('waits');
+  let parentStarts = 0;
+  const handle = async ({
+    input: { untilMs = 0, children = 0 },
+    sleep,
+    call,
+  }: RunContext<Input>): Promise<number> => {
+    if (untilMs > 0) await sleep('pause', Math.max(0, untilMs - Date.now()) / 1_000);
+    if (children > 0) parentStarts += 1;
+    await Promise.all(
+      Array.from({ length: children }, (_, at) => call(`${at}`, { untilMs: Date.now() + 100 * at })),
+    );
+    return Date.now() - untilMs;
+  };
+  const served = runs.serve(handle, { concurrency: 500, signal: stop.signal });
+  const count = (tags: Record<string, string>): Promise<number> => client.count('waits', { tags });
+  const idle = async (): Promise<string> => {
+    const turnMs = median(await timesOf(SAMPLES, async () => runs.wait((await runs.send('turn', {})).id)));
+    const beforeMs = cpuMsOf(node);
+    await delay(IDLE_MS);
+    const share = (100 * (cpuMsOf(node) - beforeMs)) / IDLE_MS;
+    return `send to end ${turnMs.toFixed(1)} ms, CPU time of the idle node ${share.toFixed(1)}%`;
+  };
+  try {
+    const timers = await sendAll(runs, 'timer', SAMPLES, (at) => ({
+      untilMs: Date.now() + 1_000 + 100 * at,
+    }));
+    const late = await Promise.all(timers.map(async (id) => (await runs.wait(id)).output ?? NaN));
+    print(`a handler continues after its timer: median ${median(late)} ms, longest ${Math.max(...late)} ms`);
+    await runs.wait((await runs.send('parent', { children: CHILDREN })).id);
+    print(`a parent of ${CHILDREN} children starts ${parentStarts} times`);
+    print(`without sleeping runs: ${await idle()}`);
+    await sendAll(runs, 'sleeping', sleeping, () => ({ untilMs: Date.now() + 86_400_000 }));
+    const isAsleep = async (): Promise<boolean> => (
+      await delay(1_000),
+      (await count({ state: 'ready' })) === 0
+    );
+    await until('the runs to sleep', isAsleep, DEADLINE_MS);
+    // The node compacts the data of those runs.
+    await delay(IDLE_MS);
+    print(`with ${sleeping} sleeping runs: ${await idle()}`);
+    print(await burst(client, sleeping / 10));
+  } finally {
+    stop.abort();
+    await served;
+    await scratch.clear();
+  }
+}
+
+/** No worker serves these runs, so that the node alone competes with the puts. */
+async function burst(client: Client, due: number): Promise<string> {
+  const runs = client.runs('burst');
+  const put = (): Promise<unknown> => client.put('other', { id: 'a', body: 1 });
+  const before = await timesOf(1_000, put);
+  // Long enough for all sends.
+  const dueMs = Date.now() + 3 * due * Math.min(median(before), 1) + 5_000;
+  await sendAll(runs, 'due', due, () => null, dueMs);
+  await delay(dueMs - Date.now());
+  const during: number[] = [];
+  while ((await client.count('burst', { tags: { paused: 'delay' } })) > 0)
+    during.push(...(await timesOf(50, put)));
+  const seconds = ((Date.now() - dueMs) / 1_000).toFixed(1);
+  return `${due} runs that are due at once are queued after ${seconds} s; p95 of other puts ${p95(before)} ms before, ${p95(during)} ms during that`;
+}
+
+function p95(times: readonly number[]): string {
+  const latencies = new Latencies();
+  for (const ms of times) latencies.add(ms);
+  return latencies.summary().p95.toFixed(1);
+}
+
+async function timesOf(count: number, call: () => Promise<unknown>): Promise<number[]> {
+  const times: number[] = [];
+  while (times.length < count) {
+    const startMs = performance.now();
+    await call();
+    times.push(performance.now() - startMs);
+  }
+  return times;
+}
+
+async function sendAll<Value>(
+  runs: Runs<Value>,
+  prefix: string,
+  count: number,
+  inputOf: (at: number) => Value,
+  dueMs = 0,
+): Promise<string[]> {
+  const ids: string[] = [];
+  const sender = async (): Promise<void> => {
+    for (let at = ids.length; at < count; at = ids.length) {
+      const id = (ids[at] = `${prefix}-${at}`);
+      await runs.send(id, inputOf(at), { id, delaySeconds: Math.max(0, dueMs - Date.now()) / 1_000 });
+    }
+  };
+  await Promise.all(Array.from({ length: SENDERS }, sender));
+  return ids;
+}
