@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { SeededStream } from '#testkit';
 import { Client, type Run, type RunEvent, type Runs, validOutput } from '../../sdks/typescript/client/src';
@@ -70,10 +71,12 @@ const namesOf = (effects: readonly Effect[]): string[] =>
 describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (seed ${SEED})`, (name) => {
   const random = new SeededStream(SEED).fork(name);
   const scripts = Array.from({ length: HANDLERS }, (_, at) => generate(random, `${at}`, 2));
-  let worker: RunWorker;
   let expected: Awaited<ReturnType<typeof serveAll>>;
 
   async function serveAll(metadata: string, signal?: 'SIGTERM' | 'SIGKILL') {
+    const ttlSeconds = signal === 'SIGKILL' ? 3 : 600;
+    const worker = new RunWorker(name, { endpoints: [url], ns: name, ttlSeconds, maxAttempts: 100 });
+    scratch.keep({ stop: () => Promise.resolve(worker.process.kill('SIGKILL')) });
     const runs = new Client(url, { token: null }).runs(name);
     const sent = await Promise.all(scripts.map((script, at) => runs.send(`${at}`, script, { metadata })));
     let isOver = false;
@@ -85,15 +88,14 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
     }
     const outcomes = await all;
     // All lines of a process have been read after its end.
-    await worker.replace('SIGKILL');
-    return { outcomes, effects: worker.effects.splice(0) };
+    worker.process.kill('SIGKILL');
+    await once(worker.process, 'close');
+    return { outcomes, effects: worker.effects };
   }
 
   beforeAll(async () => {
-    worker = new RunWorker(name, { endpoints: [url], ns: name, ttlSeconds: 4, maxAttempts: 100 });
     expected = await serveAll('one pass');
   });
-  afterAll(() => worker.process.kill('SIGKILL'));
 
   test('waits and deploys repeat nothing', async () => {
     const { outcomes, effects } = await serveAll('deploys', 'SIGTERM');

@@ -96,6 +96,7 @@ export const CHECKS = [
   { name: 'seeds/sim', set: 'all', seconds: 910, command: `${SIMULATOR} --seed ${SEED} --seeds 200` },
   { name: 'seeds/distant', set: 'all', seconds: 80, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --distant` },
   { name: 'seeds/chaos', set: 'all', seconds: 130, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
+  { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
   { name: 'seeds/damage', set: 'all', seconds: 240, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=1,3-7,13,37,${SEED}-${SEED + 14}`) },
   { name: 'seeds/restores', set: 'all', seconds: 40, ...jest('e2e/restore/restore-points.e2e.ts', `RESTORE_SEEDS=2,${SEED}`) },
   { name: 'seeds/properties', set: 'all', seconds: 280, ...jest('(libs/(codec|snapshots|state-machine)/.*|.*/rocks-state-machine|.*-differential|.*.fuzz|.*.property).spec.ts', `SEED=${SEED} PROPERTY_SEED=${SEED} WATCH_SEED=${SEED} WATCH_RUNS=300 AGENTSTATE_FUZZ_SEED=${SEED}`) },
