@@ -120,6 +120,16 @@ it('tells a parent that its child was deleted, and stops the children of a delet
   expect((await next()).results).toMatchObject([{ value: { status: 'stopped', error: 'it was deleted' } }]);
 });
 
+it('wakes a merged parent whose children have finished on different sides', async () => {
+  await call(await api.start('parent'), ['a', 'b'], { agent: 'child' });
+  const fork = api.in(`${api.ns}-fork`);
+  await api.call('POST', 'fork', { to: fork.ns });
+  const children = (await api.call('GET', 'runs?parent=parent')).json<{ id: string }[]>();
+  for (const [at, side] of [api, fork].entries()) await side.call('POST', `runs/${children[at]!.id}/stop`);
+  expect((await api.call('POST', 'merge', { from: fork.ns, on_conflict: 'theirs' })).status).toBe(200);
+  expect((await api.claim())[0]!.results).toHaveLength(2);
+});
+
 it('erases the descendants of a thread, with their history', async () => {
   await call(await api.start('parent'), ['a']);
   await call(await next(), ['b']);

@@ -39,7 +39,7 @@ function wake(threads: Threads, run: StoredRun): void {
   const isDue = (one: Sleep): boolean => untilMs(one) <= commit.tsMs;
   const [over, late] = [run.sleeps.filter(isDue), run.questions.filter(isDue)];
   for (const { id: name } of over) storeOutcome(commit, run, { type: 'sleep', name });
-  const timedOut = late.map((one) => ({ ...one, timed_out: true as const }));
+  const timedOut = late.map((one) => ({ ...one, timed_out: true as const, order: commit.nextOrder() }));
   const changed = run.with({
     wake_at: null,
     ...(over.length > 0 && { sleeps: run.sleeps.filter((one) => !isDue(one)) }),

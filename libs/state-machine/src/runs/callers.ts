@@ -87,7 +87,8 @@ export function answer(
       `run ${quoted(id)} is ${run.status}, and has no open question ${quoted(question)}`,
     );
   const by = threads.commit.provenance?.by ?? null;
-  const given = { ...asked, until: undefined, value: parseExactJson(valueJson), by };
+  const order = run.needsLaterWorker ? threads.commit.nextOrder() : undefined;
+  const given = { ...asked, until: undefined, value: parseExactJson(valueJson), by, order };
   const changes = { questions: questions.filter((one) => one.id !== question), answers: [...answers, given] };
   const answered = changes.questions.length > 0 ? run.with(changes) : woken(run.with(changes));
   const refusal = refuseTooLarge(answered, limitBytes);

@@ -66,7 +66,16 @@ export function endFamily(threads: Threads, run: StoredRun): StoredRun {
   );
 }
 
-/** The same for the last version of an unfinished run that was deleted or erased. */
+/** A merge can combine a parent of one side with children that have finished on the other. */
+export function collectChildren(threads: Threads, parent: StoredRun): void {
+  for (const name of parent.children) {
+    const id = childId(threads, parent.key, name);
+    const child = threads.isUnfinished(id, id) ? undefined : threads.run(id);
+    if (child?.isFinished) endFamily(threads, child);
+  }
+}
+
+/** Like {@link endFamily}, for the last version of an unfinished run that was deleted or erased. */
 export function abandonFamily(threads: Threads, gone: StoredRun): void {
   const outcome = new Map([
     ['status', '"stopped"'],

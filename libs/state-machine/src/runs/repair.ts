@@ -8,7 +8,7 @@ import { type HeadRow, readLabels } from '../rows/head-row';
 import type { Steps } from '../store/steps';
 import { readVersion } from '../query/matches';
 import { ringAlarm } from './alarms';
-import { abandonFamily, endFamily } from './children';
+import { abandonFamily, collectChildren, endFamily } from './children';
 import { markReplaced } from './events';
 import { hasRunRules } from './rules';
 import { type CommitContext, RunsCommit } from './runs-commit';
@@ -112,7 +112,8 @@ class Repair {
     else if (Object.entries(run.tags).some(([name, value]) => tags[name] !== value)) threads.save(run);
     else if (run.alarmMs < Infinity && run.alarmMs !== head.notBeforeMs) threads.save(run);
     if (run.isFinished) endFamily(threads, run);
-    else ringAlarm(threads, id);
+    else if (this.merge) collectChildren(threads, run);
+    ringAlarm(threads, id);
     return threads.run(id);
   }
 

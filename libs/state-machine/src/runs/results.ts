@@ -51,7 +51,7 @@ function store(
     op: 'put',
     id: resultsOf(run.key) + digestOf(commit, text),
     type: RUN_TYPES.result,
-    bodyJson: jsonOfFields(new Map(Object.entries(fields))),
+    bodyJson: jsonOfFields(new Map(Object.entries(fields)).set('order', `${commit.nextOrder()}`)),
     tags: { thread: run.thread },
     parents: [],
   });

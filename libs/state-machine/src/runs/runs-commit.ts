@@ -24,6 +24,7 @@ import { isUnexpired, readStreamRow, type StreamRow } from '../streams/stream-ro
 const BUDGET_BYTES = 4_194_304;
 /** The share of the budget that any object takes, however small it is. */
 const OBJECT_BYTES = 512;
+const ORDERS = 4_096;
 
 export type CommitContext = Omit<WriteContext, 'amendRun'>;
 
@@ -39,6 +40,7 @@ export class RunsCommit {
   private readonly streams = new Map<string, StreamAppend | undefined>();
   private createdStreams = 0;
   private spentBytes = 0;
+  private orders = 0;
 
   constructor(
     private readonly context: CommitContext,
@@ -57,6 +59,11 @@ export class RunsCommit {
 
   get isSpent(): boolean {
     return this.spentBytes >= BUDGET_BYTES;
+  }
+
+  /** Returns a number that grows with each call and each commit, so that a replay can repeat the order of outcomes. */
+  nextOrder(): number {
+    return this.seq * ORDERS + Math.min(this.orders++, ORDERS - 1);
   }
 
   spend(bytes: number): void {
