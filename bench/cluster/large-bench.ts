@@ -28,7 +28,10 @@ export async function largeBench(objects: number, print: Print): Promise<void> {
   const scratch = new Scratch();
   try {
     const folder = await scratch.folder();
-    const cluster = await agentstateNodes(folder, ENVIRONMENT);
+    // The settings that docs/how-to/backup-and-restore.md gives for a large state.
+    const logBytes = Math.max(2 ** 30, objects * TEXT_BYTES);
+    const snapshots = { WAL_RETENTION_BYTES: `${logBytes}`, SNAPSHOT_KEEP: '2' };
+    const cluster = await agentstateNodes(folder, { ...ENVIRONMENT, ...snapshots });
     scratch.keep({ stop: () => cluster.kill() });
     const dataDir = (at: number): string => path.join(folder, `node-${at + 1}`);
     const step = async (name: string, work: () => Promise<string>): Promise<void> => {
