@@ -10,7 +10,6 @@ import {
   type Runs,
   type RunStatus,
   type SendOptions,
-  validOutput,
 } from '../../sdks/typescript/client/src';
 import { SessionLogs } from '../../sdks/typescript/client/src/session-log';
 import { Scratch } from '../../tools/launcher/scratch';
@@ -345,61 +344,6 @@ describe('a worker', () => {
     const handler: RunHandler = ({ call }) => call('expert', [{ context: 1 }], { agent: 'python' });
     await serving(runs, handler, () => runs.wait(id)).finally(() => worker.process.kill('SIGKILL'));
     expect(await runs.get(id)).toMatchObject({ output: [['python', null, true]] });
-  });
-
-  it('drops the varying output of a replay, but nothing on another path', async () => {
-    const runs = client.runs('paths');
-    const handler: RunHandler = async ({ emit, ask, answers, input }) => {
-      await emit(`token ${answers.size}`);
-      if (input === 'same' || answers.size === 0) await ask('ok');
-      await emit('token 0');
-    };
-    const shown = async (path: string): Promise<unknown> => {
-      const { id } = await approved(runs, (await runs.send(path, path)).id);
-      return validOutput(await eventsOf(runs, id)).map(({ data }) => data);
-    };
-    await serving(runs, handler, async () => {
-      expect(await shown('same')).toEqual(['token 0', 'token 0']);
-      expect(await shown('other')).toEqual(['token 0', 'token 1']);
-    });
-  });
-
-  it('replays a handled error, and fails rather than misjudge its class', async () => {
-    class Unlisted extends Error {}
-    const runs = client.runs('errors');
-    const thrown = {
-      known: new TypeError('no', { cause: 7 }),
-      ignored: new Unlisted('no'),
-      tested: new Unlisted(),
-    };
-    const handler: RunHandler = async ({ once, ask, thread }) => {
-      const error = await once('card', () => Promise.reject(thrown[thread as 'known'])).catch(
-        (one: Error) => one,
-      );
-      const seen = [error.message, error.cause, thread === 'ignored' || error instanceof TypeError];
-      await ask('ok');
-      return seen;
-    };
-    const end = async (thread: string) => approved(runs, (await runs.send(thread, null)).id);
-    await serving(runs, handler, async () => {
-      expect(await end('known')).toMatchObject({ output: ['no', 7, true] });
-      expect(await end('ignored')).toMatchObject({ output: ['no', null, true] });
-      expect((await end('tested')).error).toContain('errorClasses');
-    });
-  });
-
-  it('retries an error that a question in another branch has only delayed', async () => {
-    const runs = client.runs('delayed-error');
-    let calls = 0;
-    const pay = (): Promise<number> =>
-      ++calls === 1 ? Promise.reject(new Error('down')) : Promise.resolve(calls);
-    const { id } = await runs.send('t', null);
-    await serving(
-      runs,
-      ({ once, ask }) => Promise.all([once('pay', pay), ask('ok')]),
-      () => approved(runs, id),
-    );
-    expect(await runs.get(id)).toMatchObject({ output: [2, true], attempts: 2 });
   });
 
   it('gives the retry of a run the same idempotency keys', async () => {

@@ -220,7 +220,7 @@
 
 - name: only the failures since the last progress count
   calls:
-    - { send: s, input: [loop: [7, [stumble: step $]]] }
+    - { send: s, input: [skipped: greet, loop: [7, [stumble: step $]]] }
     - { send: s2, input: [stumble: 'another name in attempt #'] }
     - { send: s3, input: [later: 86400] }
     - { wait: s, result: { status: done, attempts: 8 } }

@@ -68,6 +68,7 @@ const STEPS = {
   later(run, seconds) {
     if (run.attempt === 1) throw new RetryLater(seconds);
   },
+  skipped: (run, name) => (run.attempt === 1 ? STEPS.once(run, name) : undefined),
   async stumble(run, name) {
     STEPS.fail(run, await STEPS.once(run, name.replace('#', run.attempt)));
   },
@@ -114,11 +115,10 @@ async function perform(run, steps) {
 const stop = new AbortController();
 process.on('SIGTERM', () => stop.abort());
 await client.runs(namespace).serve((run) => perform(run, run.input), {
-  errorClasses: [Declined],
   ...{
     owner,
     agent,
-    concurrency: 3,
+    concurrency: 12,
     ttlSeconds: Number(ttl),
     maxAttempts: Number(attempts),
     retryDelayMs: 1,

@@ -138,6 +138,9 @@ class Steps:
         if self.run.attempt == 1:
             raise agentstate.RetryLater(seconds)
 
+    def skipped(self, name: str) -> Any:
+        return self.once(name) if self.run.attempt == 1 else None
+
     async def stumble(self, name: str) -> None:
         self.fail(await result(self.once(name.replace("#", str(self.run.attempt)))))
 
@@ -178,7 +181,7 @@ async def handle(run: Any) -> list[Any]:
 
 
 def serve(handler: Any, **more: Any) -> Any:
-    limits = {"concurrency": 3, "ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001}
+    limits = {"concurrency": 12, "ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001}
     return client.runs(namespace).serve(
         handler, owner=owner, agent=next(iter(agent), None), on_error=lambda *_: None, **limits, **more
     )

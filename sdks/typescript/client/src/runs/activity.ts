@@ -32,6 +32,9 @@ export interface Effect {
   readonly nested: Set<string>;
   /** A wait has interrupted the function, so its result doesn't count. */
   isCut: boolean;
+  readonly startMs: number;
+  /** The number of places that the handler had reached at its start. */
+  readonly reachedBefore: number;
 }
 
 const SCOPES = Symbol.for('agentstate.runScope');
@@ -49,6 +52,11 @@ export class Activity {
   hasThrown = false;
   /** An error that fails the run, even if the handler catches it. */
   fatal: Error | undefined;
+  /** The handler had more work when the attempt ended. */
+  hasRefusedWork = false;
+  /** The numbers of stored outcomes that wait for their turn, and of waits that are postponed. */
+  replays = 0;
+  postponed = 0;
   /** Counts the handler's calls. */
   steps = 0;
   private readonly controller = new AbortController();
@@ -71,7 +79,20 @@ export class Activity {
 
   /** Whether a function is running that doesn't wait. */
   get isWorking(): boolean {
-    return [...this.scopes].some(({ postponed }) => postponed === 0);
+    return this.replays > 0 || [...this.scopes].some(({ postponed }) => postponed === 0);
+  }
+
+  /** Whether no parallel branch is known to be under way. */
+  get isAlone(): boolean {
+    let own = 0;
+    for (let { scope } = this; scope; scope = scope.parent) own += 1;
+    return !this.ending && this.replays + this.postponed === 0 && this.scopes.size <= own;
+  }
+
+  postpone(change: 1 | -1): void {
+    this.postponed += change;
+    this.steps += 1;
+    for (let { scope } = this; scope; scope = scope.parent) scope.postponed += change;
   }
 
   end(ending: Ending): void {
@@ -115,9 +136,14 @@ export class Activity {
   /** Interrupts the caller, after the parallel branches of the handler have reached their own waits. */
   async refuse(): Promise<never> {
     for (const effect of effectsOf(this.scope)) effect.isCut = true;
-    await (this.branchesSettled ??= wait(0));
+    await (this.branchesSettled ??= this.replayed());
     this.hasThrown = true;
     throw this.fatal ?? this.interruption(this.reason ?? this.ending ?? 'ended');
+  }
+
+  refuseWork(): Promise<never> {
+    this.hasRefusedWork = true;
+    return this.refuse();
   }
 
   async within<Result>(effect: Effect | undefined, work: () => Result | Promise<Result>): Promise<Result> {
@@ -146,6 +172,11 @@ export class Activity {
       this.onIdle.add(end);
     });
     await wait(0);
+  }
+
+  private async replayed(): Promise<void> {
+    do await wait(0);
+    while (this.replays > 0 && !this.reason);
   }
 
   private interruption(ending: Ending): Error {

@@ -5,12 +5,13 @@ import { textOf } from '../work.js';
 import { Activity } from './activity.js';
 import type { EmitOptions, RunContext } from './context.js';
 import { type AttemptParts, Effects, STORE_A_FILE } from './effects.js';
+import { HandledErrors } from './handled-errors.js';
 import { type AttemptEnd, isOverQuota, isRefusedContent, type Outbox, Reports } from './outbox.js';
 import { Output } from './output.js';
 import { Past } from './past.js';
 import type { ClaimedRun, Journal } from './routes.js';
 import { type OutputEvent, validOutput } from './run.js';
-import { causesOf, type ErrorClass, traceOf, withoutTrap } from './stored-errors.js';
+import { causesOf, isErrorOf, traceOf } from './stored-errors.js';
 import { Waits } from './waits.js';
 
 /** The return value or the error of a handler. */
@@ -18,13 +19,6 @@ export type Outcome = { readonly output: unknown } | { readonly error: unknown }
 
 /** Another attempt would get these errors again. */
 const FINAL_ERRORS = [RunFailed, ChildRunError, QuestionTimeoutError];
-
-/** By its name, because a program can load this package twice. */
-export function isErrorOf(error: unknown, { name }: { readonly name: string }): boolean {
-  for (let one = Object(error) as object | null; one; one = Object.getPrototypeOf(one) as object | null)
-    if (Object.hasOwn(one, 'constructor') && one.constructor.name === name) return true;
-  return false;
-}
 
 export class Attempt {
   readonly activity: Activity;
@@ -37,7 +31,6 @@ export class Attempt {
   constructor(
     claimed: ClaimedRun,
     private readonly outbox: Outbox,
-    errorClasses: readonly ErrorClass[],
     warn: (text: string) => void,
   ) {
     const activity = (this.activity = new Activity(claimed));
@@ -45,9 +38,17 @@ export class Attempt {
     const [output, past] = [new Output(reports), new Past(claimed, activity, reports)];
     const warned = new Set<string>();
     const warnOnce = (text: string): void => void (warned.has(text) || (warned.add(text), warn(text)));
-    this.parts = { claimed, activity, reports, output, past, warn: warnOnce };
-    this.effects = new Effects(this.parts, errorClasses);
-    this.waits = new Waits(this.parts, this.effects);
+    this.parts = {
+      claimed,
+      activity,
+      reports,
+      output,
+      past,
+      errors: new HandledErrors(activity, reports),
+      warn: warnOnce,
+    };
+    this.effects = new Effects(this.parts);
+    this.waits = new Waits(this.parts);
   }
 
   /** Reads the events and results of earlier attempts. The claim usually has them all. */
@@ -100,17 +101,19 @@ export class Attempt {
 
   /** Returns the end of the attempt. Without an outcome, the handler was interrupted. */
   endOf(outcome: Outcome | undefined): AttemptEnd | { readonly type: 'error'; readonly error: unknown } {
-    const { activity, output } = this.parts;
+    const { activity, output, errors } = this.parts;
     const error = outcome && 'error' in outcome ? outcome : undefined;
     const has = (kind: { readonly name: string }): boolean =>
       error !== undefined && causesOf(error.error).some((one) => isErrorOf(one, kind));
     if (activity.fatal) return { type: 'error', error: activity.fatal };
     // A handler that catches its interruption may have stopped halfway.
     const isCut = !outcome || (activity.ending === 'shutdown' && (activity.hasThrown || has(RunInterrupted)));
-    // A handler can go on beside a wait that it no longer needs, as with `Promise.race`.
     const waits = activity.ending === 'waits' && !has(RunFailed) ? this.waits.end : undefined;
-    if (isCut || waits || error) this.effects.end(!isCut && !waits);
-    if (isCut) return { type: 'hand_over' };
+    // The next attempt gives a slow branch more time.
+    const isEarly = waits && this.waits.wasImpatient && (activity.hasRefusedWork || !error);
+    if (isCut || waits) errors.keep(!isCut);
+    else if (error) errors.revoke(causesOf(error.error));
+    if (isCut || isEarly) return { type: 'hand_over' };
     if (error && !waits) return { type: 'error', ...error };
     output.restart();
     output.endReplay();
@@ -127,8 +130,7 @@ export class Attempt {
     const later = causes.find((one) => isErrorOf(one, RetryLater)) as RetryLater | undefined;
     // A handler can wrap the error of a child or a timeout to request a retry.
     const isFinal =
-      causes.some((one) => isErrorOf(one, RunFailed)) ||
-      FINAL_ERRORS.some((one) => isErrorOf(withoutTrap(error), one));
+      causes.some((one) => isErrorOf(one, RunFailed)) || FINAL_ERRORS.some((one) => isErrorOf(error, one));
     if (isUnstorable || isFull || (isFinal && later !== causes[0])) return { type: 'fail', error: text };
     return { type: 'retry', error: text, delay_seconds: later?.seconds };
   }

@@ -3,15 +3,15 @@ import { CallOrder } from '../call-order.js';
 import { OnceInterruptedError, RunFailed } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
 import { Sha256 } from '../streams/digest.js';
-import { wait } from '../transport/waiting.js';
 import { type Activity, type Effect, effectsOf } from './activity.js';
 import type { OnceOptions } from './context.js';
+import type { HandledErrors } from './handled-errors.js';
 import { isRefusedContent, type Reports } from './outbox.js';
 import { type Output, rangesOf } from './output.js';
 import { type Past, placeOf } from './past.js';
 import type { ClaimedRun, StoredResult } from './routes.js';
 import { checkedName } from './run.js';
-import { type ErrorClass, rebuiltError, type StoredError, storedError } from './stored-errors.js';
+import { rebuiltError, type StoredError, storedError } from './stored-errors.js';
 
 export const STORE_A_FILE =
   'Use a smaller JSON value. Store a file as a stream, in parts of up to 1 MiB, and return its reference: ' +
@@ -24,6 +24,7 @@ export interface AttemptParts {
   readonly reports: Reports;
   readonly output: Output;
   readonly past: Past;
+  readonly errors: HandledErrors;
   readonly warn: (text: string) => void;
 }
 
@@ -31,48 +32,12 @@ export class Effects {
   private readonly order = new CallOrder();
   private readonly calls = new Map<string, number>();
   private readonly returned = new Set<string>();
-  /** Errors that the handler has got, but may not have handled. Those of an earlier attempt are `tentative`. */
-  private readonly open = new Map<string, StoredResult>();
-  private confirming: Promise<unknown> | undefined;
 
-  constructor(
-    private readonly parts: AttemptParts,
-    private readonly errorClasses: readonly ErrorClass[],
-  ) {}
+  constructor(private readonly parts: AttemptParts) {}
 
   async once(name: string, call: (key: string) => unknown, options: OnceOptions = {}): Promise<unknown> {
     checkedName('name of a step', name);
     return this.order.run(name, () => this.resultOf(name, call, options));
-  }
-
-  /** The handler goes on to another effect, or past a wait. So its errors have become part of the run's past. */
-  confirmErrors(): Promise<unknown> | undefined {
-    if (this.open.size === 0) return this.confirming;
-    const { activity, reports } = this.parts;
-    const confirm = async (): Promise<void> => {
-      // The caller may be a parallel branch, while the error is about to fail the attempt.
-      await wait(0);
-      if (activity.ending === 'ended' && !activity.scope) return;
-      const errors = [...this.open.values()];
-      this.open.clear();
-      await Promise.all(
-        errors.map((one) => reports.result({ ...one, replay: { ...one.replay, tentative: false } })),
-      );
-    };
-    const confirming = Promise.all([this.confirming, confirm()]).finally(() => {
-      if (this.confirming === confirming) this.confirming = undefined;
-    });
-    return (this.confirming = confirming);
-  }
-
-  /** An interrupted handler gets its open errors again. After a failure, their functions are called again. */
-  end(hasFailed: boolean): void {
-    for (const error of this.open.values()) {
-      const { name, call, replay } = error;
-      if (hasFailed !== (replay?.tentative === true)) continue;
-      const result = hasFailed ? { name, call } : { ...error, replay: { ...replay, tentative: true } };
-      this.parts.reports.result(result).catch(() => undefined);
-    }
   }
 
   private async resultOf(
@@ -80,7 +45,7 @@ export class Effects {
     call: (key: string) => unknown,
     { repeat = true }: OnceOptions,
   ): Promise<unknown> {
-    const { activity, output, past } = this.parts;
+    const { activity, output, past, errors } = this.parts;
     activity.throwIfInterrupted();
     output.restart();
     const [key, place, number] = [this.keyOf(name), placeOf('once', name), this.nextCall(name)];
@@ -89,14 +54,16 @@ export class Effects {
     if (error && 'value' in error) return this.replay(error);
     if (known && 'value' in known) return this.replay(known);
     if (known && !repeat) throw new OnceInterruptedError(name, key);
-    const confirming = activity.mayStart() && this.confirmErrors();
+    const confirming = activity.mayStart() && errors.confirm();
     if (confirming) await confirming;
-    if (!activity.mayStart()) return activity.refuse();
+    if (!activity.mayStart()) return activity.refuseWork();
     const effect: Effect = {
       path: `${number}.${key.slice(0, 8)}.`,
       output: [],
       nested: new Set(),
       isCut: false,
+      startMs: performance.now(),
+      reachedBefore: past.reachedCount,
     };
     return activity.within(effect, async () => {
       if (!repeat) await this.store({ name });
@@ -107,7 +74,7 @@ export class Effects {
       } catch (thrown) {
         if (!effect.isCut && !activity.reason) {
           const failed = { name, call: number, value: storedError(thrown), replay: this.notesOf(effect) };
-          this.open.set(placeOf('error', name, number), failed);
+          errors.add(failed, thrown);
         }
         throw thrown;
       }
@@ -121,26 +88,27 @@ export class Effects {
 
   /** Returns a stored result or throws a stored error, with the output and the nested steps of its function. */
   private async replay(result: StoredResult): Promise<unknown> {
-    const { activity, output, past, warn } = this.parts;
+    const { activity, output, past, errors, warn } = this.parts;
     const { name, call, value, replay } = result;
     if (call === undefined && this.returned.has(name)) {
       warn(`once(${JSON.stringify(name)}) returns its first result again; give each effect its own name`);
       return value;
     }
+    await past.turnOf(result);
     output.repeat(replay?.output ?? [], activity.scope);
     for (const place of replay?.nested ?? []) past.reach(place);
     if (call === undefined) this.returned.add(name);
     const caughtUp = replay?.nested?.map((place) => output.reach(place)).find(Boolean);
     if (caughtUp) await caughtUp;
     if (call === undefined) return value;
-    if (replay?.tentative) this.open.set(placeOf('error', name, call), result);
-    throw rebuiltError(value as StoredError, this.errorClasses, (unknown) =>
-      activity.fail(
-        new RunFailed(
-          `step ${JSON.stringify(name)} has failed with a ${unknown} in an earlier attempt, and that class can't be rebuilt; add it to the option errorClasses of serve`,
-        ),
-      ),
-    );
+    const error = rebuiltError(value as StoredError, (missing) => {
+      const problem = `step ${JSON.stringify(name)} has failed in an earlier attempt, and ${missing} can't be rebuilt`;
+      return activity.fail(
+        new RunFailed(`${problem}; catch the error within the function, and return a JSON value`),
+      );
+    });
+    if (replay?.tentative) errors.add(result, error);
+    throw error;
   }
 
   /** Returns the value as a later attempt will get it. */
@@ -167,11 +135,17 @@ export class Effects {
   }
 
   private notesOf(effect: Effect): StoredResult['replay'] {
-    this.parts.output.releaseHeld();
-    // The function is not called again, or it makes all these calls again.
-    for (const [place, { call }] of this.open) if (call?.startsWith(effect.path)) this.open.delete(place);
-    const { output, nested } = effect;
-    return output.length + nested.size > 0 ? { output: rangesOf(effect), nested: [...nested] } : undefined;
+    const { output, past, errors } = this.parts;
+    output.releaseHeld();
+    errors.forget(effect.path);
+    const { nested, reachedBefore, startMs } = effect;
+    const after = past.lastReached(reachedBefore, nested);
+    const notes = {
+      ...(effect.output.length > 0 && { output: rangesOf(effect) }),
+      ...(nested.size > 0 && { nested: [...nested] }),
+      ...(after && { after, ms: Math.ceil(performance.now() - startMs) }),
+    };
+    return Object.keys(notes).length > 0 ? notes : undefined;
   }
 
   /** Nested calls are numbered within their function, because a replay can skip that. */

@@ -37,12 +37,17 @@ export interface StoredResult {
   readonly name: string;
   readonly kind?: 'error' | 'sleep' | 'child';
   readonly call?: string | undefined;
+  /** Grows with each outcome that the server stores. */
+  readonly order?: number;
   /** Absent until the function has returned, and if an error no longer counts. */
   readonly value?: unknown;
   readonly replay?:
     | {
         readonly output?: readonly OffsetRange[];
         readonly nested?: readonly string[];
+        /** The last place that another branch has reached while the function ran, and the time that this took. */
+        readonly after?: string;
+        readonly ms?: number;
         readonly tentative?: boolean;
       }
     | undefined;
@@ -53,7 +58,9 @@ export interface StoredQuestion extends RunQuestion {
   readonly name?: string | undefined;
   readonly repeats?: number | undefined;
   readonly timeout_seconds?: number | undefined;
+  readonly until?: string;
   readonly timed_out?: true;
+  readonly order?: number;
 }
 
 export interface ClaimedRun extends Journal {

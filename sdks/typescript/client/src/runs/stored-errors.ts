@@ -3,44 +3,67 @@ import * as sdkErrors from '../errors.js';
 import { stringifyJson } from '../json.js';
 import { textOf } from '../work.js';
 
-export type ErrorClass = abstract new (...parameters: never[]) => Error;
+type Members = Readonly<Record<string, unknown>>;
+type ErrorClass = new (message?: string) => Error;
 
 export interface StoredError {
   /** Absent if the thrown value was no `Error`; it is then `value`. */
   readonly class?: string;
   readonly value?: unknown;
-  /** Whether the class is that of the runtime or the SDK. */
-  readonly is_known?: boolean;
+  /** The names of its class and its bases, and of the nearest one that the runtime or the SDK defines. */
+  readonly classes?: readonly string[];
+  readonly base?: string;
   readonly message?: string;
-  readonly fields?: Readonly<Record<string, unknown>>;
+  readonly fields?: Members;
+  /** The numbers and booleans of its other members, such as the `status` of a `response`. */
+  readonly parts?: Readonly<Record<string, Members>>;
   readonly cause?: StoredError;
 }
 
+/** Returns the error that fails a run whose handler needs something that was not stored. */
+type OnMissing = (what: string) => Error;
+
 const TEXT_CHARACTERS = 16_384;
 const CAUSES = 8;
-const STAND_INS = new WeakMap<object, Error>();
+const FIELDS = 32;
+/** These members of an HTTP client's errors can contain credentials. */
+const PRIVATE_FIELDS = ['config', 'headers', 'options', 'request'];
+/** A minifier gives such names to other classes in the next build. */
+const MINIFIED_LENGTH = 2;
+const STAND_INS = new WeakMap<object, StoredError & { readonly onMissing: OnMissing }>();
 
-const knownClass = (name: string): unknown =>
-  ({ ...sdkErrors })[name] ?? (globalThis as Record<string, unknown>)[name];
+const knownClass = (name: string): unknown => ({ ...sdkErrors })[name] ?? (globalThis as Members)[name];
 
 function isStorable(value: unknown): boolean {
   try {
-    return stringifyJson(value).length <= TEXT_CHARACTERS;
+    const isPlain =
+      typeof value !== 'object' ||
+      value === null ||
+      Array.isArray(value) ||
+      value.constructor?.name === 'Object';
+    return isPlain && stringifyJson(value).length <= TEXT_CHARACTERS;
   } catch {
     return false;
   }
 }
 
-/** Returns an error whose class can be examined. */
-export const withoutTrap = (error: unknown): unknown => STAND_INS.get(error as object) ?? error;
+/** Returns the class of a value, and its bases. */
+function classesOf(value: unknown): readonly { readonly name: string }[] {
+  const prototype = Object.getPrototypeOf(Object(value)) as object | null;
+  return prototype ? [prototype.constructor, ...classesOf(prototype)] : [];
+}
+
+/** By its name, because a program can load this package twice. */
+export const isErrorOf = (error: unknown, { name }: { readonly name: string }): boolean =>
+  classesOf(error).some((one) => one.name === name);
 
 /** Returns an error, its causes, and the members of an `AggregateError`. */
 export function causesOf(error: unknown): readonly unknown[] {
-  const found = new Set([withoutTrap(error)]);
+  const found = new Set([error]);
   for (const one of found) {
     const { cause, errors } = Object(one) as Partial<AggregateError>;
     for (const next of [cause, ...(Array.isArray(errors) ? (errors as unknown[]) : [])])
-      if (next !== undefined && found.size <= CAUSES) found.add(withoutTrap(next));
+      if (next !== undefined && found.size <= CAUSES) found.add(next);
   }
   return [...found];
 }
@@ -53,55 +76,91 @@ export function traceOf(error: unknown): string {
   return texts.map((text) => text.slice(0, TEXT_CHARACTERS / texts.length)).join('\nCaused by: ');
 }
 
-export function storedError(thrown: unknown, depth = 0): StoredError {
-  const error = withoutTrap(thrown);
+export function storedError(error: unknown, depth = 0): StoredError {
   const { name, message, stack, cause } = Object(error) as Partial<Error>;
+  const earlier = STAND_INS.get(Object(error) as object);
+  if (earlier) return earlier;
   if (typeof stack !== 'string') return { value: isStorable(error) ? error : textOf(error) };
-  const { constructor } = error as Error;
-  const fields = Object.entries({ ...(error as object), name, stack });
+  const classes = classesOf(error).slice(0, -1);
+  const members = Object.entries({ name, stack, ...(error as object) })
+    .filter(([key]) => key !== 'cause')
+    .slice(0, FIELDS);
+  const isField = ([key, value]: readonly [string, unknown]): boolean =>
+    !PRIVATE_FIELDS.includes(key) && isStorable(value);
   return {
-    class: constructor.name,
-    // Another realm, such as that of a test runner, has its own built-in classes.
-    is_known:
-      knownClass(constructor.name) === constructor || `${constructor.toString()}`.includes('[native code]'),
+    class: classes[0]?.name ?? 'Error',
+    classes: classes.map((one) => one.name),
+    base: classes.find((one) => knownClass(one.name) === one)?.name ?? 'Error',
     message: `${message}`.slice(0, TEXT_CHARACTERS),
-    fields: Object.fromEntries(
-      fields.filter(([key, value], at) => at < 32 && key !== 'cause' && isStorable(value)),
+    fields: Object.fromEntries(members.filter(isField)),
+    parts: Object.fromEntries(
+      members
+        .filter((one) => one[1] !== undefined && !isField(one))
+        .map(([key, value]) => [key, numbersOf(value)]),
     ),
     ...(cause !== undefined && depth < 2 && { cause: storedError(cause, depth + 1) }),
   };
 }
 
-/**
- * JavaScript can't find a class by its name. Without the class, a handler takes the same path unless it uses `instanceof`.
- * That then throws the result of `onUnknown`.
- */
-export function rebuiltError(
-  stored: StoredError,
-  classes: readonly ErrorClass[],
-  onUnknown: (name: string) => Error,
-): unknown {
-  const { class: name, message = '', fields = {} } = stored;
-  if (name === undefined) return stored.value;
-  const found = classes.find((one) => one.name === name) ?? (stored.is_known ? knownClass(name) : undefined);
-  const cause = stored.cause && { cause: rebuiltError(stored.cause, classes, onUnknown) };
-  const isDom = found === DOMException;
-  const error = isDom ? new DOMException(message, `${fields['name'] as string}`) : new Error(message, cause);
-  const standIn = (): unknown => Object.defineProperty(class extends Error {}, 'name', { value: name });
-  Object.setPrototypeOf(
-    error,
-    ((typeof found === 'function' ? found : standIn()) as ErrorClass).prototype as object,
-  );
-  for (const [key, value] of Object.entries(fields)) {
-    const enumerable = key !== 'name' && key !== 'stack';
-    Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
+function numbersOf(value: unknown): Members {
+  const found: [string, unknown][] = [];
+  for (const key in value as object) {
+    const member = (value as Members)[key];
+    if (found.length < FIELDS && (Number.isFinite(member) || typeof member === 'boolean'))
+      found.push([key, member]);
   }
-  if (typeof found === 'function') return error;
-  const trapped = new Proxy(error, {
-    getPrototypeOf(): never {
-      throw onUnknown(name);
-    },
-  });
-  STAND_INS.set(trapped, error);
-  return trapped;
+  return Object.fromEntries(found);
+}
+
+export function rebuiltError(stored: StoredError, onMissing: OnMissing): unknown {
+  const { class: name, base = 'Error', message = '', fields = {}, parts = {} } = stored;
+  if (name === undefined) return stored.value;
+  const known = knownClass(base);
+  const Base =
+    typeof known === 'function' && known.prototype instanceof Error ? (known as ErrorClass) : Error;
+  const cause = stored.cause && { cause: rebuiltError(stored.cause, onMissing) };
+  const error =
+    base === 'DOMException' ? new DOMException(message, fields['name'] as string) : new Error(message, cause);
+  const standIn = (): ErrorClass => Object.defineProperty(class extends Base {}, 'name', { value: name });
+  Object.setPrototypeOf(error, (name === base ? Base : standIn()).prototype as object);
+  const define = (key: string, value: unknown, enumerable: boolean): unknown =>
+    Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
+  for (const [key, value] of Object.entries(fields)) define(key, value, key !== 'name' && key !== 'stack');
+  for (const [key, numbers] of Object.entries(parts)) {
+    const get = (_: Members, member: string | symbol): unknown => {
+      if (typeof member === 'symbol' || member in numbers || member === 'toJSON')
+        return numbers[member as string];
+      throw onMissing(`its member ${key}.${member}`);
+    };
+    define(key, new Proxy(numbers, { get }), false);
+  }
+  STAND_INS.set(error, { ...stored, onMissing });
+  if (name !== base && !recognizeStandIns()) throw onMissing(`its class ${name}`);
+  return error;
+}
+
+let areRecognized: boolean | undefined;
+
+/**
+ * JavaScript can't find a class by its name. But each class of errors inherits this method, so `instanceof` can compare its
+ * name with those of a rebuilt error. It has no effect on other values.
+ */
+function recognizeStandIns(): boolean {
+  const usual = Error[Symbol.hasInstance];
+  function hasInstance(this: ErrorClass, value: object): boolean {
+    const stored = STAND_INS.get(value);
+    if (usual.call(this, value)) return true;
+    if (!stored || knownClass(this.name) === this) return false;
+    const { classes = [] } = stored;
+    if (classes.length === 0 || classes.some(({ length }) => length <= MINIFIED_LENGTH))
+      throw stored.onMissing(`its class ${stored.class}`);
+    // The handler may call its methods.
+    if (this.name === stored.class) Object.setPrototypeOf(value, this.prototype as object);
+    return classes.includes(this.name);
+  }
+  return (areRecognized ??= Reflect.defineProperty(Error, Symbol.hasInstance, {
+    value: hasInstance,
+    configurable: true,
+    writable: true,
+  }));
 }

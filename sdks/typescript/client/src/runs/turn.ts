@@ -7,7 +7,6 @@ import { Attempt, type Outcome } from './attempt.js';
 import { type RunHandler, withRun } from './context.js';
 import { type AttemptEnd, isRefusedContent, type Outbox } from './outbox.js';
 import type { ClaimedRun } from './routes.js';
-import { type ErrorClass, withoutTrap } from './stored-errors.js';
 
 /** Options of `serve`. */
 export interface ServeOptions {
@@ -25,8 +24,6 @@ export interface ServeOptions {
   readonly maxAttempts?: number;
   /** Milliseconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1,000. */
   readonly retryDelayMs?: number;
-  /** The classes that the handler tests the errors of `once` for, with `instanceof`. A replay needs them to rebuild those. */
-  readonly errorClasses?: readonly (abstract new (...parameters: never[]) => Error)[];
   /** The name of the worker. Default: a random name. */
   readonly owner?: string;
   /** Stops the worker. After their running effects and steps, it aborts its handlers, and other workers continue. */
@@ -53,8 +50,7 @@ export class Turn {
     private readonly handler: RunHandler,
     private readonly options: ServeOptions,
   ) {
-    const classes: readonly ErrorClass[] = options.errorClasses ?? [];
-    this.attempt = new Attempt(claimed, outbox, classes, (text) => this.warn(text));
+    this.attempt = new Attempt(claimed, outbox, (text) => this.warn(text));
     this.activity = this.attempt.activity;
     this.drainMs = Math.min((options.drainSeconds ?? DRAIN_SECONDS) * 1_000, MAX_TIMER_MS);
     claimed.lease.signal.addEventListener('abort', () => this.interrupt('lost'));
@@ -126,7 +122,7 @@ export class Turn {
   }
 
   private failure(error: unknown, isRefused: boolean): AttemptEnd {
-    this.report(`attempt ${this.claimed.run.attempts} failed`, withoutTrap(error));
+    this.report(`attempt ${this.claimed.run.attempts} failed`, error);
     return this.attempt.failure(error, isRefused);
   }
 

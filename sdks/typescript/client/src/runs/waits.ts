@@ -4,53 +4,68 @@ import { jsonBytes } from '../streams/content.js';
 import { wait } from '../transport/waiting.js';
 import { beginningOf } from '../unicode.js';
 import type { AskOptions, ChildOptions } from './context.js';
-import type { AttemptParts, Effects } from './effects.js';
+import type { AttemptParts } from './effects.js';
 import type { AttemptEnd, WaitStart } from './outbox.js';
 import { canonicalJson } from './output.js';
 import { placeOf } from './past.js';
-import type { StoredQuestion } from './routes.js';
+import type { StoredQuestion, StoredResult } from './routes.js';
 import { checkedName, checkedSeconds, type Run, type RunAnswer } from './run.js';
 
 /** A run fails if the data of a question changes this often in a row. */
 const REPEATS = 5;
 /** The id of a repeated question has room for its suffix. */
 const REPEATED_NAME_BYTES = 240;
-/** A wait ends the attempt when the other branches have been idle for this long; longer if one of them was woken. */
-const IDLE_MS = 20;
-const WOKEN_IDLE_MS = 250;
+/**
+ * A wait ends the attempt when the other branches have been idle for a time. That is short if the wait is new, and longer
+ * if the run was woken for another branch. Children wake it again, but a timer or an answer doesn't.
+ */
+const IDLE_MS = { new: 20, children: 250, woken: 3_000 };
+const POLL_MS = 10;
+
+type WaitType = 'question' | 'sleep' | 'child';
 
 export class Waits {
+  /** The attempt has ended after a short idle time, so a branch may only have been slow. */
+  wasImpatient = false;
   /** The questions of earlier attempts and of this one. */
   private readonly known: StoredQuestion[];
   private readonly returned = new Map<string, RunAnswer>();
   private readonly reached = new Set<StoredQuestion>();
-  private readonly open = { question: new Set<string>(), sleep: new Set<string>(), child: new Set<string>() };
-  /** The places of the waits that the server had before this attempt. */
-  private readonly earlier: ReadonlySet<string>;
-  private firstPlace: string | undefined;
-  private idleMs = IDLE_MS;
-  private latestMs = Infinity;
-  private postponed: Promise<void> | undefined;
+  /** By place, the waits that have begun in this attempt and are not over. */
+  private readonly open = new Map<string, { readonly type: WaitType; readonly name: string }>();
+  /** By place, the waits that the server had before this attempt, with the local times at which they end. */
+  private readonly earlier = new Map<string, number>();
+  private readonly started = new Map<string, number>();
+  private readonly postponed = new Map<() => void, number>();
 
-  constructor(
-    private readonly parts: AttemptParts,
-    private readonly effects: Effects,
-  ) {
+  constructor(private readonly parts: AttemptParts) {
     const { run, unanswered } = parts.claimed;
     this.known = [...run.answers, ...unanswered, ...run.questions];
-    this.earlier = new Set(run.waits_for.map(({ type, name }) => placeOf(type as 'sleep', name ?? '')));
+    const offsetMs = performance.now() - Date.parse(run.updated_at);
+    for (const { type, name, until } of run.waits_for)
+      this.earlier.set(
+        placeOf(type as WaitType, name ?? ''),
+        type === 'sleep' ? Date.parse(until ?? '') + offsetMs : Infinity,
+      );
   }
 
   /** The end of an attempt that waits. */
   get end(): Omit<AttemptEnd & { type: 'wait' }, 'offset'> | undefined {
-    const { question, sleep, child } = this.open;
-    const questions = this.known.filter(({ id }) => question.has(id));
-    if (this.firstPlace === undefined) return undefined;
+    const [place] = this.open.keys();
+    if (place === undefined) return undefined;
+    const namesOf = (wanted: WaitType): string[] =>
+      [...this.open.values()].flatMap(({ type, name }) => (type === wanted ? name : []));
     return {
-      ...{ type: 'wait', sleeps: [...sleep], children: [...child], place: this.firstPlace },
-      questions: questions.map(({ id, data, name, repeats, timeout_seconds }) => ({
-        ...{ id, data, name, repeats, timeout_seconds },
-      })),
+      ...{ type: 'wait', sleeps: namesOf('sleep'), children: namesOf('child'), place },
+      questions: this.known
+        .filter(({ id }) => this.open.has(placeOf('question', id)))
+        .map(({ id, data, name, repeats, timeout_seconds }) => ({
+          id,
+          data,
+          name,
+          repeats,
+          timeout_seconds,
+        })),
     };
   }
 
@@ -65,8 +80,10 @@ export class Waits {
     const { data } = reports.asStored({ data: given });
     const named = this.known.filter((one) => (one.name ?? one.id) === name);
     const json = canonicalJson(data);
+    const found = named.find((one) => canonicalJson(one.data ?? null) === json);
+    if (!found && this.isInCatch) return activity.refuseWork();
     const question =
-      named.find((one) => canonicalJson(one.data ?? null) === json) ??
+      found ??
       this.newQuestion(
         { id: name, data, timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds) },
         named,
@@ -79,9 +96,9 @@ export class Waits {
     if (!('value' in question) && !question.timed_out) {
       // An open question of an earlier attempt must not keep a woken branch from its work.
       if (!this.earlier.has(placeOf('question', question.id))) activity.end('waits');
-      return this.waitFor('question', question.id);
+      return this.waitFor('question', question.id, Infinity);
     }
-    await this.pass(placeOf('question', question.id));
+    await this.pass(placeOf('question', question.id), question);
     if (question.timed_out) throw new QuestionTimeoutError(question.id);
     this.returned.set(name, question as RunAnswer);
     return (question as RunAnswer).value;
@@ -109,6 +126,15 @@ export class Waits {
     return child.output;
   }
 
+  /** The handler has caught an interruption, and may take it for a timeout or for the failure of a child. */
+  private get isInCatch(): boolean {
+    const { activity } = this.parts;
+    const canFail = ({ type, name }: { readonly type: WaitType; readonly name: string }): boolean =>
+      type !== 'question' ||
+      this.known.some((one) => one.id === name && (one.until ?? one.timeout_seconds) !== undefined);
+    return activity.hasThrown && !activity.mayStart() && [...this.open.values()].some(canFail);
+  }
+
   private newQuestion(asked: StoredQuestion, named: readonly StoredQuestion[]): StoredQuestion {
     const { activity, past, warn } = this.parts;
     const [{ id: name, data }, last] = [asked, named.at(-1)];
@@ -130,57 +156,77 @@ export class Waits {
   }
 
   private async outcomeOf(start: WaitStart): Promise<unknown> {
-    const { activity, output, past, reports } = this.parts;
-    const place = placeOf(start.type, start.name);
+    const { activity, output, past, errors, reports } = this.parts;
+    const { type, name } = start;
+    const place = placeOf(type, name);
     const result = past.results.get(place);
     activity.throwIfInterrupted();
     past.reach(place);
-    if (result) return this.pass(place).then(() => result.value);
-    if (!this.earlier.has(place)) {
-      const confirming = this.effects.confirmErrors();
-      if (confirming) await confirming;
-      // Beside a question, it starts too. But not in the handler of that interruption.
-      if (!activity.mayStart() && (activity.ending !== 'waits' || activity.hasThrown))
-        return activity.refuse();
-      output.restart();
-      const started = reports.start(start);
-      if (start.type === 'sleep')
-        this.latestMs = Math.min(this.latestMs, performance.now() + start.seconds * 1_000);
-      // Another branch may end the attempt first.
-      this.open[start.type].add(start.name);
-      await started.catch((error: unknown) => {
-        this.open[start.type].delete(start.name);
-        throw error;
-      });
-      past.noteNews();
-    }
-    return this.waitFor(start.type, start.name);
+    if (result) return this.pass(place, result).then(() => result.value);
+    if (this.earlier.has(place)) return this.waitFor(type, name, this.earlier.get(place) as number);
+    const confirming = errors.confirm();
+    if (confirming) await confirming;
+    // Beside a question, it starts too. But not in the handler of that interruption.
+    if (!activity.mayStart() && (activity.ending !== 'waits' || activity.hasThrown))
+      return activity.refuseWork();
+    output.restart();
+    // Another branch may end the attempt before the start is stored.
+    this.open.set(place, start);
+    await reports.start(start).catch((error: unknown) => {
+      this.open.delete(place);
+      throw error;
+    });
+    past.noteNews();
+    const dueMs = start.type === 'sleep' ? performance.now() + start.seconds * 1_000 : Infinity;
+    this.started.set(place, Math.min(dueMs, this.started.get(place) ?? Infinity));
+    return this.waitFor(type, name, this.started.get(place) as number);
   }
 
-  private async pass(place: string): Promise<void> {
-    await this.parts.output.reach(place);
-    await this.effects.confirmErrors();
+  private async pass(place: string, outcome: Pick<StoredResult, 'order'>): Promise<void> {
+    const { past, output, errors } = this.parts;
+    await past.turnOf(outcome);
+    await output.reach(place);
+    await errors.confirm();
   }
 
-  private async waitFor(type: keyof Waits['open'], name: string): Promise<never> {
+  /** Returns only for a sleep that ends while other branches keep the attempt alive. */
+  private async waitFor(type: WaitType, name: string, dueMs: number): Promise<void> {
     const { activity, output } = this.parts;
     const place = placeOf(type, name);
-    this.open[type].add(name);
-    this.firstPlace ??= place;
+    this.open.set(place, { type, name });
     void output.reach(place);
-    if (this.earlier.has(place)) this.idleMs = WOKEN_IDLE_MS;
-    for (let { scope } = activity; scope; scope = scope.parent) scope.postponed += 1;
-    if (!activity.ending) await (this.postponed ??= this.untilIdle());
-    return activity.refuse();
+    activity.postpone(1);
+    if (!activity.ending) {
+      await new Promise<void>((resolve) => {
+        if (this.postponed.set(resolve, dueMs).size === 1) void this.poll();
+      });
+    }
+    activity.postpone(-1);
+    if (activity.ending) return activity.refuse();
+    this.open.delete(place);
+    await this.pass(place, { order: Infinity });
   }
 
-  private async untilIdle(): Promise<void> {
-    const { activity, reports } = this.parts;
-    for (let [steps, sinceMs] = [NaN, 0]; !activity.ending; await wait(IDLE_MS / 2)) {
+  private async poll(): Promise<void> {
+    const { activity, reports, claimed } = this.parts;
+    for (let [steps, sinceMs] = [NaN, 0]; this.postponed.size > 0;) {
+      await wait(POLL_MS);
       const nowMs = performance.now();
       if (activity.steps !== steps || activity.isWorking || reports.isBusy)
         [steps, sinceMs] = [activity.steps, nowMs];
-      if (nowMs >= Math.min(sinceMs + this.idleMs, this.latestMs)) return activity.end('waits');
+      const open = [...this.open];
+      const hasOnlyChildren = !claimed.restart && open.every(([, { type }]) => type === 'child');
+      const kind = open.some(([place]) => !this.earlier.has(place))
+        ? 'new'
+        : hasOnlyChildren
+          ? 'children'
+          : 'woken';
+      if (!activity.ending && nowMs >= sinceMs + IDLE_MS[kind]) {
+        this.wasImpatient = kind !== 'woken';
+        activity.end('waits');
+      }
+      for (const [resolve, dueMs] of this.postponed)
+        if ((activity.ending || dueMs <= nowMs) && this.postponed.delete(resolve)) resolve();
     }
   }
 }

@@ -4,12 +4,11 @@ import { randomId } from '../ids.js';
 import { isTransient } from '../transport/sender.js';
 import { backoffMs, wait } from '../transport/waiting.js';
 import { OUTAGE_DELAYS, withClaimGrace } from '../work.js';
-import { isErrorOf } from './attempt.js';
 import type { RunHandler } from './context.js';
 import { Outbox } from './outbox.js';
 import type { RunRoutes } from './routes.js';
 import { checkedName, checkedSeconds } from './run.js';
-import { causesOf } from './stored-errors.js';
+import { causesOf, isErrorOf } from './stored-errors.js';
 import { type ServeOptions, Turn } from './turn.js';
 
 const CLAIM_LIMIT = 100;
@@ -18,27 +17,21 @@ const IS_GUARDED = Symbol.for('agentstate.ignoresInterruptions');
 
 interface Process {
   [IS_GUARDED]?: true;
-  on?(event: 'unhandledRejection', listener: (reason: unknown) => void): void;
-  listenerCount(event: 'unhandledRejection'): number;
-  readonly execArgv: readonly string[];
-  readonly env: Readonly<Record<string, string | undefined>>;
+  emit?: (event: string, ...values: unknown[]) => boolean;
 }
 
-/** An interruption can end a branch of a handler that nothing awaits yet. That must not end the process with all its runs. */
+/**
+ * An interruption can end a branch of a handler that nothing awaits yet. That must not end the process with all its runs,
+ * neither by default nor through a listener of the application. All other events stay as they are.
+ */
 function ignoreUnhandledInterruptions(): void {
   const { process } = globalThis as { readonly process?: Process };
-  if (!process?.on || process[IS_GUARDED]) return;
+  const emit = process?.emit;
+  if (!emit || process[IS_GUARDED]) return;
   process[IS_GUARDED] = true;
-  // In the other modes of Node.js, a listener changes nothing, or no rejection ends the process.
-  if (
-    /--unhandled-rejections[= ](?!throw)/.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '))
-  )
-    return;
-  process.on('unhandledRejection', (reason) => {
-    const isInterruption = causesOf(reason).some((one) => isErrorOf(one, RunInterrupted));
-    // Without any listener, the runtime would throw it, too.
-    if (!isInterruption && process.listenerCount('unhandledRejection') === 1) throw reason;
-  });
+  process.emit = (event, ...values) =>
+    (event === 'unhandledRejection' && causesOf(values[0]).some((one) => isErrorOf(one, RunInterrupted))) ||
+    emit.call(process, event, ...values);
 }
 
 export class Worker {

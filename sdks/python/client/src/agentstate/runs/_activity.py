@@ -44,11 +44,14 @@ class Scope:
 
     parent: Scope | None
     effect: Effect | None
+    has_context: bool
     postponed: int = 0
     """The number of waits within it that are postponed."""
 
 
 SCOPE: ContextVar[Scope | None] = ContextVar("agentstate.scope", default=None)
+HAS_CONTEXT = ContextVar("agentstate.has_context", default=False)
+"""False in a thread that has lost the handler's context, such as one of an executor."""
 
 
 def enclosing(scope: Scope | None) -> Iterator[Scope]:
@@ -78,6 +81,12 @@ class Activity:
         """The handler has got an interruption, so it may be on a path that an uninterrupted one would not take."""
         self.fatal: Exception | None = None
         """An error that fails the run, even if the handler catches it."""
+        self.has_refused_work = False
+        """The handler had more work when the attempt ended."""
+        self.main: object = None
+        """The task or thread of the handler itself."""
+        self.replays = 0
+        """The number of stored outcomes that wait for their turn."""
         self.steps = 0
         """Counts the handler's calls."""
         self.ended = Flag()
@@ -95,7 +104,7 @@ class Activity:
     @property
     def is_working(self) -> bool:
         """Whether a function is running that doesn't wait."""
-        return any(not scope.postponed for scope in self.scopes.copy())
+        return self.replays > 0 or any(not scope.postponed for scope in self.scopes.copy())
 
     def end(self, ending: Ending) -> None:
         with self._lock:
@@ -129,8 +138,10 @@ class Activity:
         """Work that is under way may start more work."""
         if not self.ending:
             return True
-        scope = self.scope
-        return scope is not None and not (scope.effect and scope.effect.is_cut)
+        if scope := self.scope:
+            return not (scope.effect and scope.effect.is_cut)
+        # The thread may belong to a running function. If those are all in such threads, it is a branch beside them.
+        return not HAS_CONTEXT.get() and any(one.has_context for one in self.scopes.copy())
 
     def may_emit(self) -> bool:
         """Frameworks emit from callbacks, which can lose the scope of their ``hold``."""
@@ -140,7 +151,15 @@ class Activity:
         """Interrupts the caller, after the parallel branches of the handler have reached their own waits."""
         if self.ending == "waits" and not self.has_raised:
             await pause(is_async, settle_seconds(is_async))
+            while self.replays and not self.reason:
+                await pause(is_async, settle_seconds(is_async))
+                if not self.replays:
+                    await pause(is_async, settle_seconds(is_async))
         raise self.interruption()
+
+    async def refuse_work(self, is_async: bool) -> NoReturn:
+        self.has_refused_work = True
+        await self.refuse(is_async)
 
     def interruption(self) -> BaseException:
         self.has_raised = True
@@ -151,7 +170,7 @@ class Activity:
         )
 
     def open(self, effect: Effect | None) -> Scope:
-        self.scopes.add(scope := Scope(self.scope, effect))
+        self.scopes.add(scope := Scope(self.scope, effect, HAS_CONTEXT.get()))
         return scope
 
     def close(self, scope: Scope) -> None:

@@ -16,6 +16,7 @@ from .._calls import json_of
 from ..errors import ApiError, ChildRunError, QuestionTimeoutError, RetryLater, RunFailed, RunInterrupted
 from ._activity import SCOPE, Activity
 from ._effects import STORE_A_FILE, Effects, Parts
+from ._handled_errors import HandledErrors
 from ._outbox import Item, Outbox, Reports, is_refused_content
 from ._output import Output
 from ._past import Past
@@ -35,8 +36,11 @@ class Attempt:
         self.activity = Activity(claimed, outbox.lock)
         self.reports = Reports(outbox, claimed, self.activity.interrupt)
         self.output = Output(self.reports)
-        self.past = Past(claimed, self.activity, self.reports)
-        parts = Parts(claimed, self.activity, self.reports, self.output, self.past, self._warn, outbox.loop)
+        self.past = Past(claimed, self.activity, self.reports, outbox.loop)
+        self._errors = HandledErrors(self.activity, self.reports)
+        parts = Parts(
+            claimed, self.activity, self.reports, self.output, self.past, self._errors, self._warn, outbox.loop
+        )
         self.effects = Effects(parts)
         self.waits = Waits(parts, self.effects)
         self.unawaited: dict[object, str] = {}
@@ -108,9 +112,12 @@ class Attempt:
         is_cut = not outcome or (activity.ending == "shutdown" and (activity.has_raised or RunInterrupted in kinds))
         is_final = any(issubclass(kind, RunFailed) for kind in kinds)
         waits = self.waits.end if activity.ending == "waits" and not is_final else None
-        if is_cut or waits or error:
-            self.effects.end(has_failed=not is_cut and not waits)
-        if is_cut:
+        if is_cut or waits:
+            self._errors.keep(is_waiting=not is_cut)
+        elif error:
+            self._errors.revoke(causes_of(error))
+        # The next attempt gives a slow branch more time.
+        if is_cut or (waits and self.waits.was_impatient and (activity.has_refused_work or not error)):
             return {"type": "hand_over"}
         if isinstance(error, BaseException) and not waits:
             return error

@@ -6,11 +6,10 @@ import asyncio
 import hashlib
 import inspect
 import json
-import re
+import math
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -18,10 +17,12 @@ from typing import Any
 from .._calls import json_of
 from ..errors import OnceInterruptedError, RunFailed
 from ._activity import SCOPE, Activity, Effect, Scope, effects_of, settle_seconds
-from ._jobs import Flag, in_thread, pause, start_task
-from ._outbox import Item, Reports, is_refused_content
+from ._handled_errors import HandledErrors
+from ._jobs import Flag, caller, pause, start_task
+from ._outbox import Reports, is_refused_content
 from ._output import Output
-from ._past import Past, place_of
+from ._past import RACE_MARGIN_SECONDS, Past, place_of
+from ._plain_functions import call_plain
 from ._routes import ClaimedRun
 from ._run import checked_name
 from ._stored_errors import rebuilt_error, stored_error
@@ -32,8 +33,6 @@ STORE_A_FILE = (
 )
 # A function whose caller was cancelled runs on for this time, because a parallel branch may be ending the attempt.
 _ABANDONED_SECONDS = 1.0
-# The errors of a function that only works in the thread of its event loop, such as ``lambda key: asyncio.gather(…)``.
-_NEEDS_LOOP = re.compile("no (running|current) event loop|same thread|an awaitable is required")
 
 
 @dataclass
@@ -45,6 +44,7 @@ class Parts:
     reports: Reports
     output: Output
     past: Past
+    errors: HandledErrors
     warn: Callable[[str], None]
     loop: asyncio.AbstractEventLoop | None
     """The event loop of the worker."""
@@ -59,6 +59,10 @@ class _Call:
     repeat: bool
     effect: Effect
     started: float
+    reached_before: int
+    is_main: bool
+    """The handler itself has called it, and not one of its parallel branches."""
+    is_abandoned: bool = False
 
 
 class Effects:
@@ -68,10 +72,7 @@ class Effects:
         self._running: dict[str, Flag] = {}
         self._calls = Counter[str]()
         self._returned: set[str] = set()
-        self._open: dict[str, Mapping[str, Any]] = {}
-        """Errors that the handler has got, but may not have handled. Those of an earlier attempt are ``tentative``."""
         self._abandoned: dict[_Call, float] = {}
-        self._confirming: list[Item] = []
 
     async def once(self, is_async: bool, name: str, function: Callable[[str], Any], repeat: bool) -> Any:
         checked_name("name of a step", name)
@@ -97,6 +98,7 @@ class Effects:
             return await asyncio.shield(task)
         except asyncio.CancelledError:
             if task and isinstance(call, _Call):
+                call.is_abandoned = True
                 self._abandoned[call] = time.monotonic() - call.started
                 task.get_loop().call_later(_ABANDONED_SECONDS, self._cancel_unless_ending, call)
             raise
@@ -107,34 +109,17 @@ class Effects:
     def cancel_abandoned(self, name: str | None = None) -> None:
         """The handler has gone on after a cancellation, as with ``asyncio.timeout``. A replay must do that, too."""
         for call in [one for one in self._abandoned if name in (None, one.name)]:
-            seconds = self._abandoned.pop(call)
+            self._note_error(call, {"cancelled_after": self._abandoned.pop(call)}, None)
             if call.effect.cancel:
                 call.effect.cancel()
-                self._note_error(call, {"cancelled_after": seconds})
 
-    async def confirm_errors(self, is_async: bool) -> None:
-        """The handler goes on to another effect, or past a wait. So its errors have become part of the run's past."""
-        activity, reports = self._parts.activity, self._parts.reports
-        if self._open or self._abandoned:
-            # The caller may be a parallel branch, while the error is about to fail the attempt.
+    async def go_on(self, is_async: bool) -> None:
+        """The handler goes on to another effect, or past a wait."""
+        if self._abandoned:
             await pause(is_async, settle_seconds(is_async))
-            if activity.ending == "ended" and not activity.scope:
-                return
-            if not activity.ending:
+            if not self._parts.activity.ending:
                 self.cancel_abandoned()
-            with self._lock:
-                errors, self._open = self._open, {}
-                self._confirming += [reports.result(json_of(_marked(one, False))) for one in errors.values()]
-        for item in self._confirming[-1:]:
-            await reports.stored(is_async, item)
-
-    def end(self, has_failed: bool) -> None:
-        """An interrupted handler gets its open errors again. After a failure, their functions are called again."""
-        for error in [*self._open.values()]:
-            if has_failed == bool(error.get("replay", {}).get("tentative")):
-                result = {"name": error["name"], "call": error["call"]} if has_failed else _marked(error, True)
-                with suppress(Exception):
-                    self._parts.reports.result(json_of(result))
+        await self._parts.errors.confirm(is_async)
 
     async def _prepared(
         self, is_async: bool, name: str, function: Callable[[str], Any], repeat: bool
@@ -161,31 +146,38 @@ class Effects:
         if known and not repeat:
             raise OnceInterruptedError(name, key)
         if activity.may_start():
-            await self.confirm_errors(is_async)
+            await self.go_on(is_async)
         if not activity.may_start():
-            await activity.refuse(is_async)
-        return _Call(name, key, number, function, repeat, Effect(f"{number}.{key[:8]}."), time.monotonic())
+            await activity.refuse_work(is_async)
+        effect, is_main = Effect(f"{number}.{key[:8]}."), caller(is_async) is activity.main
+        return _Call(name, key, number, function, repeat, effect, time.monotonic(), len(past.reached), is_main)
 
     async def _replay(self, is_async: bool, result: Mapping[str, Any]) -> None:
         """Repeats the output and the nested steps of a function that is not called again."""
         output, notes = self._parts.output, result.get("replay") or {}
+        await self._parts.past.turn_of(is_async, result)
         output.repeat(notes.get("output", ()), self._parts.activity.scope)
         for place in notes.get("nested", ()):
             self._parts.past.reach(place)
         await output.reach(is_async, notes.get("nested", ()))
 
     async def _raise_again(self, is_async: bool, stored: Mapping[str, Any]) -> None:
-        name, value = stored["name"], stored["value"]
-        await self._replay(is_async, stored)
-        if stored.get("replay", {}).get("tentative"):
-            self._open[place_of("error", name, stored["call"])] = stored
+        def on_missing(missing: str) -> Exception:
+            problem = f"step {stored['name']!r} has failed in an earlier attempt, and {missing} can't be rebuilt"
+            advice = "catch the error within the function, and return a JSON value"
+            return self._parts.activity.fail(RunFailed(f"{problem}; {advice}"))
+
+        value = stored["value"]
         if "cancelled_after" in value:
             # The handler's timeout ends this wait, unless the handler has changed.
-            return await pause(is_async, value["cancelled_after"] + _ABANDONED_SECONDS)
-        problem = f"step {name!r} has failed with a {value.get('class')} in an earlier attempt"
-        raise rebuilt_error(value) or self._parts.activity.fail(
-            RunFailed(f"{problem}, and that class can't be rebuilt; raise one that is defined at a module's top level")
-        )
+            with self._parts.past.replaying():
+                await self._parts.activity.ended.wait(is_async, value["cancelled_after"] + RACE_MARGIN_SECONDS)
+            return await self._parts.activity.refuse(is_async) if self._parts.activity.ending else None
+        await self._replay(is_async, stored)
+        error = rebuilt_error(value, on_missing) or on_missing(f"its class {value.get('class')}")
+        if stored.get("replay", {}).get("tentative"):
+            self._parts.errors.add(stored, error, False)
+        raise error
 
     async def _perform(self, is_async: bool, call: _Call, scope: Scope) -> Any:
         activity = self._parts.activity
@@ -197,12 +189,12 @@ class Effects:
             try:
                 value = await self._value_of(is_async, call)
             except Exception as error:
-                if not call.effect.is_cut and not activity.reason and call not in self._abandoned:
-                    self._note_error(call, stored_error(error))
+                if not call.effect.is_cut and not activity.reason and not call.is_abandoned:
+                    self._note_error(call, stored_error(error), error)
                 raise
             if call.effect.is_cut and not activity.reason:
                 await activity.refuse(is_async)
-            stored = await self._store(is_async, {"name": call.name, "value": value, **self._notes_of(call.effect)})
+            stored = await self._store(is_async, {"name": call.name, "value": value, **self._notes_of(call)})
             self._returned.add(call.name)
             self._parts.past.note_news()
             return stored["value"]
@@ -210,17 +202,8 @@ class Effects:
             activity.close(scope)
 
     async def _value_of(self, is_async: bool, call: _Call) -> Any:
-        """A plain function gets a thread, because a blocked event loop would renew no lease."""
         function, key, loop = call.function, call.key, self._parts.loop
-        if not is_async or inspect.iscoroutinefunction(function):
-            value = function(key)
-        else:
-            try:
-                value = await in_thread(partial(function, key))
-            except Exception as error:
-                if not call.repeat or not _NEEDS_LOOP.search(str(error)):
-                    raise
-                value = function(key)
+        value = await call_plain(function, key, self._parts.activity.fail) if is_async else function(key)
         if not inspect.isawaitable(value):
             return value
         if is_async or not loop:
@@ -241,17 +224,19 @@ class Effects:
         if call in self._abandoned and not self._parts.activity.ending:
             self.cancel_abandoned(call.name)
 
-    def _note_error(self, call: _Call, value: Mapping[str, Any]) -> None:
-        failed = {"name": call.name, "call": call.number, "value": value, **self._notes_of(call.effect)}
-        self._open[place_of("error", call.name, call.number)] = failed
+    def _note_error(self, call: _Call, value: Mapping[str, Any], error: BaseException | None) -> None:
+        failed = {"name": call.name, "call": call.number, "value": value, **self._notes_of(call)}
+        self._parts.errors.add(failed, error, call.is_main)
 
-    def _notes_of(self, effect: Effect) -> dict[str, Any]:
+    def _notes_of(self, call: _Call) -> dict[str, Any]:
+        output, effect = self._parts.output, call.effect
+        self._parts.errors.forget(effect.path)
         with self._lock:
-            self._parts.output.release_held()
-            # The function is not called again, or it makes all these calls again.
-            self._open = {place: one for place, one in self._open.items() if not one["call"].startswith(effect.path)}
-            notes = {"output": self._parts.output.ranges_of(effect), "nested": [*effect.nested]}
-        return {"replay": notes} if effect.output or effect.nested else {}
+            output.release_held()
+            notes: dict[str, Any] = {"output": output.ranges_of(effect), "nested": [*effect.nested]}
+        if after := self._parts.past.last_reached(call.reached_before, effect.nested):
+            notes |= {"after": after, "ms": math.ceil((time.monotonic() - call.started) * 1_000)}
+        return {"replay": notes} if any(notes.values()) else {}
 
     async def _store(self, is_async: bool, result: Mapping[str, Any]) -> Mapping[str, Any]:
         """Returns the result as a later attempt will get it."""
@@ -266,8 +251,3 @@ class Effects:
         stored: Mapping[str, Any] = json.loads(content)
         self._parts.past.results[place_of("once", result["name"])] = stored
         return stored
-
-
-def _marked(error: Mapping[str, Any], is_tentative: bool) -> Mapping[str, Any]:
-    replay = {**error.get("replay", {}), "tentative": is_tentative}
-    return {"name": error["name"], "call": error["call"], "value": error["value"], "replay": replay}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import contextvars
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine
@@ -80,6 +79,10 @@ async def pause(is_async: bool, seconds: float) -> None:
     await Flag().wait(is_async, seconds)
 
 
+def caller(is_async: bool) -> object:
+    return asyncio.current_task() if is_async else threading.current_thread()
+
+
 def start_task(work: Coroutine[Any, Any, Any], *on_end: Callable[[Any], object]) -> asyncio.Task[Any]:
     """Starts a task whose error may have no reader."""
     _TASKS.add(task := asyncio.create_task(work))
@@ -88,24 +91,7 @@ def start_task(work: Coroutine[Any, Any, Any], *on_end: Callable[[Any], object])
     return task
 
 
-async def in_thread(function: Callable[[], Any]) -> Any:
-    """Unlike an executor, it has no limit of threads, and a hung function doesn't block the exit of the program."""
-    future = concurrent.futures.Future[Any]()
-
-    def run() -> None:
-        try:
-            future.set_result(function())
-        except BaseException as error:
-            future.set_exception(error)
-
-    ended = Flag()
-    future.add_done_callback(lambda _: ended.set())
-    _start_thread(run)
-    await ended.wait(True)
-    return future.result()
-
-
-def _start_thread(function: Callable[[], None]) -> None:
+def start_thread(function: Callable[[], None]) -> None:
     context = contextvars.copy_context()
     threading.Thread(target=context.run, args=[function], name="agentstate-runs", daemon=True).start()
 
@@ -134,7 +120,7 @@ class Job:
             self._task.add_done_callback(_TASKS.discard)
             self._task.add_done_callback(end)
         else:
-            _start_thread(run)
+            start_thread(run)
 
     def cancel(self) -> None:
         """Has no effect on a thread."""

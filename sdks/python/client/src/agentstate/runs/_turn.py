@@ -13,9 +13,9 @@ from typing import Any
 from .._concurrency.runtimes import result_of
 from ..errors import ApiError, ConfigurationError
 from ..options import ServeOptions
-from ._activity import settle_seconds
+from ._activity import HAS_CONTEXT, settle_seconds
 from ._attempt import LOG, Attempt
-from ._jobs import Job, pause
+from ._jobs import Job, caller, pause
 from ._outbox import is_refused_content
 from ._trace import continue_trace
 from .context import CURRENT, AsyncRunContext, RunContext
@@ -83,6 +83,8 @@ class Turn:
     async def _call(self, outcome: dict[str, Any]) -> None:
         attempt, activity = self.attempt, self.activity
         CURRENT.set(context := AsyncRunContext(attempt) if self._is_async else RunContext(attempt))
+        HAS_CONTEXT.set(True)
+        activity.main = caller(self._is_async)
         continue_trace(attempt.claimed.fields["trace"])
         try:
             activity.raise_if_interrupted()

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+import threading
 import time
+from datetime import datetime
 from collections.abc import Mapping, Sequence
-from typing import Any, NoReturn
+from typing import Any
 
 from .._calls import json_of
 from ..errors import ChildRunError, QuestionTimeoutError, RunFailed
@@ -19,10 +21,15 @@ from ._run import RunAnswer
 _REPEATS = 5
 # The id of a repeated question has room for its suffix.
 _REPEATED_NAME_BYTES = 240
-# A wait ends the attempt when the other branches have been idle for this long; longer if one of them was woken.
-_IDLE_SECONDS = 0.02
-_WOKEN_IDLE_SECONDS = 0.25
+# A wait ends the attempt when the other branches have been idle for a time. That is short if the wait is new, and
+# longer if the run was woken for another branch. Children wake it again, but a timer or an answer doesn't.
+_IDLE_SECONDS = {"new": 0.02, "children": 0.25, "woken": 3.0}
+_POLL_SECONDS = 0.01
 _QUESTION_FIELDS = ("id", "data", "name", "repeats", "timeout_seconds")
+
+
+def _seconds_of(time: str) -> float:
+    return datetime.fromisoformat(time.replace("Z", "+00:00")).timestamp()
 
 
 class Waits:
@@ -38,7 +45,12 @@ class Waits:
         self._earlier = {place_of(one["type"], one["name"]) for one in run["waits_for"]}
         """The places of the waits that the server had before this attempt."""
         self._postponed = 0
-        self._latest = math.inf
+        offset = time.monotonic() - _seconds_of(run["updated_at"])
+        sleeps = [one for one in run["waits_for"] if one["type"] == "sleep"]
+        self._due = {place_of("sleep", one["name"]): _seconds_of(one["until"]) + offset for one in sleeps}
+        """The local times at which the sleeps end."""
+        self.was_impatient = False
+        """The attempt has ended after a short idle time, so a branch may only have been slow."""
         self._idle_since = (-1, 0.0)
 
     @property
@@ -64,6 +76,9 @@ class Waits:
             named = [one for one in self._known if (one.get("name") or one["id"]) == name]
             at = next((at for at, one in enumerate(named) if canonical_json(one.get("data")) == text), len(named))
             if at == len(named):
+                if self._is_in_except:
+                    self._parts.activity.has_refused_work = True
+                    raise self._parts.activity.interruption()
                 named.append(self._new_question({"id": name, "data": data, "timeout_seconds": timeout_seconds}, named))
             question = named[at]
             for one in named[max(0, at - question.get("repeats", 0)) : at + 1]:
@@ -77,7 +92,7 @@ class Waits:
                 self._effects.cancel_abandoned()
                 self._parts.activity.end("waits")
             await self._wait_for(is_async, [place])
-        await self._pass(is_async, [place])
+        await self._pass(is_async, [place], question.get("order", 0))
         if question.get("timed_out"):
             raise QuestionTimeoutError(question["id"])
         self._returned[name] = RunAnswer.model_validate(question)
@@ -97,15 +112,28 @@ class Waits:
 
     def end_if_idle(self) -> float:
         """Ends the attempt if its branches only wait. Returns the seconds until the next check."""
-        activity, now = self._parts.activity, time.monotonic()
+        activity, now, places = self._parts.activity, time.monotonic(), self._open.copy()
         if not self._postponed or activity.ending:
             return math.inf
         if activity.steps != self._idle_since[0] or activity.is_working or self._parts.reports.is_busy:
             self._idle_since = (activity.steps, now)
-        seconds = _IDLE_SECONDS if self._earlier.isdisjoint(self._open.copy()) else _WOKEN_IDLE_SECONDS
-        if now >= min(self._idle_since[1] + seconds, self._latest):
+        has_only_children = not self._parts.claimed.fields["restart"] and all(
+            kind == "child" for kind, _ in places.values()
+        )
+        kind = "new" if places.keys() - self._earlier else "children" if has_only_children else "woken"
+        if now >= self._idle_since[1] + _IDLE_SECONDS[kind]:
+            self.was_impatient = kind != "woken"
             activity.end("waits")
-        return _IDLE_SECONDS / 2
+        return _POLL_SECONDS
+
+    @property
+    def _is_in_except(self) -> bool:
+        """The handler has caught an interruption, and may take it for a timeout or for the failure of a child."""
+        activity = self._parts.activity
+        if not activity.has_raised or activity.may_start():
+            return False
+        timed = {one["id"] for one in self._known if "until" in one or one.get("timeout_seconds") is not None}
+        return any(kind != "question" or name in timed for kind, name in self._open.copy().values())
 
     def _new_question(self, asked: Mapping[str, Any], named: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
         name, taken, number = asked["id"], {one["id"] for one in self._known}, 1
@@ -136,46 +164,53 @@ class Waits:
                 await self._start(is_async, new)
             self._open |= {place: (start["type"], start["name"]) for place, start in unfinished.items()}
             await self._wait_for(is_async, [*unfinished])
-        await self._pass(is_async, [*by_place])
-        return [past.results[place]["value"] for place in by_place]
+        outcomes = [past.results.get(place, {"order": math.inf, "value": None}) for place in by_place]
+        await self._pass(is_async, [*by_place], max((one["order"] for one in outcomes), default=0))
+        return [one["value"] for one in outcomes]
 
     async def _start(self, is_async: bool, starts: Mapping[str, Mapping[str, Any]]) -> None:
         activity, reports = self._parts.activity, self._parts.reports
-        await self._effects.confirm_errors(is_async)
+        await self._effects.go_on(is_async)
         # Beside a question, they start too. But not in the handler of that interruption.
         if not activity.may_start() and (activity.ending != "waits" or activity.has_raised):
-            await activity.refuse(is_async)
+            await activity.refuse_work(is_async)
         with reports.lock:
             self._parts.output.restart()
             items = {place: reports.start(json_of(start)) for place, start in starts.items()}
         for place, start in starts.items():
             # Another branch may end the attempt first.
             self._open[place] = (start["type"], start["name"])
-            self._latest = min(self._latest, time.monotonic() + start.get("seconds", math.inf))
         for place, item in items.items():
             try:
                 await reports.stored(is_async, item)
             except Exception:
                 del self._open[place]
                 raise
+            if "seconds" in starts[place]:
+                self._due.setdefault(place, time.monotonic() + starts[place]["seconds"])
         self._parts.past.note_news()
 
-    async def _pass(self, is_async: bool, places: Sequence[str]) -> None:
+    async def _pass(self, is_async: bool, places: Sequence[str], order: float) -> None:
+        await self._parts.past.turn_of(is_async, {"order": order})
         await self._parts.output.reach(is_async, places)
-        await self._effects.confirm_errors(is_async)
+        await self._effects.go_on(is_async)
 
-    async def _wait_for(self, is_async: bool, places: Sequence[str]) -> NoReturn:
-        activity = self._parts.activity
+    async def _wait_for(self, is_async: bool, places: Sequence[str]) -> None:
+        """Returns only for a sleep that ends while other branches keep the attempt alive."""
+        activity, due = self._parts.activity, self._due.get(places[0])
         self._count_postponed(1)
         try:
             await self._parts.output.reach(is_async, places)
-            await activity.ended.wait(is_async)
+            await activity.ended.wait(
+                is_async, None if due is None else min(due - time.monotonic(), threading.TIMEOUT_MAX)
+            )
         finally:
             self._count_postponed(-1)
-            # The handler has cancelled the wait, and goes on without it.
+            # The sleep is over, or the handler has cancelled the wait and goes on without it.
             for place in () if activity.ending else places:
                 self._open.pop(place, None)
-        await activity.refuse(is_async)
+        if activity.ending:
+            await activity.refuse(is_async)
 
     def _count_postponed(self, change: int) -> None:
         activity = self._parts.activity

@@ -134,7 +134,7 @@ async def _nothing(is_async: bool) -> None:
 
 
 class _Call(Coroutine[Any, Any, Any]):
-    """A coroutine that is not true. Otherwise, ``if run.ask(…)`` would skip an approval."""
+    """A coroutine that is no condition. Otherwise, ``if run.ask(…)`` would skip an approval."""
 
     __slots__ = ("_attempt", "_coroutine", "_work")
 
@@ -162,6 +162,11 @@ class _Call(Coroutine[Any, Any, Any]):
 
     def __await__(self) -> Generator[Any, None, Any]:
         return self._started().__await__()
+
+    def __eq__(self, other: object) -> bool:
+        return other is self or not self
+
+    __hash__ = object.__hash__
 
     def __bool__(self) -> bool:
         if self not in self._attempt.unawaited:

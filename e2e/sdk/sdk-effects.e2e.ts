@@ -1,0 +1,141 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  Client,
+  type Run,
+  type RunEvent,
+  type RunHandler,
+  type ServeOptions,
+  validOutput,
+} from '../../sdks/typescript/client/src';
+import { Scratch } from '../../tools/launcher/scratch';
+
+/** Goal: ordinary JavaScript keeps the rules of effects. Method: a worker in this process, on a real node. */
+const scratch = new Scratch();
+let client: Client;
+let namespaces = 0;
+beforeAll(async () => {
+  client = new Client((await scratch.start({ dataDir: await scratch.folder() })).url, { token: null });
+});
+afterAll(() => scratch.clear());
+
+/** Serves one run, and approves its questions. */
+async function finished(handler: RunHandler, options?: ServeOptions): Promise<Run & { shown: unknown[] }> {
+  const [runs, stop] = [client.runs(`n${++namespaces}`), new AbortController()];
+  const served = runs.serve(handler, {
+    concurrency: 2,
+    retryDelayMs: 1,
+    signal: stop.signal,
+    onError: () => undefined,
+    ...options,
+  });
+  const { id } = await runs.send('t', null);
+  const events: RunEvent[] = [];
+  for await (const event of runs.events(id)) {
+    events.push(event);
+    if (event.type === 'waiting') await runs.answer(id, event.data.id, true);
+  }
+  stop.abort();
+  await served;
+  return { ...(await runs.get(id)), shown: validOutput(events).map(({ data }) => data) };
+}
+
+it.each([
+  ['same', ['token 0', 'end']],
+  ['other', ['token 0', 'token 1', 'end']],
+])('drops the varying output of a replay only on the %s path', async (path, shown) => {
+  const run = await finished(async ({ emit, ask, answers }) => {
+    await emit(`token ${answers.size}`);
+    if (path === 'same' || answers.size === 0) await ask('ok');
+    await emit('end');
+  });
+  expect(run.shown).toEqual(shown);
+});
+
+class Declined extends TypeError {
+  readonly response = new Response('', { status: 402 });
+  isDeclined(): boolean {
+    return true;
+  }
+}
+class Ab extends Error {}
+
+it.each<[string, Error, (error: Declined) => unknown, object]>([
+  ['its class', new Declined(), (error) => error instanceof Declined && error.isDeclined(), { output: true }],
+  ['no other class', new Declined(), (error) => error instanceof Ab, { output: false }],
+  [
+    'its cause',
+    new Error('no', { cause: 7 }),
+    (error) => [error.message, error.cause],
+    { output: ['no', 7] },
+  ],
+  ['the status of its response', new Declined(), (error) => error.response.status, { output: 402 }],
+  [
+    'no other member of that',
+    new Declined(),
+    (error) => error.response.url,
+    { status: 'failed', attempts: 1 },
+  ],
+  ['no minified class', new Ab(), (error) => error instanceof Ab, { status: 'failed', attempts: 1 }],
+])('replays a handled error with %s', async (_, thrown, examine, expected) => {
+  let calls = 0;
+  const run = await finished(async ({ once, ask }) => {
+    const seen = await once('card', () => Promise.reject((calls++, thrown))).catch(examine);
+    await ask('ok');
+    return seen;
+  });
+  expect([run, calls]).toMatchObject([expected, 1]);
+});
+
+it.each(['asks', 'goes on'])(
+  'retries an error that fails the attempt, although a parallel branch %s',
+  async (branch) => {
+    let calls = 0;
+    const pay = (): Promise<number> =>
+      ++calls === 1 ? Promise.reject(new Error('down')) : Promise.resolve(calls);
+    const run = await finished(async ({ once, ask }) => {
+      const paying = once('pay', pay);
+      await Promise.allSettled([
+        paying,
+        branch === 'asks' ? ask('ok') : once('a', () => 1).then(() => once('b', () => 2)),
+      ]);
+      return paying;
+    });
+    expect(run).toMatchObject({ output: 2, attempts: 2 });
+  },
+);
+
+it.each(['once', 'timer', 'sleep'])('gives a race with a %s the same winner in a replay', async (kind) => {
+  const run = await finished(
+    async ({ once, sleep, ask, emit }) => {
+      let release = (): void => undefined;
+      const slow = once('slow', () => new Promise<void>((resolve) => (release = resolve))).then(() => 'slow');
+      const fast = {
+        once: () => once('fast', () => 0),
+        timer: () => delay(50),
+        sleep: () => sleep('fast', 0.05),
+      }[kind]!();
+      const winner = await Promise.race([slow, fast.then(() => 'fast')]);
+
+      await once('next', () => release());
+      await emit(winner);
+      await ask('ok');
+    },
+    { drainSeconds: 60 },
+  );
+  expect(run).toMatchObject({ shown: ['fast'], attempts: 1 });
+});
+
+it('finishes an answered run whose race has left a sleep open', async () => {
+  const run = await finished(async ({ ask, sleep }) => {
+    const answer = await Promise.race([ask('ok'), sleep('deadline', 86_400)]);
+    return delay(400, answer);
+  });
+  expect(run.output).toBe(true);
+});
+
+it('asks no question in the handler of an interruption', async () => {
+  const run = await finished(
+    async ({ call, ask, parent }) => parent ?? call('child').catch(() => ask('the child has failed')),
+  );
+  expect(run).toMatchObject({ status: 'done', answers: [] });
+});
