@@ -19,6 +19,7 @@ interface Options {
   readonly ttlSeconds: number;
   readonly maxAttempts: number;
   readonly agent?: string;
+  readonly slots?: number;
 }
 
 /** A process with the scripted worker of sdks/runs. `async` and `sync` are the two clients of Python. */
@@ -43,7 +44,7 @@ export class RunWorker {
   }
 
   private spawn(): ChildProcess {
-    const { endpoints, ns, ttlSeconds, maxAttempts, agent } = this.options;
+    const { endpoints, ns, ttlSeconds, maxAttempts, agent, slots = 3 } = this.options;
     const [program, file] =
       this.name === 'typescript' ? [process.execPath, 'worker.mjs'] : [PYTHON, 'worker.py'];
     const args = [
@@ -55,7 +56,10 @@ export class RunWorker {
       `${maxAttempts}`,
       ...(agent === undefined ? [] : [agent]),
     ];
-    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(program, args, {
+      env: { ...process.env, SLOTS: `${slots}` },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     createInterface(child.stdout).on('line', (line) => this.effects.push(JSON.parse(line) as Effect));
     return child;
   }

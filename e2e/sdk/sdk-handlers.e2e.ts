@@ -75,7 +75,13 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
 
   async function serveAll(metadata: string, signal?: 'SIGTERM' | 'SIGKILL') {
     const ttlSeconds = signal === 'SIGKILL' ? 3 : 600;
-    const worker = new RunWorker(name, { endpoints: [url], ns: name, ttlSeconds, maxAttempts: 100 });
+    const worker = new RunWorker(name, {
+      endpoints: [url],
+      ns: name,
+      ttlSeconds,
+      maxAttempts: 100,
+      slots: HANDLERS,
+    });
     scratch.keep({ stop: () => Promise.resolve(worker.process.kill('SIGKILL')) });
     const runs = new Client(url, { token: null }).runs(name);
     const sent = await Promise.all(scripts.map((script, at) => runs.send(`${at}`, script, { metadata })));

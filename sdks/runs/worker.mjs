@@ -118,7 +118,7 @@ await client.runs(namespace).serve((run) => perform(run, run.input), {
   ...{
     owner,
     agent,
-    concurrency: 12,
+    concurrency: Number(process.env.SLOTS ?? 3),
     ttlSeconds: Number(ttl),
     maxAttempts: Number(attempts),
     retryDelayMs: 1,

@@ -181,7 +181,8 @@ async def handle(run: Any) -> list[Any]:
 
 
 def serve(handler: Any, **more: Any) -> Any:
-    limits = {"concurrency": 12, "ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001}
+    more["concurrency"] = int(os.environ.get("SLOTS", 3))
+    limits = {"ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001}
     return client.runs(namespace).serve(
         handler, owner=owner, agent=next(iter(agent), None), on_error=lambda *_: None, **limits, **more
     )

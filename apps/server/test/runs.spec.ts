@@ -48,7 +48,13 @@ it('takes one commit for each transition, and leaves only the finished run', asy
       { type: 'waiting', data: { id: 'ok', data: 40 } },
     ],
   });
-  expect(second?.results).toEqual(expect.arrayContaining([{ name: 'pay', value: null }, { name: 'mail' }]));
+  const order: unknown = expect.any(Number);
+  expect(second?.results).toEqual(
+    expect.arrayContaining([
+      { name: 'pay', value: null, order },
+      { name: 'mail', order },
+    ]),
+  );
   await step(
     api.report(second!, { results: [{ name: 'ship', value: 1 }], end: { type: 'done', output: 'ok' } }),
   );
