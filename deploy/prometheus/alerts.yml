@@ -304,3 +304,12 @@ groups:
           summary: The newest backup is too old
           description: 'Writes to group {{ $labels.group }} in the last hour, or all of them, are not in any backup.'
           runbook: docs/operations/troubleshooting.md#a-backup-is-old
+      - alert: AgentStateRunsNotTaken
+        expr: 'max by (cluster) (runs_oldest_due_seconds) > 300'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Runs wait for a worker
+          description: 'No worker has taken a due run for {{ $value | humanizeDuration }}.'
+          runbook: docs/operations/troubleshooting.md#runs-wait-for-a-worker

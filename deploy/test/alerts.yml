@@ -97,6 +97,10 @@ tests:
       - { series: 'storage_corruptions_total{cluster="good"}', values: '1x90' }
       - { series: 'placement_missing_replicas{cluster="bad",group="1"}', values: '1x90' }
       - { series: 'placement_missing_replicas{cluster="good",group="1"}', values: '0x90' }
+      - { series: 'runs_oldest_due_seconds{cluster="bad",instance="node-1"}', values: '0x70 0+60x19' }
+      - { series: 'runs_oldest_due_seconds{cluster="bad",instance="node-2"}', values: '0x90' }
+      # Workers have taken a run after a short wait, and then one whose worker had died after hours of work.
+      - { series: 'runs_oldest_due_seconds{cluster="good",instance="node-1"}', values: '20x88 7200x1' }
     promql_expr_test:
       - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
         eval_time: 90m
@@ -133,6 +137,7 @@ tests:
           - { labels: '{alertname="AgentStateGroupDamaged",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateCorruptionFound",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateReplicasMissing",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateRunsNotTaken",cluster="bad"}', value: 1 }
   - name: a region with its own Prometheus and without a leader, of a cluster without the label; then a pod disappears
     interval: 1m
     input_series:

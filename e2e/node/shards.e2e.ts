@@ -3,6 +3,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import http from 'node:http';
 import https from 'node:https';
 import path from 'node:path';
+import { Client } from '#client';
 import { homeOf } from '#replication';
 import { TestAuthority } from '#testkit';
 import { Scratch } from '../../tools/launcher/scratch';
@@ -214,6 +215,11 @@ test('shards share ports that use TLS', async () => {
   });
 });
 
+async function sumOf(series: string, nodes: readonly { readonly url: string }[]): Promise<number> {
+  const pages = await Promise.all(nodes.map(({ url }) => send(`${url}/metrics`)));
+  return pages.reduce((sum, { text }) => sum + parseFloat(text.split(`\n${series} `)[1] ?? ''), 0);
+}
+
 test('histories stay linearizable and watches complete while nodes with shards fail, change and leave', async () => {
   await Cluster.with({ nodes: 3, environment: { SHARDS: '2', RAFT_GROUPS: '4' } }, async (cluster) => {
     const loads = oneInEach(4)
@@ -224,6 +230,11 @@ test('histories stay linearizable and watches complete while nodes with shards f
         watchers: [1, 2].map(() => watchCluster(cluster, ns)),
       }));
     const progress = (): Promise<unknown> => Promise.all(loads.map(({ clients }) => clients.writes(40)));
+    for (const ns of oneInEach(4).slice(2)) {
+      const runs = new Client(cluster.nodes[0]!.url, { token: null }).runs(ns);
+      await runs.send('t', null);
+      await runs.stop((await runs.send('t', null)).id);
+    }
     await progress();
     const killed = await cluster.leader(2);
     await killed.kill();
@@ -237,6 +248,12 @@ test('histories stay linearizable and watches complete while nodes with shards f
       expect(await clients.check()).toEqual([]);
       expect(await checkWatchers(cluster, ns, watchers)).toEqual([]);
     }
+    await until(
+      'each run once',
+      async () => (await sumOf('runs_unfinished{status="queued"}', cluster.up)) === 2,
+    );
+    // The killed node has lost its counter.
+    expect(await sumOf('runs_finished_total{status="stopped"}', cluster.up)).toBeLessThanOrEqual(2);
 
     const [leaving, staying] = cluster.others(killed);
     await admin(killed.url, 'DELETE', `cluster/nodes/${leaving!.name}`);

@@ -45,6 +45,7 @@ export { Forks } from './features/forks/forks';
 export type { DefaultSettings } from './features/forks/inherited-settings';
 export { type Difference, PastReads } from './features/forks/past-reads';
 export type { QuotaReport } from './features/quotas/quotas';
+export type { RunsReport } from './features/runs/run-metrics-part';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';
 export { OUTVOTED_KEY, readConfiguration } from './group/replica-rows';

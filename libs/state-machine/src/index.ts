@@ -82,6 +82,7 @@ export { feedPosition, readFeed } from './streams/read-feed';
 export { labelRows, withLabelRows } from './rows/label-rows';
 export { matchesWholeThreads, mayMatchRuns } from './runs/filters';
 export { missingRun } from './runs/callers';
+export { countRuns, NO_RUNS, oldestDueMs, type RunCounts } from './runs/census';
 export { hasRunRules } from './runs/rules';
 export { isRunName, jsonOfFields, resultsOf, StoredRun } from './runs/stored-run';
 export { epochAt } from './streams/epochs';

@@ -1,7 +1,8 @@
 import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
-import type { QuotaReport, WaitObserver } from '#replication';
+import type { QuotaReport, RunsReport, WaitObserver } from '#replication';
 import { FAULT_REASONS } from '#transport';
 import { registerQuotaMetrics } from './quota-metrics';
+import { registerRunMetrics } from './run-metrics';
 import { FastHistogram, type Observations } from './fast-histogram';
 import { waitMetrics } from './wait-metrics';
 
@@ -39,6 +40,7 @@ export interface EngineObserver {
   /** Sets the source of the gauges; scrapes omit them until then. */
   readGauges(gauges: () => EngineGauges): void;
   readQuotas(report: () => Promise<readonly QuotaReport[]>): void;
+  readRuns(report: () => Promise<RunsReport>): void;
 }
 
 /** One group's replica on this node. */
@@ -113,6 +115,10 @@ export class EngineMetrics implements EngineObserver {
 
   readQuotas(report: () => Promise<readonly QuotaReport[]>): void {
     registerQuotaMetrics(this.registry, () => (this.gauges ? report() : Promise.resolve([])));
+  }
+
+  readRuns(report: () => Promise<RunsReport>): void {
+    registerRunMetrics(this.registry, report);
   }
 
   /** Stops reading the engine, whose files are about to be closed. Counters and histograms stay available. */

@@ -86,6 +86,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
     peers.serve(node);
     metrics.readGauges(() => gauges(node, data, bus));
     metrics.readQuotas(() => node.quotas.report());
+    metrics.readRuns(() => node.runs.report());
     await shards.startOthers({
       httpPort: lifecycle.httpPort,
       peers: { address, local, ownSecret },

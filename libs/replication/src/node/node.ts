@@ -75,6 +75,10 @@ export class Node {
     return this.operations.quotas;
   }
 
+  get runs(): Features['operations']['runs'] {
+    return this.operations.runs;
+  }
+
   damage(): readonly GroupDamage[] {
     return this.operations.damage();
   }

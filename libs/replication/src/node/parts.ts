@@ -18,6 +18,7 @@ import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { retentionPart } from '../features/retention/retention-part';
+import { runMetricsPart, type RunMetricsPart } from '../features/runs/run-metrics-part';
 import { runsPart } from '../features/runs/runs-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
@@ -37,6 +38,7 @@ export interface Features {
     readonly claims: ClaimsPart['operations'];
     readonly watches: ChangesPart['operations'];
     readonly quotas: QuotasPart['operations'];
+    readonly runs: RunMetricsPart['operations'];
     readonly damage: RepairPart['damage'];
   };
 }
@@ -49,6 +51,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const changes = changesPart(context, settings);
   const claims = claimsPart(context);
   const quotas = quotasPart(context, settings);
+  const runMetrics = runMetricsPart(context);
   const moves = movesPart(context);
   const namespaces = namespacesPart(context, moves);
   const forks = forksPart(context, settings, namespaces.operations);
@@ -61,6 +64,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       snapshots,
       changes,
       claims,
+      runMetrics,
       runsPart(context),
       // Quotas refuse single operations, so they come before the stages that combine them.
       quotas,
@@ -94,6 +98,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       claims: claims.operations,
       watches: changes.operations,
       quotas: quotas.operations,
+      runs: runMetrics.operations,
       damage: repair.damage,
     },
   };

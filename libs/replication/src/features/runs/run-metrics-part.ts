@@ -1,0 +1,42 @@
+import { RUN_IDS, UNFINISHED_STATUSES } from '#contracts';
+import type { NodeContext } from '../../cluster/node-context';
+import type { NodePart } from '../../cluster/node-part';
+import type { Replica } from '../../group/replica';
+import { type RunBacklog, RunCensus } from './run-census';
+
+export interface RunsReport extends RunBacklog {
+  /** The runs that have finished while this node led their group, since its start. */
+  readonly outcomes: Readonly<Record<'done' | 'stopped' | 'failed', number>>;
+}
+
+export interface RunMetricsPart extends NodePart {
+  readonly operations: { report(): Promise<RunsReport> };
+}
+
+/** Reports the runs of the groups that this node leads, so that the sum of all nodes has each run once. */
+export function runMetricsPart(context: NodeContext): RunMetricsPart {
+  const census = new RunCensus(context);
+  const outcomes = { done: 0, stopped: 0, failed: 0 };
+  // A new or restarted leader first applies entries of earlier terms, which may have been counted. It proposes only afterwards.
+  const proposingTerms = new WeakMap<Replica, number>();
+  return {
+    operations: { report: async () => ({ ...(await census.report()), outcomes }) },
+    stage: (replica) => ({
+      admit: () => {
+        if (replica.isReadyLeader) proposingTerms.set(replica, replica.term);
+        return undefined;
+      },
+    }),
+    applied(replica, changes) {
+      if (proposingTerms.get(replica) !== replica.term) return;
+      for (const { events } of changes)
+        for (const event of events) {
+          if (!event.id.startsWith(RUN_IDS.run)) continue;
+          const [before, status] = [event.replaced?.tags['status'], event.tags['status']];
+          const isFinal = status === 'done' || status === 'stopped' || status === 'failed';
+          if (isFinal && UNFINISHED_STATUSES.some((one) => one === before)) outcomes[status] += 1;
+        }
+    },
+    stop: () => census.stop(),
+  };
+}
