@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createSigner } from 'fast-jwt';
 import type { Browser, Locator } from 'playwright-core';
-import { Client, type RunHandler, type Runs, type ServeOptions } from '#client';
+import { Client, QuestionTimeoutError, type RunHandler, type Runs, type ServeOptions } from '#client';
 import { installedChromium, launchChromium } from '../../tools/browser/chromium';
 import { ConsolePage } from '../../tools/browser/console-page';
 import { threadPuts } from '../../tools/browser/threads';
@@ -117,9 +117,10 @@ function runTests(): void {
       await failure;
       throw new Error('the bank is closed');
     };
-    serve(handler, { maxAttempts: 1 });
+    serve(handler, { maxAttempts: 1, agent: 'clerk' });
     const input = { messages: [user('Refund?')], order: 2n ** 60n + 1n };
-    await runs.send('t', input, { id: 'one' });
+    const sent = { input, agent: 'clerk', metadata: { plan: 'gold' } };
+    await runs.send('t', input, { id: 'one', ...sent });
     await signIn(`conversations?ns=${ns}&id=t/runs`);
     await ui.shows('LangGraph2 messages');
     await ui.shows(/^UserRefund\?AssistantLooking.Found it.Running/, chat());
@@ -132,7 +133,7 @@ function runTests(): void {
     await button(run('one'), 'Send again').dblclick();
     await ui.shows(/Sent again.*Done.*Sent by olga/, chat());
     await ui.shows('No conversation matches');
-    expect((await runs.list()).map((one) => one.input)).toEqual([input, input]);
+    expect(await runs.list()).toMatchObject([sent, sent]);
   });
 
   it('erases a conversation together with its runs, which it ends first', async () => {
@@ -223,6 +224,50 @@ function runTests(): void {
     await button(run('d'), 'Deny').click();
     await ui.shows(/Question dDenied by olgaDone/, run('d'));
     expect((await runs.get('d')).output).toBe(false);
+  });
+
+  it('shows the children, the waits and the effects of a run', async () => {
+    serve(async ({ once, call }) => {
+      await once('reserve', () => ({ seat: '<b>4A</b>' }));
+      return call('trip', null, { agent: 'planner' });
+    });
+    const plan: RunHandler = ({ call }) =>
+      Promise.all([call('hotel', 'Book?', { agent: 'asker' }), call('car', null, { agent: 'absent' })]);
+    serve(plan, { agent: 'planner' });
+    await runs.send('t', 'Later', { id: 'later', delaySeconds: 7_200 });
+    await runs.send('t', 'Plan my trip', { id: 'one' });
+    await signIn(`conversations?ns=${ns}&id=t/runs`);
+    await ui.shows(/Paused.*Delayed until \w+ \d/, run('later'));
+    await ui.shows(/^tripPausedplannerWaits for 2 child runs/, ui.named('Children of t'));
+    await ui.shows('carQueuedWaits for a worker of agent absent', ui.named('Children of trip'));
+    await ui.lists('t');
+    await run('one').getByText('1 stored effect').click();
+    await ui.shows(/reserve.*seat: "<b>4A<\/b>"/, run('one'));
+    await ui.expectAccessible();
+
+    const book: RunHandler = async ({ ask, sleep, call, input }) => {
+      await ask('late', 'Hurry?', { timeoutSeconds: 0.01 }).catch((error: unknown) => {
+        if (!(error instanceof QuestionTimeoutError)) throw error;
+      });
+      const price = call('price', null, { agent: 'pricer' });
+      return Promise.all([price, ask('book', input, { timeoutSeconds: 7_200 }), sleep('nap', 7_200)]);
+    };
+    serve(book, { agent: 'asker' });
+    await ui.shows(/hotelWaiting for input.*Sleeps.*priceQueued/, run('one'));
+    // The end of its child wakes the run, which then stays queued with an open question.
+    workers.at(-1)!.stop.abort();
+    await workers.at(-1)!.ended;
+    await runs.stop((await runs.list({ agent: 'pricer' }))[0]!.id);
+    await ui.click('link', 'hotel');
+    await ui.shows(/timed out.*Queued.*Called by t › trip.*Sleeps \(nap\) until \w+ \d/, chat());
+    await ui.go('approvals');
+    await ui.shows(/^hotelCalled by t › trip.*Open until \w+ \d/, question('Book?'));
+
+    await runs.stop('one');
+    await ui.click('link', 't');
+    await ui.shows(/carStoppedabsent/, ui.named('Children of trip'));
+    await run('one').getByText('1 stored effect').click();
+    await ui.shows(/Stopped.*reserve.*seat: "<b>4A<\/b>"/, run('one'));
   });
 
   it('disables the controls for a token that can only read', async () => {

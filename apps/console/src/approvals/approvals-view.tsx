@@ -2,6 +2,8 @@ import { InboxIcon } from '@primer/octicons-react';
 import { type ReactNode, useMemo, useState } from 'react';
 import { LIVE, useRead } from '../api/reads';
 import { useSession } from '../api/session';
+import { textAt } from '../conversations/fields';
+import { Callers } from '../conversations/runs/family';
 import { QuestionCard } from '../conversations/runs/question-card';
 import { keyOfThread } from '../conversations/runs/threads';
 import { hrefOf, useRoute } from '../shell/route';
@@ -70,8 +72,13 @@ function Card({ approval: { ns, run, question, ts } }: { approval: Approval }): 
           className="link clip"
           href={hrefOf({ view: 'conversations', ns, id: keyOfThread(thread) })}
         >
-          <bdi>{thread}</bdi>
+          <bdi>{textAt(run.body, 'parent_name') ?? thread}</bdi>
         </a>
+        {run.parent !== undefined && (
+          <small className="clip">
+            <Callers ns={ns} run={run} />
+          </small>
+        )}
         <small className="clip grow">{ns}</small>
         <small>
           <Relative ts={ts} />

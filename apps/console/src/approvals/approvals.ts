@@ -1,6 +1,7 @@
 // Collects the questions of waiting runs from all namespaces of the token.
 import type { Client, Namespace, RunQuestion } from '#client';
-import { RUN, runsIn, type StoredRun } from '../conversations/runs/stored-run';
+import { textAt } from '../conversations/fields';
+import { isName, queueId, RUN, runId, runsIn, type StoredRun } from '../conversations/runs/stored-run';
 
 export const NAMESPACES = 1_000;
 export const RUNS = 200;
@@ -8,6 +9,9 @@ export const RUNS = 200;
 const SETTLED = 50;
 /** Over HTTP/1.1, all tabs of a browser share six connections. */
 const CONCURRENCY = 4;
+
+/** A replica that is behind the totals would hide a question until the next write. */
+const READ = { limit: RUNS, pageSize: RUNS, consistency: 'linearizable' } as const;
 
 export interface Approval {
   readonly key: string;
@@ -82,10 +86,9 @@ export class Approvals {
     const ns = objects.name;
     // In the order of ids, the query reads the index of the tag, however many runs have finished.
     const query = { type: RUN, tags: { status: 'waiting' } };
-    // A replica that is behind the totals would hide a question until the next write.
-    const options = { limit: RUNS, pageSize: RUNS, consistency: 'linearizable' } as const;
-    const waiting = runsIn(await objects.query(query, options).all());
-    const open = waiting.flatMap((run) =>
+    const [found, woken] = await Promise.all([objects.query(query, READ).all(), wokenRuns(objects)]);
+    const waiting = runsIn(found);
+    const open = [...waiting, ...woken].flatMap((run) =>
       run.body.questions.map((question): Approval => {
         const key = JSON.stringify([ns, run.body.key, question.id]);
         return { key, ns, run, question, ts: this.approvals.get(key)?.ts ?? run.stored.ts, isOpen: true };
@@ -104,4 +107,14 @@ export class Approvals {
     this.namespaces.set(ns, { version, isFull: waiting.length === RUNS });
     return [...open, ...settled];
   }
+}
+
+/** A timer or a child can wake a run whose question is open. Unlike the tag `status`, the ready queues omit sleeping runs. */
+async function wokenRuns(objects: Namespace): Promise<StoredRun[]> {
+  const queues = await objects.query({ prefix: queueId(''), tags: { state: 'ready' } }, READ).all();
+  // The first run of a plain queue has neither timers nor children.
+  const ids = queues.map(({ type, body }) => type !== 'runs.queue' && textAt(body, 'runs', 0)).filter(isName);
+  return runsIn(
+    ids.length > 0 ? await objects.getMany(ids.map(runId), { consistency: READ.consistency }) : [],
+  );
 }

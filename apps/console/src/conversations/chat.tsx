@@ -18,7 +18,7 @@ const FOLLOW_PIXELS = 80;
 export function Chat({ conversation }: { conversation: ConversationWithRuns }) {
   const { messages, questions = [], error, runs } = conversation;
   const turns = useMemo(() => turnsOf(messages), [messages]);
-  const active = runs?.find(({ run }) => !run.isFinished)?.run;
+  const active = runs?.find(({ run, isBehind }) => !run.isFinished && !isBehind)?.run;
   const live = useLiveOutput(useRoute().ns, active);
   const rows = useMemo(() => [...timelineOf(turns, runs ?? [], live), undefined], [turns, runs, live]);
   const list = useRef<VirtualizerHandle>(null);

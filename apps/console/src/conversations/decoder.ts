@@ -3,8 +3,8 @@ import type { Client, Namespace, Page } from '#client';
 import type { Transcript } from './transcript';
 
 export const STATUSES = ['waiting', 'failed', 'unfinished', 'idle'] as const;
-/** Only a thread with runs has the last three. */
-export type Status = (typeof STATUSES)[number] | 'queued' | 'running' | 'stopped';
+/** Only a thread with runs has the last four. */
+export type Status = (typeof STATUSES)[number] | 'queued' | 'paused' | 'running' | 'stopped';
 
 /** A row of the list. */
 export interface Summary {

@@ -3,6 +3,7 @@ import type { Namespace, Page } from '#client';
 import type { ListOptions, Summary } from './decoder';
 import { type FormatName, FORMATS } from './decoders';
 import { withRuns } from './runs/rows';
+import { threadsOfChildren } from './runs/threads';
 
 /** Pages of a scan can be empty. After this many, the user decides whether to continue. */
 const ROUNDS = 10;
@@ -38,8 +39,10 @@ export async function listConversations(
       0,
       ...pages.map(({ items, nextCursor }) => (nextCursor && items.at(-1)?.seq) || 0),
     );
-    for (const row of pages.flatMap(({ items }) => items))
-      if (row.seq >= below && !rows.has(row.key)) rows.set(row.key, row);
+    const found = pages.flatMap(({ items }) => items).filter(({ seq }) => seq >= below);
+    // The parent's conversation shows its children. A filter lists them, because the parent has another status.
+    const hidden = await threadsOfChildren(objects, options.status ? [] : found.map(({ id }) => id));
+    for (const row of found) if (!hidden.has(row.id) && !rows.has(row.key)) rows.set(row.key, row);
     positions = pages.flatMap(({ name, cursor, nextCursor, items }) => {
       if (items.some(({ seq }) => seq < below)) return { name, cursor, below };
       return nextCursor ? { name, cursor: nextCursor } : [];

@@ -3,6 +3,7 @@ const BADGES = {
   failed: ['Failed', 'badge dot bad'],
   unfinished: ['Unfinished', 'badge dot'],
   queued: ['Queued', 'badge dot'],
+  paused: ['Paused', 'badge dot'],
   running: ['Running', 'badge dot running'],
   stopping: ['Stopping', 'badge dot running'],
   stopped: ['Stopped', 'badge dot'],

@@ -7,7 +7,8 @@ import { Author } from '../../values/labels';
 import { useWrite, WriteDialog } from '../../widgets/dialogs';
 import { Problem } from '../../widgets/notices';
 import { Question } from '../outcome';
-import type { StoredRun } from './stored-run';
+import { type StoredRun, timeAt } from './stored-run';
+import { Until } from './waits';
 
 interface Props {
   readonly ns: string;
@@ -18,7 +19,10 @@ interface Props {
 }
 
 /** A question of a run with its controls. It keeps its size after the answer, so that no other button moves under the pointer. */
-export function QuestionCard({ ns, run, question: { id, data }, children }: Props): ReactNode {
+export function QuestionCard({ ns, run, question, children }: Props): ReactNode {
+  const { id, data } = question;
+  const until = timeAt(question, 'until');
+  const answer = run.answers.find((one) => one.id === id);
   const { may } = useSession();
   const mayAnswer = may('ANSWER', ns) || may('PUT', ns);
   const [isWriting, setIsWriting] = useState(false);
@@ -31,7 +35,7 @@ export function QuestionCard({ ns, run, question: { id, data }, children }: Prop
     <section className={isOpen ? 'callout question' : 'callout settled'} aria-label="Question">
       {children ?? (
         <h3 className="row">
-          <QuestionIcon /> {isOpen ? 'Waiting for input' : 'Answered'}
+          <QuestionIcon /> {isOpen ? 'Waiting for input' : answer ? 'Answered' : 'Not answered'}
         </h3>
       )}
       <Question value={data} />
@@ -51,10 +55,15 @@ export function QuestionCard({ ns, run, question: { id, data }, children }: Prop
             <button disabled={disabled} onClick={() => setIsWriting(true)}>
               Answer…
             </button>
+            {until !== undefined && (
+              <small>
+                Open <Until ts={until} />
+              </small>
+            )}
             {!mayAnswer && <small>Answering needs a token with ANSWER or PUT.</small>}
           </>
         ) : (
-          <Verdict answer={run.answers.find((one) => one.id === id)} />
+          <Verdict answer={answer} reason={reasonOf(run, id)} />
         )}
       </div>
       <Problem error={error} />
@@ -68,11 +77,17 @@ function explainSecondAnswer(error: unknown): never {
   throw new Error(`Already answered by ${error.by ?? 'another client'}. Only the first answer counts.`);
 }
 
-function Verdict({ answer }: { answer: RunAnswer | undefined }): ReactNode {
+/** The reason why a question that is not open has no answer. */
+function reasonOf({ timedOut, isFinished }: StoredRun, id: string): string {
+  if (timedOut.some((one) => one.id === id)) return 'The question has timed out.';
+  return isFinished ? 'The run has ended without an answer.' : 'The run no longer asks this question.';
+}
+
+function Verdict({ answer, reason }: { answer: RunAnswer | undefined; reason: string }): ReactNode {
   if (!answer)
     return (
       <p className="row muted" role="status">
-        <SkipIcon /> The run has ended without an answer.
+        <SkipIcon /> {reason}
       </p>
     );
   const { value, by } = answer;

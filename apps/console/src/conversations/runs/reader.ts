@@ -17,6 +17,8 @@ export interface ShownRun {
   readonly run: StoredRun;
   readonly sentBy: string | undefined;
   readonly stoppedBy: string | undefined;
+  /** The commit position at which it has finished. */
+  readonly endSeq?: number | undefined;
   /** The output of a finished run, unless its framework has stored all of it. */
   readonly output: readonly Part[];
   /** Whether an earlier run of the thread is unfinished. */
@@ -84,35 +86,37 @@ async function detailsOf(client: Client, ns: string, run: StoredRun, isAlone: bo
     for await (const event of client.runs(ns).events(run.body.id)) events.push(event);
   };
   const needsOutput = run.isFinished && run.body.attempts > 0 && (isAlone || run.body.status !== 'done');
-  const [authors] = await Promise.all([
-    authorsOf(client.namespace(ns), run),
+  const [past] = await Promise.all([
+    pastOf(client.namespace(ns), run),
     needsOutput && readEvents().catch(nullIfAbsent),
   ]);
-  return { run, ...authors, output: outputParts(events) };
+  return { run, ...past, output: outputParts(events) };
 }
 
 /** A worker's write replaces the author of the object, so the authors come from its history. */
-async function authorsOf(
+async function pastOf(
   objects: Namespace,
-  { stored }: StoredRun,
-): Promise<Pick<ShownRun, 'sentBy' | 'stoppedBy'>> {
+  { stored, isFinished }: StoredRun,
+): Promise<Pick<ShownRun, 'sentBy' | 'stoppedBy' | 'endSeq'>> {
   const history = await objects.history(stored.id, { limit: VERSIONS }).all().catch(nullIfAbsent);
   const versions = (history ?? []).flatMap((one) =>
     !one.deleted && one.created_seq === stored.created_seq ? one : [],
   );
+  const end = versions.findLast(({ tags }) => tags['status'] === stored.tags['status']) ?? stored;
   return {
+    endSeq: isFinished ? end.commit_seq : undefined,
     sentBy: versions.find(({ commit_seq }) => commit_seq === stored.created_seq)?.by,
     stoppedBy: versions.findLast(({ tags }) => 'stopping' in tags || tags['status'] === 'stopped')?.by,
   };
 }
 
-/** Returns `undefined` while the active run waits for an answer, or has a worker. */
+/** Returns `undefined` while the active run waits for an answer, is paused, or has a worker. */
 async function dueMsOf(
   { client, may }: Session,
   ns: string,
   { runs, active, queue }: ThreadRuns,
 ): Promise<number | undefined> {
-  if (!active || active.body.status === 'waiting') return undefined;
+  if (!active || active.state === 'waiting' || active.state === 'paused') return undefined;
   if (active.body.status === 'running') {
     if (!may('LEASE', ns)) return undefined;
     const prefix = queueId(active.body.thread);

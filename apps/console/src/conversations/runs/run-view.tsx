@@ -11,9 +11,12 @@ import { Problem } from '../../widgets/notices';
 import { textAt } from '../fields';
 import { Failure } from '../outcome';
 import { StatusBadge } from '../status';
+import { Effects } from './effects';
+import { Callers, Children } from './family';
 import type { ShownRun } from './reader';
 import { QuestionCard } from './question-card';
 import type { StoredRun } from './stored-run';
+import { Waits } from './waits';
 
 /** An idle worker claims a run within milliseconds. */
 const UNCLAIMED_MS = 5_000;
@@ -32,23 +35,31 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
   const isRepeated = all.some((one) => one.run.body.id === repetitionId(run));
   return (
     <section className="turn run stack" aria-label={`Run ${id}`}>
-      {[...run.answers.slice(-QUESTIONS), ...questions.slice(0, QUESTIONS)].map((question) => (
+      {[
+        ...run.answers.slice(-QUESTIONS),
+        ...run.timedOut.slice(-QUESTIONS),
+        ...questions.slice(0, QUESTIONS),
+      ].map((question) => (
         <QuestionCard key={question.id} ns={ns} run={run} question={question} />
       ))}
       {error !== undefined && status === 'failed' && <Failure error={error} />}
       <div className="row wrap muted state">
-        <StatusBadge status={run.isStopping ? 'stopping' : status} />
+        <StatusBadge status={run.state} />
         <a className="link muted clip" href={hrefOf({ view: 'objects', ns, id: run.stored.id })}>
           Run {clipped(id, 10)}
         </a>
         {attempts > 0 && <span>Attempt {attempts}</span>}
+        <Name label="Agent" name={run.agent} />
         <Name label="Worker" name={worker} />
-        <Name label="Sent by" name={sentBy} />
+        {run.parent === undefined ? <Name label="Sent by" name={sentBy} /> : <Callers ns={ns} run={run} />}
         <Name label="Stopped by" name={status === 'done' ? undefined : stoppedBy} />
-        {isBehind && <span>Waits for an earlier run</span>}
+        <Waits run={run} isBehind={isBehind} />
         {!isLive && status === 'running' && <span>Live output needs a token with WATCH</span>}
         <Stop ns={ns} run={run} />
-        {status === 'failed' && (isRepeated ? <span>Sent again</span> : <Repeat ns={ns} run={run} />)}
+        {/* The output of a repeated child would not reach its parent. */}
+        {status === 'failed' &&
+          run.parent === undefined &&
+          (isRepeated ? <span>Sent again</span> : <Repeat ns={ns} run={run} />)}
       </div>
       {error !== undefined && !run.isFinished && (
         <small className="clip" title={clipped(error, 2_000)}>
@@ -58,7 +69,9 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
             .at(error.startsWith('Traceback') ? -1 : 0)}
         </small>
       )}
-      {dueMs !== undefined && <Unclaimed dueMs={dueMs} hasLostWorker={status === 'running'} />}
+      {dueMs !== undefined && <Unclaimed dueMs={dueMs} run={run} />}
+      {run.hasChildren && <Children ns={ns} run={run} />}
+      {attempts > 0 && <Effects ns={ns} shown={shown} />}
     </section>
   );
 }
@@ -73,16 +86,17 @@ function Name({ label, name }: { label: string; name: string | undefined }): Rea
   );
 }
 
-function Unclaimed({ dueMs, hasLostWorker }: { dueMs: number; hasLostWorker: boolean }): ReactNode {
+function Unclaimed({ dueMs, run: { body, agent } }: { dueMs: number; run: StoredRun }): ReactNode {
   const ms = useNow() - dueMs;
   if (ms < -1_000) return <small>The next attempt starts in {duration(-ms)}.</small>;
   if (ms < UNCLAIMED_MS) return null;
   return (
     <p className="notice warn">
-      {hasLostWorker
+      {body.status === 'running'
         ? 'The worker has lost its lease, and no other has taken this run.'
         : `No worker has taken this run for ${duration(ms)}.`}{' '}
-      Start a worker for this namespace, or raise the concurrency of the busy ones.
+      Start a worker for {agent === undefined ? 'this namespace' : `the agent ${agent}`}, or raise the
+      concurrency of the busy ones.
     </p>
   );
 }
@@ -117,7 +131,10 @@ function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
           write={write}
           onClose={() => setIsAsking(false)}
         >
-          <p>The run keeps its output, and can’t be continued. The next run of its thread starts.</p>
+          <p>
+            The run keeps its output, and can’t be continued. {run.hasChildren && 'Its children stop, too. '}
+            The next run of its thread starts.
+          </p>
         </WriteDialog>
       )}
     </>
@@ -126,13 +143,14 @@ function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
 
 function Repeat({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
   const maySend = useSession().may('PUT', ns);
-  const { id, status, thread, input, retention_seconds } = run.body;
+  const { id, status, thread, input, metadata, retention_seconds, timeout_ms } = run.body;
   // With the same idempotency keys, the effects of the first run don't happen twice.
   const retryOf = status === 'done' ? undefined : id;
+  const timeoutSeconds = timeout_ms ? Number(timeout_ms) / 1_000 : undefined;
   const { mutate, error, isPending } = useWrite((client) =>
     client
       .runs(ns, { retentionSeconds: Number(retention_seconds) })
-      .send(thread, input, { id: repetitionId(run), retryOf }),
+      .send(thread, input, { id: repetitionId(run), retryOf, agent: run.agent, metadata, timeoutSeconds }),
   );
   return (
     <>

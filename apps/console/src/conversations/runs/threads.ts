@@ -11,7 +11,7 @@ export interface ThreadRuns {
   readonly queue: StoredObject | undefined;
   /** The run that changed last. */
   readonly latest: StoredRun;
-  /** The first unfinished run. */
+  /** The first unfinished run in the order of the queue. A delayed one is last. */
   readonly active: StoredRun | undefined;
 }
 
@@ -45,10 +45,21 @@ export async function runsOfThreads(
       (a, b) => a.stored.created_seq - b.stored.created_seq,
     );
     const queue = queues[index] ?? undefined;
-    if (all[0])
-      found.set(thread, { runs, queue, latest: all[0], active: runs.find((run) => !run.isFinished) });
+    const unfinished = runs.filter(({ isFinished }) => !isFinished);
+    const active =
+      unfinished.find(({ body }) => body.id === textAt(queue?.body, 'runs', 0)) ??
+      unfinished.find(({ isDelayed }) => !isDelayed) ??
+      unfinished[0];
+    if (all[0]) found.set(thread, { runs, queue, latest: all[0], active });
   }
   return found;
+}
+
+/** Returns those of the threads that belong to child runs. A child has its id as its thread. */
+export async function threadsOfChildren(objects: Namespace, names: readonly string[]): Promise<Set<string>> {
+  const ids = [...new Set(names)].filter((name) => /^[0-9a-f]{32}$/.test(name)).map(runId);
+  const runs = runsIn(ids.length > 0 ? await objects.getMany(ids) : []);
+  return new Set(runs.flatMap(({ parent, body }) => (parent === undefined ? [] : body.thread)));
 }
 
 /** Returns the row of a thread with runs. `stored` is the row of its framework. */
@@ -64,5 +75,5 @@ export function summaryOf({ latest, active }: ThreadRuns, stored: Summary | unde
   return { ...row, status: statusOf(active ?? latest) };
 }
 
-const statusOf = ({ body: { status } }: StoredRun): Summary['status'] =>
-  status === 'done' ? 'idle' : status;
+const statusOf = ({ state }: StoredRun): Summary['status'] =>
+  state === 'done' ? 'idle' : state === 'stopping' ? 'running' : state;
