@@ -279,7 +279,7 @@ describe('a worker', () => {
         });
         await runs.wait('m');
         expect((await command('list', '--status', 'waiting', '--output', 'table')).out).toMatch(
-          /^m +t +waiting +1 .* ok /m,
+          /^m +t +waiting +1 .* question ok /m,
         );
         expect(await command('answer', 'm', 'ok', '7', '--actor', 'ann')).toMatchObject({ code: 0 });
         expect((await command('answer', 'm', 'ok', '8')).err).toContain('already answered by "ann"');
@@ -291,6 +291,34 @@ describe('a worker', () => {
           answers: [{ by: 'ann' }],
         });
         expect(await command('stop', '')).toMatchObject({ code: 2 });
+
+        const options = ['--agent', 'a', '--metadata', '{"b":2}', '--timeout-seconds', '1.5'];
+        expect(
+          (
+            await command(
+              'send',
+              'u',
+              '1',
+              '--id',
+              'n',
+              ...options,
+              '--delay-seconds',
+              '900',
+              '--output',
+              'table',
+            )
+          ).out,
+        ).toMatch(/^waits_for +delay until 2/m);
+        expect((await client.get('cli', 'runs/run/n')).body).toMatchObject({
+          agent: 'a',
+          metadata: { b: 2 },
+          timeout_ms: 1_500,
+        });
+        await runs.send('v', 1, { id: 'o', agent: 'b' });
+        expect((await command('list', '--agent', 'b', '--output', 'table')).out).toMatch(
+          /^ID.*\no .* worker of agent b +1\n$/,
+        );
+        expect(await command('list', '--parent', 'm')).toMatchObject({ code: 0, out: '' });
       },
     );
   });

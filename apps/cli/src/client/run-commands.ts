@@ -5,6 +5,7 @@ import {
   type Run,
   type RunEvent,
   type Runs,
+  type RunWait,
   type SendOptions,
   stringifyJson,
 } from '#client';
@@ -12,7 +13,7 @@ import { shortened } from '../cluster/table';
 import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { printJson, printObject, printTable } from './printing';
-import { bodyOf, jsonOf, wholeNumber } from './values';
+import { bodyOf, jsonOf, seconds, wholeNumber } from './values';
 
 const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
 
@@ -42,11 +43,20 @@ function withRuns<Result>(
   );
 }
 
-const fieldsOf = ({ createdAt, updatedAt, ...run }: Run): object => ({
+const fieldsOf = ({ retryOf, waitsFor, createdAt, updatedAt, ...run }: Run): object => ({
   ...run,
+  retry_of: retryOf,
+  waits_for: waitsFor,
   created_at: createdAt,
   updated_at: updatedAt,
 });
+
+function waitText({ type, name, until }: RunWait): string {
+  const subject = name === null ? type : `${type === 'worker' ? 'worker of agent' : type} ${name}`;
+  return until === null ? subject : `${subject} until ${until}`;
+}
+
+const waitsOf = ({ waitsFor }: Run): string => waitsFor.map(waitText).join(', ');
 
 async function printRun(
   ns: string,
@@ -54,30 +64,33 @@ async function printRun(
   terminal: Terminal,
   work: (runs: Runs) => Promise<Run>,
 ): Promise<void> {
-  const run = fieldsOf(await withRuns(ns, options, terminal, work));
-  (forPeople(options, terminal) ? printObject : printJson)(terminal, run);
+  const run = await withRuns(ns, options, terminal, work);
+  if (forPeople(options, terminal)) printObject(terminal, { ...fieldsOf(run), waits_for: waitsOf(run) });
+  else printJson(terminal, fieldsOf(run));
 }
 
 function listCommand(terminal: Terminal): Command {
   return subcommand('list', 'list runs in the order of sending', '--status waiting')
     .option('--thread <name>', 'only the runs of this thread')
     .addOption(new Option('--status <status>', 'only the runs with this status').choices(STATUSES))
+    .option('--agent <name>', 'only the runs of this agent')
+    .option('--parent <id>', 'only the children of this run')
     .option('--limit <n>', 'only the runs that changed last', (text) => wholeNumber(text, '--limit'))
     .action(async (ns: string, options: ConnectionOptions & ListRunsOptions) => {
       const all = await withRuns(ns, options, terminal, (runs) => runs.list(options));
       if (!forPeople(options, terminal)) return all.forEach((run) => printJson(terminal, fieldsOf(run)));
       if (all.length === 0) return terminal.err('no runs found\n');
-      const rows = all.map(({ id, thread, status, attempts, worker, questions, input }) => [
-        ...[id, thread, status, `${attempts}`, worker ?? ''],
-        questions.map((question) => question.id).join(),
-        shortened(stringifyJson(input), 40),
+      const rows = all.map((run) => [
+        ...[run.id, run.thread, run.status, `${run.attempts}`, run.worker ?? ''],
+        shortened(waitsOf(run), 80),
+        shortened(stringifyJson(run.input), 40),
       ]);
-      printTable(terminal, ['ID', 'THREAD', 'STATUS', 'ATTEMPT', 'WORKER', 'QUESTIONS', 'INPUT'], rows);
+      printTable(terminal, ['ID', 'THREAD', 'STATUS', 'ATTEMPT', 'WORKER', 'WAITS FOR', 'INPUT'], rows);
     });
 }
 
 function showCommand(terminal: Terminal): Command {
-  return subcommand('show', 'print a run with its questions, output and error', 'message-1')
+  return subcommand('show', 'print a run with its waits, questions, output and error', 'message-1')
     .argument('<id>', 'id of the run')
     .action((ns: string, id: string, options: ConnectionOptions) =>
       printRun(ns, options, terminal, (runs) => runs.get(id)),
@@ -95,15 +108,26 @@ function sendCommand(terminal: Terminal): Command {
     .argument('[input]', 'JSON value (default: standard input)')
     .option('--id <id>', 'id of the run; one that was sent before prints that run (default: random)')
     .addOption(ifBusy.choices(['queue', 'reject', 'interrupt']))
+    .option('--agent <name>', 'agent whose workers serve the run (default: workers without an agent)')
+    .option('--delay-seconds <seconds>', 'time before the run joins its thread', (text) =>
+      seconds(text, '--delay-seconds'),
+    )
+    .option(
+      '--timeout-seconds <seconds>',
+      'working time after which the run fails (default: no limit)',
+      (text) => seconds(text, '--timeout-seconds'),
+    )
+    .option('--metadata <json>', 'JSON value for the application')
     .action(
       async (
         ns: string,
         thread: string,
         text: string | undefined,
-        options: ConnectionOptions & SendOptions,
+        options: ConnectionOptions & SendOptions & { readonly metadata?: string },
       ) => {
+        const metadata = options.metadata === undefined ? undefined : jsonOf(options.metadata, '--metadata');
         const input = await bodyOf(text, undefined);
-        await printRun(ns, options, terminal, (runs) => runs.send(thread, input, options));
+        await printRun(ns, options, terminal, (runs) => runs.send(thread, input, { ...options, metadata }));
       },
     );
 }

@@ -45,6 +45,14 @@ export function wholeNumber(text: string, option: string): number {
   return Number(text);
 }
 
+export function seconds(text: string, option: string): number {
+  if (!/^\d+(\.\d+)?$/.test(text))
+    throw new UsageError(
+      `${option}: ${JSON.stringify(text)} is not a number of seconds. Example: ${option} 90`,
+    );
+  return Number(text);
+}
+
 export interface MomentOptions {
   readonly atSeq?: string;
   readonly at?: string;
