@@ -4,81 +4,17 @@ import asyncio
 import operator
 import os
 import threading
-from contextlib import asynccontextmanager
 from typing import Annotated, TypedDict
 
 import agentstate
 import httpx2
 import pytest
 from agentstate_langgraph import AgentStateSaver, StaleWriteOwnerError, run_graph
-from langchain_core.language_models.fake_chat_models import GenericFakeChatModel
 from langchain_core.messages import AIMessage
 from langchain_core.runnables import RunnableLambda
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.types import Send, interrupt
-
-HELLO = {"messages": [{"role": "user", "content": "hello"}]}
-
-
-def says(text, before=lambda: None, after=lambda: None):
-    """Returns a node whose model streams a text."""
-
-    def model():
-        before()
-        return GenericFakeChatModel(messages=iter([text]))
-
-    def update(message):
-        after()
-        return {"messages": [message]}
-
-    async def asynchronous(state, config):
-        return update(await model().ainvoke("", config))
-
-    return RunnableLambda(lambda state, config: update(model().invoke("", config)), asynchronous)
-
-
-def fails_once():
-    errors = [RuntimeError("scripted")]
-
-    def fail():
-        if errors:
-            raise errors.pop()
-
-    return fail
-
-
-def chain(*nodes):
-    named = [(f"node{at}", node) for at, node in enumerate(nodes)]
-    return StateGraph(MessagesState).add_sequence(named).add_edge(START, "node0")
-
-
-@asynccontextmanager
-async def serving(either, ns, builder):
-    graph, stop = builder.compile(AgentStateSaver(either, ns)), threading.Event()
-    serve, options = either.runs(ns).serve, {"retry_delay": 0.001, "on_error": lambda *_: None}
-    is_async = isinstance(either, agentstate.AsyncClient)
-    handler = run_graph(graph)
-    worker = asyncio.create_task(
-        serve(handler, **options) if is_async else asyncio.to_thread(serve, handler, stop=stop, **options)
-    )
-
-    async def history():
-        return (await graph.aget_state({"configurable": {"thread_id": "t"}})).values["messages"]
-
-    try:
-        async with agentstate.AsyncClient() as client:
-            yield client.runs(ns), history
-    finally:
-        stop.set()
-        if is_async:
-            worker.cancel()
-        await asyncio.wait({worker})
-
-
-async def text_of(runs, run):
-    events = [event async for event in runs.events(run.id)]
-    assert events[-1].data["error"] is None
-    return "".join(event.data for event in agentstate.valid_output(events))
+from serving import HELLO, chain, fails_once, says, serving, text_of
 
 
 @pytest.mark.parametrize("is_nested", [False, True])

@@ -4,7 +4,7 @@ from ._copy_items import CopiedItems, acopy_items, copy_items
 from ._copy_report import CopyError
 from ._copy_threads import CopiedThreads, acopy_threads, copy_threads
 from ._ownership import StaleWriteOwnerError
-from ._runs import run_graph
+from ._serving import run_graph
 from ._thread_list import MessagePreview, ThreadMatch, ThreadSummary
 from .saver import AgentStateSaver
 from .store import AgentStateStore

@@ -1,7 +1,10 @@
 """The JSON form of values and filters."""
 
+import dataclasses
 import json
 import re
+from collections.abc import Mapping, Set
+from enum import Enum
 from typing import Any, NoReturn
 
 from pydantic_core import to_jsonable_python
@@ -23,6 +26,26 @@ def as_json(value: object, what: str) -> Any:
         # `default` doesn't apply to keys.
         text = json.dumps(to_jsonable_python(value))
     return json.loads(text, parse_constant=refuse)
+
+
+def plain(value: Any) -> Any:
+    """Converts any value to JSON for a reader: objects become their fields, and values without fields their text."""
+    if isinstance(value, Enum):
+        return plain(value.value)
+    if value is None or isinstance(value, (str, int, float)):
+        return value
+    if isinstance(value, Mapping):
+        keys = (plain(key) for key in value)
+        names = (key if isinstance(key, str) else json.dumps(key) for key in keys)
+        return dict(zip(names, map(plain, value.values()), strict=True))
+    if isinstance(value, (list, tuple)):
+        return [plain(one) for one in value]
+    if isinstance(value, Set):
+        return sorted(map(plain, value), key=json.dumps)
+    if dataclasses.is_dataclass(value):
+        return {field.name: plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
+    fields = None if callable(value) else getattr(value, "__dict__", None)
+    return plain(fields) if fields else str(value)
 
 
 def json_text(value: object) -> str:

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from agentstate import AsyncClient, Client, Erasure, Fence
 from langchain_core.runnables import RunnableConfig
@@ -56,6 +56,9 @@ from ._thread_objects import CONFLICTS, ThreadObjects
 from ._values import Serialized
 from ._versions import next_version, storable
 
+if TYPE_CHECKING:
+    from ._serving.steps import Steps
+
 
 class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     """A LangGraph checkpointer. Each write is durable on a quorum when it returns.
@@ -88,6 +91,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
         self._backfill = Backfill(self._checkpoints, self._describe)
         self._written = WrittenMessages()
+        self._observer: Steps | None = None
 
     @property
     def _is_opaque(self) -> bool:
@@ -152,6 +156,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     async def _get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         while found := await self._checkpoints.find(_scope(config), get_checkpoint_id(config)):
             if loaded := await self._checkpoints.unless_deleted(found, self._tuple_of(found, {})):
+                if self._observer:
+                    self._observer.on_load(config, loaded)
                 return loaded
         return None
 
@@ -346,6 +352,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             return type, bytes(content)
 
         metadata = get_checkpoint_metadata(config, metadata)
+        if self._observer:
+            metadata.update(self._observer.on_checkpoint(config, metadata))
         versions = {**dict.fromkeys(values, ""), **new_versions, **checkpoint["channel_versions"]}
         scope, parent = _scope(config), get_checkpoint_id(config)
         is_readable = not self._is_opaque and not scope.checkpoint_ns
@@ -374,6 +382,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         await self._checkpoints.put(draft)
         if self._keep_last:
             await keep_last(self._checkpoints.objects, scope, self._keep_last, self._needed_by)
+        if self._observer:
+            self._observer.on_checkpoint_stored(metadata)
         return _config(draft.scope, draft.checkpoint_id)
 
     def put_writes(
@@ -399,6 +409,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             for index, (channel, value) in enumerate(writes)
         ]
         self._written.add(scope.thread_id, checkpoint_id, task, writes)
+        if self._observer:
+            self._observer.on_writes(writes)
         fields = summary_fields_of_writes(checkpoint_id, task["task_id"], writes)
         await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized, fields)
 

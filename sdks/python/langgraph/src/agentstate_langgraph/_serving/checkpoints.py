@@ -4,10 +4,10 @@ import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ._changes import Change
-from ._checkpoints import Base, Checkpoints, Draft, Found, Writes, writes_put
-from ._ids import Scope
-from ._thread_objects import Streams
+from .._changes import Change
+from .._checkpoints import Base, Checkpoints, Draft, Found, Writes, writes_put
+from .._ids import Scope
+from .._thread_objects import Streams
 
 _START = "__start__"
 # With a larger input, two checkpoints may not fit into one request.

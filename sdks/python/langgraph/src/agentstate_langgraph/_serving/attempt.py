@@ -1,0 +1,187 @@
+"""One attempt of a run: it starts or resumes the graph, and returns a result or questions.
+
+With a ``Client``, its coroutines never suspend.
+"""
+
+import logging
+from collections.abc import Mapping, Set
+from contextlib import suppress
+from typing import Any
+
+from agentstate import AsyncRunContext, RunContext, RunFailed, RunInterrupted
+from langgraph.channels import UntrackedValue
+from langgraph.errors import EmptyInputError, GraphDrained, GraphRecursionError, InvalidUpdateError
+from langgraph.types import Command, Interrupt
+
+from .._connection import result
+from .._json import plain
+from .._readable_fields import texts_of
+from ..saver import AgentStateSaver
+from .checkpoints import RunCheckpoints
+from .closing import close_turn, messages_in
+from .output import Output
+from .position import Position, is_edit
+from .steps import RUN, Steps
+from .thread import Thread, UnreadableState
+from .workarounds import allow_stateless_subgraphs
+
+_LOG = logging.getLogger("agentstate")
+_LOST_THREAD = "the checkpoints of this run have expired or were deleted; starting over would repeat its finished steps"
+_TAKEN_THREAD = "the graph was invoked on this thread outside the run; starting over would repeat its finished steps"
+_SAFE_PATTERN = "LangGraph applies the answer even then; compute the value in an earlier node, or use current_run().ask"
+
+allow_stateless_subgraphs()
+
+
+class Attempt:
+    def __init__(self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str]) -> None:
+        saver: AgentStateSaver = graph.checkpointer
+        if (namespace := saver._connection.namespace.name) != run.namespace:
+            raise ValueError(f"the checkpointer uses the namespace {namespace!r}; use {run.namespace!r}, as the runs")
+        self._run = run
+        self._modes = modes
+        self._steps = Steps(run)
+        self._output = Output(run, self._steps)
+        saver = saver.fenced_by(run.thread, run.lease)
+        saver._checkpoints = self._checkpoints = RunCheckpoints(saver._checkpoints, run.lease.token, self._output.flush)
+        saver._observer = self._steps
+        self._graph = graph.copy({"checkpointer": saver})
+        self._thread = Thread(self._graph, run)
+
+    async def advance(self, config: Any, context: Any) -> Any:
+        run = self._run
+        config, context = [await result(one(run)) if callable(one) else one for one in (config, context)]
+        # A stopped worker waits for this block, which `Steps` ends after the next stored step.
+        with run.hold():
+            try:
+                return await self._advance(config or {}, context)
+            except BaseException:
+                if run.is_stopped:
+                    await self._keep_partial_response()
+                raise
+
+    async def _advance(self, config: Mapping[str, Any], context: Any) -> Any:
+        run, thread = self._run, self._thread
+        position = await self._position()
+        await self._output.begin(await position.unfinished() if position else set())
+        if position and await position.is_at_breakpoint():
+            return self._output_of(position.state.values)
+        # For LangGraph, `None` continues the previous run.
+        input = position.command() if position else {} if run.input is None else run.input
+        self._steps.begin(position.first_step() if position else None)
+        self._checkpoints.begin(is_resumed=bool(position), may_hold_input=_starts_with_fixed_nodes(self._graph))
+        commands, fork = [input], position.fork if position else {}
+        while True:
+            interrupts, values = await self._stream(commands[-1], config, context, fork)
+            if not interrupts:
+                return self._output_of(values)
+            position = await thread.position(await thread.state())
+            if not (command := await self._ask(interrupts, position)):
+                # The run waits for all its questions when the handler has returned.
+                return None
+            if command in commands:
+                raise RunFailed("the graph repeats an answered interrupt; give the subgraph with it a checkpointer")
+            commands, fork = [*commands, command], {}
+            await self._output.begin(await position.unfinished())
+
+    async def _position(self) -> Position | None:
+        """Returns the position to continue from. For a new turn, it prepares the thread and returns ``None``."""
+        run, thread = self._run, self._thread
+        has_begun = run.is_replaying or any(event.step for event in run.output)
+        try:
+            state = await thread.state()
+        except UnreadableState:
+            state = await thread.roll_back()
+        else:
+            if position := await thread.own_position(state, has_begun):
+                position.check_nodes()
+                return position
+            if has_begun and RUN not in (state.metadata or {}) and not is_edit(state.metadata):
+                raise RunFailed(_TAKEN_THREAD if state.metadata else _LOST_THREAD)
+        await close_turn(thread, state, next_input=run.input)
+        return None
+
+    async def _stream(
+        self, input: Any, given: Mapping[str, Any], context: Any, fork: Mapping[str, Any]
+    ) -> tuple[list[Interrupt], Any]:
+        """Runs the graph, and returns its interrupts and its output."""
+        run, modes = self._run, self._modes
+        config = {
+            **given,
+            "configurable": {**given.get("configurable", {}), "thread_id": run.thread, **fork},
+            "metadata": {**given.get("metadata", {}), RUN: run.key},
+        }
+        chunks = self._thread.call(
+            self._graph.with_config(callbacks=[self._output]),
+            "stream",
+            input,
+            config,
+            context=context,
+            stream_mode=[*{"updates", "values", *modes}],
+            subgraphs=bool(modes),
+            output_keys=self._graph.output_channels,
+            durability="sync",
+            control=self._steps.control,
+        )
+        interrupts: dict[str, Interrupt] = {}
+        values: Any = None
+        try:
+            while found := await self._thread.next_of(chunks):
+                path, (mode, chunk) = found[0] if modes else (), found[-2:]
+                if mode in modes:
+                    self._output.emit_chunk("|".join(path), mode, chunk)
+                if not path and mode == "values":
+                    values = chunk
+                elif not path and mode == "updates":
+                    interrupts.update({one.id: one for one in chunk.get("__interrupt__", ())})
+        except GraphDrained:
+            self._steps.raise_if_exhausted()
+            raise RunInterrupted(f"run {run.id!r} continues from its last step") from None
+        except (GraphRecursionError, InvalidUpdateError, EmptyInputError) as error:
+            raise RunFailed(f"{type(error).__name__}: {error}") from error
+        except Exception:
+            await self._checkpoints.store_input()
+            # If a reducer or a schema refuses the stored writes, each attempt would fail on them.
+            await self._thread.state()
+            raise
+        finally:
+            await result(self._thread.call(chunks, "close"))
+        await self._checkpoints.store_input()
+        return list(interrupts.values()), values
+
+    async def _ask(self, interrupts: list[Interrupt], position: Position) -> Command[Any] | None:
+        """Returns the command that resumes the graph, if all interrupts have an answer."""
+        run, ids = self._run, position.question_ids()
+        for one in interrupts:
+            data, answer = plain(one.value), run.answer_of(ids[one.id])
+            if answer is None:
+                with suppress(RunInterrupted):
+                    await result(run.ask(ids[one.id], data))
+            elif answer.data != data:
+                _LOG.warning("run %r: the value of an answered interrupt has changed. %s", run.id, _SAFE_PATTERN)
+        for node in self._output.nodes_with_model_calls(position.interrupted_tasks()):
+            problem = "calls a model before an interrupt, whose value can change when the node runs again"
+            _LOG.warning("run %r: node %r %s. %s", run.id, node, problem, _SAFE_PATTERN)
+        if any(ids[one.id] not in run.answers for one in interrupts):
+            return None
+        return Command(resume={one.id: run.answers[ids[one.id]] for one in interrupts})
+
+    def _output_of(self, values: Any) -> Any:
+        keys, channels = self._graph.output_channels, self._graph.channels
+        if not isinstance(keys, str):
+            # Untracked values must not be stored.
+            shown = (key for key in values or () if key in keys and not isinstance(channels[key], UntrackedValue))
+            values = {key: values[key] for key in shown}
+        return "".join(texts_of(messages[-1:])) if (messages := messages_in(values)) else plain(values)
+
+    async def _keep_partial_response(self) -> None:
+        state, output = await self._thread.state(), self._run.output
+        if state.tasks and self._thread.is_own(state.metadata):
+            unfinished = await (await self._thread.position(state)).unfinished()
+            await close_turn(self._thread, state, said=[event for event in output if event.step in unfinished])
+
+
+def _starts_with_fixed_nodes(graph: Any) -> bool:
+    """A conditional edge from the start runs the application's code, which may emit or have effects."""
+    branches = getattr(getattr(graph, "builder", None), "branches", None)
+    return branches is not None and not branches.get("__start__")
