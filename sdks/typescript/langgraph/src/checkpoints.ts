@@ -298,14 +298,19 @@ export class Checkpoints {
 
   /** Yields checkpoints of several scopes, newest first. */
   async *scanScopes(prefix: string, accepts: (address: Address) => boolean): AsyncGenerator<Found> {
+    for (const address of await this.addresses(prefix, accepts)) {
+      const found = await this.find(address, address.checkpoint_id);
+      if (found) yield found;
+    }
+  }
+
+  /** Returns the addresses of checkpoints, newest first. */
+  async addresses(prefix: string, accepts: (address: Address) => boolean): Promise<Address[]> {
     const query = { prefix, type: CHECKPOINT, fields: ['thread_id', 'checkpoint_ns', 'checkpoint_id'] };
     const addresses: Address[] = [];
     for await (const { body } of this.objects.namespace.query(query, { pageSize: 1_000, ...LATEST }))
       if (accepts(body as Address)) addresses.push(body as Address);
-    for (const address of addresses.sort((a, b) => (a.checkpoint_id < b.checkpoint_id ? 1 : -1))) {
-      const found = await this.find(address, address.checkpoint_id);
-      if (found) yield found;
-    }
+    return addresses.sort((a, b) => (a.checkpoint_id < b.checkpoint_id ? 1 : -1));
   }
 
   /** Returns the checkpoint with its metadata, and the tail of each value. */

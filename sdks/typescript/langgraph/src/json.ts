@@ -12,6 +12,14 @@ export const isRecord = (value: unknown): value is Record<string, unknown> =>
 export const asJson = (value: unknown, exactNumbers = false): unknown =>
   parseJson(stringifyJson(value), exactNumbers);
 
+/** Converts sets to arrays and maps to objects, which JSON would show as empty. */
+export function plain(value: unknown): unknown {
+  if (value instanceof Set || Array.isArray(value)) return [...(value as Iterable<unknown>)].map(plain);
+  if (value instanceof Map) return plain(Object.fromEntries(value));
+  if (!isRecord(value) || Object.getPrototypeOf(value) !== Object.prototype) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, member]) => [key, plain(member)]));
+}
+
 export const jsonBytes = (value: unknown): number => Buffer.byteLength(stringifyJson(value));
 
 export const isWellFormed = (text: string): boolean => text.search(SURROGATES) < 0;

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { Client, type Erasure, type ErasureOptions, type Fence } from '@agentstate/client';
+import { Client, type Erasure, type ErasureOptions, type Fence, type Runs } from '@agentstate/client';
 import { CallOrder, endRuns } from '@agentstate/client/session-log';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
@@ -137,6 +137,18 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   /** Until its next write, this checkpointer reads without a quorum, from this commit position on. @internal */
   readFrom(minSeq: number | undefined): void {
     this.checkpoints.objects.minSeq = minSeq;
+  }
+
+  /** The runs of this namespace. @internal */
+  runs(): Runs {
+    return this.client.runs(this.namespace);
+  }
+
+  /** Returns the `checkpoint_ns` of the root graph, and of the subgraphs that have written after it. @internal */
+  async namespacesOfStep(threadId: string): Promise<Set<string>> {
+    const all = await this.checkpoints.addresses(`${threadPrefix(threadId)}c/`, () => true);
+    const names = all.map(({ checkpoint_ns }) => checkpoint_ns);
+    return new Set(names.slice(0, names.indexOf('') + 1));
   }
 
   /** Throws `StaleWriteOwnerError` if this checkpointer no longer owns its thread. */

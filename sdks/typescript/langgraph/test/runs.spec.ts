@@ -1,69 +1,10 @@
 // Goal: a graph that serves runs neither loses nor repeats output or answers. Method: real graphs on a real node.
-import { currentRun, type RunEvent, type Runs, validOutput } from '@agentstate/client';
+import { currentRun } from '@agentstate/client';
 import { runGraph } from '@agentstate/langgraph';
-import { AIMessage, type BaseMessage } from '@langchain/core/messages';
-import { FakeListChatModel } from '@langchain/core/utils/testing';
+import { AIMessage } from '@langchain/core/messages';
 import { interrupt, MessagesAnnotation, Send, START, StateGraph } from '@langchain/langgraph';
+import { chain, eventsOf, failsOnce, HELLO, nested, says, serve, textOf, THREAD } from './serving.js';
 import { client, emptySaver } from './threads.js';
-
-type State = typeof MessagesAnnotation.State;
-type Node = (state: State) => Promise<Partial<State>> | Partial<State>;
-const HELLO = { messages: [{ role: 'user', content: 'hello' }] };
-const THREAD = { configurable: { thread_id: 't' } };
-
-/** Returns a node whose model streams a text. */
-const says =
-  (text: string, after = (): unknown => undefined): Node =>
-  async () => {
-    const message = await new FakeListChatModel({ responses: [text] }).invoke('');
-    after();
-    return { messages: [message] };
-  };
-
-function failsOnce(): () => void {
-  let calls = 0;
-  return () => {
-    if (++calls === 1) throw new Error('scripted');
-  };
-}
-
-const chain = (...nodes: Node[]) =>
-  new StateGraph(MessagesAnnotation)
-    .addSequence(nodes.map((node, at): [string, Node] => [`node${at}`, node]))
-    .addEdge(START, 'node0');
-type Builder = ReturnType<typeof chain>;
-const nested = (builder: Builder): Builder => chain(builder.compile() as unknown as Node);
-
-function serve(builder: Pick<Builder, 'compile'>) {
-  const { namespace, saver } = emptySaver();
-  const [graph, runs, stop] = [
-    builder.compile({ checkpointer: saver }),
-    client.runs(namespace),
-    new AbortController(),
-  ];
-  const served = runs.serve(runGraph(graph), {
-    retryDelayMs: 1,
-    signal: stop.signal,
-    onError: () => undefined,
-  });
-  onTestFinished(() => {
-    stop.abort();
-    return served;
-  });
-  const history = async () => ((await graph.getState(THREAD)).values as { messages: BaseMessage[] }).messages;
-  return { runs, saver, history };
-}
-
-async function eventsOf(runs: Runs, id: string): Promise<RunEvent[]> {
-  const events: RunEvent[] = [];
-  for await (const event of runs.events(id)) events.push(event);
-  expect(events.at(-1)?.data).toMatchObject({ error: null });
-  return events;
-}
-const textOf = (events: RunEvent[]): string =>
-  validOutput(events)
-    .map(({ data }) => data as string)
-    .join('');
 
 it.each([false, true])('repeats only the unfinished step; in a subgraph: %s', async (isNested) => {
   let calls = 0;

@@ -1,0 +1,227 @@
+// One attempt of a run: it starts or resumes the graph, and returns a result or questions.
+import { isDeepStrictEqual } from 'node:util';
+import { AgentStateError, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
+import { mergeConfigs, type RunnableConfig } from '@langchain/core/runnables';
+import { Command, GraphDrained, isGraphDrained } from '@langchain/langgraph';
+import { asJson, isRecord, plain } from '../json.js';
+import type { AgentStateSaver } from '../saver.js';
+import { textsOf } from '../summaries.js';
+import { closeTurn, messagesIn } from './closing.js';
+import { Output } from './output.js';
+import type { Position } from './position.js';
+import type { Graph } from './run-graph.js';
+import { RUN, Steps } from './steps.js';
+import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
+
+type Config = RunnableConfig & { readonly context: unknown };
+
+const FINAL_ERRORS = ['GraphRecursionError', 'InvalidUpdateError', 'EmptyInputError', 'GraphValueError'];
+const LOST_THREAD =
+  'the checkpoints of this run have expired or were deleted; starting over would repeat its finished steps';
+const TAKEN_THREAD =
+  'the graph was invoked on this thread outside the run; starting over would repeat its finished steps';
+const SAFE_PATTERN =
+  'LangGraph applies the answer even then; compute the value in an earlier node, or use currentRun().ask';
+
+export class Attempt {
+  private readonly steps: Steps;
+  private readonly output: Output;
+  private readonly thread: Thread;
+
+  constructor(
+    graph: Graph,
+    saver: AgentStateSaver,
+    private readonly run: RunContext,
+    private readonly modes: readonly string[],
+  ) {
+    if (saver.namespace !== run.namespace)
+      throw new Error(
+        `the checkpointer uses the namespace "${saver.namespace}"; use "${run.namespace}", as the runs`,
+      );
+    const fenced = saver.fencedBy(run.thread, run.lease);
+    // The claim is later than all writes of earlier attempts and runs.
+    fenced.readFrom(run.lease.token);
+    this.steps = new Steps(run, modes.length > 0);
+    this.output = new Output(run, this.steps);
+    this.thread = new Thread(graph, this.steps.observe(fenced), run);
+    suspendOnWaits(run);
+  }
+
+  advance(config: Config): Promise<unknown> {
+    // A stopped worker waits for this function, which `Steps` ends after the next stored step.
+    return this.run.hold(() =>
+      this.runTurn(config).catch(async (error: unknown) => {
+        if (this.run.isStopped) await this.keepPartialResponse();
+        throw error;
+      }),
+    );
+  }
+
+  private async runTurn(config: Config): Promise<unknown> {
+    const { run, thread } = this;
+    const position = await this.position();
+    await this.output.begin(await position?.unfinished());
+    if (await position?.isAtBreakpoint()) return this.outputOf(position?.state.values);
+    this.steps.begin(position?.firstStep());
+    let answers = position?.answers();
+    // For LangGraph, `null` continues the previous run.
+    let input = position ? null : (run.input ?? {});
+    const given: unknown[] = [];
+    for (let fork = position?.fork; ; fork = undefined) {
+      given.push(answers);
+      if (answers) input = new Command({ resume: answers });
+      const { interrupts, values } = await this.stream(input, config, fork);
+      if (interrupts.length === 0) return this.outputOf(values);
+      const reached = await thread.position(await thread.state());
+      answers = await this.ask(interrupts, reached);
+      if (given.some((one) => isDeepStrictEqual(one, answers)))
+        throw new RunFailed(
+          'the graph repeats an answered interrupt; give the subgraph with it a checkpointer',
+        );
+      await this.output.begin(await reached.unfinished());
+    }
+  }
+
+  /** Returns the position to continue from. For a new turn, it prepares the thread and returns `undefined`. */
+  private async position(): Promise<Position | undefined> {
+    const { run, thread } = this;
+    const hasBegun = run.isReplaying || run.output.some(({ step }) => step);
+    const state = await thread.state().catch(UnreadableState.ignore);
+    if (state) {
+      const position = await thread.ownPosition(state, hasBegun);
+      position?.checkNodes();
+      if (position) return position;
+      if (hasBegun && !state.metadata?.[RUN] && !isEdit(state.metadata))
+        throw new RunFailed(state.metadata ? TAKEN_THREAD : LOST_THREAD);
+    }
+    await closeTurn(thread, state ?? (await thread.rollBack()), { nextInput: run.input });
+    return undefined;
+  }
+
+  /** Runs the graph, and returns its interrupts and its output. */
+  private async stream(
+    input: unknown,
+    given: Config,
+    fork: object | undefined,
+  ): Promise<{ interrupts: Interrupt[]; values: unknown }> {
+    const { run, modes, steps, thread } = this;
+    const configurable = { thread_id: run.thread, ...fork };
+    const config = {
+      ...mergeConfigs(given, { configurable, callbacks: [this.output], signal: run.signal }),
+      ...(modes.includes('custom') && { writer: this.output.writer }),
+      streamMode: [...new Set(['values', ...modes])],
+      subgraphs: modes.length > 0,
+      outputKeys: thread.graph.outputChannels,
+      durability: 'sync',
+      control: steps.control,
+    };
+    const interrupts = new Map<string, Interrupt>();
+    let values: unknown;
+    try {
+      for await (const found of await thread.agent.stream(input, config)) {
+        const [path, mode, chunk] = (modes.length > 0 ? found : [[], ...found]) as [
+          string[],
+          string,
+          unknown,
+        ];
+        if (modes.includes(mode)) this.output.emitChunk(path.length === 0, mode, chunk);
+        if (path.length > 0 || mode !== 'values') continue;
+        if (!isRecord(chunk) || !('__interrupt__' in chunk)) values = chunk;
+        else for (const one of chunk['__interrupt__'] as Interrupt[]) interrupts.set(one.id, one);
+      }
+      if (this.output.hasDrainedTool && interrupts.size === 0) throw new GraphDrained();
+    } catch (error) {
+      throw await this.endOf(error);
+    }
+    return { interrupts: [...interrupts.values()], values };
+  }
+
+  /** Returns the error that ends the attempt. */
+  private async endOf(error: unknown): Promise<unknown> {
+    if (this.run.signal.aborted) return error;
+    if (isGraphDrained(error)) {
+      this.steps.throwIfExhausted();
+      return new RunInterrupted(`run ${JSON.stringify(this.run.id)} continues from its last step`);
+    }
+    // A schema has refused the input or the context, if the graph has not started.
+    if (isFinal(error) || (!this.output.hasStarted && !(error instanceof AgentStateError)))
+      return new RunFailed(String(error), { cause: error });
+    // If a reducer or a schema refuses the stored writes, each attempt would fail on them.
+    await this.thread.state();
+    return error;
+  }
+
+  /** Returns the answers by the ids of their interrupts, or ends the attempt with the open questions. */
+  private async ask(interrupts: readonly Interrupt[], position: Position): Promise<Record<string, unknown>> {
+    const { run } = this;
+    const ids = position.questionIds();
+    const warn = (problem: string): void =>
+      // eslint-disable-next-line no-console -- A handler has no logger, and the worker warns in the same way.
+      console.warn(`run ${JSON.stringify(run.id)}: ${problem}. ${SAFE_PATTERN}`);
+    for (const node of this.output.nodesWithModelCalls(position.interruptedTasks))
+      warn(
+        `node "${node}" calls a model before an interrupt, whose value can change when the node runs again`,
+      );
+    const entries = interrupts.map(async ({ id, value }) => {
+      const [question, data] = [ids.get(id) ?? id, plain(value)];
+      const answer = run.answerOf(question);
+      if (answer && !isDeepStrictEqual(asJson(answer.data), asJson(data ?? null)))
+        warn('the value of an answered interrupt has changed');
+      return [id, answer ? answer.value : await run.ask(question, data)] as const;
+    });
+    return Object.fromEntries(await Promise.all(entries));
+  }
+
+  private outputOf(values: unknown): unknown {
+    const keys = this.thread.graph.outputChannels;
+    const output =
+      typeof keys === 'string'
+        ? values
+        : Object.fromEntries(Object.entries(values ?? {}).filter(([key]) => keys.includes(key)));
+    const last = messagesIn(output).slice(-1);
+    return last.length > 0 ? textsOf(last).join('') : plain(output);
+  }
+
+  private async keepPartialResponse(): Promise<void> {
+    const { run, thread } = this;
+    this.steps.end();
+    const state = await thread.state();
+    if (state.tasks.length === 0 || !thread.isOwn(state.metadata)) return;
+    const unfinished = await (await thread.position(state)).unfinished();
+    await closeTurn(thread, state, { said: run.output.filter(({ step }) => unfinished.has(step)) });
+  }
+}
+
+/** Middleware wraps the errors of nodes, and those of parallel nodes come together. */
+function isFinal(error: unknown, depth = 0): boolean {
+  if (!(error instanceof Error) || depth > 8) return false;
+  const causes = error instanceof AggregateError ? (error.errors as unknown[]) : [error.cause];
+  return (
+    error instanceof RunFailed ||
+    FINAL_ERRORS.includes(error.name) ||
+    causes.some((one) => isFinal(one, depth + 1))
+  );
+}
+
+/**
+ * Makes the interruption of a wait look like LangGraph's `GraphDrained`. LangGraph neither stores nor retries that, passes
+ * it to no model as a tool's error, and lets parallel tasks finish.
+ */
+function suspendOnWaits(run: RunContext): void {
+  const mark = (error: unknown): void => {
+    if (error instanceof RunInterrupted)
+      Object.defineProperties(error, {
+        name: { value: GraphDrained.unminifiable_name, configurable: true },
+        is_bubble_up: { value: true },
+      });
+  };
+  for (const name of ['ask', 'sleep', 'call'] as const) {
+    const wait = run[name] as (...args: unknown[]) => Promise<unknown>;
+    const marking = (...args: unknown[]): Promise<unknown> => {
+      const result = wait(...args);
+      result.catch(mark);
+      return result;
+    };
+    Object.assign(run, { [name]: marking });
+  }
+}

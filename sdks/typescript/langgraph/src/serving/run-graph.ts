@@ -1,0 +1,48 @@
+// Serves the runs of AgentState with a graph.
+import type { RunContext, RunHandler } from '@agentstate/client';
+import type { RunnableConfig } from '@langchain/core/runnables';
+import { AgentStateSaver } from '../saver.js';
+
+/** The parts of a compiled graph that `runGraph` uses. */
+export interface Graph {
+  /** Must be an `AgentStateSaver`. */
+  readonly checkpointer?: unknown;
+  /** Returns a copy of the graph. */
+  withConfig(config: RunnableConfig): unknown;
+}
+
+type PerRun<Value> = Value | ((run: RunContext) => Value | Promise<Value>);
+
+/** Options of {@link runGraph}. As in LangGraph, the config can have them, too. */
+export interface RunGraphOptions {
+  /** The runtime context of the graph: a value, or a function of the run that each attempt calls. */
+  readonly context?: PerRun<Readonly<Record<string, unknown>>>;
+  /** Modes of LangGraph's stream, such as `custom`. Each chunk becomes the output `{ mode, data }`. */
+  readonly streamMode?: string | readonly string[];
+}
+
+/**
+ * Returns a handler for `runs.serve`. The run's input is that of the graph, which needs an `AgentStateSaver` on the
+ * namespace of the runs. The handler emits the model's tokens, turns `interrupt` into questions, and returns the text of
+ * the last message, or the graph's output if that has no `messages`. `config` is a value, or a function of the run that
+ * each attempt calls.
+ */
+export function runGraph(
+  graph: Graph,
+  config: PerRun<RunnableConfig & RunGraphOptions> = {},
+  options: RunGraphOptions = {},
+): RunHandler {
+  const saver = graph.checkpointer;
+  if (!(saver instanceof AgentStateSaver))
+    throw new TypeError(
+      'the graph has no AgentStateSaver; use builder.compile({ checkpointer: new AgentStateSaver(client) })',
+    );
+  // The saver and the store work without the package @langchain/langgraph.
+  const loaded = import('./attempt.js');
+  return async (run) => {
+    const given = { ...(typeof config === 'function' ? await config(run) : config), ...options };
+    const context = typeof given.context === 'function' ? await given.context(run) : given.context;
+    const { Attempt } = await loaded;
+    return new Attempt(graph, saver, run, [given.streamMode ?? []].flat()).advance({ ...given, context });
+  };
+}
