@@ -1,0 +1,277 @@
+// Continues the SDK's loop from its last checkpoint.
+//
+// A checkpoint is a `RunState` with the change that the session lacks. It is stored before each further model call, and
+// before approvals. The SDK has no state between these points, so the model's response and the results of tools are stored
+// separately. The next attempt passes them to the SDK again.
+import { isDeepStrictEqual } from 'node:util';
+import { RetryLater, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
+import * as sdk from '@openai/agents-core';
+import type { HeldSession, Write } from './held-session.js';
+import { type AnyAgent, intercept, interceptWaits } from './interception.js';
+import { Progress } from './progress.js';
+
+const REJECTED_STATUSES: unknown[] = [400, 404, 413, 422];
+const FINAL_ERRORS = [
+  sdk.UserError,
+  sdk.MaxTurnsExceededError,
+  sdk.ModelRefusalError,
+  sdk.InputGuardrailTripwireTriggered,
+  sdk.OutputGuardrailTripwireTriggered,
+  sdk.ToolInputGuardrailTripwireTriggered,
+  sdk.ToolOutputGuardrailTripwireTriggered,
+];
+
+interface Fields {
+  /** The number of checkpoints. */
+  readonly step: number;
+  /** The number of `output` events that belong to stored work. */
+  readonly events: number;
+  readonly state: unknown;
+  readonly context: unknown;
+  readonly write: Write;
+  readonly output: unknown;
+  readonly response: sdk.StreamEventResponseCompleted;
+  readonly results: readonly { readonly call: sdk.FunctionCallItem; readonly text: string }[];
+}
+
+/** Keeps the application's context out of the `RunState`, because it may not be JSON. */
+class Context extends sdk.RunContext {
+  override toJSON(): ReturnType<sdk.RunContext['toJSON']> {
+    return { ...super.toJSON(), context: {} };
+  }
+}
+
+export class Attempt {
+  private readonly progress: Progress<Fields>;
+  private readonly runner: sdk.Runner;
+  private readonly agent: AnyAgent;
+  private readonly waits = new Map<string, Error>();
+  private context: unknown;
+  private result: Promise<sdk.StreamedRunResult<unknown, AnyAgent>> | undefined;
+  /** Whether the SDK is past the last checkpoint. */
+  private hasAdvanced = false;
+  private isInModelCall = false;
+
+  constructor(
+    private readonly run: RunContext<string | sdk.AgentInputItem[]>,
+    agent: AnyAgent,
+    private readonly session: HeldSession,
+    config: Partial<sdk.RunConfig>,
+  ) {
+    this.progress = new Progress(run);
+    const intercepted = intercept(agent, config, {
+      stream: (model, request) => this.callModel(model, request),
+      // The next checkpoint throws the error.
+      onResult: (call, text) => void this.saveResult(call, text).catch(() => undefined),
+    });
+    [this.runner, this.agent] = [intercepted.runner, intercepted.agent];
+    interceptWaits(run, (callId, wait) => this.waits.set(callId, wait));
+  }
+
+  private get step(): number {
+    return this.progress.fields.step ?? 0;
+  }
+
+  /** Returns the final output. */
+  async finish(context: unknown, options: object): Promise<unknown> {
+    const { run, progress } = this;
+    await progress.load();
+    await this.voidUnstoredOutput();
+    await this.write();
+    // Later changes by tools must not reach the stored fields.
+    this.context = structuredClone(progress.fields.context) ?? context;
+    try {
+      while (!('output' in progress.fields)) {
+        // A tool may ignore the signal, and the handler has only 3 seconds after a stop.
+        const result = await unlessAborted(this.stream(options), run.signal);
+        await this.checkpoint(
+          result.interruptions.length > 0 ? { state: result.state } : { output: result.finalOutput ?? null },
+        );
+      }
+      return progress.fields.output;
+    } catch (error) {
+      await progress.flush().catch(() => undefined);
+      if (run.isStopped && this.result) await this.writeLast(await this.unsavedItems());
+      throw run.signal.aborted ? error : await this.failure(error);
+    }
+  }
+
+  private async stream(options: object): Promise<sdk.StreamedRunResult<unknown, AnyAgent>> {
+    const { run, agent } = this;
+    const { state } = this.progress.fields;
+    const context = new Context(this.context);
+    let input: Parameters<sdk.Runner['run']>[1] = run.input;
+    if (state) {
+      input = await sdk.RunState.fromStringWithContext(agent, JSON.stringify(state), context);
+      this.hasAdvanced = input.getInterruptions().length > 0;
+      await this.decide(input);
+      if (this.hasAdvanced) this.skipFinished(input);
+    }
+    const session = await this.session.load(state ? [] : run.input);
+    this.result = this.runner.run(agent, input, {
+      ...options,
+      context,
+      session,
+      signal: run.signal,
+      stream: true,
+    });
+    const result = await this.result;
+    // The text is emitted by `callModel`, but unread events would stay in memory.
+    for await (const event of result) void event;
+    await result.completed;
+    run.signal.throwIfAborted();
+    return result;
+  }
+
+  private async decide(state: sdk.RunState<unknown, AnyAgent>): Promise<void> {
+    const decisions = state.getInterruptions().map(async (item, index) => {
+      const data = { tool: item.name, arguments: parsed(item.arguments) ?? item.rawItem };
+      const answer = await this.run.ask(`approve-${this.step}-${index}`, data);
+      if (answer === true) state.approve(item);
+      else state.reject(item, typeof answer === 'string' ? { message: answer } : {});
+    });
+    await Promise.all(decisions);
+  }
+
+  /** A rejection is the SDK's only way to give a call its result without running the tool. */
+  private skipFinished(state: sdk.RunState<unknown, AnyAgent>): void {
+    for (const { call, text } of this.progress.fields.results ?? [])
+      state.reject(new sdk.RunToolApprovalItem(call, state.currentAgent), { message: text });
+  }
+
+  private async *callModel(model: sdk.Model, request: sdk.ModelRequest): AsyncIterable<sdk.StreamEvent> {
+    const { run, progress } = this;
+    const { state } = await this.result!;
+    // The SDK no longer needs its processed response, and can't load it after a handoff.
+    if (this.hasAdvanced)
+      await this.checkpoint({ state: { ...state.toJSON(), lastProcessedResponse: undefined } });
+    this.throwIfEnding();
+    if (progress.fields.response) {
+      this.skipFinished(state);
+      yield progress.fields.response;
+    } else {
+      // The SDK may have retried a call that has failed after its first tokens.
+      await this.voidUnstoredOutput();
+      this.isInModelCall = true;
+      for await (const event of model.getStreamedResponse(request)) {
+        if (event.type === 'output_text_delta')
+          await run.emit(event.delta, { step: `model-${this.step}`, wait: false });
+        if (event.type === 'response_done') {
+          const { id, usage, output } = event.response;
+          const response = { type: event.type, response: { id, usage, output } };
+          await progress.save((fields) => ({ ...fields, response, events: run.output.length }));
+          if (output.some(({ type }) => type?.endsWith('_call'))) this.throwIfEnding();
+        }
+        yield event;
+      }
+    }
+    [this.hasAdvanced, this.isInModelCall] = [true, false];
+  }
+
+  private async saveResult(call: sdk.FunctionCallItem, text: string): Promise<void> {
+    const { state } = await this.result!;
+    // The SDK also reports the end of a tool that waits, and of an agent inside it that needs an approval.
+    const isPaused = this.waits.has(call.callId) || state.hasPendingAgentToolRun(call.name, call.callId);
+    if (isPaused || this.run.signal.aborted) return;
+    const context = jsonOf(this.context);
+    await this.progress.save((fields) => ({
+      ...fields,
+      context,
+      results: [...(fields.results ?? []), { call, text }],
+    }));
+  }
+
+  private throwIfEnding(): void {
+    if (this.run.isEnding) throw new RunInterrupted('the next attempt continues after the stored step');
+  }
+
+  private voidUnstoredOutput(): Promise<void> {
+    return this.run.resume(this.run.output.slice(0, this.progress.fields.events ?? 0));
+  }
+
+  private async checkpoint(fields: Partial<Fields>): Promise<void> {
+    const [wait] = this.waits.values();
+    if (wait) throw wait;
+    const write = await this.session.change();
+    const [step, events, context] = [this.step + 1, this.run.output.length, jsonOf(this.context)];
+    await this.progress.save(() => ({ ...fields, step, events, context, write }));
+    await this.write();
+    this.hasAdvanced = false;
+  }
+
+  private write(): Promise<void> {
+    return this.session.apply(`${this.run.key}/${this.step}`, this.progress.fields.write);
+  }
+
+  private async writeLast(others: sdk.AgentInputItem[]): Promise<void> {
+    // A stop may have interrupted a checkpoint.
+    await this.write();
+    await this.session.apply(`${this.run.key}/${this.step + 1}`, await this.session.change(others));
+  }
+
+  /** Returns the finished tools and the text so far, which the model must see after a stop. */
+  private async unsavedItems(): Promise<sdk.AgentInputItem[]> {
+    const items = [...((await this.result)?.output ?? [])];
+    const events = this.run.output.filter(({ step }) => step === `model-${this.step}`);
+    const { response, results = [] } = this.progress.fields;
+    const id = response?.response.output.find(({ type }) => type === 'message')?.id;
+    const isSaved = id !== undefined && items.some((item) => item.id === id);
+    if (events.length > 0 && !isSaved) items.push(sdk.assistant(events.map(({ data }) => data).join('')));
+    for (const { call, text } of results) {
+      const { name, callId } = call;
+      // With its id, the provider would require the reasoning before the call.
+      items.push({ ...call, id: undefined });
+      items.push({
+        type: 'function_call_result',
+        name,
+        callId,
+        status: 'completed',
+        output: { type: 'text', text },
+      });
+    }
+    return items;
+  }
+
+  /** Fails the run if another attempt would end with the same error. */
+  private async failure(error: unknown): Promise<unknown> {
+    const cause = error instanceof sdk.ToolCallError ? error.error : undefined;
+    if (cause && [RunFailed.name, RetryLater.name].includes(cause.name)) return cause;
+    // The message stays out of the session, or the provider would reject all later runs.
+    if (REJECTED_STATUSES.includes((error as { status?: unknown } | undefined)?.status) && this.isInModelCall)
+      return new RunFailed(`the provider rejected the request: ${String(error)}`, { cause: error });
+    const isReplayed = error instanceof sdk.ModelBehaviorError && this.progress.fields.response;
+    if (!isReplayed && !FINAL_ERRORS.some((type) => error instanceof type)) return error;
+    // The SDK saves the result of an approved tool at once, but not if `skipFinished` has supplied it.
+    const results = (await this.result?.catch(() => undefined))?.output.filter(
+      ({ type }) => type === 'function_call_result',
+    );
+    if (results && !(error instanceof sdk.InputGuardrailTripwireTriggered)) await this.writeLast(results);
+    return new RunFailed(String(error), { cause: error });
+  }
+}
+
+function unlessAborted<Result>(work: Promise<Result>, signal: AbortSignal): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason as Error);
+    signal.addEventListener('abort', abort);
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+  });
+}
+
+function parsed(text: string | undefined): unknown {
+  try {
+    return text && JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
+/** Returns a copy of the context, unless JSON can't represent it. */
+function jsonOf(context: unknown): unknown {
+  try {
+    const copy: unknown = JSON.parse(JSON.stringify(context));
+    return isDeepStrictEqual(copy, context) ? copy : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,45 @@
+// The handler that serves an agent.
+import { type Client, type RunContext, RunFailed, type RunHandler } from '@agentstate/client';
+import type { AgentInputItem, RunConfig, StreamRunOptions } from '@openai/agents-core';
+import { Attempt } from './attempt.js';
+import { HeldSession } from './held-session.js';
+import type { AnyAgent } from './interception.js';
+import { AgentStateSession } from './session.js';
+
+type Input = string | AgentInputItem[];
+
+/** Options of {@link runAgent}. The SDK's `run` gets the others, such as `maxTurns`. */
+export interface RunAgentOptions<Context = unknown> extends Omit<
+  StreamRunOptions<Context>,
+  'context' | 'conversationId' | 'previousResponseId' | 'session' | 'signal' | 'stream'
+> {
+  /** The context of tools: a value, or a function of the run. */
+  readonly context?: Context | ((run: RunContext<Input>) => Context | Promise<Context>);
+  /** The configuration of the SDK's `Runner`. */
+  readonly runConfig?: Partial<RunConfig>;
+  /** The session expires as a whole after this time without a write. Default: never. */
+  readonly ttlMinutes?: number;
+}
+
+/**
+ * Returns a handler for `runs.serve`. A run's input is the user's message, and its thread is the session. The handler emits
+ * the model's text, asks for the approvals of tools, and returns the final output.
+ */
+export function runAgent<Context = unknown>(
+  agent: AnyAgent,
+  client: Client,
+  { context, runConfig = {}, ttlMinutes, ...options }: RunAgentOptions<Context> = {},
+): RunHandler {
+  return async (run) => {
+    if (typeof run.input !== 'string' && !Array.isArray(run.input))
+      throw new RunFailed('the input is not a message; send a string or an array of input items');
+    const value = typeof context === 'function' ? await (context as RunHandler)(run) : context;
+    const session = new AgentStateSession(client, {
+      sessionId: run.thread,
+      namespace: run.namespace,
+      ttlMinutes,
+    });
+    const attempt = new Attempt(run as RunContext<Input>, agent, new HeldSession(session), runConfig);
+    return run.hold(() => attempt.finish(value, options));
+  };
+}
