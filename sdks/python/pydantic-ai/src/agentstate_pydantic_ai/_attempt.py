@@ -1,0 +1,190 @@
+"""Continues an agent from the last message that its run has stored.
+
+The conversation is saved before tools run, and before their results go to the model. The ``run_id`` of each message
+starts with the key of the run. The ``step`` of an event is the number of the run's messages before its own.
+"""
+
+import uuid
+from collections.abc import Sequence
+from copy import copy
+from dataclasses import replace
+from typing import Any, get_args
+
+import pydantic_ai as ai
+from agentstate import AsyncRunContext, RunFailed, RunInterrupted
+from pydantic_ai.agent import AbstractAgent
+from pydantic_ai.capabilities import Hooks
+from pydantic_ai.conversation import Conversation
+from pydantic_ai.exceptions import RunCancelled
+from pydantic_ai.messages import repair_messages
+from pydantic_ai.models import ModelRequestContext
+from pydantic_core import to_jsonable_python
+
+from ._store import AgentStateConversationStore
+from ._tools import StoredTools
+
+
+class Attempt:
+    def __init__(self, run: AsyncRunContext, store: AgentStateConversationStore, scope: str | None) -> None:
+        self._run, self._store, self._scope = run, store, scope
+        self._conversation = Conversation(conversation_id=run.thread)
+        self._run_id = ""
+        self._step = 0
+
+    @property
+    def _own(self) -> list[ai.ModelMessage]:
+        """The stored messages of this run."""
+        return [one for one in self._conversation.messages if (one.run_id or "").startswith(self._run.key)]
+
+    async def finish(self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any]) -> Any:
+        """Returns the output."""
+        await self._load()
+        conversation, self._step = self._conversation, len(self._own)
+        kept = [one for one in self._run.output if one.step and one.step.isdigit() and int(one.step) < self._step]
+        await self._run.resume(kept, lambda: str(self._step))
+        if not self._own:
+            _close_open_calls(conversation)
+        elif stored := await self._run.once(_output_name(self._own[-1]), lambda _: None):
+            return stored["output"]
+        hooks = Hooks[Any](
+            prepare_model_request=self._before_model, before_node_run=self._before_node, event=self._emit
+        )
+        if not _includes_deferred(options.get("output_type") or agent.output_type):
+            hooks.on.deferred_tool_calls(lambda _, *, requests: self._ask(requests))
+        tools = StoredTools(self._run, lambda: self._step)
+        options = {**options, "capabilities": [*options.get("capabilities", ()), hooks, tools]}
+        while True:
+            requests, self._run_id = conversation.deferred_tool_requests, f"{self._run.key}/{uuid.uuid4().hex}"
+            result = await agent.run(
+                None if self._own else prompt,
+                conversation=replace(conversation, messages=[*conversation.messages], usage=copy(conversation.usage)),
+                deferred_tool_results=await self._ask(requests) if requests else None,
+                run_id=self._run_id,
+                **options,
+            )
+            messages = self._unsaved(result.conversation.messages)
+            if not isinstance(result.output, ai.DeferredToolRequests):
+                output = to_jsonable_python(result.output, bytes_mode="base64", serialize_unknown=True)
+                await self._run.once(_output_name([*self._own, *messages][-1]), lambda _: {"output": output})  # noqa: B023
+                await self._save(messages, result.usage)
+                return output
+            if result.output == requests and not messages:
+                raise RunFailed("a tool deferred its call again after the answer; check ctx.tool_call_approved")
+            await self._save(messages, result.usage, result.output)
+
+    async def _before_model(self, ctx: ai.RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
+        messages = self._unsaved(ctx.messages)
+        # A prompt is saved with its response, because the provider may reject it.
+        if self._own and messages:
+            await self._save(messages, ctx.usage)
+        self._step = len(self._own) + len(self._unsaved(ctx.messages))
+        self._raise_if_ending()
+        return request
+
+    async def _before_node(self, ctx: ai.RunContext[Any], *, node: Any) -> Any:
+        if isinstance(node, ai.CallToolsNode):
+            messages = self._unsaved(ctx.messages)
+            self._step = len(self._own) + len(messages)
+            if node.model_response.tool_calls:
+                if messages:
+                    await self._save(messages, ctx.usage)
+                self._raise_if_ending()
+        return node
+
+    async def _ask(self, requests: ai.DeferredToolRequests) -> ai.DeferredToolResults:
+        results, waits = ai.DeferredToolResults(), []
+        for index, call in enumerate([*requests.approvals, *requests.calls]):
+            id, is_approval = call.tool_call_id, index < len(requests.approvals)
+            name = f"{'approve' if is_approval else 'result'}-{len(self._own)}-{index}"
+            data = {"tool": call.tool_name, "arguments": requests.validated_args.get(id, call.args_as_dict())}
+            if id in requests.metadata:
+                data["metadata"] = to_jsonable_python(requests.metadata[id])
+            try:
+                value = await self._run.ask(name, data)
+            except RunInterrupted as wait:
+                waits.append(wait)
+                continue
+            if is_approval:
+                results.approvals[id] = ai.ToolDenied(value) if isinstance(value, str) else value is True
+            else:
+                results.calls[id] = value
+            if (answer := self._run.answer_of(name)) and answer.by:
+                results.answered_by[id] = answer.by
+        if waits:
+            raise waits[0]
+        return results
+
+    async def save_stopped(self, cancelled: RunCancelled) -> None:
+        """Saves the text so far and the finished tools, so that the model sees them in the next run."""
+        # The stop may have cancelled a save.
+        await self._load()
+        await self._save(self._unsaved(cancelled.all_messages()), cancelled.usage)
+
+    async def abandon(self) -> None:
+        """Moves the messages of this run to a branch."""
+        if self._own:
+            start = self._conversation.messages.index(self._own[0])
+            self._conversation = replace(
+                self._conversation, messages=self._conversation.messages[:start], new_message_index=None
+            )
+            await self._save([], self._conversation.usage)
+
+    async def _load(self) -> None:
+        stored = await self._store.load(self._run.thread, scope=self._scope)
+        if stored is None and self._scope is not None and await self._store.read_record(self._run.thread):
+            raise RunFailed(f"the conversation is not in the scope {self._scope!r}; use another thread")
+        self._conversation = stored or Conversation(conversation_id=self._run.thread)
+
+    def _unsaved(self, messages: Sequence[ai.ModelMessage]) -> list[ai.ModelMessage]:
+        """Positions can't identify messages, because a capability may trim or rewrite the history."""
+        saved = {_identity(one) for one in self._own}
+        new = [one for one in messages if one.run_id == self._run_id and _identity(one) not in saved]
+        # The framework merges the last stored requests, and sends them as a new one.
+        sent = [part for one in self._own if one.kind == "request" for part in one.parts]
+        return [one for one in new if not any(part in sent for part in one.parts)]
+
+    async def _save(
+        self, messages: list[ai.ModelMessage], usage: ai.RunUsage, requests: ai.DeferredToolRequests | None = None
+    ) -> None:
+        await self._run.flush()
+        self._conversation.messages += messages
+        self._conversation.usage, self._conversation.deferred_tool_requests = copy(usage), requests
+        await self._store.save(self._conversation, scope=self._scope)
+        self._run.progressed()
+
+    def _raise_if_ending(self) -> None:
+        if self._run.is_ending:
+            raise RunInterrupted("the next attempt continues after the stored step")
+
+    async def _emit(self, _: ai.RunContext[Any], event: ai.AgentStreamEvent) -> None:
+        match event:
+            case (
+                ai.PartStartEvent(part=ai.TextPart(content=text))
+                | ai.PartDeltaEvent(delta=ai.TextPartDelta(content_delta=text))
+            ) if text:
+                await self._run.emit(text, wait=False)
+
+
+def _identity(message: ai.ModelMessage) -> tuple[Any, ...]:
+    calls = (part.tool_call_id for part in message.parts if hasattr(part, "tool_call_id"))
+    return message.run_id, message.kind, message.timestamp, *calls
+
+
+def _output_name(last: ai.ModelMessage) -> str:
+    """The output is stored first, and counts only if the conversation ends with its message."""
+    return f"run_agent/output/{uuid.uuid5(uuid.NAMESPACE_OID, '/'.join(map(str, _identity(last))))}"
+
+
+def _includes_deferred(output_type: Any) -> bool:
+    members = output_type if isinstance(output_type, Sequence) else get_args(output_type)
+    return output_type is ai.DeferredToolRequests or any(map(_includes_deferred, members))
+
+
+def _close_open_calls(conversation: Conversation) -> None:
+    """The framework refuses a new prompt after the calls of a run that was stopped or has failed."""
+    messages, conversation.deferred_tool_requests = conversation.messages, None
+    start = max((at for at, one in enumerate(messages) if one.kind == "response"), default=len(messages))
+    known = [part for one in messages[start:] for part in one.parts]
+    requests = [one for one in repair_messages(messages[start:]) if one.kind == "request"]
+    if parts := [part for one in requests for part in one.parts if part not in known]:
+        messages.append(ai.ModelRequest(parts))

@@ -1,0 +1,68 @@
+"""The handler that serves an agent."""
+
+import asyncio
+import inspect
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from agentstate import AsyncRunContext, RunFailed, RunInterrupted
+from pydantic import TypeAdapter, ValidationError
+from pydantic_ai import UserContent
+from pydantic_ai.agent import AbstractAgent
+from pydantic_ai.durable_exec import is_non_retryable
+from pydantic_ai.exceptions import ModelAuthenticationError, ModelNotFoundError, ModelRequestRejectedError, RunCancelled
+
+from ._attempt import Attempt
+from ._store import AgentStateConversationStore
+
+_PROMPT: TypeAdapter[str | list[UserContent]] = TypeAdapter(str | list[UserContent])
+
+
+def run_agent(
+    agent: AbstractAgent[Any, Any],
+    store: AgentStateConversationStore,
+    *,
+    deps: Any = None,
+    scope: str | Callable[[AsyncRunContext], str | Awaitable[str]] | None = None,
+    **options: Any,
+) -> Callable[[AsyncRunContext], Awaitable[Any]]:
+    """Returns a handler for ``runs.serve``. A run's input is the user's prompt, and its thread is the conversation.
+
+    The handler emits the model's text, asks for the results of deferred tools, and returns the output as JSON.
+    ``deps`` and ``scope`` are values, or functions of the run. ``agent.run`` gets the other options, such as
+    ``usage_limits``.
+    """
+
+    async def handle(run: AsyncRunContext) -> Any:
+        # In another namespace, a worker that has lost the run could still save its steps.
+        if (namespace := store._logs.objects.name) != run.namespace:
+            raise RunFailed(f"the store has the namespace {namespace!r}; create it with namespace={run.namespace!r}")
+        try:
+            prompt = _PROMPT.validate_python(run.input)
+        except ValidationError as error:
+            raise RunFailed("the input is not a prompt; send a string or a list of user content") from error
+        attempt = Attempt(run, store, await _value(scope, run))
+        arguments = {**options, "deps": await _value(deps, run)}
+        with run.hold():
+            try:
+                return await attempt.finish(agent, prompt, arguments)
+            except (asyncio.CancelledError, RunInterrupted) as error:
+                if run.is_stopped and (cancelled := RunCancelled.from_cancellation(error)):
+                    await attempt.save_stopped(cancelled)
+                raise
+            except ModelRequestRejectedError as error:
+                # The provider would also reject all later runs with these messages.
+                if not isinstance(error, ModelAuthenticationError | ModelNotFoundError):
+                    await attempt.abandon()
+                raise RunFailed(f"the provider rejected the request: {error}") from error
+            except Exception as error:
+                if is_non_retryable(error) or type(error) is RunCancelled:
+                    raise RunFailed(f"{type(error).__name__}: {error}") from error
+                raise
+
+    return handle
+
+
+async def _value(option: Any, run: AsyncRunContext) -> Any:
+    value = option(run) if inspect.isroutine(option) else option
+    return await value if inspect.isawaitable(value) else value
