@@ -2,6 +2,7 @@ import { seededRandom } from '#testkit';
 import { Client, type Namespace } from '../../sdks/typescript/client/src';
 import {
   type Change,
+  labelSession,
   listSessions,
   type ListSessionsOptions,
   searchSessions,
@@ -153,6 +154,50 @@ describe('the session log', () => {
     await append(open(), 'a/', { keep: 0 });
     expect(await found('leak')).toEqual([]);
     expect((await listSessions(client, objects.name))[0]).toMatchObject({ size: 0, lastMessage: undefined });
+  });
+
+  test('the sessions of an owner are listed and searched in pages', async () => {
+    const pages = async (owner: string, words?: string, cursor?: string): Promise<string[]> => {
+      const page = await listSessions(client, objects.name, { owner, words, cursor, limit: 2 });
+      const ids = page.map((one) => one.sessionId).join(' ');
+      return ids ? [ids, ...(await pages(owner, words, page.at(-1)?.cursor))] : [];
+    };
+    const messages = [{ role: 'user', text: 'kettle' }];
+    for (const [name, owner] of Object.entries({
+      'a/': 'ada é',
+      'b/': undefined,
+      'c/': 'bob',
+      'd/': 'ada é',
+    }))
+      await append(open(10), name, { text: '[]', owner, messages });
+    await labelSession(client, objects.name, 'b/', { owner: 'ada é', title: 'Toaster' });
+    await append(open(10), 'b/', { text: '[]', status: 'waiting' });
+    for (const words of [undefined, 'kettle']) expect(await pages('ada é', words)).toEqual(['b/ d/', 'a/']);
+    expect([await pages('ada é', 'toaster'), await pages('bob', 'toaster')]).toEqual([['b/'], []]);
+    await labelSession(client, objects.name, 'b/', { owner: '' });
+    expect(await listSessions(client, objects.name, { limit: 1 })).toMatchObject([
+      {
+        owner: undefined,
+        title: 'Toaster',
+        status: 'waiting',
+        steps: 2,
+        expiresAt: expect.any(Date) as Date,
+      },
+    ]);
+    expect(await pages('ada é', 'kettle')).toEqual(['d/ a/']);
+    await expect(labelSession(client, objects.name, 'e/', {})).rejects.toThrow('no session has the prefix');
+    await expect(pages('bob', undefined, '2')).rejects.toThrow('the cursor is invalid');
+    await expect(listSessions(client, objects.name, { owner: undefined })).rejects.toThrow('the owner is');
+  });
+
+  test('an attachment is stored once, and is renewed and deleted with its log', async () => {
+    const attachment = (): Promise<unknown> => open().transact('a/', (log) => log.attachment('one'));
+    for (const text of [LARGE, 'ignored']) await open(10).transact('a/', (log) => log.attach('one', text));
+    await append(open(20), 'a/', { text: '[]' });
+    const stored = await objects.query({ prefix: 'a/log/', fields: [] }).all();
+    expect([await attachment(), stored.map((one) => one.ttl_seconds)]).toEqual([LARGE, Array(4).fill(1_800)]);
+    await open().delete('a/');
+    expect([await attachment(), await objects.count()]).toEqual([undefined, 0]);
   });
 
   test.each([0, -1, NaN, 1e9])('the time to live %s is refused', (minutes) => {

@@ -19,7 +19,7 @@ from uuid import uuid4
 import httpx2
 import pytest
 from agentstate import AsyncClient, Client, Namespace
-from agentstate.session_log import Message, SessionLog, SessionLogs, list_sessions, search_sessions
+from agentstate.session_log import Message, SessionLog, SessionLogs, label_session, list_sessions, search_sessions
 from interference import busy_default_executor, slow_network
 from nodes import ROOT, until
 
@@ -214,7 +214,34 @@ async def test_sessions_are_listed_and_searched(sessions: Sessions) -> None:
     assert [await found("leak"), await found("json")] == [[("a\ud800", "My <kettle>\nleaks")], []]
     await append(logs, "a/", None, keep=0)
     assert await found("leak") == []
-    assert (await list_sessions(sessions.client, sessions.objects.name))[0][-4:] == (0, 0, None, None)
+    assert (await list_sessions(sessions.client, sessions.objects.name))[0][5:9] == (0, 0, "ada", None)
+
+
+@in_loop
+async def test_the_sessions_of_an_owner_are_listed_and_searched_in_pages(sessions: Sessions) -> None:
+    client, namespace, logs = sessions.client, sessions.objects.name, sessions.logs(10)
+
+    async def pages(owner: str, words: str | None = None) -> list[str]:
+        found, cursor = [], None
+        while page := await list_sessions(client, namespace, owner=owner, words=words, cursor=cursor, limit=2):
+            found.append(" ".join(one.session_id for one in page))
+            cursor = page[-1].cursor
+        return found
+
+    for name, owner in (("a/", "ada é"), ("b/", None), ("c/", "bob"), ("d/", "ada é")):
+        await append(logs, name, "[]", owner=owner, messages=[Message("user", "kettle")])
+    await label_session(client, namespace, "b/", owner="ada é", title="Toaster")
+    await append(logs, "b/", "[]", status="waiting")
+    assert await pages("ada é") == await pages("ada é", "kettle") == ["b/ d/", "a/"]
+    assert [await pages("ada é", "toaster"), await pages("bob", "toaster")] == [["b/"], []]
+    await label_session(client, namespace, "b/", owner="")
+    [b] = await list_sessions(client, namespace, limit=1)
+    assert (b.owner, b.title, b.status, b.steps, b.expires_at is None) == (None, "Toaster", "waiting", 2, False)
+    assert await pages("ada é", "kettle") == ["d/ a/"]
+    with pytest.raises(ValueError, match="no session has the prefix"):
+        await label_session(client, namespace, "e/", title="None")
+    with pytest.raises(ValueError, match="the cursor is invalid"):
+        await list_sessions(client, namespace, cursor="2")
 
 
 @in_loop

@@ -1,5 +1,5 @@
 // Stores conversations for the adapters of agent frameworks, and lists and searches them. Applications need only
-// `listSessions` and `searchSessions`. See sdks/session-log/FORMAT.md for the stored objects.
+// `listSessions`, `searchSessions` and `labelSession`. See sdks/session-log/FORMAT.md for the stored objects.
 export { type CallKeys, CallOrder } from '../call-order.js';
 export { backfillLogs, type BackfillLogsOptions } from './backfill.js';
 export {
@@ -10,8 +10,8 @@ export {
   type SessionMatch,
   type SessionSummary,
 } from './listing.js';
-export { type Change, type HeadBody, SessionLog } from './log.js';
-export { SessionLogs, type SessionLogsOptions, type TransactOptions } from './logs.js';
+export { type Change, type ChunkVersion, type HeadBody, type SessionLabels, SessionLog } from './log.js';
+export { labelSession, SessionLogs, type SessionLogsOptions, type TransactOptions } from './logs.js';
 export { LATEST } from './objects.js';
 export { type Message, refuseOddNumber, segment, type SessionStatus, textOf } from './texts.js';
 export { UnsettledWrites } from './unsettled-writes.js';

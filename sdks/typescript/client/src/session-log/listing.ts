@@ -2,14 +2,16 @@
 import type { Client } from '../client.js';
 import type { StoredObject } from '../objects.js';
 import type { SearchHit } from '../search.js';
-import { checkFormat, CHUNK, HEAD, type HeadBody } from './log.js';
+import { checkFormat, CHUNK, HEAD, type HeadBody, OWNER } from './log.js';
 import { LATEST, MAX_RESULTS } from './objects.js';
-import type { Message, SessionStatus } from './texts.js';
+import { type Message, segment, type SessionStatus } from './texts.js';
 
 const HITS_PER_SESSION = 5;
 /** A short list can have to read many backfilled heads. */
 const PAGE_HEADS = 100;
-const CHUNK_ID = /^(.+\/)log\/([^/]+)\/chunk\/(\d+)$/;
+const SEARCHED_ID = /^(.+\/)(?:log\/([^/]+)\/chunk\/(\d+)|head)$/;
+/** The digits of a time or a commit position in a cursor. */
+const DIGITS = 16;
 const ENTITIES: Readonly<Record<string, string>> = { '&lt;': '<', '&gt;': '>', '&amp;': '&' };
 
 /** The state of a session after its last write. */
@@ -28,8 +30,12 @@ export interface SessionSummary {
   readonly steps: number;
   /** The bytes of its items as JSON. */
   readonly size: number;
-  /** The user or scope, if the framework has one. */
+  /** The user or scope, from the framework or the application. */
   readonly owner: string | undefined;
+  /** The title that the application has set. */
+  readonly title: string | undefined;
+  /** As the option `cursor` of a list, it selects the sessions after this one. */
+  readonly cursor: string;
   /** The last item with a text. */
   readonly lastMessage: Message | undefined;
 }
@@ -44,6 +50,12 @@ export interface SessionMatch {
 
 /** Options of {@link listSessions}. A session must match all conditions. */
 export interface ListSessionsOptions {
+  /** Its owner. */
+  readonly owner?: string;
+  /** {@link searchSessions} finds it with these words. */
+  readonly words?: string | undefined;
+  /** It follows the session with this `cursor`, which is the last one of the previous page. */
+  readonly cursor?: string | undefined;
   /** The status after its last write. */
   readonly status?: SessionStatus;
   /** Its last write is later than this time. */
@@ -58,24 +70,43 @@ export interface ListSessionsOptions {
 export async function listSessions(
   client: Client,
   namespace: string,
-  { status, activeAfter, activeBefore, limit = 100 }: ListSessionsOptions = {},
+  options: ListSessionsOptions = {},
 ): Promise<SessionSummary[]> {
+  const { words, cursor, status, activeAfter, activeBefore, limit = 100 } = options;
+  if (cursor !== undefined && !/^\d{32}/.test(cursor))
+    throw new RangeError('the cursor is invalid; pass that of a listed session');
   checkLimit(limit);
   if (![undefined, 'idle', 'waiting', 'failed'].includes(status))
     throw new RangeError(`unknown status ${status}; use 'idle', 'waiting' or 'failed'`);
   const [after = -Infinity, before = Infinity] = [activeAfter, activeBefore].map(millisecondsOf);
-  const query = { type: HEAD, order: '-commit_seq', ...(status && { tags: { status } }) } as const;
-  const pageSize = activeBefore ? MAX_RESULTS : Math.min(Math.max(limit, PAGE_HEADS), MAX_RESULTS);
+  const isWanted = (one: SessionSummary): boolean =>
+    one.updatedAt.getTime() > after &&
+    one.updatedAt.getTime() < before &&
+    (status ?? one.status) === one.status &&
+    (cursor === undefined || one.cursor < cursor);
   const sessions: SessionSummary[] = [];
-  for await (const head of client.namespace(namespace).query(query, { pageSize, ...LATEST })) {
-    const session = summaryOf(head);
-    const time = session.updatedAt.getTime();
-    // A backfilled head is newer than its session's last write, so more recent sessions can follow it.
+  const add = (session: SessionSummary): void => {
     let at = sessions.length;
-    while (at > 0 && sessions[at - 1]!.updatedAt < session.updatedAt) at--;
-    if (time > after && time < before) sessions.splice(at, 0, session);
+    while (at > 0 && sessions[at - 1]!.cursor < session.cursor) at--;
+    if (isWanted(session)) sessions.splice(at, 0, session);
     sessions.splice(limit);
-    if (Date.parse(head.ts) <= (sessions[limit - 1]?.updatedAt.getTime() ?? after)) break;
+  };
+  if (words !== undefined) {
+    for (const { session } of await searchSessions(client, namespace, words, {
+      ...options,
+      limit: MAX_RESULTS,
+    }))
+      add(session);
+    return sessions;
+  }
+  const tags = { ...ownerTagOf(options), ...(status && { status }) };
+  const query = { type: HEAD, order: '-commit_seq', tags } as const;
+  const pageSize =
+    activeBefore || cursor ? MAX_RESULTS : Math.min(Math.max(limit + 1, PAGE_HEADS), MAX_RESULTS);
+  for await (const head of client.namespace(namespace).query(query, { pageSize, ...LATEST })) {
+    add(summaryOf(head));
+    // A backfilled head is newer than its session's last write, so more recent sessions can follow it.
+    if (Date.parse(head.ts) < (sessions[limit - 1]?.updatedAt.getTime() ?? after)) break;
   }
   return sessions;
 }
@@ -85,16 +116,23 @@ export async function searchSessions(
   client: Client,
   namespace: string,
   words: string,
-  { limit = 10 }: Pick<ListSessionsOptions, 'limit'> = {},
+  options: Pick<ListSessionsOptions, 'owner' | 'limit'> = {},
 ): Promise<SessionMatch[]> {
+  const { limit = 10 } = options;
+  const tags = ownerTagOf(options);
   checkLimit(limit);
   const objects = client.namespace(namespace);
-  const query = { text: words, filter: { type: CHUNK }, fields: ['words'], highlight: true };
+  const query = {
+    text: words,
+    filter: OWNER in tags ? { tags } : { type: CHUNK },
+    fields: ['words'],
+    highlight: true,
+  };
   for (let wanted = limit; ;) {
     wanted = Math.min(wanted * HITS_PER_SESSION, MAX_RESULTS);
     const hits = await objects.search({ ...query, limit: wanted }, LATEST);
     const passages = hits.flatMap((hit) => {
-      const [, prefix, generation, index] = CHUNK_ID.exec(hit.object.id) ?? [];
+      const [, prefix, generation, index] = SEARCHED_ID.exec(hit.object.id) ?? [];
       const text = passageOf(hit);
       return prefix && text ? [{ id: `${prefix}head`, generation, index: Number(index), text }] : [];
     });
@@ -103,8 +141,8 @@ export async function searchSessions(
     const matches = new Map<string, SessionMatch>();
     for (const [at, { id, generation, index, text }] of passages.entries()) {
       const head = heads[at] as StoredObject<HeadBody> | null;
-      const isCurrent =
-        head?.type === HEAD && head.body.generation === generation && index < head.body.length;
+      if (head?.type !== HEAD || (OWNER in tags && head.tags[OWNER] !== tags[OWNER])) continue;
+      const isCurrent = !generation || (head.body.generation === generation && index < head.body.length);
       if (isCurrent && !matches.has(id)) matches.set(id, { session: summaryOf(head), text });
     }
     if (matches.size >= limit || hits.length < wanted || wanted === MAX_RESULTS)
@@ -117,6 +155,13 @@ function passageOf({ object, highlights = [] }: SearchHit): string | undefined {
   return highlights
     .map((html) => html.replace(/<\/?mark>|^[… ]+|[… ]+$|&(?:lt|gt|amp);/g, (code) => ENTITIES[code] ?? ''))
     .find((passage) => (object.body as { words?: string }).words?.includes(passage));
+}
+
+/** An owner that is `undefined` by mistake must not select the sessions of all users. */
+function ownerTagOf(options: Pick<ListSessionsOptions, 'owner'>): Record<string, string> {
+  if (!('owner' in options)) return {};
+  if (typeof options.owner === 'string' && options.owner !== '') return { [OWNER]: segment(options.owner) };
+  throw new TypeError(`the owner is ${JSON.stringify(options.owner)}; pass a name, or omit the option`);
 }
 
 function checkLimit(limit: number): void {
@@ -137,15 +182,19 @@ export function activeAt({ body, tags, ts }: StoredObject): Date {
 function summaryOf(head: StoredObject): SessionSummary {
   checkFormat(head);
   const body = head.body as Required<HeadBody>;
+  const prefix = head.id.replace(/head$/, '');
+  const order = [activeAt(head).getTime(), head.commit_seq].map((one) => `${one}`.padStart(DIGITS, '0'));
   return {
     sessionId: JSON.parse(body.name) as string,
-    prefix: head.id.replace(/head$/, ''),
+    prefix,
     status: head.tags['status'] as SessionStatus,
     updatedAt: activeAt(head),
     expiresAt: head.expires_at ? new Date(head.expires_at) : undefined,
     steps: body.length,
     size: body.size,
     owner: body.owner ?? undefined,
+    title: body.title,
+    cursor: order.join('') + prefix,
     lastMessage: body.message ?? undefined,
   };
 }

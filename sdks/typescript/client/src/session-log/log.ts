@@ -4,16 +4,20 @@ import { randomId } from '../ids.js';
 import type { BatchOperation, StoredObject } from '../objects.js';
 import { EXPIRING_FORMAT, expiring, type Expiry, type Marker, type Put, Renewal } from './expiry.js';
 import { ignore, type Objects, unchanged } from './objects.js';
-import { bytesOf, type Message, previewOf, type SessionStatus, wordsOf } from './texts.js';
+import { bytesOf, type Message, previewOf, readable, segment, type SessionStatus, wordsOf } from './texts.js';
 
 export const HEAD = 'session.head';
 export const CHUNK = 'session.chunk';
+/** The tag of a head and its chunks. Adapters have their own tags with the name `owner`. */
+export const OWNER = 'owned_by';
 const UNLISTED_HEAD = 'session.log';
 const LASTING_FORMAT = 1;
 /** Fits into a request of 1 MiB together with a head, even at four bytes per character. */
 const PART_CHARACTERS = 131_072;
 const NAME_CHARACTERS = 16_384;
 const PARTS_PER_READ = 8;
+/** Even the largest chunks fit into one commit. */
+const CHUNKS_PER_PATCH = 8;
 
 /** The body of a head, without the fields of its adapter. */
 export interface HeadBody {
@@ -29,8 +33,10 @@ export interface HeadBody {
   readonly message?: Message | null;
   /** The bytes of all chunks. */
   readonly size?: number;
-  /** The user or scope, if the framework has one. */
+  /** The user or scope, from the framework or the application. */
   readonly owner?: string | null;
+  /** The title that the application has set. */
+  readonly title?: string;
   /** In a main log: the period in which all objects of the session were written or renewed. */
   readonly period?: string;
   /** In another log: the generation of the main log with which it expires. */
@@ -47,8 +53,24 @@ interface Upload {
 }
 type Chunk = Inline | Upload;
 
+/** A result of {@link SessionLog.readVersions}. */
+export interface ChunkVersion {
+  /** The text of the chunk. */
+  readonly text: string;
+  /** The commit position of its last write. */
+  readonly commitSeq: number;
+}
+
+/** Describe a session in lists. An absent label keeps its value, and an empty one removes it. */
+export interface SessionLabels {
+  /** The user, by whom lists and searches can filter. */
+  readonly owner?: string | undefined;
+  /** Up to 200 characters are stored. */
+  readonly title?: string | undefined;
+}
+
 /** One atomic change of a log. */
-export interface Change {
+export interface Change extends SessionLabels {
   /** The number of chunks to keep. Default: all. */
   readonly keep?: number;
   /** The chunk to append after them. */
@@ -127,10 +149,41 @@ export class SessionLog {
 
   /** Returns the texts of the chunks from this index to the end. */
   async read(from = 0): Promise<string[]> {
-    const texts: string[] = [];
-    for (const { body } of await this.get<Chunk>('chunk', from, this.length))
-      texts.push(await this.textOf(body));
-    return texts;
+    return (await this.readVersions(from)).map(({ text }) => text);
+  }
+
+  /** Like `read`, with the commit position of the last write to each chunk. */
+  async readVersions(from = 0): Promise<ChunkVersion[]> {
+    const versions = [];
+    for (const { body, commit_seq: commitSeq } of await this.get<Chunk>('chunk', from, this.length))
+      versions.push({ text: await this.textOf(body), commitSeq });
+    return versions;
+  }
+
+  /**
+   * Stores a text of any size outside the chunks, unless this name has one. It expires and is deleted with the log. A
+   * transaction with `load` would read all attachments.
+   */
+  async attach(name: string, text: string): Promise<void> {
+    const id = this.idOf(`attachment/${segment(name)}`);
+    if ((await this.objects.get([id]))[0]) return;
+    await this.prepare();
+    const body = await this.stage(text);
+    this.staged = undefined;
+    await this.objects.batch(this.withTtl({ op: 'put', id, body }));
+  }
+
+  /** Returns the text of an attachment, if it exists. */
+  async attachment(name: string): Promise<string | undefined> {
+    const [found] = await this.objects.get<Upload>([this.idOf(`attachment/${segment(name)}`)]);
+    return found && this.textOf(found.body);
+  }
+
+  /** Commits only these labels. `name` is the id of the session, in case the log has none. */
+  label(labels: SessionLabels, name?: string): Promise<void> {
+    const { head, status } = this;
+    const stored = head?.body.name === undefined ? name : (JSON.parse(head.body.name) as string);
+    return this.commit({ ...labels, name: stored, status, fields: head?.body, tags: head?.tags });
   }
 
   /** Applies a change if the snapshot is still current. */
@@ -139,10 +192,18 @@ export class SessionLog {
     await this.prepare();
     const removed = await this.get<Chunk>('chunk', keep, this.length);
     const operations = [...(change.operations ?? [])];
+    const owner = this.ownerTagAfter(change);
+    if (owner !== this.head?.tags[OWNER]) await this.tagChunks(keep, owner);
     if (text !== undefined) {
       const chunk = text.length > PART_CHARACTERS ? await this.stage(text) : { text };
       const body = { ...chunk, words: wordsOf(messages) || undefined };
-      operations.push({ op: 'put', id: this.idOf(`chunk/${keep}`), type: CHUNK, body });
+      operations.push({
+        op: 'put',
+        id: this.idOf(`chunk/${keep}`),
+        type: CHUNK,
+        body,
+        ...(owner && { tags: { [OWNER]: owner } }),
+      });
     }
     const head = this.headOperations(await this.headAfter(change, removed));
     await this.objects.batch(...head, ...operations.map((one) => this.withTtl(one))).catch(throwConflict);
@@ -198,6 +259,24 @@ export class SessionLog {
     throw new Prepared();
   }
 
+  private ownerTagAfter({ owner }: Change): string | undefined {
+    if (owner === undefined) return this.head?.tags[OWNER];
+    return owner === '' ? undefined : segment(owner);
+  }
+
+  /** A search filters chunks by their own tags. */
+  private async tagChunks(count: number, owner: string | undefined): Promise<void> {
+    const patch = { tags: { [OWNER]: owner ?? null } };
+    const check = { op: 'check', ...unchanged(this.ids.head, this.head) } as const;
+    for (let from = 0; from < count; from += CHUNKS_PER_PATCH) {
+      const patches = Array.from(
+        { length: Math.min(CHUNKS_PER_PATCH, count - from) },
+        (_, at) => ({ op: 'patch', id: this.idOf(`chunk/${from + at}`), patch }) as const,
+      );
+      await this.objects.batch(check, ...patches).catch(throwConflict);
+    }
+  }
+
   private async headAfter(change: Change, removed: readonly StoredObject<Chunk>[]): Promise<Put> {
     const { text, name, messages = [], status = 'idle' } = change;
     const [before, kept] = [this.head?.body, this.length - removed.length];
@@ -206,11 +285,16 @@ export class SessionLog {
       before?.size === undefined
         ? await this.sizeOf(await this.get('chunk', 0, kept))
         : before.size - (await this.sizeOf(removed));
+    const title = readable(change.title ?? before?.title ?? '') || undefined;
+    const tags: Record<string, string> = { ...change.tags, framework: this.framework, status };
+    const owner = this.ownerTagAfter(change);
+    if (owner === undefined) delete tags[OWNER];
+    else tags[OWNER] = owner;
     return {
       op: 'put',
       ...unchanged(this.ids.head, this.snapshot.get(this.ids.head)),
       type: name !== undefined && this.isMain ? HEAD : UNLISTED_HEAD,
-      tags: { ...change.tags, framework: this.framework, status },
+      tags,
       body: {
         ...change.fields,
         generation: this.generation,
@@ -219,7 +303,9 @@ export class SessionLog {
         message: previewOf(messages) ?? (removed.length === 0 ? before?.message : null) ?? null,
         steps: length,
         size: size + bytesOf(text ?? ''),
-        owner: null,
+        owner: readable(change.owner ?? before?.owner ?? '') || null,
+        title,
+        words: title,
       },
     };
   }

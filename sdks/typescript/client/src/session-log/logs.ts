@@ -6,7 +6,17 @@ import type { StoredObject } from '../objects.js';
 import { wait } from '../transport/waiting.js';
 import { endRuns } from './end-runs.js';
 import { Expiry } from './expiry.js';
-import { checkFormat, Conflict, hasExpired, type HeadBody, Missing, Prepared, SessionLog } from './log.js';
+import {
+  checkFormat,
+  Conflict,
+  hasExpired,
+  HEAD,
+  type HeadBody,
+  Missing,
+  Prepared,
+  type SessionLabels,
+  SessionLog,
+} from './log.js';
 import { ignore, LATEST, Objects, unchanged } from './objects.js';
 
 const MAX_BACKOFF_MS = 500;
@@ -125,4 +135,23 @@ export class SessionLogs {
     const [mainHead] = await this.objects.get<HeadBody>([`${main}head`]);
     return heads.filter((head) => !hasExpired(head, mainHead));
   }
+}
+
+/** Sets the owner or the title of a stored session. `prefix` is that of its summary. This counts as a write to the session. */
+export async function labelSession(
+  client: Client,
+  namespace: string,
+  prefix: string,
+  labels: SessionLabels,
+): Promise<void> {
+  const missing = new RangeError(
+    `no session has the prefix ${JSON.stringify(prefix)}; pass that of its summary`,
+  );
+  const [head] = await client.namespace(namespace).getMany([`${prefix}head`], LATEST);
+  if (head?.type !== HEAD) throw missing;
+  const ttlMinutes = head.ttl_seconds ? head.ttl_seconds / 60 : undefined;
+  const logs = new SessionLogs(client, namespace, { framework: head.tags['framework'] ?? '', ttlMinutes });
+  // The other logs of the session are renewed with it.
+  const options = prefix.endsWith('/main/') && prefix.split('/').length > 3 ? { main: prefix } : {};
+  await logs.transact(prefix, (log) => (log.head ? log.label(labels) : Promise.reject(missing)), options);
 }

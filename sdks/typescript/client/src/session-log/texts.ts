@@ -50,14 +50,12 @@ export function textOf(content: unknown): string {
     .join('\n');
 }
 
-const readable = (text: string, characters: number): string =>
+export const readable = (text: string, characters = PREVIEW_CHARACTERS): string =>
   text.slice(0, characters).replace(UNREADABLE, ' ');
 
 export function previewOf(messages: readonly Message[]): Message | undefined {
   const last = messages.filter(({ text }) => text).at(-1);
-  return (
-    last && { role: readable(last.role, PREVIEW_CHARACTERS), text: readable(last.text, PREVIEW_CHARACTERS) }
-  );
+  return last && { role: readable(last.role), text: readable(last.text) };
 }
 
 export function wordsOf(messages: readonly Message[]): string {

@@ -5,24 +5,23 @@ from __future__ import annotations
 import html
 import json
 import re
-from bisect import insort
 from datetime import datetime
 from typing import NamedTuple, cast, get_args
 
 from ..async_client import AsyncClient
 from ..client import Client
-from ..models import Query, StoredObject
+from ..models import Filter, Query, StoredObject
 from ..search import SearchHit
-from ._log import CHUNK, HEAD, check_format
+from ._log import CHUNK, HEAD, OWNER, check_format
 from ._objects import Objects, time_of
-from ._texts import Message, SessionStatus
+from ._texts import Message, SessionStatus, segment
 
 # The most results that the server returns. One session can have many of them.
 _MAX_HITS = 1_000
 # A short list can have to read many backfilled heads.
 _PAGE_HEADS = 100
 _HITS_PER_SESSION = 5
-_CHUNK_ID = re.compile(r"(.+/)log/([^/]+)/chunk/(\d+)")
+_SEARCHED_ID = re.compile(r"(.+/)(?:log/([^/]+)/chunk/(\d+)|head)")
 _MARK = re.compile("</?mark>")
 
 
@@ -44,9 +43,13 @@ class SessionSummary(NamedTuple):
     size: int
     """The bytes of its items as JSON."""
     owner: str | None
-    """The user or scope, if the framework has one."""
+    """The user or scope, from the framework or the application."""
     last_message: Message | None
     """The last item with a text."""
+    title: str | None = None
+    """The title that the application has set."""
+    cursor: str = ""
+    """As the argument ``cursor`` of a list, it selects the sessions after this one."""
 
 
 class SessionMatch(NamedTuple):
@@ -62,57 +65,79 @@ async def list_sessions(
     client: Client | AsyncClient,
     namespace: str,
     *,
+    owner: str | None = None,
+    words: str | None = None,
+    cursor: str | None = None,
     status: SessionStatus | None = None,
     active_after: datetime | None = None,
     active_before: datetime | None = None,
     limit: int = 100,
 ) -> list[SessionSummary]:
-    """Lists sessions, the one with the latest write first. The two times limit the time of that write."""
+    """Lists sessions, the one with the latest write first. The two times limit the time of that write.
+
+    With ``words``, it lists only the sessions that ``search_sessions`` finds. ``cursor`` is that of the last session
+    of the previous page.
+    """
+    if cursor is not None and not re.match("[0-9]{32}", cursor):
+        raise ValueError("the cursor is invalid; pass that of a listed session")
     _check_limit(limit)
     if status is not None and status not in get_args(SessionStatus):
         raise ValueError(f"unknown status {status!r}; use 'idle', 'waiting' or 'failed'")
     if any(time and time.tzinfo is None for time in (active_after, active_before)):
         raise ValueError("the time has no time zone; use datetime.now(timezone.utc), for example")
-    query: Query = {"type": HEAD, "order": "-commit_seq"}
-    if status:
-        query["tags"] = {"status": status}
     sessions: list[SessionSummary] = []
-    async for head in Objects(client, namespace).scan(query, _MAX_HITS if active_before else max(limit, _PAGE_HEADS)):
-        session = _summary_of(head)
+
+    def add(session: SessionSummary) -> None:
         time = session.updated_at
-        if not (active_after and time <= active_after) and not (active_before and time >= active_before):
-            insort(sessions, session, key=lambda one: -one.updated_at.timestamp())
+        is_outside = (active_after and time <= active_after) or (active_before and time >= active_before)
+        if not is_outside and status in (None, session.status) and (cursor is None or session.cursor < cursor):
+            at = len(sessions)
+            while at > 0 and sessions[at - 1].cursor < session.cursor:
+                at -= 1
+            sessions.insert(at, session)
             del sessions[limit:]
+
+    if words is not None:
+        for match in await search_sessions(client, namespace, words, owner=owner, limit=_MAX_HITS):
+            add(match.session)
+        return sessions
+    tags = {**_owner_tag(owner), **({"status": status} if status else {})}
+    query: Query = {"type": HEAD, "order": "-commit_seq", "tags": tags}
+    page_size = _MAX_HITS if active_before or cursor else max(limit + 1, _PAGE_HEADS)
+    async for head in Objects(client, namespace).scan(query, page_size):
+        add(_summary_of(head))
         # A backfilled head is newer than its session's last write, so more recent sessions can follow it.
         floor = sessions[-1].updated_at if len(sessions) == limit else active_after
-        if floor and time_of(head.ts) <= floor:
+        if floor and time_of(head.ts) < floor:
             break
     return sessions
 
 
 async def search_sessions(
-    client: Client | AsyncClient, namespace: str, words: str, *, limit: int = 10
+    client: Client | AsyncClient, namespace: str, words: str, *, owner: str | None = None, limit: int = 10
 ) -> list[SessionMatch]:
     """Returns the sessions whose messages best match the words, the best first."""
     _check_limit(limit)
-    objects, wanted = Objects(client, namespace), limit
+    objects, wanted, tags = Objects(client, namespace), limit, _owner_tag(owner)
     while True:
         wanted = min(wanted * _HITS_PER_SESSION, _MAX_HITS)
-        hits = await _search(objects, words, wanted)
-        found = [(_CHUNK_ID.fullmatch(hit.object.id), _passage(hit)) for hit in hits]
+        hits = await _search(objects, words, {"tags": tags} if tags else {"type": CHUNK}, wanted)
+        found = [(_SEARCHED_ID.fullmatch(hit.object.id), _passage(hit)) for hit in hits]
         passages = [(id, text) for id, text in found if id and text]
         matches: dict[str, SessionMatch] = {}
         for (id, text), head in zip(passages, await objects.get([f"{id[1]}head" for id, _ in passages]), strict=True):
-            if head and head.type == HEAD and head.body["generation"] == id[2] and int(id[3]) < head.body["length"]:
+            if head is None or head.type != HEAD or not tags.items() <= head.tags.items():
+                continue
+            if id[2] is None or (head.body["generation"] == id[2] and int(id[3]) < head.body["length"]):
                 matches.setdefault(head.id, SessionMatch(_summary_of(head), text))
         if len(matches) >= limit or len(hits) < wanted or wanted == _MAX_HITS:
             return list(matches.values())[:limit]
 
 
-async def _search(objects: Objects, words: str, limit: int) -> list[SearchHit]:
+async def _search(objects: Objects, words: str, filter: Filter, limit: int) -> list[SearchHit]:
     return await objects.call(
         lambda ns: ns.search(
-            words, filter={"type": CHUNK}, fields=["words"], highlight=True, limit=limit, consistency="linearizable"
+            words, filter=filter, fields=["words"], highlight=True, limit=limit, consistency="linearizable"
         )
     )
 
@@ -121,6 +146,12 @@ def _passage(hit: SearchHit) -> str | None:
     """Without search settings, the server also matches the JSON of the items."""
     passages = (html.unescape(_MARK.sub("", fragment)).strip("… ") for fragment in hit.highlights or ())
     return next((passage for passage in passages if passage in hit.object.body.get("words", "")), None)
+
+
+def _owner_tag(owner: str | None) -> dict[str, str]:
+    if owner == "":
+        raise ValueError("the owner is empty; pass a name, or omit the argument")
+    return {} if owner is None else {OWNER: segment(owner)}
 
 
 def _check_limit(limit: int) -> None:
@@ -135,10 +166,10 @@ def active_at(head: StoredObject) -> datetime:
 
 def _summary_of(head: StoredObject) -> SessionSummary:
     check_format(head)
-    body = head.body
+    body, prefix = head.body, head.id.removesuffix("head")
     return SessionSummary(
         session_id=json.loads(body["name"]),
-        prefix=head.id.removesuffix("head"),
+        prefix=prefix,
         status=cast(SessionStatus, head.tags["status"]),
         updated_at=active_at(head),
         expires_at=time_of(head.expires_at) if head.expires_at else None,
@@ -146,4 +177,6 @@ def _summary_of(head: StoredObject) -> SessionSummary:
         size=body["size"],
         owner=body["owner"],
         last_message=Message(**body["message"]) if body["message"] else None,
+        title=body.get("title"),
+        cursor=f"{round(active_at(head).timestamp() * 1_000):016}{head.commit_seq:016}{prefix}",
     )

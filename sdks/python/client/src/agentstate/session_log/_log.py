@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import random
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -17,16 +18,20 @@ from ..errors import AgentStateError, IntegrityError, NotFoundError, Preconditio
 from ..models import StoredObject
 from ._expiry import EXPIRING_FORMAT, Expiry, Renewal, expiring
 from ._objects import Objects, Operation, Result, unchanged
-from ._texts import Message, SessionStatus, json_text, preview_of, readable, words_of
+from ._texts import Message, SessionStatus, json_text, preview_of, readable, segment, words_of
 
 HEAD = "session.head"
 CHUNK = "session.chunk"
+# The tag of a head and its chunks. Adapters have their own tags with the name "owner".
+OWNER = "owned_by"
 _UNLISTED_HEAD = "session.log"
 _LASTING_FORMAT = 1
 # Fits into a request of 1 MiB together with a head, even at four bytes per character.
 _PART_CHARACTERS = 131_072
 _NAME_CHARACTERS = 16_384
 _PARTS_PER_READ = 8
+# Even the largest chunks fit into one commit.
+_CHUNKS_PER_PATCH = 8
 _MAX_BACKOFF_SECONDS = 0.5
 
 
@@ -206,13 +211,15 @@ class SessionLog:
         messages: Sequence[Message] = (),
         status: SessionStatus = "idle",
         owner: str | None = None,
+        title: str | None = None,
         fields: Mapping[str, Any] | None = None,
         tags: Mapping[str, str] | None = None,
         operations: Sequence[Operation] = (),
     ) -> int:
         """Keeps ``keep`` chunks, by default all, and appends ``text``, if the snapshot is still current.
 
-        - ``name``, ``status``, ``owner``: describe the session in lists, which skip a log without a name.
+        - ``name``, ``status``: describe the session in lists, which skip a log without a name.
+        - ``owner``, ``title``: do so too. ``None`` keeps the stored value, and ``""`` removes it.
         - ``messages``: the readable form of ``text``, for searches. Lists show the last one.
         - ``fields``, ``tags``: replace those of the head.
         - ``operations``: up to 120 further operations of the same commit.
@@ -223,24 +230,32 @@ class SessionLog:
         keep = self.length if keep is None else keep
         length = keep if text is None else keep + 1
         removed = await self._get("chunk", keep, self.length)
+        stored_tag = self.head.tags.get(OWNER) if self.head else None
+        owner_tag = stored_tag if owner is None else segment(owner) if owner else None
+        if owner_tag != stored_tag:
+            await self._tag_chunks(keep, owner_tag)
+        owned = {OWNER: owner_tag} if owner_tag else {}
+        title = readable(self.fields.get("title", "") if title is None else title)
         body = {
             **(fields or {}),
+            **({"title": title, "words": title} if title else {}),
             "generation": self.generation,
             "length": length,
             "message": preview_of(messages) or (self.fields.get("message") if keep == self.length else None),
             "steps": length,
             "size": await self._size_without(removed) + len((text or "").encode()),
-            "owner": owner and readable(owner),
+            "owner": self.fields.get("owner") if owner is None else readable(owner) or None,
             **({} if name is None else {"name": json_text(name[:_NAME_CHARACTERS])}),
         }
         head = {
             "type": HEAD if name is not None and self._is_main else _UNLISTED_HEAD,
-            "tags": {**(tags or {}), "framework": self._logs._framework, "status": status},
+            "tags": {**(tags or {}), **owned, "framework": self._logs._framework, "status": status},
         }
         if text is not None:
             chunk = await self._stage(text) if len(text) > _PART_CHARACTERS else {"text": text}
             chunk = {**chunk, "words": words} if (words := words_of(messages)) else chunk
-            operations = [*operations, {"op": "put", "id": self.id_of(f"chunk/{keep}"), "type": CHUNK, "body": chunk}]
+            put = {"op": "put", "id": self.id_of(f"chunk/{keep}"), "type": CHUNK, "tags": owned, "body": chunk}
+            operations = [*operations, put]
         # After any failure but a conflict, the parts may belong to a chunk.
         staged = self._staged
         if staged and staged.text == text:
@@ -295,6 +310,14 @@ class SessionLog:
             except PreconditionFailedError as error:
                 raise _Conflict from error
             raise _Prepared
+
+    async def _tag_chunks(self, count: int, owner: str | None) -> None:
+        """A search filters chunks by their own tags."""
+        check = {"op": "check", **unchanged(self._head_id, self.head)}
+        patch = {"op": "patch", "patch": {"tags": {OWNER: owner}}}
+        for start in range(0, count, _CHUNKS_PER_PATCH):
+            indexes = range(start, min(start + _CHUNKS_PER_PATCH, count))
+            await self._write(check, *({**patch, "id": self.id_of(f"chunk/{index}")} for index in indexes))
 
     def _head_operations(self, head: Operation, body: dict[str, Any]) -> list[Operation]:
         main, ttl = self._main, self._expiry.head
@@ -383,6 +406,32 @@ class SessionLog:
 
     def _parts_of(self, chunk: dict[str, Any]) -> str:
         return self.id_of(f"part/{chunk['upload']}/")
+
+
+async def label_session(
+    client: Client | AsyncClient, namespace: str, prefix: str, *, owner: str | None = None, title: str | None = None
+) -> None:
+    """Sets the owner or the title of a stored session; ``""`` removes it. This counts as a write to the session.
+
+    ``prefix`` is that of its ``SessionSummary``.
+    """
+    missing = ValueError(f"no session has the prefix {prefix!r}; pass that of its summary")
+
+    async def label(log: SessionLog) -> None:
+        if log.head is None:
+            raise missing
+        fields = {key: value for key, value in log.fields.items() if key not in ("title", "words")}
+        tags = {key: value for key, value in log.head.tags.items() if key != OWNER}
+        name = json.loads(fields["name"])
+        await log.commit(None, name=name, status=log.status, owner=owner, title=title, fields=fields, tags=tags)
+
+    [head] = await Objects(client, namespace).get([f"{prefix}head"])
+    if head is None or head.type != HEAD:
+        raise missing
+    ttl_minutes = head.ttl_seconds / 60 if head.ttl_seconds else None
+    logs = SessionLogs(client, namespace, framework=head.tags["framework"], ttl_minutes=ttl_minutes)
+    # The other logs of the session are renewed with it.
+    await logs.transact(prefix, label, main=prefix if prefix.endswith("/main/") and prefix.count("/") > 2 else None)
 
 
 def check_format(head: StoredObject | None) -> None:
