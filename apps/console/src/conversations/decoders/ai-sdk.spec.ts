@@ -10,6 +10,7 @@ describe('the decoder of the AI SDK', () => {
         role: 'assistant',
         parts: [
           { type: 'step-start' },
+          { type: 'custom', kind: 'anthropic.message_start' },
           { type: 'reasoning', text: 'It leaks.' },
           { type: 'dynamic-tool', toolName: 'look', state: 'output-error', errorText: 'No order', ...call },
           { type: 'tool-refund', state: 'output-denied', approval: { approved: false }, ...call },

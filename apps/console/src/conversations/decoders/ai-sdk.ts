@@ -22,7 +22,8 @@ const toolOf = (part: unknown): string =>
 
 function shown(part: unknown): Part[] {
   const [type, id, text] = ['type', 'toolCallId', 'text'].map((name) => textAt(part, name));
-  if (type === 'step-start') return [];
+  // A custom part has only a provider's bookkeeping, such as `anthropic.message_start`.
+  if (type === 'step-start' || type === 'custom') return [];
   if (type === 'reasoning') return text ? [{ kind: 'reasoning', text }] : [];
   if (id === undefined) return partsOf(part);
   const call: Part = { kind: 'call', id, name: toolOf(part), input: at(part, 'input') };

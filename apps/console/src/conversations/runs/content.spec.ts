@@ -33,6 +33,7 @@ it('decodes the chunks of the AI SDK, and keeps other values', () => {
   const parts = outputParts(
     events(
       { type: 'start' },
+      { type: 'custom', kind: 'anthropic.message_start' },
       delta('Hm', 'reasoning-delta'),
       delta('a'),
       delta('b'),

@@ -6,7 +6,7 @@ import type { Part } from '../transcript';
 
 /** Chunks of the AI SDK's UI message stream that have nothing to show. */
 const SILENT =
-  /^(start|finish|abort|message-metadata|(start|finish)-step|(text|reasoning)-(start|end)|tool-input-(start|delta)|tool-approval-\w+)$/;
+  /^(start|finish|abort|custom|message-metadata|(start|finish)-step|(text|reasoning)-(start|end)|tool-input-(start|delta)|tool-approval-\w+)$/;
 
 export const textIn = (parts: readonly Part[]): string =>
   parts.map((part) => (part.kind === 'text' ? part.text : '')).join('');
