@@ -4,23 +4,34 @@ import {
   APICallError,
   type ChatTransport,
   DefaultChatTransport,
+  type DynamicToolUIPart,
   type HttpChatTransportInitOptions,
   isToolUIPart,
+  type ToolUIPart,
   type UIMessage,
   type UIMessageChunk,
 } from 'ai';
 import type { ChatState } from './history.js';
-import { QUEUED_HEADER } from './turns.js';
+import { type ChatList, QUEUED_HEADER } from './turns.js';
 
 const RETRY_MS = 1_000;
 const SEND_ATTEMPTS = 60;
 
 type Chunks = ReadableStream<UIMessageChunk>;
+type Send<Message extends UIMessage> = Parameters<ChatTransport<Message>['sendMessages']>[0];
+type Call = ToolUIPart | DynamicToolUIPart;
+type Loaded = ChatState & { readonly position: number; readonly kept?: number };
+
+/** A `Chat`. Unlike that class, this type also fits the chats of another copy of the AI SDK. */
+export type FollowedChat<Message extends UIMessage = UIMessage> = Pick<
+  AbstractChat<Message>,
+  'id' | 'messages' | 'status' | 'error' | 'clearError' | 'resumeStream'
+>;
 
 /** Options of {@link AgentStateTransport}, as in `DefaultChatTransport`. */
 export type AgentStateTransportOptions = Pick<
   HttpChatTransportInitOptions<UIMessage>,
-  'api' | 'credentials' | 'headers' | 'fetch'
+  'api' | 'credentials' | 'headers' | 'body' | 'fetch'
 >;
 
 /**
@@ -39,6 +50,10 @@ export class AgentStateTransport<
   private following: AbortSignal | undefined;
   /** Whether the route has queued the last message behind another answer. */
   private wasQueued = false;
+  /** The last request, while the chat shows its error. `regenerate` then repeats it. */
+  private failed: { readonly request: Send<Message>; readonly error: unknown } | undefined;
+  /** For each call that a response has shown, whether the route still lacks its result. */
+  private readonly calls = new Map<string, boolean>();
 
   constructor(options: AgentStateTransportOptions = {}) {
     super(options);
@@ -53,7 +68,7 @@ export class AgentStateTransport<
    * Loads the chat, and keeps it equal to the stored one until the returned function is called. If the route refuses a
    * request, that ends too, and `onRefusal` gets the error. By default, it becomes an unhandled rejection.
    */
-  follow(chat: AbstractChat<Message>, onRefusal: (error: Error) => void = rethrow): () => void {
+  follow(chat: FollowedChat<Message>, onRefusal: (error: Error) => void = rethrow): () => void {
     const ended = new AbortController();
     this.following = ended.signal;
     this.synchronize(chat, ended.signal).catch((error: Error) => {
@@ -68,29 +83,52 @@ export class AgentStateTransport<
     await this.inOrder(() => this.request('DELETE', `${encodeURIComponent(chatId)}/stream`));
   }
 
+  /** Stops a chat, and deletes it with its files. */
+  async delete(chatId: string): Promise<void> {
+    await this.inOrder(() => this.request('DELETE', encodeURIComponent(chatId)));
+  }
+
+  /** Returns a page of the user's chats. The route needs the option `owner`. */
+  async list(
+    options: { search?: string; cursor?: string | undefined; limit?: number } = {},
+  ): Promise<ChatList> {
+    const given = Object.entries(options).filter(([, value]) => value !== undefined);
+    const query = new URLSearchParams(given.map(([name, value]) => [name, `${value}`]));
+    return (await (await this.request('GET', `?${query.toString()}`)).json()) as ChatList;
+  }
+
+  /** The `sendAutomaticallyWhen` of a chat with approvals, or with tools that run in the browser. */
+  readonly hasResponses = ({ messages }: { readonly messages: readonly UIMessage[] }): boolean =>
+    messages.some((message) => this.isResponded(message));
+
   /** Called by the `Chat`. */
-  override async sendMessages(
-    options: Parameters<ChatTransport<Message>['sendMessages']>[0],
-  ): Promise<Chunks> {
-    const { trigger, messageId, messages, abortSignal } = options;
-    const isSubmit = trigger === 'submit-message';
-    const named = (isSubmit && messages.find(({ id }) => id === messageId)) || messages.at(-1);
-    // After a response, the `Chat` names its last message, also if an earlier one has the approvals.
-    const approved = isSubmit && messageId !== undefined ? messages.find(isApproved) : undefined;
-    const message = approved ?? named;
-    const request = { ...options, messages: message ? [message] : [], messageId: approved?.id ?? messageId };
+  override async sendMessages(options: Send<Message>): Promise<Chunks> {
+    const { messages, abortSignal } = options;
     const isFollowed = this.following?.aborted === false;
-    const isBehind = isSubmit && messageId === undefined && this.busy.size > 0;
-    const isLeftToFollower = isFollowed && (isBehind || message !== named);
+    const isRetry = isFollowed && options.trigger === 'regenerate-message' && options.messageId === undefined;
+    const request = { ...((isRetry && this.failed?.request) || this.requestOf(options)), abortSignal };
+    this.failed = undefined;
+    const [message] = request.messages;
+    const isBehind =
+      request.trigger === 'submit-message' && request.messageId === undefined && this.busy.size > 0;
+    const named = messages.find(({ id }) => id === options.messageId && options.trigger === 'submit-message');
+    // The `Chat` applies the response to the message that it has named, or appends it.
+    const isLeftToFollower = isFollowed && (isBehind || message?.id !== (named ?? messages.at(-1))?.id);
     const signal = isLeftToFollower && this.busy.size > 0 ? undefined : this.replaceReader(abortSignal);
     const send = async (): Promise<Chunks> => {
       const chunks = await super.sendMessages(request);
+      for (const { toolCallId } of message ? lastCallsOf(message) : [])
+        this.calls.set(keyOf(message?.id, toolCallId), false);
       // While a response is open, the page would miss the earlier answer, and the `Chat` would send no approval.
       if (!isLeftToFollower && !(isFollowed && this.wasQueued)) return chunks;
       await chunks.cancel();
       return emptyResponse();
     };
-    return this.read(this.inOrder(send, abortSignal), signal);
+    const response = this.inOrder(send, abortSignal).catch((error: unknown) => {
+      this.failed = { request, error };
+      throw error;
+    });
+    return this.read(response, signal);
   }
 
   /** Called by the `Chat`. */
@@ -102,29 +140,86 @@ export class AgentStateTransport<
     return chunks && this.read(Promise.resolve(chunks), abortSignal);
   }
 
-  private async synchronize(chat: AbstractChat<Message>, ended: AbortSignal): Promise<void> {
-    let query = '';
+  private requestOf(options: Send<Message>): Send<Message> {
+    const { trigger, messageId, messages } = options;
+    const names = trigger === 'submit-message' && messageId !== undefined;
+    const named = messages.find(({ id }) => names && id === messageId);
+    // After a response, the `Chat` names its last message, also if an earlier one has the approvals.
+    const responded = messages.find((one) => names && this.isResponded(one));
+    const message = responded ?? named ?? messages.at(-1);
+    return { ...options, messages: message ? [message] : [], messageId: responded?.id ?? messageId };
+  }
+
+  private isResponded(message: UIMessage): boolean {
+    const calls = lastCallsOf(message);
+    const hasResult = calls.some(({ toolCallId }) => this.calls.get(keyOf(message.id, toolCallId)));
+    return isApproved(message) || (hasResult && !calls.some(isOpen));
+  }
+
+  private async synchronize(chat: FollowedChat<Message>, ended: AbortSignal): Promise<void> {
+    let stored: Loaded | undefined;
+    let isCurrent = false;
     for (;;) {
       while (this.busy.size > 0) await Promise.allSettled(this.busy);
       if (ended.aborted) return;
       const signal = this.replaceReader(ended);
       try {
+        const query = stored
+          ? `?since=${stored.position}${isCurrent ? `&after=${stored.position}` : ''}`
+          : '';
         const response = await this.request('GET', encodeURIComponent(chat.id) + query, signal);
         if (response.status === 204) continue;
-        const { messages, status, position } = (await response.json()) as ChatState & { position: number };
+        const loaded = (await response.json()) as Loaded;
         signal.throwIfAborted();
-        chat.messages = messages as Message[];
-        if (isOutage(chat.error)) chat.clearError();
-        query = status === 'answering' ? '' : `?after=${position}`;
-        if (status !== 'answering') continue;
+        if (chat.error !== this.failed?.error) this.failed = undefined;
+        const isOutdated = isOutage(chat.error) || (!loaded.error && chat.error?.message === stored?.error);
+        if (isOutdated && !this.failed) chat.clearError();
+        stored = {
+          ...loaded,
+          messages: [...(stored?.messages.slice(0, loaded.kept ?? 0) ?? []), ...loaded.messages],
+        };
+        chat.messages = this.withUnsent(
+          stored.messages.map((one) => this.withUnsentResults(one as Message, chat)),
+        );
+        isCurrent = stored.status !== 'answering';
+        if (!this.needsStream(chat, stored)) continue;
         await chat.resumeStream();
-        if (chat.status === 'error') await pause();
+        if (chat.status === 'error' && !isCurrent) await pause();
       } catch (error) {
         if (APICallError.isInstance(error) && !error.isRetryable) throw error;
-        query = '';
+        isCurrent = false;
         if (!signal.aborted) await pause();
       }
     }
+  }
+
+  /** A result waits in the page until the other calls of its step have their responses. */
+  private withUnsentResults(stored: Message, chat: FollowedChat<Message>): Message {
+    if (!lastCallsOf(stored).some(isOpen)) return stored;
+    const shown = lastCallsOf(chat.messages.find(({ id }) => id === stored.id) ?? stored);
+    const unsent = shown.filter((call) => !isOpen(call) && this.calls.get(keyOf(stored.id, call.toolCallId)));
+    const parts = stored.parts.map((part) => {
+      const isAsked = isToolUIPart(part) && part.state === 'input-available';
+      return (isAsked && unsent.find(({ toolCallId }) => toolCallId === part.toolCallId)) || part;
+    });
+    return { ...stored, parts };
+  }
+
+  /** A message that the route has refused stays the last one, as in any `Chat`. */
+  private withUnsent(stored: readonly Message[]): Message[] {
+    const { trigger, messages: [unsent] = [] } = this.failed?.request ?? {};
+    if (trigger !== 'submit-message' || unsent?.role !== 'user') return [...stored];
+    const at = stored.findIndex(({ id }) => id === unsent.id);
+    return [...stored.slice(0, at < 0 ? undefined : at), unsent];
+  }
+
+  /** Only a response can set the error of a `Chat`, or call its `onToolCall`. */
+  private needsStream(chat: FollowedChat<Message>, { status, messages }: Loaded): boolean {
+    if (status === 'failed') return chat.error === undefined;
+    if (status !== 'waiting') return status === 'answering';
+    const isNew = (id: string, call: Call): boolean =>
+      call.state === 'input-available' && !this.calls.has(keyOf(id, call.toolCallId));
+    return messages.some((message) => lastCallsOf(message).some((call) => isNew(message.id, call)));
   }
 
   private replaceReader(other: AbortSignal | undefined): AbortSignal {
@@ -135,7 +230,18 @@ export class AgentStateTransport<
 
   /** The transport is busy until the chat has read the response. */
   private async read(response: Promise<Chunks>, signal: AbortSignal | undefined): Promise<Chunks> {
-    const { readable, writable } = new TransformStream<UIMessageChunk, UIMessageChunk>();
+    let messageId: string | undefined;
+    const { readable, writable } = new TransformStream<UIMessageChunk, UIMessageChunk>({
+      transform: (chunk, controller) => {
+        if (chunk.type === 'start') messageId ??= chunk.messageId;
+        if ('toolCallId' in chunk)
+          this.calls.set(
+            keyOf(messageId, chunk.toolCallId),
+            chunk.type === 'tool-input-available' && !chunk.providerExecuted,
+          );
+        controller.enqueue(chunk);
+      },
+    });
     this.track(response.then((chunks) => chunks.pipeTo(writable, { signal }))).catch(() => undefined);
     await response;
     return readable;
@@ -164,7 +270,7 @@ export class AgentStateTransport<
   }
 
   private async request(method: string, path: string, signal?: AbortSignal): Promise<Response> {
-    const url = this.api.replace(/\/?$/, `/${path}`);
+    const url = path.startsWith('?') ? this.api + path : this.api.replace(/\/?$/, `/${path}`);
     const [headers, credentials] = [await resolved(this.headers), await resolved(this.credentials)];
     const response = await this.fetch(url, { method, headers, credentials, signal });
     if (response.ok) return response;
@@ -182,10 +288,18 @@ export function hasApprovalResponses({ messages }: { readonly messages: readonly
 }
 
 /** Whether the user has responded to all requests for approval in a message, and the answer has not continued yet. */
-function isApproved({ parts }: UIMessage): boolean {
-  const states = parts.filter(isToolUIPart).map(({ state }) => state);
-  return states.includes('approval-responded') && !states.includes('approval-requested');
+function isApproved(message: UIMessage): boolean {
+  const calls = lastCallsOf(message);
+  return calls.some(({ state }) => state === 'approval-responded') && !calls.some(isOpen);
 }
+
+const lastCallsOf = ({ parts }: UIMessage): Call[] =>
+  parts.slice(parts.findLastIndex(({ type }) => type === 'step-start') + 1).filter(isToolUIPart);
+
+const isOpen = ({ state, providerExecuted }: Call): boolean =>
+  state === 'approval-requested' || (state === 'input-available' && !providerExecuted);
+
+const keyOf = (messageId: string | undefined, toolCallId: string): string => `${messageId} ${toolCallId}`;
 
 /** Its reason keeps the `Chat` from sending another request automatically. */
 const emptyResponse = (): Chunks =>

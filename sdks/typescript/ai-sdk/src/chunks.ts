@@ -2,9 +2,6 @@
 import type { OutputEvent } from '@agentstate/client';
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from 'ai';
 
-const ENDED = 'The answer has ended before this call returned.';
-const NOT_APPROVED = 'The answer has ended without an approval.';
-
 export const chunksOf = (output: readonly OutputEvent[]): UIMessageChunk[] =>
   output.map(({ data }) => data as UIMessageChunk);
 
@@ -19,7 +16,7 @@ export async function answerOf(
 ): Promise<UIMessage | undefined> {
   const stream = new ReadableStream<UIMessageChunk>({
     start(controller) {
-      for (const chunk of chunks) controller.enqueue(chunk);
+      for (const chunk of compacted(chunks)) controller.enqueue(chunk);
       controller.close();
     },
   });
@@ -28,53 +25,18 @@ export async function answerOf(
   return answer.parts.some(({ type }) => type !== 'step-start') ? answer : undefined;
 }
 
-/**
- * Returns the chunks that end the unfinished parts of an answer. Models refuse a history with a call that has no result,
- * and a page would offer an approval that no run waits for.
- */
-export function endingOf(chunks: readonly UIMessageChunk[]): UIMessageChunk[] {
-  const open = new Map<string, UIMessageChunk[]>();
-  const callsByApproval = new Map<string, string>();
-  const failure = (toolCallId: string): unknown =>
-    open.set(toolCallId, [{ type: 'tool-output-error', toolCallId, errorText: ENDED }]);
+/** Removes the chunks that only show progress. For each of them, the AI SDK copies the message or parses a tool's input. */
+export function compacted(chunks: readonly UIMessageChunk[]): UIMessageChunk[] {
+  const kept: UIMessageChunk[] = [];
   for (const chunk of chunks) {
-    switch (chunk.type) {
-      case 'text-start':
-      case 'reasoning-start': {
-        const type = chunk.type === 'text-start' ? 'text-end' : 'reasoning-end';
-        open.set(`${type} ${chunk.id}`, [{ type, id: chunk.id }]);
-        break;
-      }
-      case 'text-end':
-      case 'reasoning-end':
-        open.delete(`${chunk.type} ${chunk.id}`);
-        break;
-      case 'tool-input-available':
-        // A provider can return the result of its own tool in a later turn.
-        if (!chunk.providerExecuted) failure(chunk.toolCallId);
-        break;
-      case 'tool-approval-request': {
-        const { approvalId, toolCallId } = chunk;
-        callsByApproval.set(approvalId, toolCallId);
-        open.set(toolCallId, [
-          { type: 'tool-approval-response', approvalId, approved: false, reason: NOT_APPROVED },
-          { type: 'tool-output-denied', toolCallId },
-        ]);
-        break;
-      }
-      case 'tool-approval-response': {
-        const toolCallId = callsByApproval.get(chunk.approvalId) as string;
-        if (chunk.approved) failure(toolCallId);
-        else open.set(toolCallId, [{ type: 'tool-output-denied', toolCallId }]);
-        break;
-      }
-      case 'tool-output-available':
-      case 'tool-output-error':
-      case 'tool-output-denied':
-        if (!('preliminary' in chunk && chunk.preliminary)) open.delete(chunk.toolCallId);
-        break;
-      default:
-    }
+    const last = kept.at(-1);
+    if (chunk.type === 'tool-input-delta' || ('preliminary' in chunk && chunk.preliminary)) continue;
+    if (isDelta(chunk) && last?.type === chunk.type && last.id === chunk.id)
+      kept[kept.length - 1] = { ...last, ...chunk, delta: last.delta + chunk.delta };
+    else kept.push(chunk);
   }
-  return [...open.values()].flat();
+  return kept;
 }
+
+const isDelta = (chunk: UIMessageChunk): chunk is Extract<UIMessageChunk, { delta: string }> =>
+  chunk.type === 'text-delta' || chunk.type === 'reasoning-delta';

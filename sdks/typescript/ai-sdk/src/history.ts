@@ -3,18 +3,29 @@ import {
   type Client,
   type Erasure,
   type ErasureOptions,
+  type Filter,
   type RunEvent,
   type Runs,
   validOutput,
 } from '@agentstate/client';
-import { type HeadBody, segment, type SessionLog, SessionLogs } from '@agentstate/client/session-log';
+import {
+  type HeadBody,
+  labelSession,
+  segment,
+  type SessionLabels,
+  type SessionLog,
+  SessionLogs,
+} from '@agentstate/client/session-log';
 import type { UIMessage, UIMessageChunk } from 'ai';
-import { answerOf, chunksOf, endingOf } from './chunks.js';
+import { answerOf, chunksOf } from './chunks.js';
+import { endedAnswerOf, stepsToKeep } from './ending.js';
+import { Files, packed } from './files.js';
 import {
   answerIdOf,
   type ChatInput,
   type ChatOutput,
   type ChatRun,
+  isAsleep,
   isChatInput,
   isFinished,
   messagesOf,
@@ -29,7 +40,7 @@ export const HIDDEN_ERROR = 'The answer has failed. Try again.';
 export interface ChatState {
   /** The stored messages, then the queued ones. An answer that is not stored yet has no parts. */
   readonly messages: UIMessage[];
-  /** `answering` while a run is queued or running, and `waiting` for an approval. */
+  /** `answering` while a run is queued or running, and `waiting` for an answer or during a long sleep. */
   readonly status: 'idle' | 'answering' | 'waiting' | 'failed';
   /** If the last answer has failed, the text for the user. */
   readonly error?: string | undefined;
@@ -38,10 +49,32 @@ export interface ChatState {
 interface Head extends HeadBody, ChatOutput {
   /** The run of the last turn. */
   readonly run?: Pick<ChatRun, 'id' | 'createdAt'> & { readonly hasEnded: boolean };
+  /** If the last answer has failed, the attachment with the chunks from which a retry continues. */
+  readonly keptSteps?: string;
+  /** The ids of the messages whose files the model no longer gets. */
+  readonly withoutFiles?: readonly string[];
 }
+
+/** The end of a run. */
+export interface Ending extends ChatOutput, Pick<Head, 'withoutFiles'> {
+  readonly hasStartedTools?: boolean;
+}
+
+interface Earlier {
+  readonly message: UIMessage;
+  /** The id of the run whose answer has failed or was stopped, until that run expires. */
+  readonly incompleteRun: string | undefined;
+  readonly keptSteps: string | undefined;
+  /** The id of the run that retries the answer. */
+  readonly unfinishedRetry: string | undefined;
+}
+
+type Label = string | undefined;
 
 interface Snapshot {
   readonly turns: readonly Turn[];
+  /** The commit position of each turn. */
+  readonly versions: readonly number[];
   readonly head: Head | undefined;
   /** The runs whose turns are not stored in their final form, in order. */
   readonly pending: readonly ChatRun[];
@@ -57,19 +90,19 @@ export class History {
     private readonly chatId: string,
   ) {
     this.runs = client.runs(namespace);
-    this.prefix = `chat/${segment(chatId)}/`;
+    this.prefix = prefixOf(chatId);
   }
 
   /** A run can be stopped, or fail, without its handler. The next read then stores its turn. */
   async read(): Promise<Snapshot> {
     let runs = (await this.runs.list({ thread: this.chatId })).filter(({ input }) => isChatInput(input));
     for (;;) {
-      const { turns, head } = await this.transact(undefined, contentOf);
+      const { turns, versions, head } = await this.transact(undefined, contentOf);
       const later = runs.filter((run, at) => isPending(run, at, runs, head));
       // A run that is done has stored its turn, so the session was deleted or has expired since.
       const pending = later.slice(later.findLastIndex(({ status }) => status === 'done') + 1);
       const [first] = pending;
-      if (!first || !isFinished(first)) return { turns, head, pending };
+      if (!first || !isFinished(first)) return { turns, versions, head, pending };
       const chunks = await this.outputOf(first);
       const wasDeleted = chunks.length > 0 && !isLast(first, head);
       const error = first.status === 'failed' ? HIDDEN_ERROR : undefined;
@@ -78,8 +111,9 @@ export class History {
     }
   }
 
-  async state(): Promise<ChatState> {
-    const { turns: stored, head, pending } = await this.read();
+  /** Omits the first messages, if they have not changed after the commit position `since`. `kept` is their number. */
+  async state(since = 0): Promise<ChatState & { readonly kept: number }> {
+    const { turns: stored, versions, head, pending } = await this.read();
     let turns = stored;
     for (const run of pending) {
       if (!isLast(run, head)) turns = withQuestion(turns, run.input);
@@ -88,34 +122,94 @@ export class History {
       const [question, answer = empty] = turns.at(-1) as Turn;
       if (!isFinished(run)) turns = [...turns.slice(0, -1), [question, answer]];
     }
-    const messages = messagesOf(turns);
-    if (pending[0]) return { messages, status: pending[0].status === 'waiting' ? 'waiting' : 'answering' };
-    return { messages, status: head?.error === undefined ? 'idle' : 'failed', error: head?.error };
+    let same = 0;
+    while (same < stored.length && turns[same] === stored[same] && (versions[same] as number) <= since)
+      same++;
+    const [files, kept] = [this.files(), messagesOf(turns.slice(0, same)).length];
+    const messages: UIMessage[] = [];
+    for (const message of messagesOf(turns.slice(same))) messages.push(await files.shown(message));
+    if (pending[0])
+      return {
+        messages,
+        kept,
+        status: pending[0].status === 'waiting' || isAsleep(pending[0]) ? 'waiting' : 'answering',
+      };
+    return { messages, kept, status: head?.error === undefined ? 'idle' : 'failed', error: head?.error };
+  }
+
+  /** `ttlMinutes` is that of the chat, and is needed to store a file. */
+  files(ttlMinutes?: number): Files {
+    return new Files((work) => this.transact(ttlMinutes, work));
+  }
+
+  /** Sets the labels that the chat lacks. Their functions can be slow, such as a model that writes a title. */
+  async label(
+    ttlMinutes: number | undefined,
+    labels: Record<keyof SessionLabels, () => Label | Promise<Label>>,
+  ): Promise<void> {
+    const before = await this.transact(undefined, (log) => Promise.resolve(log.head?.body));
+    const owner = before?.owner ? undefined : await labels.owner();
+    const title = before?.title ? undefined : await labels.title();
+    if (!owner && !title) return;
+    await this.transact(ttlMinutes, (log) =>
+      log.label({ owner: log.head?.body.owner ? undefined : owner, title }, this.chatId),
+    );
+  }
+
+  /** Returns a stored or queued message of the user, with the state of its answer. */
+  async find(messageId: string): Promise<Earlier | undefined> {
+    const { turns, head, pending } = await this.read();
+    const queued = pending.filter((run) => !isLast(run, head));
+    const all = queued.reduce((before, { input }) => withQuestion(before, input), turns);
+    const message = all.find(([{ id }]) => id === messageId)?.[0];
+    if (!message) return undefined;
+    const run = (await this.runs.list({ thread: this.chatId })).findLast(
+      ({ input }) => isChatInput(input) && input.message.id === messageId,
+    );
+    const isRetrying = run && !isFinished(run) && (run.retryOf !== null || run.input.keptSteps !== undefined);
+    return {
+      message,
+      incompleteRun:
+        run && isFinished(run) && (run.status !== 'done' || run.output?.error !== undefined)
+          ? run.id
+          : undefined,
+      keptSteps: message === turns.at(-1)?.[0] ? head?.keptSteps : undefined,
+      unfinishedRetry: isRetrying ? run.id : undefined,
+    };
   }
 
   /** Stores the turn of a run, or a later state of it, and returns all turns. */
   async store(
     run: ChatRun,
     chunks: readonly UIMessageChunk[],
-    state: 'answering' | 'waiting' | ChatOutput,
+    state: 'answering' | 'waiting' | Ending,
     isExpected: (head: Head | undefined) => boolean = () => true,
   ): Promise<readonly Turn[]> {
     const hasEnded = typeof state === 'object';
-    const error = hasEnded ? state.error : undefined;
-    const answer = await answerOf(answerIdOf(run.id), hasEnded ? [...chunks, ...endingOf(chunks)] : chunks);
+    const { error, hasStartedTools = false, withoutFiles }: Ending = hasEnded ? state : {};
+    const answer = await (hasEnded ? endedAnswerOf : answerOf)(answerIdOf(run.id), chunks);
+    const steps = error === undefined ? [] : stepsToKeep(chunks, hasStartedTools);
+    const keptSteps =
+      steps.length > 0
+        ? await this.files(run.input.ttlMinutes).put(JSON.stringify(steps))
+        : run.input.keptSteps;
     return this.transact(run.input.ttlMinutes, async (log) => {
       const { turns: before, head } = await contentOf(log);
       if (!isExpected(head)) return before;
       const turns = isLast(run, head) ? before : withQuestion(before, run.input);
       const [question] = turns.at(-1) as Turn;
-      const turn: Turn = answer ? [question, answer] : [question];
+      const turn: Turn = answer ? [question, packed(answer)] : [question];
       await log.commit({
         name: this.chatId,
         keep: turns.length - 1,
         text: JSON.stringify(turn),
         messages: messagesOf([turn]).map(({ role, parts }) => ({ role, text: textIn(parts) })),
         status: state === 'waiting' ? 'waiting' : error === undefined ? 'idle' : 'failed',
-        fields: { run: { id: run.id, createdAt: run.createdAt, hasEnded }, error },
+        fields: {
+          run: { id: run.id, createdAt: run.createdAt, hasEnded },
+          ...(error !== undefined && { error, keptSteps }),
+          withoutFiles: withoutFiles ?? head?.withoutFiles,
+        },
       });
       return [...turns.slice(0, -1), turn];
     });
@@ -132,18 +226,24 @@ export class History {
     return unfinished;
   }
 
+  async delete(options?: Pick<ErasureOptions, 'signal'>): Promise<void> {
+    await this.runs.terminate(this.chatId, options);
+    // The runs are deleted first, because a read would restore turns from them.
+    while ((await this.client.namespace(this.namespace).deleteMatching(this.runsFilter)).more);
+    await this.logs(undefined).delete(this.prefix);
+  }
+
   async erase(options: ErasureOptions): Promise<[runs: Erasure, session: Erasure]> {
     const { wait, ...callOptions } = options;
     const objects = this.client.namespace(this.namespace);
-    const filter = { prefix: 'runs/', tags: { thread: this.chatId } };
-    await this.runs.terminate(this.chatId, callOptions);
-    // The runs are deleted first, because a read would restore turns from them.
-    while ((await objects.deleteMatching(filter)).more);
-    const runs = await objects.erase(filter, callOptions);
-    const logs = this.logs(undefined);
-    await logs.delete(this.prefix);
-    const session = await logs.erase(this.prefix, options);
+    await this.delete(callOptions);
+    const runs = await objects.erase(this.runsFilter, callOptions);
+    const session = await this.logs(undefined).erase(this.prefix, options);
     return [wait ? await objects.erasure(runs.id, options) : runs, session];
+  }
+
+  private get runsFilter(): Filter {
+    return { prefix: 'runs/', tags: { thread: this.chatId } };
   }
 
   private async outputOf({ id }: ChatRun): Promise<UIMessageChunk[]> {
@@ -156,7 +256,7 @@ export class History {
     ttlMinutes: number | undefined,
     work: (log: SessionLog) => Promise<Result>,
   ): Promise<Result> {
-    return this.logs(ttlMinutes).transact(this.prefix, work, { load: true });
+    return this.logs(ttlMinutes).transact(this.prefix, work);
   }
 
   private logs(ttlMinutes: number | undefined): SessionLogs {
@@ -165,12 +265,23 @@ export class History {
 }
 
 /** Returns a chat, for example to render its page on the server. A chat that doesn't exist has no messages. */
-export function readChat(client: Client, namespace: string, chatId: string): Promise<ChatState> {
-  return new History(client, namespace, chatId).state();
+export async function readChat(client: Client, namespace: string, chatId: string): Promise<ChatState> {
+  const { messages, status, error } = await new History(client, namespace, chatId).state();
+  return { messages, status, error };
+}
+
+/** Changes the owner or the title of a stored chat. */
+export function labelChat(
+  client: Client,
+  namespace: string,
+  chatId: string,
+  labels: SessionLabels,
+): Promise<void> {
+  return labelSession(client, namespace, prefixOf(chatId), labels);
 }
 
 /**
- * Stops a chat, and erases its runs, their events and its session from the files of every node. Returns the two erasures.
+ * Stops a chat, and erases its runs, their events, its session and its files from the files of every node. Returns the two erasures.
  */
 export function eraseChat(
   client: Client,
@@ -182,11 +293,15 @@ export function eraseChat(
 }
 
 async function contentOf(log: SessionLog): Promise<Omit<Snapshot, 'pending'>> {
-  return { turns: (await log.read()).map((text) => JSON.parse(text) as Turn), head: log.head?.body };
+  const chunks = await log.readVersions();
+  const turns = chunks.map(({ text }) => JSON.parse(text) as Turn);
+  return { turns, versions: chunks.map(({ commitSeq }) => commitSeq), head: log.head?.body };
 }
 
+const prefixOf = (chatId: string): string => `chat/${segment(chatId)}/`;
+
 /** The id of a run can be used again after its expiry. */
-const isLast = ({ id, createdAt }: ChatRun, head: Head | undefined): boolean =>
+export const isLast = ({ id, createdAt }: ChatRun, head: Head | undefined): boolean =>
   head?.run?.id === id && head.run.createdAt === createdAt;
 
 const isSame = (a: Head | undefined, b: Head | undefined): boolean =>

@@ -1,28 +1,47 @@
 // Stores the model calls and tool calls of one `streamText`. After a takeover, the same `streamText` gets the stored results
 // up to the interrupted call. Its `stopWhen` and `prepareStep` therefore see the same steps as in the first attempt.
-import { PayloadTooLargeError, type RunContext } from '@agentstate/client';
+import { type RunContext, RunInterrupted } from '@agentstate/client';
 import { segment } from '@agentstate/client/session-log';
-import { gateway, type LanguageModel, type ToolExecutionOptions, type ToolSet, wrapLanguageModel } from 'ai';
+import {
+  gateway,
+  type LanguageModel,
+  type TextStreamPart,
+  type ToolExecutionOptions,
+  type ToolSet,
+  wrapLanguageModel,
+} from 'ai';
+import type { Files } from './files.js';
 
 type ModelResponse = Awaited<ReturnType<ReturnType<typeof wrapLanguageModel>['doStream']>>;
 type ModelPart = ModelResponse['stream'] extends ReadableStream<infer Part> ? Part : never;
 type Execute = (input: unknown, options: ToolExecutionOptions<unknown>) => unknown;
 type ToolOutcome = { readonly output: unknown } | { readonly error: Pick<Error, 'name' | 'message'> };
+export type Progress = Extract<TextStreamPart<ToolSet>, { type: 'tool-result' }>;
 
-const TOO_LARGE = { name: 'Error', message: 'The call has returned, but its result is too large to store.' };
+const MAX_RESULT_CHARACTERS = 32 * 2 ** 20;
+
+/** The results of each attempt. One can repeat a request or a round, and `once` warns about a repeated name. */
+const RESULTS = new WeakMap<RunContext, Map<string, Promise<string>>>();
 
 export class Recorder {
+  /** Whether a tool has started since the last request to the model. */
+  hasStartedTools = false;
   private readonly failure = new AbortController();
   /** Aborted if the run is interrupted or a result can't be stored. `streamText` would pass that error to the model. */
   readonly signal: AbortSignal;
   private readonly calls: Promise<unknown>[] = [];
   /** Approved tools run before the first step. */
   private step = -1;
+  /** Whether the attempt was ending when the model had responded. The question of one tool doesn't stop the others. */
+  private isTooLateForTools = false;
 
-  /** `round` numbers the calls of `streamText` in a run. Each approval starts another. */
+  /** `round` numbers the calls of `streamText` in a run. `ended` is aborted if this call has failed or timed out. */
   constructor(
     private readonly run: RunContext,
+    private readonly files: Files,
     private readonly round: number,
+    private readonly ended: AbortSignal,
+    private readonly onProgress: (progress: Progress) => void,
   ) {
     this.signal = AbortSignal.any([run.signal, this.failure.signal]);
   }
@@ -33,7 +52,8 @@ export class Recorder {
 
   /** Waits until the calls that have started are stored or have failed. */
   async settle(): Promise<void> {
-    await Promise.allSettled(this.calls);
+    // The loop also finds the calls that start during it.
+    for (const call of this.calls) await call.catch(() => undefined);
   }
 
   model(given: LanguageModel, step: number): LanguageModel {
@@ -49,9 +69,13 @@ export class Recorder {
     const entries = Object.entries(tools).map(([name, tool]) => {
       const execute = tool.execute?.bind(tool) as Execute | undefined;
       if (!execute) return [name, tool];
-      const isGenerator = Object.prototype.toString.call(execute) === '[object AsyncGeneratorFunction]';
-      const recorded: Execute = (input, options) =>
-        isGenerator ? this.callWithProgress(execute, input, options) : this.call(execute, input, options);
+      const recorded: Execute = (input, options) => {
+        const { toolCallId } = options;
+        const call = { type: 'tool-result', toolCallId, toolName: name, input, preliminary: true } as const;
+        return this.call(toolCallId, () =>
+          outputOf(execute(input, options), (output) => this.onProgress({ ...call, output })),
+        );
+      };
       return [name, { ...tool, execute: recorded }];
     });
     return Object.fromEntries(entries) as Tools;
@@ -59,7 +83,9 @@ export class Recorder {
 
   /** Passes the response on as it arrives. Its `finish` starts the tools, so that part waits until the response is stored. */
   private stream(name: string, request: () => PromiseLike<ModelResponse>): Promise<ModelResponse> {
-    const { stream, controller } = channel<ModelPart>();
+    let controller!: ReadableStreamDefaultController<ModelPart>;
+    const stream = new ReadableStream<ModelPart>({ start: (given) => void (controller = given) });
+    this.hasStartedTools = false;
     return new Promise((resolve, reject) => {
       let isLive = false;
       const record = async (): Promise<ModelPart[]> => {
@@ -74,10 +100,15 @@ export class Recorder {
         }
         return parts;
       };
-      this.once(name, record)
-        .then((parts) => {
-          for (const part of parts) if (!isLive || part.type === 'finish') controller.enqueue(revived(part));
+      this.response(name, record)
+        .then(async (parts) => {
+          this.isTooLateForTools = this.run.isEnding;
           resolve({ stream });
+          for (const part of parts) {
+            // The chunks that tools emit must follow those of a replayed response.
+            if (!isLive && part.type === 'finish') await afterStreams();
+            if (!isLive || part.type === 'finish') controller.enqueue(revived(part));
+          }
         })
         .catch((error: Error) => (isLive ? controller.enqueue({ type: 'error', error }) : reject(error)))
         .then(() => controller.close())
@@ -86,77 +117,89 @@ export class Recorder {
     });
   }
 
-  private async call(
-    execute: Execute,
-    input: unknown,
-    options: ToolExecutionOptions<unknown>,
-    onProgress?: (output: unknown) => void,
-  ): Promise<unknown> {
-    const name = `tool/${this.round}/${this.step}/${segment(options.toolCallId)}`;
+  /** A failed request is stored without parts. `once` would replay its error, whose class and secrets it can't keep. */
+  private async response(name: string, record: () => Promise<ModelPart[]>): Promise<ModelPart[]> {
+    for (let failures = 0; ; failures++) {
+      const live: { isRequested?: true; error?: unknown } = {};
+      const parts = await this.once(failures === 0 ? name : `${name}/${failures}`, this.run.isEnding, () => {
+        live.isRequested = true;
+        return this.unlessEnded(record()).catch((error: unknown) => {
+          this.signal.throwIfAborted();
+          live.error = error;
+          return [];
+        });
+      });
+      if ('error' in live) throw live.error;
+      if (parts.length > 0 || live.isRequested) return parts;
+    }
+  }
+
+  private async call(toolCallId: string, execute: () => Promise<unknown>): Promise<unknown> {
+    const name = `tool/${this.round}/${this.step}/${segment(toolCallId)}`;
     let thrown: unknown;
-    const outcome = await this.once<ToolOutcome>(name, async () => {
+    const outcome = await this.once<ToolOutcome>(name, this.isTooLateForTools, async () => {
+      this.hasStartedTools = true;
       try {
-        let output = await execute(input, options);
-        if (isAsyncIterable(output)) for await (const next of output) onProgress?.((output = next));
-        return { output };
+        return { output: await this.unlessEnded(execute()) };
       } catch (error) {
-        // The next worker repeats an interrupted call.
+        // The next attempt repeats an interrupted call. If the tool waits, `once` discards this outcome.
         this.signal.throwIfAborted();
         const { name, message } =
           (thrown = error) instanceof Error ? (error as Error) : new Error(String(error));
         return { error: { name, message } };
       }
-    }).catch((error: unknown) => {
-      if (!(error instanceof PayloadTooLargeError)) throw error;
-      return this.once<ToolOutcome>(name, () => Promise.resolve({ error: TOO_LARGE }));
     });
     if ('error' in outcome) throw (thrown as Error | undefined) ?? Object.assign(new Error(), outcome.error);
     return outcome.output;
   }
 
-  /** A tool that is a generator yields preliminary results. Only the last one is stored. */
-  private async *callWithProgress(
-    execute: Execute,
-    input: unknown,
-    options: ToolExecutionOptions<unknown>,
-  ): AsyncGenerator<unknown> {
-    const { stream, controller } = channel<unknown>();
-    const result = this.call(execute, input, options, (output) => controller.enqueue(output));
-    const close = (): void => controller.close();
-    result.then(close, close);
-    yield* stream.values({ preventCancel: true });
-    yield await result;
+  /** After a timeout, the run must not wait for a call that ignores its signal. */
+  private unlessEnded<Result>(work: Promise<Result>): Promise<Result> {
+    const { ended } = this;
+    return new Promise((resolve, reject) => {
+      const abandon = (): void => reject(ended.reason as Error);
+      if (ended.aborted) abandon();
+      ended.addEventListener('abort', abandon);
+      void work.then(resolve, reject).finally(() => ended.removeEventListener('abort', abandon));
+    });
   }
 
-  /** Stores a result as JSON text, because the server would replace half of a surrogate pair. */
-  private async once<Result>(name: string, work: () => Promise<Result>): Promise<Result> {
-    let hasWorkFailed = false;
-    const call = this.run.once(name, () =>
-      work()
-        .then((result) => JSON.stringify(result))
-        .catch((error: unknown) => {
-          hasWorkFailed = true;
-          throw error;
-        }),
-    );
+  /** Stores a result as JSON text, because the server would replace half of a surrogate pair. Any error ends the attempt. */
+  private async once<Result>(name: string, isTooLate: boolean, work: () => Promise<Result>): Promise<Result> {
+    const { run, files } = this;
+    const store = async (): Promise<unknown> => {
+      if (isTooLate) throw new RunInterrupted(`run ${JSON.stringify(run.id)} continues in another attempt`);
+      const results = RESULTS.get(run) ?? new Map<string, Promise<string>>();
+      const text =
+        results.get(name) ?? run.once(name, async () => JSON.stringify(await files.shrink(await work())));
+      RESULTS.set(run, results.set(name, text));
+      return files.expand(JSON.parse(await text));
+    };
+    const call = store();
     this.calls.push(call);
     try {
-      return JSON.parse(await call) as Result;
+      return (await call) as Result;
     } catch (error) {
-      if (!hasWorkFailed && !(error instanceof PayloadTooLargeError)) this.fail(error);
+      // The other tools of the step finish first, so that the next attempt doesn't repeat them.
+      await this.settle();
+      await afterStreams();
+      this.fail(error);
       throw error;
     }
   }
 }
 
-function channel<Item>(): {
-  stream: ReadableStream<Item>;
-  controller: ReadableStreamDefaultController<Item>;
-} {
-  let controller!: ReadableStreamDefaultController<Item>;
-  const stream = new ReadableStream<Item>({ start: (given) => void (controller = given) });
-  return { stream, controller };
+/** A tool that returns an async iterable yields preliminary results. Only the last one is stored. */
+async function outputOf(returned: unknown, onProgress: (output: unknown) => void): Promise<unknown> {
+  const value = await returned;
+  let output = isAsyncIterable(value) ? undefined : value;
+  if (isAsyncIterable(value)) for await (output of value) onProgress(output);
+  if (JSON.stringify({ output }).length <= MAX_RESULT_CHARACTERS) return output;
+  throw new Error('The call has returned, but its result is too large to store.');
 }
+
+/** Lets the streams of `streamText` pass on the parts that they have. */
+const afterStreams = (): Promise<void> => new Promise((resolve) => setTimeout(resolve));
 
 const isAsyncIterable = (value: unknown): value is AsyncIterable<unknown> =>
   Symbol.asyncIterator in Object(value);

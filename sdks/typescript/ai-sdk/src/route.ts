@@ -1,27 +1,25 @@
 // The web server's part: one function from `Request` to `Response`.
-import {
-  AlreadyAnsweredError,
-  type Client,
-  InvalidRequestError,
-  NotFoundError,
-  PayloadTooLargeError,
-  ThreadBusyError,
-} from '@agentstate/client';
-import { LATEST, SessionLogs } from '@agentstate/client/session-log';
-import { generateId } from 'ai';
-import { answerResponse } from './answer-stream.js';
+import { type Client, InvalidRequestError, PayloadTooLargeError, ThreadBusyError } from '@agentstate/client';
+import { LATEST, listSessions, segment, SessionLogs, textOf } from '@agentstate/client/session-log';
+import { generateId, type UIMessage } from 'ai';
+import { answerResponse, chunkResponse, LAST_ON_CONNECTION } from './answer-stream.js';
+import { filesPathOf, isFilePart, packed, unpacked } from './files.js';
 import { History } from './history.js';
-import { checkedId, type Post, readPost, Refusal } from './request.js';
-import { answerIdOf, type ChatInput, QUEUED_HEADER, runIdOf } from './turns.js';
+import { checkedId, type NewMessage, readPost, Refusal } from './request.js';
+import { submitResponses } from './responses.js';
+import { type ChatInput, type ChatList, QUEUED_HEADER, runIdOf } from './turns.js';
 
 const UNAVAILABLE = 'The chat is unavailable. Try again.';
 const UNCACHED = { 'cache-control': 'no-store' };
-/** Below the time after which proxies close a silent connection. */
-const POLL_MS = 25_000;
+/** Below the times after which proxies close a silent connection, and Kubernetes kills a web server that shuts down. */
+const POLL_MS = 20_000;
 const WEEK_SECONDS = 7 * 86_400;
+const MAX_PAGE_CHATS = 100;
+const MAX_SEARCH_CHARACTERS = 200;
+const TITLE_CHARACTERS = 80;
 
-/** The purpose of a request. `read` loads a chat or resumes its answer. */
-export type ChatAction = 'read' | 'send' | 'edit' | 'regenerate' | 'approve' | 'stop';
+/** The purpose of a request. `read` loads a chat or one of its files, or resumes its answer. */
+export type ChatAction = 'read' | 'send' | 'edit' | 'regenerate' | 'approve' | 'result' | 'stop' | 'delete';
 
 /** A request that the application must allow. */
 export interface ChatAccess {
@@ -31,6 +29,8 @@ export interface ChatAccess {
   readonly chatId: string;
   /** The purpose of the request. */
   readonly action: ChatAction;
+  /** The fields that the page has added to a POST with the option `body`. They are unchecked. */
+  readonly body?: Readonly<Record<string, unknown>>;
 }
 
 /** Options of {@link chatRoute}. */
@@ -39,15 +39,19 @@ export interface ChatRouteOptions {
   readonly authorize: (access: ChatAccess) => boolean | Promise<boolean>;
   /** Returns a JSON value for the worker, such as the id of the user. It becomes `run.input.context`. */
   readonly context?: (access: ChatAccess) => unknown;
+  /** Returns the user of a request. A chat belongs to the sender of its first message, and only that user's list has it. */
+  readonly owner?: (request: Request) => string | undefined | Promise<string | undefined>;
+  /** Returns the title of a chat for its first message. Default with `owner`: the beginning of its text. */
+  readonly title?: (message: UIMessage) => string | Promise<string>;
   /** The namespace of the chats and their runs. Default `ai-sdk`. */
   readonly namespace?: string;
   /** The path of the route, as in the transport's option `api`. Default `/api/chat`. */
   readonly api?: string;
   /** A chat expires after this time without a write. Default: never. */
   readonly ttlMinutes?: number;
-  /** The limit of a request's body, in which `DefaultChatTransport` sends all messages. Default 4 MiB. */
+  /** The limit of a request's body, in which `DefaultChatTransport` sends all messages. Default 32 MiB. */
   readonly maxBodyBytes?: number;
-  /** The limit of a user's message as JSON. It must fit into a request to AgentState. Default 768 KiB. */
+  /** The limit of a user's message as JSON, with its files. Default: 768 KiB without them. */
   readonly maxMessageBytes?: number;
   /** Receives the errors of AgentState and of `authorize`, which the browser doesn't see. Default: logs them. */
   readonly onError?: (error: unknown) => void;
@@ -68,12 +72,14 @@ export function chatRoute(
 
 class Route {
   private readonly namespace: string;
+  private readonly api: string;
 
   constructor(
     private readonly client: Client,
     private readonly options: ChatRouteOptions,
   ) {
     this.namespace = options.namespace ?? 'ai-sdk';
+    this.api = options.api ?? '/api/chat';
     // Checks the time to live here, where a mistake is seen at once, and not in the worker.
     new SessionLogs(client, this.namespace, { framework: 'ai-sdk', ttlMinutes: options.ttlMinutes });
   }
@@ -90,36 +96,38 @@ class Route {
   }
 
   private async dispatch(request: Request): Promise<Response> {
-    const { api = '/api/chat', maxBodyBytes = 4 * 2 ** 20, maxMessageBytes = 768 * 2 ** 10 } = this.options;
+    const { method } = request;
     const { pathname, searchParams } = new URL(request.url);
-    const base = api.replace(/\/$/, '');
-    const path = /^(?:\/([^/]+)(\/stream)?)?\/?$/.exec(pathname.slice(base.length));
+    const base = this.api.replace(/\/$/, '');
+    const path = /^(?:\/([^/]+)(?:(\/stream)|\/files\/([0-9a-f]{64}))?)?\/?$/.exec(
+      pathname.slice(base.length),
+    );
     if (!pathname.startsWith(base) || !path)
-      throw new Refusal(404, `This path is not part of the chat route at ${api}.`);
-    const [, id, stream] = path;
-    const methods = id === undefined ? ['POST'] : stream ? ['GET', 'DELETE'] : ['GET'];
-    if (!methods.includes(request.method))
+      throw new Refusal(404, `This path is not part of the chat route at ${this.api}.`);
+    const [, id, stream, file] = path;
+    const onRoot = this.options.owner ? ['GET', 'POST'] : ['POST'];
+    const methods = id === undefined ? onRoot : file ? ['GET'] : ['GET', 'DELETE'];
+    if (!methods.includes(method))
       return new Response(`Use ${methods.join(' or ')}.`, {
         status: 405,
         headers: { allow: methods.join(', ') },
       });
-    if (id === undefined) {
-      const post = await readPost(request, maxBodyBytes, maxMessageBytes);
-      const access = { request, chatId: post.chatId, action: post.action };
-      const history = await this.open(access);
-      return post.action === 'approve'
-        ? this.approve(request, history, post)
-        : this.send(access, history, post);
-    }
+    if (id === undefined) return method === 'GET' ? this.list(request, searchParams) : this.post(request);
     const chatId = checkedId('chat', id.replace(/%3A|%40/gi, decodeURIComponent));
-    const history = await this.open({ request, chatId, action: request.method === 'GET' ? 'read' : 'stop' });
-    if (!stream) return this.load(request, history, chatId, searchParams.get('after'));
-    if (request.method === 'DELETE') {
+    const action = method === 'GET' ? 'read' : stream ? 'stop' : 'delete';
+    const history = await this.open({ request, chatId, action });
+    if (file) {
+      const response = await history.files().respond(file, searchParams.get('type') ?? '');
+      if (response) return response;
+      throw new Refusal(404, 'The chat does not have this file.');
+    }
+    if (action === 'read')
+      return stream ? this.resume(request, history) : this.load(request, history, chatId, searchParams);
+    if (action === 'delete') {
+      await history.delete();
+    } else {
       await history.stop();
       await history.read();
-    } else {
-      const [current] = await history.unfinished();
-      if (current) return this.stream(request, history, current.id);
     }
     return new Response(null, { status: 204, headers: UNCACHED });
   }
@@ -130,57 +138,118 @@ class Route {
     return new History(this.client, this.namespace, access.chatId);
   }
 
-  /** With `after`, waits until a run of the chat has changed since that position. */
+  private async list(request: Request, query: URLSearchParams): Promise<Response> {
+    const owner = await this.options.owner?.(request);
+    if (!owner) throw new Refusal(403, 'You are not allowed to list chats.');
+    const [limit, cursor] = [Number(query.get('limit') ?? 20), query.get('cursor') ?? undefined];
+    const words = query.get('search')?.trim() || undefined;
+    if (!Number.isInteger(limit) || limit < 1 || limit > MAX_PAGE_CHATS)
+      throw new Refusal(400, `"limit" is invalid. Use 1 to ${MAX_PAGE_CHATS}.`);
+    if (words && words.length > MAX_SEARCH_CHARACTERS)
+      throw new Refusal(400, `"search" exceeds ${MAX_SEARCH_CHARACTERS} characters.`);
+    const options = { owner, words, cursor, limit: limit + 1 };
+    const sessions = await listSessions(this.client, this.namespace, options).catch((error: unknown) => {
+      if (!(error instanceof RangeError || error instanceof InvalidRequestError)) throw error;
+      throw new Refusal(
+        400,
+        '"cursor" or "search" is invalid. Pass the cursor of a response, and a few words.',
+      );
+    });
+    const chats = sessions.slice(0, limit).map(({ sessionId: id, title, status, updatedAt, lastMessage }) => {
+      return { id, title, status, updatedAt: updatedAt.toISOString(), preview: lastMessage?.text };
+    });
+    const list: ChatList = { chats, cursor: sessions[limit] && sessions[limit - 1]?.cursor };
+    return Response.json(list, { headers: UNCACHED });
+  }
+
+  /** With `after`, waits until a run of the chat has changed since that position. `since` is that of the page's messages. */
   private async load(
     request: Request,
     history: History,
     chatId: string,
-    after: string | null,
+    query: URLSearchParams,
   ): Promise<Response> {
     const objects = this.client.namespace(this.namespace);
-    if (after !== null) {
-      if (!/^\d{1,15}$/.test(after))
-        throw new Refusal(400, '"after" is invalid. Pass the position of a response.');
+    const [after, since] = ['after', 'since'].map((name) => {
+      const value = query.get(name);
+      if (value === null || /^\d{1,15}$/.test(value)) return value === null ? undefined : Number(value);
+      throw new Refusal(400, `"${name}" is invalid. Pass the position of a response.`);
+    });
+    const headers = after === undefined ? UNCACHED : { ...UNCACHED, ...LAST_ON_CONNECTION };
+    if (after !== undefined) {
       const timeout = new AbortController();
       const timer = setTimeout(() => timeout.abort(), POLL_MS);
       const signal = AbortSignal.any([request.signal, timeout.signal]);
       const filter = { prefix: 'runs/run/', tags: { thread: chatId } };
-      const changes = objects.watch({ ...filter, fromCommit: Number(after) + 1, resync: 'continue', signal });
+      const changes = objects.watch({ ...filter, fromCommit: after + 1, resync: 'continue', signal });
       const { done } = await changes.next().finally(() => clearTimeout(timer));
       await changes.return();
-      if (done) return new Response(null, { status: 204, headers: UNCACHED });
+      if (done) return new Response(null, { status: 204, headers });
     }
     const position = (await objects.timeline(LATEST)).newest.commit_seq;
-    return Response.json({ ...(await history.state()), position }, { headers: UNCACHED });
+    return Response.json({ ...(await history.state(since)), position }, { headers });
+  }
+
+  private async resume(request: Request, history: History): Promise<Response> {
+    const [current] = await history.unfinished();
+    if (current) return this.stream(request, history, current.id);
+    const errorText = (await history.read()).head?.error;
+    if (errorText !== undefined) return chunkResponse({ type: 'error', errorText });
+    return new Response(null, { status: 204, headers: UNCACHED });
+  }
+
+  private async post(request: Request): Promise<Response> {
+    const { maxBodyBytes = 32 * 2 ** 20, maxMessageBytes, ttlMinutes } = this.options;
+    const post = await readPost(request, { api: this.api, maxBodyBytes, maxMessageBytes });
+    const access = { request, chatId: post.chatId, action: post.action, body: post.body };
+    const history = await this.open(access);
+    if ('message' in post) return this.send(access, history, post);
+    const allowResults = async (): Promise<unknown> =>
+      post.action === 'result' || this.open({ ...access, action: 'result' });
+    const next = await submitResponses(
+      history,
+      history.files(ttlMinutes),
+      post,
+      request.signal,
+      allowResults,
+    );
+    // This reason keeps the page from sending the answer again.
+    if (!next) return chunkResponse({ type: 'finish', finishReason: 'interrupted' });
+    return this.stream(request, history, next.runId, next.afterQuestion);
   }
 
   private async send(
     access: ChatAccess,
     history: History,
-    { chatId, action, message }: Exclude<Post, { action: 'approve' }>,
+    { chatId, action, message }: NewMessage,
   ): Promise<Response> {
+    const { request } = access;
     const { ttlMinutes } = this.options;
     // After a failed request, `regenerate()` sends a message that is not stored yet.
-    const stored =
-      action === 'send' ? undefined : (await history.state()).messages.find(({ id }) => id === message.id);
-    if (!stored && action !== 'send') await this.open({ ...access, action: 'send' });
+    const earlier = action === 'send' ? undefined : await history.find(message.id);
+    if (!earlier && action !== 'send') await this.open({ ...access, action: 'send' });
+    const repeated = action === 'regenerate' ? earlier : undefined;
+    // A second click on Retry must not start the answer from its beginning.
+    if (repeated?.unfinishedRetry) return this.stream(request, history, repeated.unfinishedRetry);
     const input: ChatInput = {
-      message: stored && action === 'regenerate' ? stored : message,
-      replaces: stored !== undefined,
       context: await this.options.context?.(access),
+      message: repeated?.message ?? (await this.withStoredFiles(history, chatId, message)),
+      replaces: earlier !== undefined,
+      keptSteps: repeated?.keptSteps,
+      api: this.api,
       ttlMinutes,
     };
+    await this.label(request, history, unpacked(input.message));
+    const retryOf = repeated?.incompleteRun;
+    const name = retryOf ? `retry${segment(retryOf)}` : earlier ? generateId() : message.id;
     // Runs have the same texts as the session, so they must not outlive it.
     const retentionSeconds = Math.min(Math.ceil((ttlMinutes ?? Infinity) * 30), WEEK_SECONDS);
     const run = await this.client
       .runs(this.namespace, { retentionSeconds })
-      .send(chatId, input, {
-        id: runIdOf(chatId, stored ? generateId() : message.id),
-        ifBusy: stored ? 'interrupt' : 'queue',
-      })
+      .send(chatId, input, { id: runIdOf(chatId, name), ifBusy: earlier ? 'interrupt' : 'queue', retryOf })
       .catch(refuseMessage);
     const isQueued = (await history.unfinished()).findIndex(({ id }) => id === run.id) > 0;
-    const response = this.stream(access.request, history, run.id);
+    const response = this.stream(request, history, run.id);
     if (isQueued) {
       response.headers.set(QUEUED_HEADER, 'true');
       response.headers.set('access-control-expose-headers', QUEUED_HEADER);
@@ -188,30 +257,34 @@ class Route {
     return response;
   }
 
-  private async approve(
-    request: Request,
-    history: History,
-    { chatId, answerId, approvals }: Extract<Post, { action: 'approve' }>,
-  ): Promise<Response> {
-    const { runs } = history;
-    const notAsked = new Refusal(409, 'The chat does not wait for this approval. Reload it.');
-    let run = (await runs.list({ thread: chatId })).find(({ id }) => answerIdOf(id) === answerId);
-    const isAsked = ({ id }: { readonly id: string }): boolean =>
-      [...(run?.questions ?? []), ...(run?.answers ?? [])].some((question) => question.id === id);
-    // A browser sees the request for an approval shortly before the run waits.
-    if (run?.status === 'running' && !approvals.every(isAsked))
-      run = await runs.wait(run.id, { signal: request.signal });
-    if (!run || !approvals.every(isAsked)) throw notAsked;
-    for (const { id, approved, reason } of approvals)
-      await runs.answer(run.id, id, { approved, reason }).catch((error: unknown) => {
-        // The first answer counts, and the response shows it.
-        if (!(error instanceof AlreadyAnsweredError)) throw error instanceof NotFoundError ? notAsked : error;
-      });
-    return this.stream(request, history, run.id, approvals[0]?.id);
+  private async withStoredFiles(history: History, chatId: string, message: UIMessage): Promise<UIMessage> {
+    const [files, path] = [history.files(this.options.ttlMinutes), filesPathOf(this.api, chatId)];
+    const parts: UIMessage['parts'] = [];
+    for (const part of message.parts)
+      parts.push(isFilePart(part) ? { ...part, url: await files.storedUrlOf(part.url, path) } : part);
+    return packed({ ...message, parts });
   }
 
-  private stream({ signal }: Request, { runs }: History, runId: string, afterQuestion?: string): Response {
-    return answerResponse({ runs, runId, afterQuestion, signal, onError: (error) => this.report(error) });
+  private async label(request: Request, history: History, message: UIMessage): Promise<void> {
+    const { owner, title, ttlMinutes } = this.options;
+    if (!owner && !title) return;
+    await history.label(ttlMinutes, {
+      owner: () => owner?.(request),
+      title: () =>
+        title?.(message) ?? textOf(message.parts).replace(/\s+/g, ' ').trim().slice(0, TITLE_CHARACTERS),
+    });
+  }
+
+  private stream({ signal }: Request, history: History, runId: string, afterQuestion?: string): Response {
+    const onError = (error: unknown): string => this.report(error);
+    return answerResponse({
+      runs: history.runs,
+      files: history.files(),
+      runId,
+      afterQuestion,
+      signal,
+      onError,
+    });
   }
 
   private report(error: unknown): string {

@@ -2,6 +2,8 @@
 import type { Run } from '@agentstate/client';
 import type { UIMessage } from 'ai';
 
+const SHORT_SLEEP_MS = 60_000;
+
 /** The input of a chat's run. */
 export interface ChatInput<Context = unknown> {
   /** The message of the user. */
@@ -12,12 +14,32 @@ export interface ChatInput<Context = unknown> {
   readonly context?: Context;
   /** The route's option `ttlMinutes`. */
   readonly ttlMinutes?: number | undefined;
+  /** The route's option `api`, for the URLs of generated files. */
+  readonly api?: string;
+  /** In the retry of a failed answer: the name of the stored steps from which it continues. */
+  readonly keptSteps?: string | undefined;
 }
 
 /** The output of a chat's run. */
 export interface ChatOutput {
   /** If the model has failed, the text for the user. */
   readonly error?: string | undefined;
+}
+
+/** One page of a user's chats, the one with the latest write first. */
+export interface ChatList {
+  readonly chats: readonly {
+    readonly id: string;
+    readonly title?: string | undefined;
+    /** `idle` also during an answer. */
+    readonly status: 'idle' | 'waiting' | 'failed';
+    /** RFC 3339. */
+    readonly updatedAt: string;
+    /** The first 200 characters of the last message. */
+    readonly preview?: string | undefined;
+  }[];
+  /** Selects the next page, if there is one. */
+  readonly cursor?: string | undefined;
 }
 
 /** Marks the response to a message that waits for an earlier answer. */
@@ -34,6 +56,12 @@ export const answerIdOf = (runId: string): string => `answer~${runId.slice(runId
 
 export const isFinished = ({ status }: ChatRun): boolean =>
   status === 'done' || status === 'stopped' || status === 'failed';
+
+/** Whether a tool of the run sleeps for so long that a page should not keep its response open. */
+export const isAsleep = ({ waitsFor }: ChatRun): boolean =>
+  waitsFor.some(
+    ({ type, until }) => type === 'sleep' && Date.parse(until ?? '') - Date.now() > SHORT_SLEEP_MS,
+  );
 
 /** Other clients, such as the command line, can send any input. */
 export function isChatInput(input: unknown): input is ChatInput {

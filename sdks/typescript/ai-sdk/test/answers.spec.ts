@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { type ChatInput, runChat } from '@agentstate/ai-sdk';
 import { currentRun, type RunContext } from '@agentstate/client';
-import { isStepCount, isToolUIPart, tool, validateUIMessages } from 'ai';
+import { isStepCount, isToolUIPart, smoothStream, tool, ToolLoopAgent, validateUIMessages } from 'ai';
 import { z } from 'zod';
 import { type Application, applications, client, linesOf, type Page, SECRET, until } from './application.js';
 
@@ -232,9 +232,7 @@ describe('an approval', () => {
     const first = 'assistant: [refund output-denied] [look output-available] [refund output-available] One';
     await until(() => expect([page.status, page.approvalIds.length]).toEqual(['ready', 1]));
     await page.addToolApprovalResponse({ id: page.approvalIds[0] as string, approved: true });
-    await until(() =>
-      expect(linesOf(page.messages)[1]?.replace('  ', ' ')).toBe(`${first} [refund output-available] Two`),
-    );
+    await until(() => expect(linesOf(page.messages)[1]).toBe(`${first} [refund output-available] Two`));
     expect(app.toolCalls).toEqual(['look', 'refund', 'refund']);
   });
 
@@ -319,36 +317,259 @@ describe('an error', () => {
     await app.runs.send('chat', run?.input as ChatInput, { id: randomUUID() });
     await app.stores('user: One', 'assistant: One');
   });
+});
 
-  it('replaces the result of a tool that is too large, which then is not repeated', async () => {
+describe('the retry of a failed answer', () => {
+  /** A tool that pays once for each id of a call. */
+  const paying = (keys: string[], work = (): unknown => 'paid') =>
+    tool({
+      inputSchema: z.object({}),
+      execute: async (_, { toolCallId }) => {
+        await currentRun()?.once(`pay-${toolCallId}`, (key) => keys.push(key));
+        return work();
+      },
+    });
+
+  it('keeps the finished steps and the approval, also if it fails again or is requested twice', async () => {
     const app = start();
     app.worker();
+    const page = app.followingPage();
+    const text = 'One @look | Two @refund | Three ! ... four';
+    await page.sendMessage({ text });
+    await page.addToolApprovalResponse({ id: page.approvalIds[0] as string, approved: true });
+    await until(() => expect(page.status).toBe('error'));
+    await page.regenerate();
+    app.isRepaired = true;
+    const other = app.page({ messages: page.messages });
+    const retries = [page.regenerate()];
+    await until(() => expect(app.modelCalls).toHaveLength(5));
+    retries.push(other.regenerate());
+    const answer = 'assistant: One [look output-available] Two [refund output-available] Three';
+    await other.shows(`user: ${text}`, answer);
+    app.open();
+    await Promise.all(retries);
+    await page.shows(`user: ${text}`, `${answer} four`);
+    expect([app.toolCalls, app.modelCalls.length]).toEqual([['look', 'refund'], 5]);
+    expect(app.prompts[4]).toEqual(app.prompts[2]);
+    await expectStored(app, other);
+  });
+
+  it('repeats a call that has timed out with its id and its keys, and no other call', async () => {
+    const app = start();
+    const keys: string[] = [];
+    const pay = paying(keys, () => (keys.length === 1 ? new Promise(() => undefined) : 'paid'));
+    const tools = { ...app.answer().tools, pay };
+    const shutDown = app.worker({ tools, timeout: { totalMs: 2_000 } });
     const page = app.page();
-    await page.sendMessage({ text: 'One @huge | Two' });
-    expect(page.lastMessage?.parts.find(isToolUIPart)?.errorText).toContain('too large');
-    expect(app.toolCalls).toEqual(['huge']);
+    await page.sendMessage({ text: 'One @look @pay | Two' });
+    expect(linesOf(page.messages)[1]).toBe('assistant: One [look output-available] [pay output-error]');
+    await shutDown();
+    app.worker({ tools });
+    await page.regenerate();
+    expect(linesOf(page.messages)[1]).toBe(
+      'assistant: One [look output-available] [pay output-available] Two',
+    );
+    expect([keys, app.toolCalls, app.modelCalls]).toEqual([
+      [keys[0], keys[0]],
+      ['look'],
+      ['One @look @pay', 'Two'],
+    ]);
+    await expectStored(app, page);
+  });
+
+  it('has the same keys after a stop', async () => {
+    const app = start();
+    const keys: string[] = [];
+    app.worker({ tools: { pay: paying(keys) } });
+    const page = app.page();
+    const sent = page.sendMessage({ text: '@pay | ...' });
+    await until(() => expect(app.modelCalls).toHaveLength(2));
+    await Promise.all([app.stop(), sent]);
+    app.open();
+    await page.regenerate();
+    expect(keys).toEqual([keys[0], keys[0]]);
+  });
+
+  it('has the same keys after later messages, unlike a new answer to a finished one', async () => {
+    const app = start();
+    const keys: string[] = [];
+    app.worker({ tools: { pay: paying(keys) } });
+    const page = app.page();
+    await page.sendMessage({ text: '@pay | !' });
+    await page.sendMessage({ text: 'Later' });
+    app.isRepaired = true;
+    await page.regenerate({ messageId: page.messages[0]?.id });
+    await page.regenerate();
+    expect(keys.map((key) => key === keys[0])).toEqual([true, true, false]);
   });
 });
 
-it('a tool that is a generator shows its progress', async () => {
-  const app = start();
-  let finish!: () => void;
-  const look = tool({
-    inputSchema: z.object({}),
-    async *execute() {
+describe('a tool', () => {
+  it.each(['is', 'returns'])('that %s a generator shows its progress', async (kind) => {
+    const app = start();
+    let finish!: () => void;
+    async function* progress() {
       const finished = new Promise<void>((resolve) => (finish = resolve));
       yield 'half';
       await finished;
       yield 'all';
-    },
+    }
+    const look = tool({ inputSchema: z.object({}), execute: kind === 'is' ? progress : () => progress() });
+    app.worker({ tools: { look }, experimental_transform: smoothStream() });
+    const page = app.page();
+    const sent = page.sendMessage({ text: 'One two three four @look | Done' });
+    await until(() =>
+      expect(page.lastMessage?.parts.find(isToolUIPart)).toMatchObject({ output: 'half', preliminary: true }),
+    );
+    finish();
+    await sent;
+    expect(page.lastMessage?.parts.find(isToolUIPart)).toMatchObject({
+      output: 'all',
+      preliminary: undefined,
+    });
   });
-  app.worker({ tools: { look } });
+
+  it('keeps its data parts if a takeover repeats its step', async () => {
+    const app = start();
+    const part = { type: 'data-weather', data: { degrees: 21 } };
+    const look = tool({ inputSchema: z.object({}), execute: () => currentRun()?.emit(part) });
+    const tools = { ...app.answer().tools, look };
+    const shutDown = app.worker({ tools });
+    const page = app.page();
+    const sent = page.sendMessage({ text: 'One @look @slow | Two' });
+    await page.shows(
+      'user: One @look @slow | Two',
+      'assistant: One [look output-available] [slow input-available]',
+    );
+    await shutDown();
+    app.open();
+    app.worker({ tools });
+    await sent;
+    expect(page.lastMessage?.parts.slice(4, 6)).toEqual([part, { type: 'step-start' }]);
+    await expectStored(app, page);
+  });
+
+  it('can ask a question, which the page cannot answer', async () => {
+    const app = start();
+    const ask = tool({ inputSchema: z.object({}), execute: () => currentRun()?.ask('discount') });
+    app.worker({ tools: { ...app.answer().tools, ask } });
+    const page = app.followingPage();
+    await page.sendMessage({ text: 'One @ask @look | Two' });
+    await app.stores(
+      'user: One @ask @look | Two',
+      'assistant: One [ask input-available] [look output-available]',
+    );
+    const parts = [{ state: 'approval-responded', approval: { id: 'discount', approved: true } }];
+    expect(
+      (await app.post({ messages: [{ id: page.lastMessage?.id, role: 'assistant', parts }] })).status,
+    ).toBe(409);
+    await app.runs.answer((await app.runs.list())[0]?.id as string, 'discount', 10);
+    await page.shows(
+      'user: One @ask @look | Two',
+      'assistant: One [ask output-available] [look output-available] Two',
+    );
+    expect([
+      page.lastMessage?.parts.find(isToolUIPart)?.output,
+      app.toolCalls,
+      app.modelCalls.length,
+    ]).toEqual([10, ['look'], 2]);
+  });
+});
+
+describe('a tool that waits', () => {
+  const running = (execute: (run: RunContext) => Promise<unknown>) =>
+    tool({ inputSchema: z.object({}), execute: () => execute(currentRun() as RunContext) });
+
+  it('for a time, a question with a timeout, or a child is neither failed nor repeated', async () => {
+    const app = start();
+    const tools = {
+      ...app.answer().tools,
+      nap: running(async (run) => {
+        await run.once('before', () => app.toolCalls.push('before'));
+        await run.sleep('nap', 0.2).catch(() => 'A tool can catch every error.');
+        return 'awake';
+      }),
+      ask: running((run) =>
+        run.ask('sure', null, { timeoutSeconds: 0.2 }).catch((error: Error) => error.name),
+      ),
+      delegate: running((run) => run.call('research', 20, { agent: 'researcher' })),
+    };
+    app.worker({ tools });
+    const ended = new AbortController();
+    const options = { agent: 'researcher', signal: ended.signal };
+    const serving = client
+      .runs<number>(app.namespace)
+      .serve(({ input }) => Promise.resolve(input + 1), options);
+    onTestFinished(() => (ended.abort(), serving));
+    const page = app.followingPage();
+    const text = '@nap @look | @ask | @delegate | Done';
+    void page.sendMessage({ text });
+    const calls = ['nap', 'look', 'ask', 'delegate'].map((name) => `[${name} output-available]`).join(' ');
+    await page.shows(`user: ${text}`, `assistant: ${calls} Done`);
+    const outputs = page.lastMessage?.parts.filter(isToolUIPart).map(({ output }) => output);
+    expect(outputs).toEqual(['awake', 'look is done', 'QuestionTimeoutError', 21]);
+    expect([app.toolCalls.toSorted(), app.modelCalls.length]).toEqual([['before', 'look'], 4]);
+  });
+
+  it('for days keeps no response open, and can be stopped', async () => {
+    const app = start();
+    app.worker({ tools: { nap: running((run) => run.sleep('nap', 3 * 86_400)) } });
+    await app.page().sendMessage({ text: 'One @nap | Two' });
+    const { status, messages } = await app.read();
+    expect([status, linesOf(messages)[1]]).toEqual(['waiting', 'assistant: One [nap input-available]']);
+    await app.stop();
+    await app.stores('user: One @nap | Two', 'assistant: One [nap output-error]');
+  });
+});
+
+it.each([
+  ['One ... @look | Two', [], ['look']],
+  ['One @slow | Two', ['slow'], ['slow']],
+])(
+  'a deploy during %j lets the call finish, starts no other, and repeats nothing',
+  async (text, before, after) => {
+    const app = start();
+    const shutDown = app.worker({}, {}, 60);
+    const page = app.page();
+    const sent = page.sendMessage({ text });
+    await until(() => expect([app.modelCalls.length, app.toolCalls]).toEqual([1, before]));
+    const stopped = shutDown();
+    app.open();
+    await stopped;
+    expect([app.modelCalls.length, app.toolCalls]).toEqual([1, before]);
+    app.worker();
+    await sent;
+    expect(linesOf(page.messages)[1]).toBe(`assistant: One [${after[0]} output-available] Two`);
+    expect([app.modelCalls.length, app.toolCalls, (await app.runs.list())[0]?.attempts]).toEqual([
+      2,
+      after,
+      1,
+    ]);
+    await expectStored(app, page);
+  },
+);
+
+it('a ToolLoopAgent gets the context as its options, and survives a takeover', async () => {
+  const app = start({ context: ({ body }) => ({ tone: body?.['tone'] }) });
+  const { model, tools } = app.answer();
+  const agent = new ToolLoopAgent({
+    model,
+    tools,
+    callOptionsSchema: z.object({ tone: z.string() }),
+    prepareCall: (call) => ({ ...call, instructions: call.options.tone }),
+  });
+  const shutDown = app.worker(agent);
   const page = app.page();
-  const sent = page.sendMessage({ text: '@look | Done' });
-  await until(() =>
-    expect(page.lastMessage?.parts.find(isToolUIPart)).toMatchObject({ output: 'half', preliminary: true }),
-  );
-  finish();
+  const sent = page.sendMessage({ text: 'One @look | Two ... three' }, { body: { tone: 'Be brief' } });
+  await until(() => expect(app.modelCalls).toHaveLength(2));
+  await shutDown();
+  app.open();
+  app.worker(agent);
   await sent;
-  expect(page.lastMessage?.parts.find(isToolUIPart)).toMatchObject({ output: 'all', preliminary: undefined });
+  expect(linesOf(page.messages)[1]).toBe('assistant: One [look output-available] Two three');
+  expect([app.toolCalls, app.modelCalls.length, app.prompts[2]?.[0]?.content]).toEqual([
+    ['look'],
+    3,
+    'Be brief',
+  ]);
 });

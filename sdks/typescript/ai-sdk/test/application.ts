@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import {
   type AnswerOptions,
+  type ChatAgent,
   type ChatInput,
   chatRoute,
   type ChatRouteOptions,
@@ -10,7 +11,7 @@ import {
   runChat,
   type RunChatOptions,
 } from '@agentstate/ai-sdk';
-import { AgentStateTransport, hasApprovalResponses } from '@agentstate/ai-sdk/browser';
+import { AgentStateTransport } from '@agentstate/ai-sdk/browser';
 import { Client, type Runs } from '@agentstate/client';
 import {
   AbstractChat,
@@ -56,7 +57,7 @@ export const linesOf = (messages: readonly UIMessage[]): string[] =>
           ? part.text.trim()
           : [],
     );
-    return `${role}: ${texts.join(' ')}`.trim();
+    return `${role}: ${texts.filter(Boolean).join(' ')}`.trim();
   });
 
 export class Page extends AbstractChat<UIMessage> {
@@ -96,6 +97,8 @@ export class Application {
   readonly prompts: Call['prompt'][] = [];
   readonly toolCalls: string[] = [];
   readonly errors: unknown[] = [];
+  /** Whether the model ignores `!`. */
+  isRepaired = false;
   /** Aborted while the web server is down. */
   web = new AbortController();
   private gate = gate();
@@ -112,7 +115,7 @@ export class Application {
     const { signal: web } = this.web;
     web.throwIfAborted();
     const signal = AbortSignal.any(init?.signal ? [web, init.signal] : [web]);
-    const response = await this.route(new Request(url, { ...init, signal }));
+    const response = await this.route(new Request(new URL(url as string, API), { ...init, signal }));
     signal.throwIfAborted();
     return new Response(response.body?.pipeThrough(new TransformStream(), { signal }), response);
   };
@@ -144,17 +147,23 @@ export class Application {
     });
   }
 
-  followingPage(onRefusal?: (error: Error) => void): Page {
+  followingPage(onRefusal?: (error: Error) => void, options: ChatInit<UIMessage> = {}): Page {
     const transport = new AgentStateTransport({ api: API, fetch: this.fetch });
-    const page = new Page({ transport, sendAutomaticallyWhen: hasApprovalResponses });
+    const page = new Page({ transport, sendAutomaticallyWhen: transport.hasResponses, ...options });
     this.ending.signal.addEventListener('abort', transport.follow(page, onRefusal));
     return page;
   }
 
-  /** Starts a worker, and returns the function that shuts it down. */
-  worker(changes: Partial<AnswerOptions> = {}, options?: RunChatOptions): () => Promise<void> {
+  /** Starts a worker, and returns the function that shuts it down. By default, that cancels its calls at once. */
+  worker(
+    changes: Partial<AnswerOptions> | ChatAgent = {},
+    options?: RunChatOptions,
+    drainSeconds = 0,
+  ): () => Promise<void> {
     const stopped = new AbortController();
-    const serving = this.runs.serve(runChat(client, { ...this.answer(), ...changes }, options), {
+    const answer = 'version' in changes ? changes : { ...this.answer(), ...changes };
+    const serving = this.runs.serve(runChat(client, answer, options), {
+      drainSeconds,
       signal: AbortSignal.any([stopped.signal, this.ending.signal]),
       ttlSeconds: 60,
       maxAttempts: 2,
@@ -172,7 +181,7 @@ export class Application {
     const send: typeof fetch = (url, init) =>
       fetch(url, { ...init, signal: AbortSignal.any(init?.signal ? [signal, init.signal] : [signal]) });
     const own = new Client({ fetch: send, retry: { maxRetries: 0 } });
-    const options = { signal, ttlSeconds: 5, onError: () => undefined };
+    const options = { signal, ttlSeconds: 5, drainSeconds: 0, onError: () => undefined };
     const serving = own.runs(this.namespace).serve(runChat(own, this.answer()), options);
     return () => (killed.abort(), serving.catch(() => undefined));
   }
@@ -206,7 +215,7 @@ export class Application {
         look: named('look'),
         refund: named('refund'),
         slow: named('slow', (signal) => this.gate.pass(signal)),
-        huge: named('huge', () => 'x'.repeat(2 ** 21)),
+        locate: tool({ inputSchema: z.object({}), outputSchema: z.string() }),
         broken: named('broken', () => Promise.reject(new RangeError('no such order'))),
       },
       toolApproval: { refund: 'user-approval' },
@@ -218,7 +227,7 @@ export class Application {
   private async *respond({ prompt, abortSignal }: Call): AsyncGenerator<Part> {
     const at = prompt.findLastIndex(({ role }) => role === 'user');
     const step = prompt.slice(at).filter(({ role }) => role === 'assistant').length;
-    const [{ text }] = prompt[at]?.content as [{ type: 'text'; text: string }];
+    const { text } = prompt[at]?.content.at(-1) as { type: 'text'; text: string };
     const script = text.split('|')[step]?.trim() ?? '';
     this.modelCalls.push(script);
     this.prompts.push(prompt);
@@ -227,6 +236,7 @@ export class Application {
     const words = script.split(' ');
     for (const word of words.filter((one) => !one.startsWith('@'))) {
       if (word === '...') await this.gate.pass(abortSignal);
+      else if (word === '!' && this.isRepaired) continue;
       else if (word === '!') yield { type: 'error', error: new Error(`invalid key ${SECRET}`) };
       else
         yield* [word.slice(0, 1), `${word.slice(1)} `].map((delta): Part => ({

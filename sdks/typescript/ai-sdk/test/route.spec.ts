@@ -1,6 +1,7 @@
 // Goal: a browser can take only the actions that the application allows, and chats are sessions. Method: send requests that no honest
 // page would send, and read the stored objects.
-import { type ChatAccess, chatRoute, type ChatRouteOptions, eraseChat } from '@agentstate/ai-sdk';
+import { type ChatAccess, chatRoute, type ChatRouteOptions, eraseChat, labelChat } from '@agentstate/ai-sdk';
+import { AgentStateTransport } from '@agentstate/ai-sdk/browser';
 import { listSessions, searchSessions, SessionLogs } from '@agentstate/client/session-log';
 import { API, applications, client, linesOf, SECRET, until } from './application.js';
 
@@ -46,8 +47,13 @@ describe('authorize', () => {
         await app.post({ messages: [message('One')], messageId: 'new' }),
         await app.post({ messages: [message('One')], trigger: 'regenerate-message' }),
         await app.post({ messages: [approval('a', 'b')] }),
+        await app.post({
+          messages: [{ role: 'assistant', parts: [{ toolCallId: 'a', state: 'output-error' }] }],
+        }),
+        await app.fetch(`${API}/chat/files/${'0'.repeat(64)}`),
+        await app.fetch(`${API}/chat`, { method: 'DELETE' }),
       ];
-      expect(responses.map(({ status }) => status)).toEqual(Array(7).fill(403));
+      expect(responses.map(({ status }) => status)).toEqual(Array(10).fill(403));
       expect(seen).toEqual([
         'read chat',
         'read a@b',
@@ -56,6 +62,9 @@ describe('authorize', () => {
         'edit chat',
         'regenerate chat',
         'approve chat',
+        'result chat',
+        'read chat',
+        'delete chat',
       ]);
       expect(await client.list(app.namespace).all()).toEqual([]);
     },
@@ -129,6 +138,7 @@ describe('a browser', () => {
     ['no parts', { messages: [message('a', { parts: [] })] }, 400],
     ['a tool part', { messages: [message('a', { parts: [{ type: 'tool-refund', output: 'paid' }] })] }, 400],
     ['a local file', { messages: [file('file:///refunds.txt')] }, 400],
+    ['a file of another chat', { messages: [file(`/api/chat/other/files/${'0'.repeat(64)}?type=`)] }, 400],
     ['an approval without an id', { messages: [approval('a', 7)] }, 400],
     [
       'deep metadata',
@@ -187,6 +197,31 @@ describe('a chat', () => {
     expect(
       (await searchSessions(client, app.namespace, 'kettle')).map(({ session }) => session.sessionId),
     ).toEqual(['runs']);
+  });
+
+  it('is listed and searched for its owner only, in pages, until it is deleted', async () => {
+    const app = start({ owner: ({ headers }) => headers.get('user') ?? undefined });
+    app.worker();
+    const of = (user: string) => new AgentStateTransport({ api: API, fetch: app.fetch, headers: { user } });
+    for (const [id, user] of Object.entries({ a: 'ada', b: 'ada', c: 'bob', d: 'ada' }))
+      await app.page({ id, transport: of(user) }).sendMessage({ text: `Kettle  ${id}` });
+    await app.page({ id: 'a', transport: of('bob') }).sendMessage({ text: 'Toaster' });
+    await labelChat(client, app.namespace, 'b', { title: 'Renamed' });
+    const titles = async (search?: string, cursor?: string): Promise<string[]> => {
+      const page = await of('ada').list({ search, cursor, limit: 2 });
+      return [
+        page.chats.map(({ title }) => title).join(),
+        ...(page.cursor ? await titles(search, page.cursor) : []),
+      ];
+    };
+    for (const search of [undefined, 'kettles'])
+      expect(await titles(search)).toEqual(['Renamed,Kettle a', 'Kettle d']);
+    expect(await titles('toaster')).toEqual(['Kettle a']);
+    await of('ada').delete('a');
+    expect([await titles(), (await app.read('a')).messages]).toEqual([['Renamed,Kettle d'], []]);
+    expect((await app.fetch(API)).status).toBe(403);
+    for (const options of [{ cursor: 'a' }, { limit: 101 }])
+      await expect(of('ada').list(options)).rejects.toMatchObject({ statusCode: 400 });
   });
 
   it('expires with its runs', async () => {

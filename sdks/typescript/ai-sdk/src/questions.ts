@@ -1,0 +1,52 @@
+// A run waits for two kinds of answers from the page: approvals, and the results of tools that run in the browser.
+import { segment } from '@agentstate/client/session-log';
+import { getToolName, isToolUIPart, type ToolSet, type UIMessage, type UIMessageChunk } from 'ai';
+
+export interface Question {
+  readonly id: string;
+  readonly data: object;
+  /** Returns the chunk that applies an answer. */
+  readonly chunkOf: (value: unknown) => UIMessageChunk;
+}
+
+export function questionsOf(answer: UIMessage | undefined, tools: ToolSet = {}): Question[] {
+  const calls = answer?.parts.filter(isToolUIPart) ?? [];
+  const callIds = calls.map(({ toolCallId }) => toolCallId);
+  return calls.flatMap((part, at): Question | [] => {
+    const [tool, { input, toolCallId }] = [getToolName(part), part];
+    if (part.state === 'approval-requested') {
+      const { id, requestReason: reason } = part.approval;
+      return { id, data: { tool, input, reason }, chunkOf: (value) => approvalOf(id, value) };
+    }
+    if (part.state !== 'input-available' || part.providerExecuted || tools[tool]?.execute) return [];
+    return {
+      id: resultIdOf(callIds, at),
+      data: { tool, input },
+      chunkOf: (value) => resultOf(toolCallId, value),
+    };
+  });
+}
+
+/** Names the question for the result of one of an answer's calls. Some providers use the same ids in each step. */
+export function resultIdOf(callIds: readonly string[], at: number): string {
+  const uses = callIds.slice(0, at + 1).filter((id) => id === callIds[at]).length;
+  return `result/${segment(callIds[at] as string)}/${uses}`;
+}
+
+/** Only `true` and `{approved: true}` approve. An operator's text is the reason of a denial. */
+function approvalOf(approvalId: string, value: unknown): UIMessageChunk {
+  const { approved = value, reason = value } = Object(value) as { approved?: unknown; reason?: unknown };
+  return {
+    type: 'tool-approval-response',
+    approvalId,
+    approved: approved === true,
+    ...(typeof reason === 'string' && { reason }),
+  };
+}
+
+function resultOf(toolCallId: string, value: unknown): UIMessageChunk {
+  const { output = value, errorText } = Object(value) as { output?: unknown; errorText?: unknown };
+  return typeof errorText === 'string'
+    ? { type: 'tool-output-error', toolCallId, errorText }
+    : { type: 'tool-output-available', toolCallId, output };
+}

@@ -1,0 +1,232 @@
+// A round is one call of `streamText`. It lasts until the answer ends, or needs an approval or a result from the browser.
+import type { RunContext } from '@agentstate/client';
+import {
+  convertToModelMessages,
+  isToolUIPart,
+  type ModelMessage,
+  streamText,
+  type TextStreamPart,
+  ToolLoopAgent,
+  type ToolSet,
+  toUIMessageStream,
+  type UIMessage,
+  type UIMessageChunk,
+  type UIMessageStreamOptions,
+} from 'ai';
+import { answerOf, chunksOf, isBoundary } from './chunks.js';
+import { type Files, filesPathOf, isFilePart, noteOf } from './files.js';
+import { HIDDEN_ERROR } from './history.js';
+import { type Progress, Recorder } from './recorder.js';
+import type { ChatInput } from './turns.js';
+
+/** A route of 0.2 resolves no references, so its pages get the chunks that fit into a request unchanged. */
+const INLINE_CHARACTERS = 900_000;
+
+type StreamTextOptions<Tools extends ToolSet> = Parameters<typeof streamText<Tools>>[0];
+type StreamPart = TextStreamPart<ToolSet>;
+type Part = UIMessage['parts'][number];
+
+/** The options of `streamText`, except those that the worker sets. */
+export type AnswerOptions<Tools extends ToolSet = ToolSet> = Omit<
+  StreamTextOptions<Tools>,
+  'messages' | 'prompt' | 'abortSignal'
+>;
+
+/** A `ToolLoopAgent`. Unlike that class, this type also fits the agents of another copy of the AI SDK. */
+export interface ChatAgent {
+  readonly version: 'agent-v1';
+  readonly tools: object;
+}
+
+/** Options of {@link runChat}, as in the AI SDK's `toUIMessageStream`. `onError` returns the text that the user sees. */
+export type RunChatOptions = Pick<
+  UIMessageStreamOptions<UIMessage>,
+  'onError' | 'redactToolErrors' | 'messageMetadata' | 'sendReasoning' | 'sendSources'
+>;
+
+export interface RoundFailure {
+  /** The text for the user. */
+  readonly error: string;
+  /** The error of the AI SDK, unless the round has timed out. */
+  readonly cause: unknown;
+  readonly hasStartedTools: boolean;
+}
+
+export class Round {
+  private readonly ended = new AbortController();
+  private readonly signal: AbortSignal;
+  private readonly recorder: Recorder;
+  /** The chunks of the earlier rounds. */
+  private readonly before: readonly UIMessageChunk[];
+  /** The recorder repeats the steps that the output already has. */
+  private knownBoundaries: number;
+  private showProgress: (progress: Progress) => void = () => undefined;
+  private error: string | undefined = HIDDEN_ERROR;
+  private cause: unknown;
+
+  constructor(
+    private readonly run: RunContext<ChatInput>,
+    private readonly files: Files,
+    private readonly answer: AnswerOptions | ChatAgent,
+    private readonly options: RunChatOptions,
+  ) {
+    const chunks = chunksOf(run.output);
+    this.before = isInRound(chunks)
+      ? chunks.slice(
+          0,
+          chunks.findLastIndex(({ type }) => type === 'start'),
+        )
+      : chunks;
+    this.knownBoundaries = chunks.slice(this.before.length).filter(isBoundary).length;
+    const number = this.before.filter(({ type }) => type === 'finish').length;
+    this.recorder = new Recorder(run, files, number, this.ended.signal, (one) => this.showProgress(one));
+    this.signal = AbortSignal.any([this.recorder.signal, this.ended.signal]);
+  }
+
+  /** The model gets notes instead of the files of the messages in `withoutFiles`. */
+  async stream(
+    earlier: readonly UIMessage[],
+    withoutFiles: ReadonlySet<string>,
+  ): Promise<RoundFailure | undefined> {
+    const { run, recorder, signal, options } = this;
+    const observer = this.observer();
+    const parts = await this.start(await this.promptOf(earlier, withoutFiles));
+    const chunks = toUIMessageStream({
+      redactToolErrors: options.onError !== undefined,
+      onError: () => HIDDEN_ERROR,
+      ...options,
+      stream: parts.pipeThrough(observer),
+      tools: toolsOf(this.answer),
+    });
+    const reader = chunks.getReader();
+    // The signal ends the loop at once, also if a tool ignores it. In a pipe, `emit` could run as a part of a stored call.
+    const release = (): void => reader.releaseLock();
+    signal.addEventListener('abort', release);
+    try {
+      for (let next; !signal.aborted && !(next = await reader.read()).done;) await this.write(next.value);
+    } catch (error) {
+      if (!signal.aborted) recorder.fail(error);
+    }
+    signal.removeEventListener('abort', release);
+    await run.flush().catch((error: unknown) => recorder.fail(error));
+    // A tool that is about to return still stores its result.
+    if (!run.isStopped) await recorder.settle();
+    recorder.signal.throwIfAborted();
+    const { error, cause } = this;
+    return error === undefined ? undefined : { error, cause, hasStartedTools: recorder.hasStartedTools };
+  }
+
+  /** Notes the cause of a failure, and adds the progress of tools. That can overtake its call, for example with `smoothStream`. */
+  private observer(): TransformStream<StreamPart, StreamPart> {
+    const early = new Map<string, Progress>();
+    // Before the first step, approved calls run, which the output already has.
+    let shown: Set<string> | undefined;
+    return new TransformStream({
+      start: (controller) => {
+        this.showProgress = (progress) => {
+          if (shown?.has(progress.toolCallId) === false) early.set(progress.toolCallId, progress);
+          else if (!this.signal.aborted) controller.enqueue(progress);
+        };
+      },
+      transform: (part, controller) => {
+        controller.enqueue(part);
+        if (part.type === 'error') this.cause ??= part.error;
+        if (part.type === 'start-step' || part.type === 'finish-step') shown = new Set();
+        if (part.type !== 'tool-call') return;
+        shown?.add(part.toolCallId);
+        const progress = early.get(part.toolCallId);
+        if (progress) controller.enqueue(progress);
+        early.delete(part.toolCallId);
+      },
+    });
+  }
+
+  private async promptOf(
+    earlier: readonly UIMessage[],
+    withoutFiles: ReadonlySet<string>,
+  ): Promise<ModelMessage[]> {
+    const answer = await answerOf('', this.before);
+    const isRetry = !this.before.some(({ type }) => type === 'finish');
+    const own = answer ? [{ ...answer, parts: isRetry ? answer.parts.map(restarted) : answer.parts }] : [];
+    const messages: UIMessage[] = [];
+    for (const stored of [...earlier, ...own]) {
+      const message = await this.files.shown(stored);
+      for (const [at, part] of message.parts.entries()) {
+        if (!isFilePart(part)) continue;
+        const url = withoutFiles.has(message.id) ? undefined : await this.files.dataUrlOf(part.url);
+        message.parts[at] = url === undefined ? noteOf(part) : { ...part, url };
+      }
+      messages.push(message);
+    }
+    return convertToModelMessages(messages, { tools: toolsOf(this.answer), ignoreIncompleteToolCalls: true });
+  }
+
+  private async start(messages: ModelMessage[]): Promise<ReadableStream<StreamPart>> {
+    const { answer, signal: abortSignal } = this;
+    if (!('version' in answer)) return streamText({ ...this.recorded(answer), messages, abortSignal }).stream;
+    const { settings } = answer as ToolLoopAgent<unknown, ToolSet>;
+    if (settings === undefined) throw new TypeError('runChat supports no other agents than ToolLoopAgent');
+    const agent = new ToolLoopAgent<unknown, ToolSet>({
+      ...settings,
+      prepareCall: async (call) => {
+        const prepared: object = (await settings.prepareCall?.(call)) ?? call;
+        return this.recorded(prepared as AnswerOptions) as object as typeof call;
+      },
+    });
+    return (await agent.stream({ messages, abortSignal, options: this.run.input.context })).stream;
+  }
+
+  private recorded(call: AnswerOptions): AnswerOptions {
+    const { recorder } = this;
+    return {
+      ...call,
+      // Signatures protect a history that comes from the browser, and the calls that a retry restarts have none.
+      experimental_toolApprovalSecret: undefined,
+      tools: call.tools && recorder.tools(call.tools),
+      async prepareStep(step) {
+        const changes = await call.prepareStep?.(step);
+        return { ...changes, model: recorder.model(changes?.model ?? step.model, step.stepNumber) };
+      },
+    };
+  }
+
+  private async write(chunk: UIMessageChunk): Promise<void> {
+    if (this.signal.aborted) return;
+    if (chunk.type === 'error' || chunk.type === 'abort') {
+      this.error = chunk.type === 'error' ? chunk.errorText : HIDDEN_ERROR;
+      return this.ended.abort();
+    }
+    // With other options, such as after a deployment, the call can end before the known steps do.
+    if (chunk.type === 'finish') [this.error, this.knownBoundaries] = [undefined, 0];
+    if (this.knownBoundaries === 0) await this.emit(chunk);
+    else if (isBoundary(chunk)) this.knownBoundaries--;
+  }
+
+  private async emit(chunk: UIMessageChunk): Promise<void> {
+    const { run, files } = this;
+    const { api } = run.input;
+    let stored = chunk;
+    if (api !== undefined || JSON.stringify(chunk).length > INLINE_CHARACTERS) {
+      if (chunk.type === 'tool-output-available')
+        stored = { ...chunk, output: await files.shrink(chunk.output) };
+      else if (chunk.type === 'file' || chunk.type === 'reasoning-file')
+        stored = {
+          ...chunk,
+          url: await files.storedUrlOf(chunk.url, filesPathOf(api ?? '/api/chat', run.thread)),
+        };
+    }
+    await run.emit(stored, { wait: false });
+  }
+}
+
+export const toolsOf = (answer: AnswerOptions | ChatAgent): ToolSet | undefined =>
+  answer.tools as ToolSet | undefined;
+
+export const isInRound = (chunks: readonly UIMessageChunk[]): boolean =>
+  chunks.findLast(({ type }) => type === 'start' || type === 'finish')?.type === 'start';
+
+/** A retry repeats the calls that had not returned, with their ids. `streamText` does that for approved calls. */
+const restarted = (part: Part): Part =>
+  isToolUIPart(part) && part.state === 'input-available' && !part.providerExecuted
+    ? { ...part, state: 'approval-responded', approval: { id: `retry-${part.toolCallId}`, approved: true } }
+    : part;

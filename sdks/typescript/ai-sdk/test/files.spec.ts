@@ -1,0 +1,191 @@
+// Goal: a file is stored once, reaches the model and the page unchanged, and lives as long as its chat. Method: upload and
+// generate files, and read the provider's requests and the stored objects.
+import { createCipheriv } from 'node:crypto';
+import { eraseChat } from '@agentstate/ai-sdk';
+import { type FileUIPart, isFileUIPart, isToolUIPart, simulateReadableStream, tool } from 'ai';
+import { MockLanguageModelV4 } from 'ai/test';
+import { z } from 'zod';
+import { API, type Application, applications, client, linesOf, until } from './application.js';
+import { type Body, item, OPENAI, Provider, response } from './providers.js';
+
+const start = applications();
+
+const base64Of = (bytes: number, seed = 0): string =>
+  createCipheriv('aes-128-ctr', Buffer.alloc(16, seed), Buffer.alloc(16))
+    .update(Buffer.alloc(bytes))
+    .toString('base64');
+const fileOf = (base64: string, mediaType = 'image/png'): FileUIPart => ({
+  type: 'file',
+  mediaType,
+  filename: 'kettle',
+  url: `data:${mediaType};base64,${base64}`,
+});
+const has = (body: Body | undefined, base64: string): boolean => JSON.stringify(body).includes(base64);
+
+async function storedFile(app: Application, at: number): Promise<Response> {
+  return app.fetch((await app.read()).messages[at]?.parts.find(isFileUIPart)?.url as string);
+}
+
+/** Counts the copies of a file in the namespace and in the events of its runs. */
+async function copiesOf(app: Application, base64: string): Promise<number> {
+  const stored: unknown[] = await client.list(app.namespace).all();
+  for (const { id } of await app.runs.list())
+    for await (const event of app.runs.events(id)) stored.push(event);
+  return JSON.stringify(stored).split(base64.slice(0, 100)).length - 1;
+}
+
+const PHOTO_MB = process.env['FULL_SET'] ? 10 : 1;
+
+it(`a photo of ${PHOTO_MB} MB is stored once, and is erased with its chat`, async () => {
+  const app = start();
+  const provider = new Provider(OPENAI, (_, number) => response(`${number}`));
+  app.worker(await provider.connect());
+  const [page, photo] = [app.followingPage(), base64Of(PHOTO_MB * 2 ** 20)];
+  await page.sendMessage({ text: 'Look', files: [fileOf(photo)] });
+  await until(() => expect(JSON.stringify(page.messages).length).toBeLessThan(2_000));
+  await page.sendMessage({
+    text: 'Edited',
+    files: page.messages[0]?.parts.filter(isFileUIPart),
+    messageId: page.messages[0]?.id,
+  });
+  await page.sendMessage({ text: 'Next' });
+  expect(provider.requests.map((body) => has(body, photo))).toEqual([true, true, true]);
+  const served = await storedFile(app, 0);
+  expect(Buffer.from(await served.arrayBuffer()).toString('base64') === photo).toBe(true);
+  expect([served.headers.get('content-type'), await copiesOf(app, photo)]).toEqual(['image/png', 1]);
+  const url = page.messages[0]?.parts.find(isFileUIPart)?.url as string;
+  expect((await app.fetch(url.replace('/chat/files', '/other/files'))).status).toBe(404);
+  await eraseChat(client, app.namespace, 'chat');
+  expect([(await app.fetch(url)).status, await client.list(app.namespace).all()]).toEqual([404, []]);
+});
+
+it('a file expires with its chat', async () => {
+  const app = start({ ttlMinutes: 1 / 30 });
+  app.worker();
+  await app.page().sendMessage({ text: 'One', files: [fileOf(base64Of(10_000))] });
+  await until(async () => expect(await client.list(app.namespace).all()).toEqual([]));
+});
+
+it.each(['text/html', 'image/svg+xml', 'text/javascript'])(
+  'a file of the type %s is served as a download',
+  async (type) => {
+    const app = start();
+    await (
+      await app.post({ messages: [{ id: 'a', role: 'user', parts: [fileOf(base64Of(10_000), type)] }] })
+    ).body?.cancel();
+    expect(Object.fromEntries((await storedFile(app, 0)).headers)).toMatchObject({
+      'content-type': 'application/octet-stream',
+      'content-disposition': 'attachment',
+      'content-security-policy': expect.stringContaining('sandbox') as string,
+      'x-content-type-options': 'nosniff',
+    });
+  },
+);
+
+it('too many files are refused', async () => {
+  const parts = Array<FileUIPart>(65).fill(fileOf('AAAA'));
+  const headers = { 'content-type': 'application/json' };
+  const body = JSON.stringify({ id: 'chat', messages: [{ id: 'a', role: 'user', parts }] });
+  expect((await start().fetch(API, { method: 'POST', headers, body })).status).toBe(413);
+});
+
+describe('a generated file is requested and stored once', () => {
+  const image = base64Of(1_500_000);
+
+  it('as a part of the response', async () => {
+    const app = start();
+    const usage = { inputTokens: {}, outputTokens: {} };
+    const chunks = [
+      { type: 'file', mediaType: 'image/png', data: { type: 'data', data: Buffer.from(image, 'base64') } },
+      { type: 'finish', finishReason: { unified: 'stop' }, usage },
+    ] as never[];
+    const model = new MockLanguageModelV4({
+      doStream: () => Promise.resolve({ stream: simulateReadableStream({ chunks }) }),
+    });
+    app.worker({ model });
+    const page = app.page();
+    await page.sendMessage({ text: 'Draw' });
+    expect(page.lastMessage?.parts).toEqual((await app.read()).messages[1]?.parts);
+    expect((await (await storedFile(app, 1)).arrayBuffer()).byteLength).toBe(1_500_000);
+    await page.sendMessage({ text: 'Again' });
+    expect(model.doStreamCalls.map(({ prompt }) => JSON.stringify(prompt).includes(image))).toEqual([
+      false,
+      true,
+    ]);
+    expect(await copiesOf(app, image)).toBe(1);
+  });
+
+  it('as the result of a hosted tool', async () => {
+    const app = start();
+    const provider = new Provider(OPENAI, () =>
+      response('Here', ...item({ type: 'image_generation_call', id: 'ig_1', result: image })),
+    );
+    app.worker(await provider.connect());
+    const page = app.page();
+    await page.sendMessage({ text: 'Draw' });
+    for (const messages of [page.messages, (await app.read()).messages])
+      expect(
+        JSON.stringify(messages[1]?.parts.find(isToolUIPart)?.output) === JSON.stringify({ result: image }),
+      ).toBe(true);
+    expect([provider.requests.length, await copiesOf(app, image)]).toEqual([1, 1]);
+  });
+});
+
+it.each([
+  ['exceeds a request', Array<string>(200_000).fill('a "b"')],
+  ['looks like a reference', { text: `agentstate-base64:${'0'.repeat(64)}` }],
+])('a result that %s reaches the model and the page unchanged', async (_, output) => {
+  const app = start();
+  app.worker({ tools: { look: tool({ inputSchema: z.object({}), execute: () => output }) } });
+  const page = app.page();
+  await page.sendMessage({ text: '@look | Two' });
+  await page.sendMessage({ text: 'Three' });
+  const copies = [page.messages, await app.read(), app.prompts[1], app.prompts[2]];
+  expect(copies.map((one) => JSON.stringify(one).includes(JSON.stringify(output)))).toEqual(
+    Array(4).fill(true),
+  );
+});
+
+describe('a file that the provider refuses', () => {
+  const [good, bad] = [base64Of(10_000, 1), base64Of(10_000, 2)];
+
+  async function chat(statusOf: (body: Body) => number | undefined) {
+    const app = start();
+    const provider = new Provider(OPENAI, (body) => statusOf(body) ?? response('Yes'));
+    app.worker({ ...(await provider.connect()), maxRetries: 0 });
+    const sent = (): string[] =>
+      provider.requests.map((body) => `${has(body, good) ? 'good' : ''}${has(body, bad) ? 'bad' : ''}`);
+    return { page: app.page(), sent };
+  }
+
+  it('fails only its own message', async () => {
+    const { page, sent } = await chat((body) => (has(body, bad) ? 400 : undefined));
+    await page.sendMessage({ text: 'One', files: [fileOf(good)] });
+    await page.sendMessage({ text: 'Two', files: [fileOf(bad)] });
+    expect(page.status).toBe('error');
+    await page.sendMessage({ text: 'Three' });
+    expect([linesOf(page.messages).at(-1), sent()]).toEqual([
+      'assistant: Yes',
+      ['good', 'goodbad', 'bad', 'good'],
+    ]);
+  });
+
+  it('is omitted if it was accepted before, but not after an outage', async () => {
+    const statuses = [503, undefined, 400];
+    const { page, sent } = await chat(() => statuses.shift());
+    await page.sendMessage({ text: 'One', files: [fileOf(bad)] });
+    for (const text of ['Two', 'Three', 'Four']) await page.sendMessage({ text });
+    expect([linesOf(page.messages).slice(-4), sent()]).toEqual([
+      ['user: Three', 'assistant: Yes', 'user: Four', 'assistant: Yes'],
+      ['bad', 'bad', 'bad', '', ''],
+    ]);
+  });
+
+  it('can be of a type that its package rejects', async () => {
+    const { page } = await chat(() => undefined);
+    await page.sendMessage({ text: 'One', files: [fileOf(bad, 'video/mp4')] });
+    expect(page.status).toBe('error');
+    await page.sendMessage({ text: 'Two' });
+    expect(linesOf(page.messages).at(-1)).toBe('assistant: Yes');
+  });
+});
