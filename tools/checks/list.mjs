@@ -90,6 +90,7 @@ export const CHECKS = [
   { name: 'langgraph/page', set: 'all', seconds: 60, ...tests('tools/adapters/langgraph-page.e2e.ts'), needs: ['chromium', 'python'] },
   { name: 'served-agents', set: 'full', seconds: 900, isSuite: true, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'ALL_STEPS=1').command} -t '(openai-agents|pydantic-ai) tests'`, needs: ['postgres', 'python'] },
   { name: 'installation/npm', set: 'all', seconds: 800, ...tests('tools/adapters/npm-installation.e2e.ts'), needs: ['chromium', 'git'] },
+  { name: 'installation/next', set: 'all', seconds: 300, ...tests('tools/adapters/ai-sdk.e2e.ts'), needs: ['chromium', 'git'] },
   { name: 'installation/pip', set: 'all', seconds: 800, ...tests('tools/adapters/pip-installation.e2e.ts'), needs: ['chromium', 'git', 'python'] },
   { name: 'installation/packages', set: 'all', seconds: 330, ...tests('e2e/(release/(add|installed|nest-build)|sdk/client-package).e2e.ts'), needs: ['python'] },
   { name: 'runtimes/arm64', set: 'all', seconds: 190, ...tests('e2e/release/arm64.e2e.ts'), needs: ['qemu'] },
