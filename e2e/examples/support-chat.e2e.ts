@@ -1,3 +1,5 @@
+import { readFile } from 'node:fs/promises';
+import path from 'node:path';
 import type { Browser, BrowserContext, Locator, Page } from 'playwright-core';
 import { expectAccessible } from '../../tools/browser/accessibility';
 import { installedChromium, launchChromium } from '../../tools/browser/chromium';
@@ -11,6 +13,7 @@ const ASKING = [
   'I am sorry to hear that. Let me look at your order.',
   'Your kettle is still under warranty, so I can refund the full price.',
 ];
+const THANKS = 'Thank you for the photo. If the kettle leaks, ask me for a refund.';
 const PAID = 'Done! The 40 euros will be back on your card within three days. You can keep the kettle.';
 
 const button = (page: Page, name: string): Locator => page.getByRole('button', { name, exact: true });
@@ -193,6 +196,27 @@ function chatTests(): void {
       await messages.filter({ hasText: PAID }).waitFor();
       const shown = await messages.innerText();
       expect([...ASKING, PAID].map((text) => shown.split(text).length - 1)).toEqual([1, 1, 1, 1]);
+    });
+
+    test('a photo, and the list of chats', async () => {
+      const photo = await readFile(path.join(__dirname, '../../docs/images/support-chat.png'));
+      await page
+        .getByLabel('Photo')
+        .setInputFiles({ name: 'leak.png', mimeType: 'image/png', buffer: photo });
+      await endsWith(page, THANKS);
+      await page.getByRole('link', { name: 'New chat' }).click();
+      await button(page, REFUND).click();
+      const chats = page.getByRole('navigation', { name: 'Chats' });
+      const lists = (...titles: string[]): Promise<unknown> =>
+        until('the list', async () => (await chats.locator('b').allTextContents()).join() === titles.join());
+      await lists(REFUND, 'Photo');
+      await expectAccessible(page);
+      await chats.getByLabel('Search chats').fill('thank');
+      await lists('Photo');
+      await chats.getByRole('link').click();
+      await page.waitForFunction('document.querySelector("article img[src^=\'/api\']")?.naturalWidth > 0');
+      await button(page, 'Delete Photo').click();
+      await Promise.all([lists(REFUND), shows(page)]);
     });
 
     test('another customer cannot read the chat', async () => {

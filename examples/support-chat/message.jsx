@@ -1,4 +1,4 @@
-// One message, with its tool calls and their approvals.
+// One message, with its photos, its tool calls and their approvals.
 import { getToolName, isToolUIPart } from 'ai';
 
 const STATES = {
@@ -15,6 +15,8 @@ export function Message({ message: { role, parts, metadata }, onApproval }) {
       {parts.map((part, at) =>
         isToolUIPart(part) ? (
           <Call key={at} part={part} onApproval={onApproval} />
+        ) : part.type === 'file' ? (
+          <img key={at} src={part.url} alt={part.filename ?? 'Photo'} />
         ) : (
           part.type === 'text' && <p key={at}>{part.text}</p>
         ),

@@ -14,6 +14,7 @@ const TEXTS = {
     'stand for half an hour, while the acid dissolves the limescale. Pour everything out, and wipe the inside with a ' +
     'soft sponge. Then boil fresh water twice and discard it, so that your next tea does not taste like a salad. If ' +
     'your water is hard, repeat this once a month.',
+  photo: 'Thank you for the photo. If the kettle leaks, ask me for a refund.',
   other: 'I am a scripted model with two subjects. Ask me for a refund, or how to descale your kettle.',
 };
 
@@ -24,6 +25,7 @@ function replyTo(prompt) {
   if (result?.toolName === 'refund')
     return { text: result.output.value === 'paid' ? TEXTS.paid : TEXTS.denied };
   if (result) return { text: TEXTS.found, toolName: 'refund', input: { order: 4211, euros: 40 } };
+  if (content.some(({ type }) => type === 'file')) return { text: TEXTS.photo };
   const question = content.map(({ text }) => text).join(' ');
   if (/refund|leak|broke/i.test(question))
     return { text: TEXTS.looking, toolName: 'look_up_order', input: { order: 4211 } };

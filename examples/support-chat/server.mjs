@@ -9,18 +9,17 @@ import { setCookie } from 'hono/cookie';
 
 const client = new Client();
 
-/** @type {(cookie: string) => string} A cookie takes the place of a login. A chat's id begins with its digest. */
-const prefixOf = (cookie) => `${createHash('sha256').update(cookie).digest('hex').slice(0, 16)}-`;
+/** @type {(cookie: string) => string} A cookie takes the place of a login. Its digest is the name of the customer. */
+const nameOf = (cookie) => createHash('sha256').update(cookie).digest('hex').slice(0, 16);
 /** @type {(request: Request) => string | undefined} */
 const cookieOf = (request) => /(?:^|; )customer=([\w-]+)/.exec(request.headers.get('cookie') ?? '')?.[1];
+/** @type {(request: Request) => string | undefined} */
+const owner = (request) => cookieOf(request) && nameOf(cookieOf(request));
 
-/** @type {(access: { request: Request, chatId: string }) => boolean} */
-function authorize({ request, chatId }) {
-  const cookie = cookieOf(request);
-  return cookie !== undefined && chatId.startsWith(prefixOf(cookie));
-}
+/** @type {(access: { request: Request, chatId: string }) => boolean} The id of a chat begins with its customer. */
+const authorize = ({ request, chatId }) => chatId.split('-')[0] === owner(request);
 
-const chat = chatRoute(client, { authorize, ttlMinutes: 24 * 60 });
+const chat = chatRoute(client, { authorize, owner, ttlMinutes: 24 * 60 });
 const app = new Hono();
 
 app.all('/api/chat/*', (c) => chat(c.req.raw));
@@ -29,7 +28,7 @@ app.get('/', (c, next) => {
   if (authorize({ request: c.req.raw, chatId: c.req.query('chat') ?? '' })) return next();
   const cookie = cookieOf(c.req.raw) ?? randomUUID();
   setCookie(c, 'customer', cookie, { httpOnly: true, sameSite: 'Lax' });
-  return c.redirect(`/?chat=${prefixOf(cookie)}${randomUUID().slice(0, 8)}`);
+  return c.redirect(`/?chat=${nameOf(cookie)}-${randomUUID().slice(0, 8)}`);
 });
 
 app.get('/console', (c) =>

@@ -42,5 +42,11 @@ const handler = runChat(
   },
 );
 
+// On SIGTERM, running model calls and tools finish, and the other worker continues their answers.
+const stopping = new AbortController();
+process.once('SIGTERM', () => stopping.abort());
+
 // With the default of 15 seconds, the page would wait that long after a kill.
-await client.runs('ai-sdk').serve(handler, { owner: name, concurrency: 8, ttlSeconds: 2 });
+await client
+  .runs('ai-sdk')
+  .serve(handler, { owner: name, concurrency: 8, ttlSeconds: 2, signal: stopping.signal });

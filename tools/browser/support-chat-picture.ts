@@ -8,11 +8,14 @@ async function takePicture(url = 'http://127.0.0.1:3000'): Promise<void> {
   const browser = await launchChromium();
   try {
     const page = await browser.newPage({
-      viewport: { width: 1_024, height: 560 },
+      viewport: { width: 1_180, height: 560 },
       deviceScaleFactor: 1.25,
       colorScheme: 'dark',
     });
     await page.goto(url);
+    await page.getByRole('button', { name: /descale/ }).click();
+    await page.getByText('once a month').last().waitFor();
+    await page.getByRole('link', { name: 'New chat' }).click();
     await page.getByRole('button', { name: /refund/ }).click();
     await page.getByText('Your kettle is').waitFor();
     await page.getByRole('button', { name: 'Kill the worker' }).click();
