@@ -50,7 +50,7 @@ it('places each run after its messages, also if inputs repeat', () => {
   );
 });
 
-it('omits a run that is done if its message was replaced', () => {
+it('keeps a run whose message was replaced, without its texts', () => {
   expect(
     shown(
       ['B?', 'y'],
@@ -59,5 +59,5 @@ it('omits a run that is done if its message was replaced', () => {
         ['B?', 'done'],
       ],
     ),
-  ).toEqual(['B?', 'y', 'done']);
+  ).toEqual(['done', 'B?', 'y', 'done']);
 });

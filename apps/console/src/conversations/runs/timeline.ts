@@ -32,11 +32,14 @@ export function timelineOf(
         parts: [...unstored(output, stored), ...(turns.length > 0 ? [] : resultOf(shown))],
       },
     ];
-    // A message that is no longer stored was edited or removed.
+    // A message that is no longer stored was edited or removed. Its run stays with its tool calls, because it may have had effects.
     const isObsolete = start < 0 && body.status === 'done' && turns.length > 0;
-    const own = turnsOf(messages.slice(start < 0 ? 0 : 1));
+    const calls = output.filter(({ kind }) => kind === 'call' || kind === 'result');
+    const own = turnsOf(
+      isObsolete ? [{ role: 'assistant', parts: calls }] : messages.slice(start < 0 ? 0 : 1),
+    );
     const continues = stored.at(-1)?.role === 'assistant';
-    if (!isObsolete) rows.splice(end, 0, { shown, turns: own.map((turn) => ({ ...turn, continues })) });
+    rows.splice(end, 0, { shown, turns: own.map((turn) => ({ ...turn, continues })) });
     if (start >= 0 && text) end = start;
   }
   return rows;
