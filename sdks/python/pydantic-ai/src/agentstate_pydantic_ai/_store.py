@@ -221,7 +221,7 @@ async def _commit(log: SessionLog, record: ConversationRecord, items: list[Item]
         name=record.conversation_id,
         messages=messages_of(items or ([last] if last else [])),
         status=status_of(record, last),
-        owner=record.scope,
+        owner=record.scope or "",
         fields=fields,
         tags={name: segment(value) for name, value in tags.items() if value is not None},
     )
