@@ -40,9 +40,9 @@ interface NamespaceEvents {
 const MAX_ROWS = 10_000;
 /** Idempotency records that are removed between two chances to pause. Each can have megabytes. */
 const STEP_RECORDS = 2;
-/** One command rings the alarms of 32 small runs, or of fewer large ones, so that other callers keep their share. */
+/** One command rings the alarms of 8 small runs, or of fewer large ones, so that other callers keep their share. */
 const ALARMS_BYTES = 1_048_576;
-const ALARM_BYTES = 32_768;
+const ALARM_BYTES = 131_072;
 
 /**
  * Removes rows that expired by `tsMs`, soonest first, at most `limit`: objects (all at one commit position), leases,
