@@ -111,7 +111,7 @@ it('refuses children beyond the limit of descendants, and stops all others with 
   await until('the children to stop', async () => (await statuses('?status=queued')).length === 0);
 });
 
-it('tells a parent that its child was deleted, and stops the children of a deleted parent', async () => {
+it('notifies a parent that its child was deleted, and stops the children of a deleted parent', async () => {
   await call(await api.start('parent'), ['a']);
   const child = await next();
   await call(child, ['b'], { agent: 'grandchild' });

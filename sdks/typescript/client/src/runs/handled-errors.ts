@@ -1,4 +1,4 @@
-// The errors of `once` become part of a run's past when its handler goes on after them.
+// The errors of `once` become part of a run's past when its handler continues after them.
 import { wait } from '../transport/waiting.js';
 import type { Activity } from './activity.js';
 import type { Reports } from './outbox.js';
@@ -7,11 +7,11 @@ import type { StoredResult } from './routes.js';
 interface Thrown {
   readonly result: StoredResult;
   readonly error: unknown;
-  /** The branch that has got it has gone on, and not only a parallel one. Otherwise, it is stored as `tentative`. */
+  /** The branch that has got it has continued, and not only a parallel one. Otherwise, it is stored as `tentative`. */
   isCertain: boolean;
   /** The handler has not been suspended since it got the error. */
   isFresh: boolean;
-  /** The handler has not gone on yet. */
+  /** The handler has not continued yet. */
   isOpen: boolean;
   isStored: boolean;
 }
@@ -39,7 +39,7 @@ export class HandledErrors {
     this.thrown = this.thrown.filter(({ result }) => !result.call?.startsWith(path));
   }
 
-  /** The handler goes on to another effect, or past a wait. Resolves when its errors are stored. */
+  /** The handler continues with another effect, or past a wait. Resolves when its errors are stored. */
   confirm(): Promise<unknown> | undefined {
     const open = this.thrown.filter(({ isOpen }) => isOpen);
     if (open.length === 0) return this.confirming;

@@ -126,7 +126,7 @@ export class Waits {
     return child.output;
   }
 
-  /** The handler has caught an interruption, and may take it for a timeout or for the failure of a child. */
+  /** The handler has caught an interruption, and may mistake it for a timeout or the failure of a child. */
   private get isInCatch(): boolean {
     const { activity } = this.parts;
     const canFail = ({ type, name }: { readonly type: WaitType; readonly name: string }): boolean =>

@@ -107,14 +107,14 @@ class Effects:
                 release()
 
     def cancel_abandoned(self, name: str | None = None) -> None:
-        """The handler has gone on after a cancellation, as with ``asyncio.timeout``. A replay must do that, too."""
+        """The handler has continued after a cancellation, as with ``asyncio.timeout``. A replay must do that, too."""
         for call in [one for one in self._abandoned if name in (None, one.name)]:
             self._note_error(call, {"cancelled_after": self._abandoned.pop(call)}, None)
             if call.effect.cancel:
                 call.effect.cancel()
 
     async def go_on(self, is_async: bool) -> None:
-        """The handler goes on to another effect, or past a wait."""
+        """The handler continues with another effect, or past a wait."""
         if self._abandoned:
             await pause(is_async, settle_seconds(is_async))
             if not self._parts.activity.ending:

@@ -1,4 +1,4 @@
-"""The errors of ``once`` become part of a run's past when its handler goes on after them."""
+"""The errors of ``once`` become part of a run's past when its handler continues after them."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ class _Raised:
     result: Mapping[str, Any]
     error: BaseException | None
     is_certain: bool
-    """The branch that has got it goes on, and not only a parallel one. Otherwise, it is stored as ``tentative``."""
+    """The branch that has got it continues, and not only a parallel one. Otherwise, it is stored as ``tentative``."""
     is_stored: bool
     is_open: bool = True
-    """The handler has not gone on yet."""
+    """The handler has not continued yet."""
 
 
 class HandledErrors:
@@ -43,7 +43,7 @@ class HandledErrors:
             self._raised = [one for one in self._raised if not one.result["call"].startswith(path)]
 
     async def confirm(self, is_async: bool) -> None:
-        """The handler goes on to another effect, or past a wait. Returns when its errors are stored."""
+        """The handler continues with another effect, or past a wait. Returns when its errors are stored."""
         if opened := [one for one in self._raised if one.is_open]:
             caught = sys.exc_info()[1]
             # The caller may be a parallel branch, while the error is about to fail the attempt.

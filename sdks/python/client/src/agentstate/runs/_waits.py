@@ -128,7 +128,7 @@ class Waits:
 
     @property
     def _is_in_except(self) -> bool:
-        """The handler has caught an interruption, and may take it for a timeout or for the failure of a child."""
+        """The handler has caught an interruption, and may mistake it for a timeout or the failure of a child."""
         activity = self._parts.activity
         if not activity.has_raised or activity.may_start():
             return False
@@ -206,7 +206,7 @@ class Waits:
             )
         finally:
             self._count_postponed(-1)
-            # The sleep is over, or the handler has cancelled the wait and goes on without it.
+            # The sleep is over, or the handler has cancelled the wait and continues without it.
             for place in () if activity.ending else places:
                 self._open.pop(place, None)
         if activity.ending:
