@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pydantic_ai as ai
 import pytest
-from agentstate import AsyncClient, current_run
+from agentstate import AsyncClient, RunFailed, current_run
 from agentstate.session_log import list_sessions
 from agentstate_pydantic_ai import AgentStateConversationStore, run_agent
 from pydantic_ai.capabilities import ProcessHistory
@@ -199,14 +199,65 @@ async def test_approval_with_any_output_type(client, output_type):
     assert served.questions == [{"tool": "refund", "arguments": {"amount": 40}}]
 
 
-async def test_thread_continues_after_a_stop_during_an_approval(client):
+@pytest.mark.parametrize("output_type", [str, str | ai.DeferredToolRequests])
+async def test_thread_continues_after_a_stop_during_an_approval(client, output_type):
     world = World(client)
-    subject = Served(world, ["Both.", LOOK, REFUND])
+    subject = Served(world, ["Both.", LOOK, REFUND], output_type=output_type)
     await world.serve(subject, ["first"], answers=False)
-    assert [one.status for one in await list_sessions(client, world.namespace)] == ["waiting"]
+    [listed] = await list_sessions(client, world.namespace)
+    assert listed.status == ("idle" if output_type is str else "waiting")
     served = await world.serve(subject, ["next"])
     assert served.results == ["stopped", "Hello again."]
     assert "look done" in json.dumps(served.steps[-1])
+
+
+@pytest.mark.parametrize("end", ["stopped", "no"])
+async def test_finished_tool_stays_if_another_waits_or_fails(client, end):
+    world = World(client)
+
+    async def before(_):
+        if end == "no":
+            await world.after("slow")
+            raise RunFailed("no: out of stock")
+        await current_run().ask("sure", {})
+
+    async def outlast(_):
+        while end == "stopped" and not current_run().is_ending:  # noqa: ASYNC110
+            await asyncio.sleep(0)
+
+    tools = [tool(world, "pay", before=before), tool(world, "slow", before=outlast)]
+    subject = Served(world, ["Both.", ("pay", {}), ("slow", {})], tools=tools)
+    served = await world.serve(subject, ["first", "next"], answers=False)
+    assert served.results == [end, "Hello again."]
+    assert "slow done" in json.dumps(served.steps[-1])
+
+
+@pytest.mark.parametrize(
+    "result",
+    [
+        b"\xff",
+        b"text",
+        ai.BinaryImage(b"\xff", media_type="image/png"),
+        '😀"' * 300_000,
+        ai.ModelRetry("not now"),
+        ai.ToolFailed("never"),
+    ],
+    ids=["bytes", "readable bytes", "image", "large", "retry", "failure"],
+)
+async def test_any_result_is_stored_beside_an_approval(client, result):
+    def build(world):
+        async def read():
+            await world.step("read")
+            if isinstance(result, Exception):
+                raise result
+            return result
+
+        return Served(world, ["Both.", ("read", {}), REFUND], DONE, tools=[read], output_type=output_type)
+
+    world, output_type = World(client), [str, ai.DeferredToolRequests]
+    called = await world.call(build(world))
+    world, output_type = World(client), str
+    assert (await world.serve(build(world))).steps == called.steps
 
 
 async def test_stop_keeps_the_text_so_far(client):

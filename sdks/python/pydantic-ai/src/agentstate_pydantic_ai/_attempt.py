@@ -55,13 +55,20 @@ class Attempt:
         options = {**options, "capabilities": [*options.get("capabilities", ()), hooks, tools]}
         while True:
             requests, self._run_id = conversation.deferred_tool_requests, f"{self._run.key}/{uuid.uuid4().hex}"
-            result = await agent.run(
-                None if self._own else prompt,
-                conversation=replace(conversation, messages=[*conversation.messages], usage=copy(conversation.usage)),
-                deferred_tool_results=await self._ask(requests) if requests else None,
-                run_id=self._run_id,
-                **options,
-            )
+            start = replace(conversation, messages=[*conversation.messages], usage=copy(conversation.usage))
+            try:
+                with ai.capture_run_messages() as history:
+                    result = await agent.run(
+                        None if self._own else prompt,
+                        conversation=start,
+                        deferred_tool_results=await self._ask(requests) if requests else None,
+                        run_id=self._run_id,
+                        **options,
+                    )
+            except (Exception, RunInterrupted):
+                if history:
+                    await self._save_finished_tools(history[-1])
+                raise
             messages = self._unsaved(result.conversation.messages)
             if not isinstance(result.output, ai.DeferredToolRequests):
                 output = to_jsonable_python(result.output, bytes_mode="base64", serialize_unknown=True)
@@ -120,6 +127,13 @@ class Attempt:
         await self._load()
         await self._save(self._unsaved(cancelled.all_messages()), cancelled.usage)
 
+    async def _save_finished_tools(self, last: ai.ModelMessage) -> None:
+        """The run may end without another attempt, as when it is stopped while it waits."""
+        if last.kind == "request" and last.state == "interrupted" and last.parts and self._unsaved([last]):
+            # Lists show a conversation that ends with an interrupted message as failed.
+            self._conversation.messages.append(replace(last, run_id=f"provisional/{self._run.key}", state="complete"))
+            await self._store.save(self._conversation, scope=self._scope)
+
     async def abandon(self) -> None:
         """Moves the messages of this run to a branch."""
         if self._own:
@@ -133,6 +147,9 @@ class Attempt:
         stored = await self._store.load(self._run.thread, scope=self._scope)
         if stored is None and self._scope is not None and await self._store.read_record(self._run.thread):
             raise RunFailed(f"the conversation is not in the scope {self._scope!r}; use another thread")
+        if stored and stored.messages and stored.messages[-1].run_id == f"provisional/{self._run.key}":
+            # The next save moves this message to a branch.
+            stored = replace(stored, messages=stored.messages[:-1], new_message_index=None)
         self._conversation = stored or Conversation(conversation_id=self._run.thread)
 
     def _unsaved(self, messages: Sequence[ai.ModelMessage]) -> list[ai.ModelMessage]:

@@ -1,18 +1,19 @@
 """Stores the result of each tool, because the conversation gets them only when all parallel tools have finished."""
 
 import asyncio
+import uuid
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import Any
 
 from agentstate import AsyncRunContext, RunInterrupted
 from pydantic import TypeAdapter
 from pydantic_ai import RunContext, ToolCallPart, ToolDefinition, ToolReturn, exceptions
 from pydantic_ai.capabilities import AbstractCapability
+from pydantic_core import to_json
 
 _RETURN: TypeAdapter[ToolReturn[Any]] = TypeAdapter(ToolReturn)
-# Fits into a result of 1 MiB, even if every character is escaped.
-_RESULT_BYTES = 500_000
+# Fits into a result of 1 MiB, even at four bytes per character.
+_PART_CHARACTERS = 250_000
 # The framework handles these, and ``once`` could not raise them again in a later attempt.
 _SIGNALS = (
     exceptions.ApprovalRequired,
@@ -46,8 +47,8 @@ class StoredTools(AbstractCapability[Any]):
                 outcome["result"] = await handler(args)
             except _SIGNALS as signal:
                 outcome["signal"] = signal
-                return None
-            return _encode(outcome["result"])
+                return _stored_error(signal)
+            return await self._stored(outcome["result"])
 
         name = f"run_agent/{self._step()}/{'approved/' if ctx.tool_call_approved else ''}{call.tool_call_id}"
         stored = await self._with_siblings(self._run.once(name, execute))
@@ -57,8 +58,11 @@ class StoredTools(AbstractCapability[Any]):
             return outcome["result"]
         if stored is None:
             return await self._with_siblings(handler(args))
+        if "error" in stored:
+            raise (exceptions.ModelRetry if stored["is_retry"] else exceptions.ToolFailed)(stored["error"])
         ctx.usage.tool_calls += 1
-        returned = _RETURN.validate_json(stored["json"])
+        parts = [await self._run.once(name, lambda _: "") for name in stored["parts"]]
+        returned = _RETURN.validate_json("".join([stored["json"], *parts]))
         return returned if stored["is_wrapped"] else returned.return_value
 
     async def _with_siblings(self, tool: Awaitable[Any]) -> Any:
@@ -75,11 +79,25 @@ class StoredTools(AbstractCapability[Any]):
                 await asyncio.wait(self._running)
             raise
 
+    async def _stored(self, result: Any) -> dict[str, Any] | None:
+        """Returns ``None`` for a result without JSON. That must not fail an agent that works when called."""
+        is_wrapped = isinstance(result, ToolReturn)
+        try:
+            value = _RETURN.dump_python(result if is_wrapped else ToolReturn(result))
+            text = to_json(value, bytes_mode="base64", inf_nan_mode="null").decode()
+        except ValueError:
+            return None
+        first, *rest = (text[at : at + _PART_CHARACTERS] for at in range(0, len(text), _PART_CHARACTERS))
+        # After a crash between two parts, the tool can return another result.
+        parts = {f"run_agent/part/{uuid.uuid4().hex}": part for part in rest}
+        for name, part in parts.items():
+            await self._run.once(name, lambda _: part)  # noqa: B023
+        return {"json": first, "parts": [*parts], "is_wrapped": is_wrapped}
 
-def _encode(result: Any) -> dict[str, Any] | None:
-    """Returns ``None`` for a result that ``once`` would refuse. That must not fail an agent that works when called."""
-    is_wrapped = isinstance(result, ToolReturn)
-    with suppress(ValueError):
-        if len(text := _RETURN.dump_json(result if is_wrapped else ToolReturn(result))) <= _RESULT_BYTES:
-            return {"json": text.decode(), "is_wrapped": is_wrapped}
+
+def _stored_error(signal: Exception) -> dict[str, Any] | None:
+    """Returns ``None`` unless the tool has raised a message for the model."""
+    error = signal.__cause__ if isinstance(signal, exceptions.ToolRetryError | exceptions.ToolFailedError) else None
+    if isinstance(error, exceptions.ModelRetry | exceptions.ToolFailed) and len(error.message) <= _PART_CHARACTERS // 2:
+        return {"error": error.message, "is_retry": isinstance(error, exceptions.ModelRetry)}
     return None
