@@ -234,6 +234,19 @@ async def test_thread_continues_after_a_stop_during_an_approval(client):
     assert "look done" in json.dumps(served.steps[-1])
 
 
+async def test_stop_while_a_tool_waits_keeps_the_turn(client):
+    world = World(client)
+
+    async def before(_):
+        await world.after("look")
+        await current_run().ask("sure", {})
+
+    agent = shop(world, ["Both.", LOOK, ("pay", {})], tools=[tool(world, "pay", before=before)])
+    served = await world.serve(Served(world, agent), answers=False)
+    assert served.results == ["stopped", "Hello again."]
+    assert all(f'"{text}"' in json.dumps(served.steps[-1]) for text in ("first", "Both.", "look done"))
+
+
 async def test_stop_keeps_the_text_so_far(client):
     world = World(client, "stop", 1)
     served = await world.serve(Served(world, shop(world, DONE)), ["first"])
@@ -259,6 +272,7 @@ async def test_tool_waits_without_repeating_finished_work(client, wait):
     served = await world.serve(Served(world, agent), ["first"])
     assert [step[0] for step in served.steps] == ["model", "look", "pay", "model"]
     assert (served.text, served.results) == ("Both.All done.", DONE)
+    assert all(json.dumps(served.state).count(f'"{text}"') == 1 for text in ("first", "Both.", "look done"))
 
 
 @pytest.mark.parametrize(("error", "attempts"), [(OSError("down"), 5), (RunFailed("no"), 1)])

@@ -3,6 +3,7 @@
 // A checkpoint is a `RunState` with the change that the session lacks. It is stored before each further model call, and
 // before approvals. The SDK has no state between these points, so the model's response and the results of tools are stored
 // separately. The next attempt passes them to the SDK again.
+import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { RetryLater, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
 import * as sdk from '@openai/agents-core';
@@ -29,6 +30,8 @@ interface Fields {
   readonly state: unknown;
   readonly context: unknown;
   readonly write: Write;
+  /** The write of the last wait, which the next attempt undoes. */
+  readonly provisional: { readonly id: string; readonly write: Write };
   readonly output: unknown;
   readonly response: sdk.StreamEventResponseCompleted;
   readonly results: readonly { readonly call: sdk.FunctionCallItem; readonly text: string }[];
@@ -81,6 +84,7 @@ export class Attempt {
     // Later changes by tools must not reach the stored fields.
     this.context = structuredClone(progress.fields.context) ?? context;
     try {
+      await this.undoProvisional();
       while (!('output' in progress.fields)) {
         // A tool may ignore the signal, and the handler has only 3 seconds after a stop.
         const result = await unlessAborted(this.stream(options), run.signal);
@@ -92,6 +96,7 @@ export class Attempt {
     } catch (error) {
       await progress.flush().catch(() => undefined);
       if (run.isStopped && this.result) await this.writeLast(await this.unsavedItems());
+      else if (this.waits.size > 0 && !run.signal.aborted) await this.writeProvisional();
       throw run.signal.aborted ? error : await this.failure(error);
     }
   }
@@ -207,6 +212,21 @@ export class Attempt {
     // A stop may have interrupted a checkpoint.
     await this.write();
     await this.session.apply(`${this.run.key}/${this.step + 1}`, await this.session.change(others));
+  }
+
+  /** A run that waits is stopped without its handler, so the session needs the turn so far. */
+  private async writeProvisional(): Promise<void> {
+    const provisional = { id: randomUUID(), write: await this.session.change(await this.unsavedItems()) };
+    await this.progress.save((fields) => ({ ...fields, provisional }));
+    await this.session.apply(provisional.id, provisional.write);
+  }
+
+  private async undoProvisional(): Promise<void> {
+    if (!this.progress.fields.provisional) return;
+    const { id, write } = this.progress.fields.provisional;
+    // A crash may have prevented the write.
+    await this.session.apply(id, write);
+    await this.session.apply(`${id}/undo`, [write[1], write[0]]);
   }
 
   /** Returns the finished tools and the text so far, which the model must see after a stop. */

@@ -275,6 +275,23 @@ test('a thread continues after a stop during an approval', async () => {
   expect(JSON.stringify(world.steps.at(-1))).toContain('look done');
 });
 
+test('a stop while a tool waits keeps the turn', async () => {
+  const world = new World();
+  const tools = [tool(world, 'pay', { before: () => currentRun()!.ask('sure', {}) })];
+  const turns = shop(
+    world,
+    [
+      ['One.', LOOK],
+      ['Two.', ['pay', {}]],
+    ],
+    { tools },
+  );
+  await serve(world, turns, MESSAGES, false);
+  expect(world.results).toEqual(['stopped', 'Hello again.']);
+  for (const text of ['first', 'One.', 'look done', 'Two.'])
+    expect(JSON.stringify(world.steps.at(-1))).toContain(`"${text}"`);
+});
+
 test('a stop keeps the text so far', async () => {
   const world = new World('stop', 1);
   await serve(world, shop(world, [DONE]), ['first']);
@@ -304,6 +321,8 @@ test.each(['ask', 'sleep'])('a tool can %s without repeating a running one', asy
   await serve(world, shop(world, [['Both.', ['slow', {}], ['pay', {}]], DONE], { tools }), ['first']);
   expect([namesOf(world).sort(), world.text]).toEqual([['model', 'model', 'pay', 'slow'], 'Both.All done.']);
   expect(JSON.stringify(world.steps.at(-1))).toContain('pay done');
+  const stored = JSON.stringify(await sessionOf(world).getItems());
+  for (const text of ['first', 'Both.', 'slow done']) expect(stored.split(`"${text}"`)).toHaveLength(2);
 });
 
 test.each([

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
+import uuid
 from collections.abc import AsyncIterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
@@ -74,6 +75,9 @@ class Attempt(agents.RunHooks[Any]):
         stored = self._progress.fields
         await self._run.resume(self._run.output[: stored.get("events", 0)])
         await self._append()
+        if provisional := stored.get("provisional"):
+            await self._session.stored._add_once(provisional["id"], provisional["items"])
+            await self._session.stored._remove_once(f"{provisional['id']}/undo", provisional["items"])
         if stored.get("context") is not None:
             with suppress(Exception):
                 self._context = TypeAdapter(type(self._context)).validate_python(deepcopy(stored["context"]))
@@ -197,12 +201,24 @@ class Attempt(agents.RunHooks[Any]):
         await self._session.stored._add_once(f"{self._run.key}/{self._step + 1}", self._session.held)
 
     async def save_stopped(self) -> None:
-        """Appends the text so far and the finished tools, so that the model sees them in the next run."""
+        """Appends the unfinished step, so that the model sees it in the next run."""
         # The stop may have interrupted a checkpoint.
-        items = self._session.held = (
-            [] if self._session.held == self._progress.fields.get("items") else self._session.held
-        )
+        if self._session.held == self._progress.fields.get("items"):
+            self._session.held = []
         await self._append()
+        self._session.held = await self._unsaved_items()
+        await self.save_held()
+
+    async def save_waiting(self) -> None:
+        """Appends the unfinished step until the next attempt, because a waiting run is stopped without its handler."""
+        if "response" in self._progress.fields or self._results:
+            id, items = str(uuid.uuid4()), await self._unsaved_items()
+            await self._progress.save({"provisional": {"id": id, "items": items}})
+            await self._session.stored._add_once(id, items)
+
+    async def _unsaved_items(self) -> list[Any]:
+        """Returns the held items, the text so far and the finished tools."""
+        items = [*self._session.held]
         text = "".join(event.data for event in self._run.output if event.step == f"model-{self._step}")
         if text and not any(item.get("role") == "assistant" for item in items):
             items.append({"role": "assistant", "content": text})
@@ -211,7 +227,7 @@ class Attempt(agents.RunHooks[Any]):
             output = {"type": "function_call_output", "call_id": result["call"]["call_id"], "output": result["output"]}
             types = [item.get("type") for item in known if item.get("call_id") == output["call_id"]]
             items += [item for item in (result["call"], output) if item["type"] not in types]
-        await self.save_held()
+        return items
 
 
 class _Replay(agents.Model):

@@ -41,9 +41,11 @@ def run_agent(
         with run.hold():
             try:
                 return await attempt.finish()
-            except (asyncio.CancelledError, RunInterrupted):
+            except (asyncio.CancelledError, RunInterrupted) as error:
                 if run.is_stopped:
                     await attempt.save_stopped()
+                elif isinstance(error, RunInterrupted):
+                    await attempt.save_waiting()
                 raise
             except agents.AgentsException as error:
                 if not attempt.is_final(error):

@@ -7,7 +7,7 @@ import uuid
 from collections.abc import Awaitable, Callable, Generator, Iterable
 from typing import Any
 
-from agents import SessionABC, SessionSettings, TResponseInputItem
+from agents import SessionABC, SessionSettings, TResponseInputItem, UserError
 from agents.memory import session as sdk_session
 from agentstate import AsyncClient, Client, Erasure
 from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, backfill_logs, json_text, segment
@@ -146,6 +146,22 @@ class AgentStateSession:
 
         if items:
             await self._transact(add)
+
+    async def _remove_once(self, operation: str, items: list[TResponseInputItem]) -> None:
+        """Removes the last items, which must equal ``items``. It ignores a repeated operation."""
+
+        async def remove(log: SessionLog) -> None:
+            id = log.id_of(f"operation/{segment(operation)}")
+            if any(await self._logs.objects.get([id])):
+                return
+            last, keep, rest = await read_suffix(log, len(items))
+            if last != items:
+                raise UserError("the session was changed while its run waited; send the message again")
+            text, mark = json_text(rest) if rest else None, {"op": "put", "id": id, "body": ""}
+            await log.commit(text, name=self.session_id, keep=keep, operations=[mark])
+
+        if items:
+            await self._transact(remove)
 
     async def pop_item(self) -> TResponseInputItem | None:
         """Removes and returns the latest item, or ``None`` if there is none. Two callers never get the same item."""
