@@ -18,7 +18,7 @@ from uuid import uuid4
 
 import httpx2
 import pytest
-from agentstate import AsyncClient, Client, Namespace
+from agentstate import AsyncClient, Client, Namespace, StorageFullError
 from agentstate.session_log import Message, SessionLog, SessionLogs, label_session, list_sessions, search_sessions
 from interference import busy_default_executor, slow_network
 from nodes import ROOT, until
@@ -69,6 +69,15 @@ async def read(logs: SessionLogs, prefix: str) -> list[str]:
 
 def main_of(prefix: str) -> str | None:
     return MAIN if prefix.startswith("p/s/") else None
+
+
+@in_loop
+async def test_a_text_that_exceeds_the_quota_leaves_no_parts(sessions: Sessions) -> None:
+    settings = {"quota": {"bytes": 400_000}}
+    httpx2.put(f"{sessions.url}/admin/namespaces/{sessions.objects.name}", json=settings).raise_for_status()
+    with pytest.raises(StorageFullError):
+        await append(sessions.logs(), "a/", LARGE * 2)
+    assert [one.id for one in sessions.objects.query({"fields": []})] == ["a/head"]
 
 
 @in_loop

@@ -1,5 +1,5 @@
 // A list of texts of any size, with atomic changes at its end. See sdks/session-log/FORMAT.md.
-import { IntegrityError, PreconditionFailedError } from '../errors.js';
+import { IntegrityError, PreconditionFailedError, StorageFullError } from '../errors.js';
 import { randomId } from '../ids.js';
 import type { BatchOperation, StoredObject } from '../objects.js';
 import { EXPIRING_FORMAT, expiring, type Expiry, type Marker, type Put, Renewal } from './expiry.js';
@@ -169,8 +169,10 @@ export class SessionLog {
     if ((await this.objects.get([id]))[0]) return;
     await this.prepare();
     const body = await this.stage(text);
+    await this.objects
+      .batch(this.withTtl({ op: 'put', ...unchanged(id, undefined), body }))
+      .catch(throwConflict);
     this.staged = undefined;
-    await this.objects.batch(this.withTtl({ op: 'put', id, body }));
   }
 
   /** Returns the text of an attachment, if it exists. */
@@ -384,7 +386,13 @@ export class SessionLog {
       // The server rejects half of a surrogate pair.
       if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end--;
       const id = `${this.partsOf(chunk)}${chunk.parts}`;
-      await this.objects.batch(this.withTtl({ op: 'put', id, body: { text: text.slice(start, end) } }));
+      try {
+        await this.objects.batch(this.withTtl({ op: 'put', id, body: { text: text.slice(start, end) } }));
+      } catch (error) {
+        // The earlier parts would keep the storage full.
+        if (error instanceof StorageFullError) await this.discard(this.partsOf(chunk));
+        throw error;
+      }
       start = end;
     }
     this.staged = { text, chunk, prefix: this.partsOf(chunk) };

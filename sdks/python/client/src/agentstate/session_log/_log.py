@@ -14,7 +14,7 @@ from weakref import WeakValueDictionary
 from ..async_client import AsyncClient
 from ..client import Client
 from ..erasure import Erasure
-from ..errors import AgentStateError, IntegrityError, NotFoundError, PreconditionFailedError
+from ..errors import AgentStateError, IntegrityError, NotFoundError, PreconditionFailedError, StorageFullError
 from ..models import StoredObject
 from ._expiry import EXPIRING_FORMAT, Expiry, Renewal, expiring
 from ._objects import Objects, Operation, Result, unchanged
@@ -391,7 +391,12 @@ class SessionLog:
         for index, start in enumerate(starts):
             body = {"text": text[start : start + _PART_CHARACTERS]}
             part = {"op": "put", "id": f"{self._parts_of(chunk)}{index}", "body": body}
-            await self._objects.batch(self._with_ttl(part))
+            try:
+                await self._objects.batch(self._with_ttl(part))
+            except StorageFullError:
+                # The earlier parts would keep the storage full.
+                await self._discard(self._parts_of(chunk))
+                raise
         self._staged = _Staged(text, chunk, self._parts_of(chunk))
         return chunk
 
