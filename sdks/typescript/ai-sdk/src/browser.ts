@@ -5,14 +5,15 @@ import {
   type ChatTransport,
   DefaultChatTransport,
   type DynamicToolUIPart,
+  generateId,
   type HttpChatTransportInitOptions,
   isToolUIPart,
   type ToolUIPart,
   type UIMessage,
   type UIMessageChunk,
 } from 'ai';
-import type { ChatState } from './history.js';
-import { type ChatList, QUEUED_HEADER } from './turns.js';
+import type { ChatUpdate } from './history.js';
+import { type ChatList, keyOf, QUEUED_HEADER, UNAVAILABLE } from './turns.js';
 
 const RETRY_MS = 1_000;
 const SEND_ATTEMPTS = 60;
@@ -20,13 +21,13 @@ const SEND_ATTEMPTS = 60;
 type Chunks = ReadableStream<UIMessageChunk>;
 type Send<Message extends UIMessage> = Parameters<ChatTransport<Message>['sendMessages']>[0];
 type Call = ToolUIPart | DynamicToolUIPart;
-type Loaded = ChatState & { readonly position: number; readonly kept?: number };
+type Loaded = ChatUpdate & { readonly position: number };
 
 /** A `Chat`. Unlike that class, this type also fits the chats of another copy of the AI SDK. */
 export type FollowedChat<Message extends UIMessage = UIMessage> = Pick<
   AbstractChat<Message>,
   'id' | 'messages' | 'status' | 'error' | 'clearError' | 'resumeStream'
->;
+> & { readonly sendMessage: () => Promise<void> };
 
 /** Options of {@link AgentStateTransport}, as in `DefaultChatTransport`. */
 export type AgentStateTransportOptions = Pick<
@@ -54,6 +55,10 @@ export class AgentStateTransport<
   private failed: { readonly request: Send<Message>; readonly error: unknown } | undefined;
   /** For each call that a response has shown, whether the route still lacks its result. */
   private readonly calls = new Map<string, boolean>();
+  /** The calls of a waiting answer that need no response from this page. */
+  private unasked: Loaded['unasked'];
+  /** Whether an outage has ended a response since the last load. `regenerate` then resumes it, because its answer can be sound. */
+  private wasCut = false;
 
   constructor(options: AgentStateTransportOptions = {}) {
     super(options);
@@ -106,6 +111,13 @@ export class AgentStateTransport<
     const { messages, abortSignal } = options;
     const isFollowed = this.following?.aborted === false;
     const isRetry = isFollowed && options.trigger === 'regenerate-message' && options.messageId === undefined;
+    if (isRetry && this.wasCut && !this.failed) {
+      const resumed = this.inOrder(() => super.reconnectToStream(options), abortSignal);
+      return this.read(
+        resumed.then((chunks) => chunks ?? emptyResponse()),
+        this.replaceReader(abortSignal),
+      );
+    }
     const request = { ...((isRetry && this.failed?.request) || this.requestOf(options)), abortSignal };
     this.failed = undefined;
     const [message] = request.messages;
@@ -147,13 +159,18 @@ export class AgentStateTransport<
     // After a response, the `Chat` names its last message, also if an earlier one has the approvals.
     const responded = messages.find((one) => names && this.isResponded(one));
     const message = responded ?? named ?? messages.at(-1);
-    return { ...options, messages: message ? [message] : [], messageId: responded?.id ?? messageId };
+    const body = { ...options.body, agentstateRequestId: generateId() };
+    return { ...options, body, messages: message ? [message] : [], messageId: responded?.id ?? messageId };
   }
 
   private isResponded(message: UIMessage): boolean {
     const calls = lastCallsOf(message);
-    const hasResult = calls.some(({ toolCallId }) => this.calls.get(keyOf(message.id, toolCallId)));
-    return isApproved(message) || (hasResult && !calls.some(isOpen));
+    const isAwaited = (call: Call): boolean =>
+      isOpen(call) && !this.unasked?.includes(keyOf(message.id, call.toolCallId));
+    return (
+      (this.unsentOf(message).length > 0 || calls.some(({ state }) => state === 'approval-responded')) &&
+      !calls.some(isAwaited)
+    );
   }
 
   private async synchronize(chat: FollowedChat<Message>, ended: AbortSignal): Promise<void> {
@@ -171,6 +188,7 @@ export class AgentStateTransport<
         if (response.status === 204) continue;
         const loaded = (await response.json()) as Loaded;
         signal.throwIfAborted();
+        [this.unasked, this.wasCut] = [loaded.unasked, false];
         if (chat.error !== this.failed?.error) this.failed = undefined;
         const isOutdated = isOutage(chat.error) || (!loaded.error && chat.error?.message === stored?.error);
         if (isOutdated && !this.failed) chat.clearError();
@@ -182,8 +200,10 @@ export class AgentStateTransport<
           stored.messages.map((one) => this.withUnsentResults(one as Message, chat)),
         );
         isCurrent = stored.status !== 'answering';
-        if (!this.needsStream(chat, stored)) continue;
-        await chat.resumeStream();
+        // A result can have waited in the page for an approval that an operator has given since.
+        const isReleased = (one: Message): boolean => this.unsentOf(one).length > 0 && this.isResponded(one);
+        if (this.unasked?.length && !this.failed && chat.messages.some(isReleased)) await chat.sendMessage();
+        else if (this.needsStream(chat, stored)) await chat.resumeStream();
         if (chat.status === 'error' && !isCurrent) await pause();
       } catch (error) {
         if (APICallError.isInstance(error) && !error.isRetryable) throw error;
@@ -193,11 +213,17 @@ export class AgentStateTransport<
     }
   }
 
+  /** Returns the calls whose results the page has, and the route lacks. */
+  private unsentOf(message: UIMessage): Call[] {
+    return lastCallsOf(message).filter(
+      (call) => !isOpen(call) && this.calls.get(keyOf(message.id, call.toolCallId)),
+    );
+  }
+
   /** A result waits in the page until the other calls of its step have their responses. */
   private withUnsentResults(stored: Message, chat: FollowedChat<Message>): Message {
     if (!lastCallsOf(stored).some(isOpen)) return stored;
-    const shown = lastCallsOf(chat.messages.find(({ id }) => id === stored.id) ?? stored);
-    const unsent = shown.filter((call) => !isOpen(call) && this.calls.get(keyOf(stored.id, call.toolCallId)));
+    const unsent = this.unsentOf(chat.messages.find(({ id }) => id === stored.id) ?? stored);
     const parts = stored.parts.map((part) => {
       const isAsked = isToolUIPart(part) && part.state === 'input-available';
       return (isAsked && unsent.find(({ toolCallId }) => toolCallId === part.toolCallId)) || part;
@@ -231,9 +257,11 @@ export class AgentStateTransport<
   /** The transport is busy until the chat has read the response. */
   private async read(response: Promise<Chunks>, signal: AbortSignal | undefined): Promise<Chunks> {
     let messageId: string | undefined;
+    [this.unasked, this.wasCut] = [undefined, false];
     const { readable, writable } = new TransformStream<UIMessageChunk, UIMessageChunk>({
       transform: (chunk, controller) => {
         if (chunk.type === 'start') messageId ??= chunk.messageId;
+        if (chunk.type === 'error') this.wasCut = chunk.errorText === UNAVAILABLE;
         if ('toolCallId' in chunk)
           this.calls.set(
             keyOf(messageId, chunk.toolCallId),
@@ -248,12 +276,17 @@ export class AgentStateTransport<
   }
 
   private track<Result>(work: Promise<Result>): Promise<Result> {
-    const tracked: Promise<Result> = work.finally(() => this.busy.delete(tracked));
+    const tracked: Promise<Result> = work
+      .catch((error: unknown) => {
+        this.wasCut ||= isOutage(error);
+        throw error;
+      })
+      .finally(() => this.busy.delete(tracked));
     this.busy.add(tracked);
     return tracked;
   }
 
-  /** Keeps the order of requests while they are repeated. The route ignores a second copy of a message or an approval. */
+  /** Keeps the order of requests while they are repeated. The route ignores a second copy of a request. */
   private inOrder<Result>(send: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     const result = this.lastSend.then(async () => {
       for (let attempt = 1; ; attempt++) {
@@ -299,8 +332,6 @@ const lastCallsOf = ({ parts }: UIMessage): Call[] =>
 const isOpen = ({ state, providerExecuted }: Call): boolean =>
   state === 'approval-requested' || (state === 'input-available' && !providerExecuted);
 
-const keyOf = (messageId: string | undefined, toolCallId: string): string => `${messageId} ${toolCallId}`;
-
 /** Its reason keeps the `Chat` from sending another request automatically. */
 const emptyResponse = (): Chunks =>
   new ReadableStream({
@@ -313,6 +344,7 @@ const emptyResponse = (): Chunks =>
 /** `fetch` reports a lost connection as a `TypeError`. */
 const isOutage = (error: unknown): boolean =>
   error instanceof TypeError ||
+  (error instanceof Error && error.message === UNAVAILABLE) ||
   (APICallError.isInstance(error) && [502, 503, 504].includes(error.statusCode ?? 0));
 
 function rethrow(error: Error): never {

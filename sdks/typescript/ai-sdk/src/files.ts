@@ -92,7 +92,7 @@ export class Files {
   }
 
   /** Replaces the files in a JSON value by references. If the rest is too large, one reference replaces the value. */
-  async shrink(value: unknown): Promise<unknown> {
+  async shrink(value: unknown, maxBytes: number = VALUE_BYTES): Promise<unknown> {
     const files = new Set<string>();
     let hasReference = false;
     const rest = JSON.stringify(value ?? null, (_, one: unknown) => {
@@ -101,7 +101,7 @@ export class Files {
       return base64In(one, BASE64_CHARACTERS) && files.add(one) ? '' : one;
     });
     // `expand` would change a string that only looks like a reference.
-    if (hasReference || files.size > MAX_FILES || Buffer.byteLength(JSON.stringify(rest)) > VALUE_BYTES)
+    if (hasReference || files.size > MAX_FILES || Buffer.byteLength(JSON.stringify(rest)) > maxBytes)
       return `agentstate-json:${await this.put(JSON.stringify(value))}`;
     if (files.size === 0) return value;
     return mapStrings(JSON.parse(JSON.stringify(value)), async (text) => {

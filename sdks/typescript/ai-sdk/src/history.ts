@@ -20,6 +20,7 @@ import type { UIMessage, UIMessageChunk } from 'ai';
 import { answerOf, chunksOf } from './chunks.js';
 import { endedAnswerOf, stepsToKeep } from './ending.js';
 import { Files, packed } from './files.js';
+import { unaskedCallsOf } from './questions.js';
 import {
   answerIdOf,
   type ChatInput,
@@ -46,6 +47,14 @@ export interface ChatState {
   readonly error?: string | undefined;
 }
 
+/** The changes that a following page loads. */
+export interface ChatUpdate extends ChatState {
+  /** The number of unchanged messages that `messages` omits. */
+  readonly kept: number;
+  /** While an answer waits, the keys of its calls that need no response from the page. */
+  readonly unasked?: readonly string[];
+}
+
 interface Head extends HeadBody, ChatOutput {
   /** The run of the last turn. */
   readonly run?: Pick<ChatRun, 'id' | 'createdAt'> & { readonly hasEnded: boolean };
@@ -62,11 +71,13 @@ export interface Ending extends ChatOutput, Pick<Head, 'withoutFiles'> {
 
 interface Earlier {
   readonly message: UIMessage;
-  /** The id of the run whose answer has failed or was stopped, until that run expires. */
+  /** The id of the run whose answer has failed, was stopped or is unfinished, until that run expires. */
   readonly incompleteRun: string | undefined;
   readonly keptSteps: string | undefined;
   /** The id of the run that retries the answer. */
   readonly unfinishedRetry: string | undefined;
+  /** The id of the run that an earlier copy of the request has started. */
+  readonly runOfRequest: string | undefined;
 }
 
 type Label = string | undefined;
@@ -111,8 +122,8 @@ export class History {
     }
   }
 
-  /** Omits the first messages, if they have not changed after the commit position `since`. `kept` is their number. */
-  async state(since = 0): Promise<ChatState & { readonly kept: number }> {
+  /** Omits the first messages, if they have not changed after the commit position `since`. */
+  async state(since = 0): Promise<ChatUpdate> {
     const { turns: stored, versions, head, pending } = await this.read();
     let turns = stored;
     for (const run of pending) {
@@ -133,6 +144,7 @@ export class History {
         messages,
         kept,
         status: pending[0].status === 'waiting' || isAsleep(pending[0]) ? 'waiting' : 'answering',
+        unasked: unaskedCallsOf(stored.at(-1)?.[1], pending[0].questions),
       };
     return { messages, kept, status: head?.error === undefined ? 'idle' : 'failed', error: head?.error };
   }
@@ -157,24 +169,23 @@ export class History {
   }
 
   /** Returns a stored or queued message of the user, with the state of its answer. */
-  async find(messageId: string): Promise<Earlier | undefined> {
+  async find(messageId: string, requestId: string | undefined): Promise<Earlier | undefined> {
     const { turns, head, pending } = await this.read();
     const queued = pending.filter((run) => !isLast(run, head));
     const all = queued.reduce((before, { input }) => withQuestion(before, input), turns);
     const message = all.find(([{ id }]) => id === messageId)?.[0];
     if (!message) return undefined;
-    const run = (await this.runs.list({ thread: this.chatId })).findLast(
+    const runs = (await this.runs.list({ thread: this.chatId })).filter(
       ({ input }) => isChatInput(input) && input.message.id === messageId,
     );
+    const run = runs.at(-1);
     const isRetrying = run && !isFinished(run) && (run.retryOf !== null || run.input.keptSteps !== undefined);
     return {
       message,
-      incompleteRun:
-        run && isFinished(run) && (run.status !== 'done' || run.output?.error !== undefined)
-          ? run.id
-          : undefined,
+      incompleteRun: run && (run.status !== 'done' || run.output?.error !== undefined) ? run.id : undefined,
       keptSteps: message === turns.at(-1)?.[0] ? head?.keptSteps : undefined,
       unfinishedRetry: isRetrying ? run.id : undefined,
+      runOfRequest: requestId && runs.find(({ input }) => input.requestId === requestId)?.id,
     };
   }
 
@@ -205,6 +216,8 @@ export class History {
         text: JSON.stringify(turn),
         messages: messagesOf([turn]).map(({ role, parts }) => ({ role, text: textIn(parts) })),
         status: state === 'waiting' ? 'waiting' : error === undefined ? 'idle' : 'failed',
+        // One watch then reports the changes of the runs and the deletion of the chat.
+        tags: { thread: this.chatId },
         fields: {
           run: { id: run.id, createdAt: run.createdAt, hasEnded },
           ...(error !== undefined && { error, keptSteps }),

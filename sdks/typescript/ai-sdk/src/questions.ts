@@ -1,6 +1,7 @@
 // A run waits for two kinds of answers from the page: approvals, and the results of tools that run in the browser.
 import { segment } from '@agentstate/client/session-log';
 import { getToolName, isToolUIPart, type ToolSet, type UIMessage, type UIMessageChunk } from 'ai';
+import { keyOf } from './turns.js';
 
 export interface Question {
   readonly id: string;
@@ -25,6 +26,22 @@ export function questionsOf(answer: UIMessage | undefined, tools: ToolSet = {}):
       chunkOf: (value) => resultOf(toolCallId, value),
     };
   });
+}
+
+/**
+ * If a run waits for calls of its answer, returns the keys of the other calls. Those can look open too: an operator has
+ * answered them, or a retry repeats them afterwards.
+ */
+export function unaskedCallsOf(
+  answer: UIMessage | undefined,
+  open: readonly { readonly id: string }[],
+): string[] {
+  const calls = answer?.parts.filter(isToolUIPart) ?? [];
+  const callIds = calls.map(({ toolCallId }) => toolCallId);
+  const asked = callIds.filter((_, at) =>
+    open.some(({ id }) => id === calls[at]?.approval?.id || id === resultIdOf(callIds, at)),
+  );
+  return callIds.flatMap((id) => (asked.length === 0 || asked.includes(id) ? [] : keyOf(answer?.id, id)));
 }
 
 /** Names the question for the result of one of an answer's calls. Some providers use the same ids in each step. */

@@ -42,6 +42,7 @@ export interface NewMessage {
   readonly chatId: string;
   readonly action: 'send' | 'edit' | 'regenerate';
   readonly message: UIMessage;
+  readonly requestId: string | undefined;
 }
 
 export type Post = { readonly body: Fields } & (
@@ -69,6 +70,7 @@ export async function readPost(request: Request, limits: PostLimits): Promise<Po
     id,
     messages,
     messageId,
+    agentstateRequestId,
     trigger = 'submit-message',
     ...body
   } = fieldsOf(await jsonOf(request, limits.maxBodyBytes));
@@ -87,7 +89,8 @@ export async function readPost(request: Request, limits: PostLimits): Promise<Po
   const action = trigger === 'regenerate-message' ? 'regenerate' : named ? 'edit' : 'send';
   const message = userMessageOf(chosen, filesPathOf(limits.api, chatId));
   checkSize(message, limits.maxMessageBytes);
-  return { chatId, body, action, message };
+  const requestId = agentstateRequestId === undefined ? undefined : checkedId('request', agentstateRequestId);
+  return { chatId, body, action, message, requestId };
 }
 
 async function jsonOf(request: Request, maxBytes: number): Promise<unknown> {

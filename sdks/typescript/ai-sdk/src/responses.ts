@@ -6,6 +6,9 @@ import type { History } from './history.js';
 import { Refusal, type Responses } from './request.js';
 import { answerIdOf, isFinished, messagesOf } from './turns.js';
 
+/** All answers of a run must fit into one request, so a larger result is stored as a file. */
+const RESULT_BYTES = 4_096;
+
 /** The page has the answer of this run up to this question. */
 export interface Continuation {
   readonly runId: string;
@@ -35,13 +38,13 @@ export async function submitResponses(
   if ((!run || isFinished(run)) && stored && isShown(await files.shown(stored), responses)) return undefined;
   // A tool can ask questions too, which are not for the page.
   const approvalIds = stored?.parts.filter(isToolUIPart).map(({ approval }) => approval?.id) ?? [];
-  const isValid = approvals.every((one) => (isOpen(one) ? approvalIds.includes(one.id) : isAsked(one)));
-  // The message also has the results of the worker's tools.
-  const asked = [...approvals, ...results.filter(isAsked)];
+  const isValid = approvals.every((one) => approvalIds.includes(one.id) || (isAsked(one) && !isOpen(one)));
+  // The message also has the results of the worker's tools, and in a retry the approvals of the failed answer.
+  const asked = [...approvals, ...results].filter(isAsked);
   if (!run || !isValid || !asked[0]) throw notAsked;
   if (results.some(isOpen)) await allowResults();
   for (const { id, value } of asked.filter(isOpen)) {
-    const small = 'output' in value ? { output: await files.shrink(value.output) } : value;
+    const small = 'output' in value ? { output: await files.shrink(value.output, RESULT_BYTES) } : value;
     await runs.answer(run.id, id, small).catch((error: unknown) => {
       if (error instanceof PayloadTooLargeError) throw new Refusal(413, 'The result is too large to store.');
       // The first answer counts, and the response shows it.

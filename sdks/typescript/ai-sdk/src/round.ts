@@ -21,6 +21,8 @@ import type { ChatInput } from './turns.js';
 
 /** A route of 0.2 resolves no references, so its pages get the chunks that fit into a request unchanged. */
 const INLINE_CHARACTERS = 900_000;
+/** The error of a tool can quote a whole response, and its chunk must fit into a request. */
+const ERROR_CHARACTERS = 100_000;
 
 type StreamTextOptions<Tools extends ToolSet> = Parameters<typeof streamText<Tools>>[0];
 type StreamPart = TextStreamPart<ToolSet>;
@@ -149,7 +151,7 @@ export class Round {
     const isRetry = !this.before.some(({ type }) => type === 'finish');
     const own = answer ? [{ ...answer, parts: isRetry ? answer.parts.map(restarted) : answer.parts }] : [];
     const messages: UIMessage[] = [];
-    for (const stored of [...earlier, ...own]) {
+    for (const stored of [...earlier.flatMap(withoutBlanks), ...own]) {
       const message = await this.files.shown(stored);
       for (const [at, part] of message.parts.entries()) {
         if (!isFilePart(part)) continue;
@@ -205,7 +207,8 @@ export class Round {
   private async emit(chunk: UIMessageChunk): Promise<void> {
     const { run, files } = this;
     const { api } = run.input;
-    let stored = chunk;
+    let stored =
+      'errorText' in chunk ? { ...chunk, errorText: chunk.errorText.slice(0, ERROR_CHARACTERS) } : chunk;
     if (api !== undefined || JSON.stringify(chunk).length > INLINE_CHARACTERS) {
       if (chunk.type === 'tool-output-available')
         stored = { ...chunk, output: await files.shrink(chunk.output) };
@@ -224,6 +227,13 @@ export const toolsOf = (answer: AnswerOptions | ChatAgent): ToolSet | undefined 
 
 export const isInRound = (chunks: readonly UIMessageChunk[]): boolean =>
   chunks.findLast(({ type }) => type === 'start' || type === 'finish')?.type === 'start';
+
+/** A provider can refuse a blank text. If its message has no answer, it must not fail the later ones too. */
+function withoutBlanks(message: UIMessage, at: number, all: readonly UIMessage[]): UIMessage | [] {
+  if (message.role !== 'user' || all[at + 1]?.role !== 'user') return message;
+  const parts = message.parts.filter((part) => part.type !== 'text' || part.text.trim() !== '');
+  return parts.length > 0 ? { ...message, parts } : [];
+}
 
 /** A retry repeats the calls that had not returned, with their ids. `streamText` does that for approved calls. */
 const restarted = (part: Part): Part =>

@@ -1,5 +1,11 @@
 // The web server's part: one function from `Request` to `Response`.
-import { type Client, InvalidRequestError, PayloadTooLargeError, ThreadBusyError } from '@agentstate/client';
+import {
+  type Client,
+  InvalidRequestError,
+  PayloadTooLargeError,
+  StorageFullError,
+  ThreadBusyError,
+} from '@agentstate/client';
 import { LATEST, listSessions, segment, SessionLogs, textOf } from '@agentstate/client/session-log';
 import { generateId, type UIMessage } from 'ai';
 import { answerResponse, chunkResponse, LAST_ON_CONNECTION } from './answer-stream.js';
@@ -7,9 +13,8 @@ import { filesPathOf, isFilePart, packed, unpacked } from './files.js';
 import { History } from './history.js';
 import { checkedId, type NewMessage, readPost, Refusal } from './request.js';
 import { submitResponses } from './responses.js';
-import { type ChatInput, type ChatList, QUEUED_HEADER, runIdOf } from './turns.js';
+import { type ChatInput, type ChatList, isFinished, QUEUED_HEADER, runIdOf, UNAVAILABLE } from './turns.js';
 
-const UNAVAILABLE = 'The chat is unavailable. Try again.';
 const UNCACHED = { 'cache-control': 'no-store' };
 /** Below the times after which proxies close a silent connection, and Kubernetes kills a web server that shuts down. */
 const POLL_MS = 20_000;
@@ -88,8 +93,7 @@ class Route {
     try {
       return await this.dispatch(request);
     } catch (error) {
-      const { status, message } =
-        error instanceof Refusal ? error : { status: 503, message: this.report(error) };
+      const { status, message } = error instanceof Refusal ? error : this.report(error);
       // `useChat` shows the body as the message of its error.
       return new Response(message, { status, headers: UNCACHED });
     }
@@ -162,7 +166,7 @@ class Route {
     return Response.json(list, { headers: UNCACHED });
   }
 
-  /** With `after`, waits until a run of the chat has changed since that position. `since` is that of the page's messages. */
+  /** With `after`, waits until the chat or one of its runs has changed since that position. `since` is that of the page's messages. */
   private async load(
     request: Request,
     history: History,
@@ -180,8 +184,12 @@ class Route {
       const timeout = new AbortController();
       const timer = setTimeout(() => timeout.abort(), POLL_MS);
       const signal = AbortSignal.any([request.signal, timeout.signal]);
-      const filter = { prefix: 'runs/run/', tags: { thread: chatId } };
-      const changes = objects.watch({ ...filter, fromCommit: after + 1, resync: 'continue', signal });
+      const changes = objects.watch({
+        tags: { thread: chatId },
+        fromCommit: after + 1,
+        resync: 'continue',
+        signal,
+      });
       const { done } = await changes.next().finally(() => clearTimeout(timer));
       await changes.return();
       if (done) return new Response(null, { status: 204, headers });
@@ -221,26 +229,33 @@ class Route {
   private async send(
     access: ChatAccess,
     history: History,
-    { chatId, action, message }: NewMessage,
+    { chatId, action, message, requestId }: NewMessage,
   ): Promise<Response> {
     const { request } = access;
     const { ttlMinutes } = this.options;
     // After a failed request, `regenerate()` sends a message that is not stored yet.
-    const earlier = action === 'send' ? undefined : await history.find(message.id);
+    const earlier = action === 'send' ? undefined : await history.find(message.id, requestId);
     if (!earlier && action !== 'send') await this.open({ ...access, action: 'send' });
     const repeated = action === 'regenerate' ? earlier : undefined;
-    // A second click on Retry must not start the answer from its beginning.
-    if (repeated?.unfinishedRetry) return this.stream(request, history, repeated.unfinishedRetry);
+    // A second copy of a request, or a second click on Retry, must not start the answer from its beginning.
+    const started = earlier?.runOfRequest ?? repeated?.unfinishedRetry;
+    if (started) return this.stream(request, history, started);
+    const context: unknown = await this.options.context?.(access);
+    // If a later write is refused, the owner can still find and delete the chat with its files.
+    await this.label(request, history, unpacked(repeated?.message ?? message));
     const input: ChatInput = {
-      context: await this.options.context?.(access),
+      context,
       message: repeated?.message ?? (await this.withStoredFiles(history, chatId, message)),
       replaces: earlier !== undefined,
       keptSteps: repeated?.keptSteps,
       api: this.api,
       ttlMinutes,
+      requestId,
     };
-    await this.label(request, history, unpacked(input.message));
     const retryOf = repeated?.incompleteRun;
+    // Only a finished run passes its keys on.
+    if (retryOf && !isFinished(await history.runs.stop(retryOf)))
+      await history.runs.wait(retryOf, { signal: request.signal });
     const name = retryOf ? `retry${segment(retryOf)}` : earlier ? generateId() : message.id;
     // Runs have the same texts as the session, so they must not outlive it.
     const retentionSeconds = Math.min(Math.ceil((ttlMinutes ?? Infinity) * 30), WEEK_SECONDS);
@@ -276,7 +291,7 @@ class Route {
   }
 
   private stream({ signal }: Request, history: History, runId: string, afterQuestion?: string): Response {
-    const onError = (error: unknown): string => this.report(error);
+    const onError = (error: unknown): string => this.report(error).message;
     return answerResponse({
       runs: history.runs,
       files: history.files(),
@@ -287,11 +302,13 @@ class Route {
     });
   }
 
-  private report(error: unknown): string {
+  private report(error: unknown): Refusal {
     if (this.options.onError) this.options.onError(error);
     // eslint-disable-next-line no-console -- The only output that every runtime has.
     else console.error('agentstate: a request of a chat has failed:', error);
-    return UNAVAILABLE;
+    // The transport repeats a request after 503, also a large upload.
+    if (error instanceof StorageFullError) return new Refusal(507, 'The storage for chats is full.');
+    return new Refusal(503, UNAVAILABLE);
   }
 }
 

@@ -113,7 +113,8 @@ async function avoidingRefusedFiles(
   const isRefused = (failure: RoundFailure | undefined): boolean => {
     const { name = '', statusCode = 0 } = Object(failure?.cause) as { name?: string; statusCode?: number };
     const isAboutInput =
-      [400, 413, 415, 422].includes(statusCode) || /Unsupported|Download|DataContent/.test(name);
+      [400, 413, 415, 422].includes(statusCode) ||
+      /Unsupported|Download|DataContent|InvalidCharacter/.test(name);
     return isAboutInput && chunksOf(run.output.slice(-1)).every(isBoundary);
   };
   let failure = await round(withoutFiles);

@@ -18,6 +18,8 @@ export interface ChatInput<Context = unknown> {
   readonly api?: string;
   /** In the retry of a failed answer: the name of the stored steps from which it continues. */
   readonly keptSteps?: string | undefined;
+  /** The same in each copy of a request that the transport repeats. */
+  readonly requestId?: string | undefined;
 }
 
 /** The output of a chat's run. */
@@ -45,6 +47,9 @@ export interface ChatList {
 /** Marks the response to a message that waits for an earlier answer. */
 export const QUEUED_HEADER = 'x-chat-queued';
 
+/** The error of a route that can't reach AgentState. The answer itself can continue. */
+export const UNAVAILABLE = 'The chat is unavailable. Try again.';
+
 export type ChatRun = Run<ChatInput, ChatOutput>;
 export type Turn = readonly [question: UIMessage, answer?: UIMessage];
 
@@ -53,6 +58,10 @@ export const runIdOf = (chatId: string, name: string): string => `${chatId}/${na
 
 /** The id of a user's message can't contain `~`. */
 export const answerIdOf = (runId: string): string => `answer~${runId.slice(runId.indexOf('/') + 1)}`;
+
+/** Names a tool call within a chat. */
+export const keyOf = (messageId: string | undefined, toolCallId: string): string =>
+  `${messageId} ${toolCallId}`;
 
 export const isFinished = ({ status }: ChatRun): boolean =>
   status === 'done' || status === 'stopped' || status === 'failed';

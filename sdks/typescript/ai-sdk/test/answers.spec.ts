@@ -377,16 +377,18 @@ describe('the retry of a failed answer', () => {
     await expectStored(app, page);
   });
 
-  it('has the same keys after a stop', async () => {
+  it.each(['was stopped', 'is running'])('has the same keys if the answer %s', async (state) => {
     const app = start();
     const keys: string[] = [];
     app.worker({ tools: { pay: paying(keys) } });
     const page = app.page();
     const sent = page.sendMessage({ text: '@pay | ...' });
     await until(() => expect(app.modelCalls).toHaveLength(2));
-    await Promise.all([app.stop(), sent]);
+    if (state === 'was stopped') await Promise.all([app.stop(), sent]);
+    const retried = app.page({ messages: page.messages }).regenerate();
+    await until(() => expect(keys).toHaveLength(2));
     app.open();
-    await page.regenerate();
+    await Promise.all([sent, retried]);
     expect(keys).toEqual([keys[0], keys[0]]);
   });
 

@@ -1,8 +1,9 @@
 // Goal: a page with AgentStateTransport shows every change of the chat. Method: change the chat from other pages
 // and as an operator, and cut the pages off from the route.
-import { isToolUIPart, lastAssistantMessageIsCompleteWithToolCalls, isStepCount } from 'ai';
+import { isToolUIPart, lastAssistantMessageIsCompleteWithToolCalls, isStepCount, tool } from 'ai';
+import { z } from 'zod';
 import { AgentStateTransport } from '@agentstate/ai-sdk/browser';
-import { API, applications, linesOf, Page, until } from './application.js';
+import { API, applications, client, linesOf, Page, until } from './application.js';
 
 const start = applications();
 
@@ -131,6 +132,98 @@ describe('a following page', () => {
     expect(app.modelCalls.filter((script) => script === 'Two')).toHaveLength(1);
   });
 
+  it.each(['is running', 'has ended'])(
+    'resumes an answer that %s, if the user retries during an outage',
+    async (state) => {
+      const app = start();
+      app.worker();
+      const page = app.followingPage();
+      const question = 'user: @look | One ... two';
+      void page.sendMessage({ text: '@look | One ... two' });
+      await page.shows(question, 'assistant: [look output-available] One');
+      app.web.abort(new TypeError('Failed to fetch'));
+      await until(() => expect(page.status).toBe('error'));
+      const retried = page.regenerate();
+      const lines = [question, 'assistant: [look output-available] One two'];
+      if (state === 'has ended') {
+        app.open();
+        await app.stores(...lines);
+      }
+      app.web = new AbortController();
+      await until(() => expect(linesOf(page.messages)[1]).toContain('One'));
+      app.open();
+      await Promise.all([retried, page.shows(...lines)]);
+      expect(app.toolCalls).toEqual(['look']);
+    },
+  );
+
+  it.each(['edit', 'regenerate'])(
+    'starts one answer if the response to a request to %s is lost',
+    async (action) => {
+      const app = start();
+      app.worker();
+      let isLosing = false;
+      const fetch: typeof app.fetch = async (url, init) => {
+        const response = await app.fetch(url, init);
+        if (!isLosing || init?.method !== 'POST') return response;
+        isLosing = false;
+        await response.text();
+        throw new TypeError('Failed to fetch');
+      };
+      const page = app.page({ transport: new AgentStateTransport({ api: API, fetch }) });
+      const text = '@look | One';
+      await page.sendMessage({ text });
+      isLosing = true;
+      await (action === 'edit'
+        ? page.sendMessage({ text, messageId: page.messages[0]?.id })
+        : page.regenerate());
+      expect([linesOf(page.messages)[1], app.toolCalls.length]).toEqual([
+        'assistant: [look output-available] One',
+        2,
+      ]);
+    },
+  );
+
+  it.each([undefined, 'approved'] as const)(
+    'can approve in a retry that also repeats a call (%s)',
+    async (approval) => {
+      const app = start();
+      const slow = tool({
+        inputSchema: z.object({ order: z.number() }),
+        execute: () => new Promise(() => undefined),
+      });
+      const shutDown = app.worker({
+        tools: { ...app.answer().tools, slow },
+        toolApproval: { refund: 'user-approval', slow: approval },
+        timeout: { totalMs: 2_000 },
+      });
+      const page = app.followingPage();
+      await page.sendMessage({ text: '@slow @refund | Two' });
+      await shutDown();
+      app.worker();
+      app.open();
+      await page.regenerate();
+      const shown = page.messages;
+      await until(() => expect(page.messages).not.toBe(shown));
+      await page.addToolApprovalResponse({ id: page.approvalIds[0] as string, approved: true });
+      await page.shows(
+        'user: @slow @refund | Two',
+        'assistant: [slow output-available] [refund output-available] Two',
+      );
+    },
+  );
+
+  it('shows the deletion of a chat whose runs are gone', async () => {
+    const app = start();
+    app.worker();
+    await app.page().sendMessage({ text: 'One' });
+    await client.namespace(app.namespace).deleteMatching({ prefix: 'runs/', tags: { thread: 'chat' } });
+    const page = app.followingPage();
+    await page.shows('user: One', 'assistant: One');
+    await app.fetch(`${API}/chat`, { method: 'DELETE' });
+    await page.shows();
+  });
+
   it('loads only the turns that have changed, and leaves no connection open for the next request', async () => {
     const app = start();
     app.worker();
@@ -195,8 +288,8 @@ describe('a tool of the browser', () => {
     expect(JSON.stringify(app.prompts[1])).toContain('Oslo');
   });
 
-  it('keeps its result while the user decides on an approval', async () => {
-    const app = start();
+  it.each(['the user', 'an operator'])('keeps its result while %s decides on an approval', async (author) => {
+    const app = start({ authorize: ({ action }) => action !== 'approve' || author === 'the user' });
     app.worker();
     const page: Page = app.followingPage(
       undefined,
@@ -205,10 +298,26 @@ describe('a tool of the browser', () => {
     await page.sendMessage({ text: '@locate @refund | Two' });
     const shown = page.messages;
     await until(() => expect(page.messages).not.toBe(shown));
-    await page.addToolApprovalResponse({ id: page.approvalIds[0] as string, approved: true });
-    await app.stores(
+    const id = page.approvalIds[0] as string;
+    if (author === 'the user') await page.addToolApprovalResponse({ id, approved: true });
+    else await app.runs.answer((await app.runs.list())[0]?.id as string, id, true);
+    await page.shows(
       'user: @locate @refund | Two',
       'assistant: [locate output-available] [refund output-available] Two',
+    );
+  });
+
+  it('can have results that exceed a request together', async () => {
+    const app = start();
+    app.worker();
+    const page: Page = app.followingPage(
+      undefined,
+      answering(() => page, 'a '.repeat(300_000)),
+    );
+    await page.sendMessage({ text: '@locate @locate | Two' });
+    await app.stores(
+      'user: @locate @locate | Two',
+      'assistant: [locate output-available] [locate output-available] Two',
     );
   });
 

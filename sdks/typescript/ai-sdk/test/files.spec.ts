@@ -59,6 +59,32 @@ it(`a photo of ${PHOTO_MB} MB is stored once, and is erased with its chat`, asyn
   expect([(await app.fetch(url)).status, await client.list(app.namespace).all()]).toEqual([404, []]);
 });
 
+it('a file that is sent twice at once is stored once', async () => {
+  const [app, photo] = [start(), base64Of(500_000)];
+  app.worker();
+  await app.page().sendMessage({ text: 'One' });
+  await Promise.all([1, 2].map(() => app.page().sendMessage({ text: 'Two', files: [fileOf(photo)] })));
+  expect(await copiesOf(app, photo)).toBe(1);
+});
+
+it('a file that exceeds the quota is refused, and leaves the space to others', async () => {
+  const app = start();
+  await fetch(`${process.env['AGENTSTATE_ENDPOINT']}/admin/namespaces/${app.namespace}`, {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ quota: { bytes: 1_000_000 } }),
+  });
+  const send = async (id: string, bytes: number): Promise<number> => {
+    const response = await app.post({
+      id,
+      messages: [{ id, role: 'user', parts: [fileOf(base64Of(bytes))] }],
+    });
+    await response.body?.cancel();
+    return response.status;
+  };
+  expect([await send('large', 2_000_000), await send('small', 300_000)]).toEqual([507, 200]);
+});
+
 it('a file expires with its chat', async () => {
   const app = start({ ttlMinutes: 1 / 30 });
   app.worker();
@@ -146,6 +172,15 @@ it.each([
   );
 });
 
+it('the error of a tool can exceed a request', async () => {
+  const app = start();
+  const execute = (): Promise<string> => Promise.reject(new Error('a '.repeat(1_000_000)));
+  app.worker({ tools: { look: tool({ inputSchema: z.object({}), execute }) } });
+  const page = app.page();
+  await page.sendMessage({ text: '@look | Two' });
+  expect(linesOf(page.messages)[1]).toBe('assistant: [look output-error] Two');
+});
+
 describe('a file that the provider refuses', () => {
   const [good, bad] = [base64Of(10_000, 1), base64Of(10_000, 2)];
 
@@ -181,9 +216,13 @@ describe('a file that the provider refuses', () => {
     ]);
   });
 
-  it('can be of a type that its package rejects', async () => {
-    const { page } = await chat(() => undefined);
-    await page.sendMessage({ text: 'One', files: [fileOf(bad, 'video/mp4')] });
+  it.each([
+    ['of a type that its package rejects', 'One', fileOf(bad, 'video/mp4')],
+    ['invalid base64', 'One', fileOf('@@@')],
+    ['sent with a blank text, which it also refuses', ' ', fileOf(good)],
+  ])('can be %s', async (_, text, file) => {
+    const { page } = await chat((body) => (has(body, '"text":" "') ? 400 : undefined));
+    await page.sendMessage({ text, files: [file] });
     expect(page.status).toBe('error');
     await page.sendMessage({ text: 'Two' });
     expect(linesOf(page.messages).at(-1)).toBe('assistant: Yes');
