@@ -1,9 +1,20 @@
 // Parents and children. A parent lists the names of its unfinished children, and gets the outcome of each as a result.
 import { LIMITS, RUN_IDS, type WaitStart } from '#contracts';
 import { digestOf, storeOutcome } from './results';
+import type { RunsCommit } from './runs-commit';
 import { jsonOfFields, StoredRun, timeText } from './stored-run';
-import type { Threads } from './threads';
 import { woken, wokenSoon } from './waits';
+
+/** The part of `Threads` that is needed here. That class imports this file. */
+interface Threads {
+  readonly commit: RunsCommit;
+  run(id: string): StoredRun | undefined;
+  isUnfinished(id: string, thread: string): boolean;
+  create(run: StoredRun): StoredRun;
+  save(run: StoredRun): StoredRun;
+  stop(run: StoredRun): StoredRun;
+  setQueue(thread: string, changes: object): void;
+}
 
 /** The id, the thread and the key of a child. They are the same in every attempt of its parent, and after a restore. */
 const childId = ({ commit }: Threads, parentKey: string, name: string): string =>

@@ -19,7 +19,7 @@ import { hasOutcome, storeOnce } from './results';
 import { type StoredRun, timeText } from './stored-run';
 import type { Threads } from './threads';
 import { after } from './transitions';
-import { afterWait, newQuestions, startSleep, withQuestions, withWorkedTime } from './waits';
+import { afterWait, newQuestions, withQuestions, withSleep, withWorkedTime } from './waits';
 
 /** The producer whose epoch is the fencing token. Its sequence number counts the reports. */
 const PRODUCER = 'worker';
@@ -87,7 +87,7 @@ function storeWork(threads: Threads, before: StoredRun, { results, starts = [] }
   for (const start of starts) {
     const run = threads.run(before.id) as StoredRun;
     if (hasOutcome(threads.commit, run, start.type, start.name)) continue;
-    if (start.type === 'sleep') startSleep(threads, run, start);
+    if (start.type === 'sleep') threads.save(withSleep(run, start, threads.commit.tsMs));
     else startChild(threads, run, start);
   }
   if (starts.length > 0) threads.setQueue(before.thread, {});

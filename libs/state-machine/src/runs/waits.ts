@@ -2,7 +2,6 @@
 // out, all its questions are answered, or all its children have finished.
 import { parseExactJson, type WaitEnd, type WaitStart } from '#contracts';
 import { type Question, type StoredRun, timeText } from './stored-run';
-import type { Threads } from './threads';
 import { after } from './transitions';
 
 /** The delay of a wake while other children are unfinished. It grows until the run starts something new. */
@@ -10,11 +9,17 @@ const EARLY_WAKE_MS = 1_000;
 const EARLY_WAKE_FACTOR = 4;
 const EARLY_WAKE_STEPS = 8;
 
-export function startSleep(threads: Threads, run: StoredRun, start: WaitStart & { type: 'sleep' }): void {
+export function withSleep(
+  run: StoredRun,
+  { name, delayMs }: WaitStart & { type: 'sleep' },
+  nowMs: number,
+): StoredRun {
   const { sleeps } = run;
-  if (sleeps.some(({ id }) => id === start.name)) return;
-  const sleep = { id: start.name, until: timeText(threads.commit.tsMs + start.delayMs) };
-  threads.save(run.with({ sleeps: [...sleeps, sleep], later_worker: true }));
+  if (sleeps.some(({ id }) => id === name)) return run;
+  return run.with({
+    sleeps: [...sleeps, { id: name, until: timeText(nowMs + delayMs) }],
+    later_worker: true,
+  });
 }
 
 /** Returns a run with the open questions of an attempt. One that was asked before keeps its data and its time. */
