@@ -74,7 +74,8 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
   let expected: Awaited<ReturnType<typeof serveAll>>;
 
   async function serveAll(metadata: string, signal?: 'SIGTERM' | 'SIGKILL') {
-    const ttlSeconds = signal === 'SIGKILL' ? 3 : 600;
+    // A worker that stops during the response to its claim leaves those runs until their leases expire.
+    const ttlSeconds = signal === 'SIGKILL' ? 3 : 20;
     const worker = new RunWorker(name, {
       endpoints: [url],
       ns: name,
