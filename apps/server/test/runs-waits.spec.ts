@@ -147,3 +147,17 @@ it('erases the descendants of a thread, with their history', async () => {
   const past = (await api.call('GET', `objects?at_seq=${seq}`)).json<{ type: string }[]>();
   expect(past.filter(({ type }) => !type.includes('queue'))).toMatchObject([{ id: 'runs/run/other' }]);
 });
+
+it('starts a run whose time limit a client has made too large for a date', async () => {
+  await api.send('a');
+  await api.object('PATCH', 'run/a', { body: { timeout_ms: Number.MAX_SAFE_INTEGER } });
+  expect(await api.claim()).toHaveLength(1);
+});
+
+it('passes a stop on only within the limit of depth, whatever a client has written', async () => {
+  await call(await api.start('parent'), ['a'], { agent: 'child' });
+  const [child] = (await api.call('GET', 'runs?parent=parent')).json<{ id: string }[]>();
+  await api.object('PATCH', `run/${child!.id}`, { body: { depth: 0 } });
+  await api.call('POST', 'runs/parent/stop');
+  expect(await statuses('?parent=parent')).toEqual(['queued']);
+});

@@ -98,7 +98,9 @@ export function abandonFamily(threads: Threads, gone: StoredRun): void {
 
 function stopChild(threads: Threads, parent: StoredRun, name: string | undefined): void {
   const child = name === undefined ? undefined : threads.run(childId(threads, parent.key, name));
-  if (child) threads.stop(child);
+  // Clients can write a chain of any length, which would overflow the stack.
+  const depth = child?.count('depth') ?? 0;
+  if (child && depth > parent.count('depth') && depth <= LIMITS.runDepth) threads.stop(child);
 }
 
 function reportToParent(threads: Threads, child: StoredRun, outcome: ReadonlyMap<string, string>): void {

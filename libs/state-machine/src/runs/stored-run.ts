@@ -73,7 +73,9 @@ type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
 type FixedField = 'agent' | 'parent' | 'parent_name' | 'root' | 'depth' | 'timeout_ms' | 'trace';
 
-export const timeText = (ms: number): string => new Date(ms).toISOString();
+/** The last time of RFC 3339. Clients can write larger durations, for which `Date` would throw. */
+const LAST_MS = Date.UTC(9999, 11, 31);
+export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
 
 /** The JSON texts of an object's members. Values of clients stay text, so that they keep their numbers and order. */
