@@ -42,7 +42,9 @@ import { readErasure } from './rows/erasure-rows';
 export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOutcome {
   switch (request.kind) {
     case 'get':
-      return request.at ? readPast(reader, request, request.at) : readObject(reader, request.ns, request.id);
+      return request.at
+        ? readPast(reader, request, request.at)
+        : readObject(reader, readNamespace(reader, request.ns), request.id);
     case 'history':
       return readHistory(reader, request);
     case 'timeline':
@@ -90,8 +92,11 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
   }
 }
 
-function readObject(reader: StateReader, ns: string, id: string): ReadOutcome {
-  const namespace = readNamespace(reader, ns);
+function readObject(
+  reader: StateReader,
+  namespace: { readonly number: number } | undefined,
+  id: string,
+): ReadOutcome {
   if (!namespace) return { kind: 'absent' };
   const idBytes = encodeUtf8(id);
   const row = reader.get(headKey(namespace.number, idBytes, 0, idBytes.length));
@@ -106,6 +111,7 @@ const NULL = encodeUtf8('null');
 
 /** Returns the objects with these ids, and `null` for each id without one. Rejected if they exceed a page. */
 function readObjects(reader: StateReader, ns: string, ids: readonly string[]): ReadOutcome {
+  const namespace = readNamespace(reader, ns);
   const objects: Uint8Array[] = [];
   let bytes = 0;
   for (const id of ids) {
@@ -114,7 +120,7 @@ function readObjects(reader: StateReader, ns: string, ids: readonly string[]): R
       const extras = { limit_bytes: LIMITS.pageBytes };
       return { kind: 'rejected', code: 'payload_too_large', detail, extras };
     }
-    const found = readObject(reader, ns, id);
+    const found = readObject(reader, namespace, id);
     const json = found.kind === 'object' ? found.json : NULL;
     objects.push(json);
     bytes += json.length;

@@ -121,6 +121,8 @@ export class Pipeline {
 
   /** Verifies the token, and checks that it grants the operation on the namespace, in this region. */
   private token(request: ApiRequest, route: ServedRoute): Promise<void> | void {
+    const granted = request.sharing?.granted;
+    if (granted) return void (request.access = granted);
     const { authorizer } = this;
     const { liveCapability: live, isMcp } = route;
     try {

@@ -73,6 +73,8 @@ export interface BodySource {
 /** Joins a call with the other calls of its shared request, which has one token and one read or command for all. */
 export interface Sharing {
   readonly capability: Access['capability'];
+  /** The access of the previous call, if that was admitted with the same route and actor. */
+  readonly granted: Access | undefined;
   /** Whether the shared request has already counted for the rate limits in place of this call. */
   readonly isCounted: boolean;
   /** The error of a rate limit. {@link get} and {@link write} decide whether the call fails with it. */

@@ -35,6 +35,8 @@ const textOf = (value: unknown): string | undefined => (value as { [TEXT]?: stri
 
 /** 2^53 has 16 digits. */
 const MAY_HAVE_BIGINT = /(?:^|[\s:,[-])\d{16}/;
+/** Most texts fail this test, in a quarter of the time: V8 skips ahead only by characters that are spelled out. */
+const SIXTEEN_DIGITS = /\d\d\d\d\d\d\d\d\d{8}/;
 const INTEGER = /^-?\d+$/;
 
 const isBigint = (text: string): boolean =>
@@ -47,7 +49,7 @@ const isPrintedDifferently = (text: string): boolean => String(Number(text)) !==
  */
 export function parseJson(text: string, exactNumbers = false): unknown {
   const value: unknown = JSON.parse(text);
-  if (!exactNumbers && !MAY_HAVE_BIGINT.test(text)) return value;
+  if (!exactNumbers && !(SIXTEEN_DIGITS.test(text) && MAY_HAVE_BIGINT.test(text))) return value;
   const quoted = withQuotedNumbers(text, exactNumbers ? isPrintedDifferently : isBigint);
   if (quoted.length === text.length) return value;
   return revived(value, JSON.parse(quoted), exactNumbers ? (number) => new JsonNumber(number) : BigInt);

@@ -34,11 +34,20 @@ export class CallRequest extends DecodedRequest implements Sharing {
   private responseHeaders: Record<string, string> | undefined = undefined;
   private responseBody: Uint8Array | undefined = undefined;
 
-  constructor(private readonly group: CallGroup) {
+  constructor(
+    private readonly group: CallGroup,
+    private readonly previous: CallRequest | undefined,
+  ) {
     super();
     this.id = group.request.id;
     this.raw = group.request.raw;
     this.capability = group.request.access.capability;
+  }
+
+  get granted(): Sharing['granted'] {
+    const { previous, route, headers } = this;
+    const isAlike = previous?.route === route && previous?.headers['x-actor'] === headers['x-actor'];
+    return isAlike && previous?.isAdmitted ? previous.access : undefined;
   }
 
   get(id: string): Promise<ReadResponse> {

@@ -110,8 +110,9 @@ export class SharedRequest implements CallGroup {
     const inherited = inheritedHeaders(headers);
     const frames = splitCalls(body as Buffer);
     this.running = frames.length;
+    let previous: CallRequest | undefined;
     this.calls = frames.map((frame) => {
-      const call = new CallRequest(this);
+      const call = (previous = new CallRequest(this, previous));
       try {
         const head = readHead(frame.head);
         const route = pipeline.routes.get(routeNameOf(head)) as ServedRoute;

@@ -9,7 +9,7 @@ import { isRetried, type JsonAnswer, type Sender } from '../transport/sender.js'
 import { reasonOf } from '../transport/waiting.js';
 import { Fallback } from './fallback.js';
 import { CallResult, CALLS_TYPE, decodeResults, encodeCall, encodeCalls, type Operation } from './format.js';
-import type { Call, Group, Outcome } from './group.js';
+import type { Call, Group } from './group.js';
 import { Lane } from './lane.js';
 import { Support } from './support.js';
 import { activeTraceparent } from './trace.js';
@@ -24,12 +24,16 @@ interface Route {
   readonly ns: string;
   readonly kind: 'write' | 'get' | 'stale get';
   readonly token: string | undefined;
+  /** A call without a trace would become part of the request's trace. */
+  readonly isTraced: boolean;
 }
 
 /** Lets concurrent calls share requests. Each call still gets the response or the error of its ordinary request. */
 export class SharedRequests {
   /** Private at runtime, too, because the keys contain tokens. */
   readonly #lanes = new Map<string, Lane>();
+  /** Consecutive calls mostly have one route, and looking it up means copying and hashing its token. */
+  #last: { readonly route: Route; readonly lane: Lane } | undefined;
   private readonly support: Support;
 
   constructor(
@@ -58,7 +62,12 @@ export class SharedRequests {
     const pending = sender.tokens.get(signal);
     const token = typeof pending === 'object' ? await pending : pending;
     if (signal?.aborted) throw reasonOf(signal);
-    const outcome = await this.join({ ns, kind: kindOf(operation), token }, operation, request, signal);
+    const traceparent = activeTraceparent();
+    const { head, line: body } = encodeCall(operation, request, traceparent);
+    const route = { ns, kind: kindOf(operation), token, isTraced: traceparent !== undefined };
+    const call = { head, line: body, minSeq: operation.minSeq, signal };
+    const outcome =
+      head.length > MAX_CALL_LENGTH ? undefined : await this.laneOf(route).add(call, support.maxCalls);
     if (!(outcome instanceof CallResult)) {
       try {
         return await sender.send(alone(), { signal, token });
@@ -82,26 +91,18 @@ export class SharedRequests {
     return body.length <= MAX_CALL_LENGTH && !('idempotency-key' in headers || 'x-request-id' in headers);
   }
 
-  private join(
-    route: Route,
-    operation: Operation,
-    request: OutgoingRequest,
-    signal: AbortSignal | undefined,
-  ): Promise<Outcome> | undefined {
-    const traceparent = activeTraceparent();
-    const { head, line } = encodeCall(operation, request, traceparent);
-    if (head.length > MAX_CALL_LENGTH) return undefined;
-    // A call without a trace would become part of the request's trace. A token has no line breaks.
-    const key = `${route.kind}\n${traceparent !== undefined}\n${route.token}\n${route.ns}`;
-    let lane = this.#lanes.get(key);
-    if (lane === undefined) {
-      lane = new Lane(
-        (group) => this.sendGroup(route, group),
-        () => this.#lanes.delete(key),
-      );
-      this.#lanes.set(key, lane);
-    }
-    return lane.add({ head, line, minSeq: operation.minSeq, signal }, this.support.maxCalls);
+  private laneOf(route: Route): Lane {
+    if (this.#last && isSame(this.#last.route, route)) return this.#last.lane;
+    // A token has no line breaks.
+    const key = `${route.kind}\n${route.isTraced}\n${route.token}\n${route.ns}`;
+    const onIdle = (): void => {
+      this.#lanes.delete(key);
+      this.#last = undefined;
+    };
+    const lane = this.#lanes.get(key) ?? new Lane((group) => this.sendGroup(route, group), onIdle);
+    this.#lanes.set(key, lane);
+    this.#last = { route, lane };
+    return lane;
   }
 
   private async sendGroup(route: Route, group: Group): Promise<void> {
@@ -132,6 +133,12 @@ export class SharedRequests {
     return this.sender.parseBody(line);
   }
 }
+
+const isSame = (one: Route, other: Route): boolean =>
+  one.ns === other.ns &&
+  one.kind === other.kind &&
+  one.token === other.token &&
+  one.isTraced === other.isTraced;
 
 const kindOf = ({ op, minSeq }: Operation): Route['kind'] =>
   op !== 'get' ? 'write' : minSeq === undefined ? 'get' : 'stale get';
