@@ -7,7 +7,13 @@ import { memoryBudget, type ServerConfig } from '../config';
 import { MethodNotAllowed, unknownRoute } from '../http/errors';
 import { http2StreamOf, writableOf } from '../http/http2';
 import { discardRestOfBody } from '../http/refused-bodies';
-import { METHODS_WITH_BODY, type Pipeline, type RouteRules, type ServedRoute } from '../pipeline';
+import {
+  ignoredParameters,
+  METHODS_WITH_BODY,
+  type Pipeline,
+  type RouteRules,
+  type ServedRoute,
+} from '../pipeline';
 import type { Lifecycle } from '../process/lifecycle';
 import { Cors } from './cors';
 import { BodiesInProgress, HttpBody } from './http-bodies';
@@ -126,7 +132,12 @@ export class HttpRequests implements ExceptionFilter {
     const { rules, controller, handler } = config.declared;
     if (controller) refuseEnhancers(controller, handler);
     const handle = handler.bind(controller && instanceOf(controller));
-    const served = pipeline.add(String(method), url, rules, handle);
+    const served = pipeline.add(
+      String(method),
+      url,
+      rules,
+      OPERATOR_PATHS.test(url) ? namingIgnored(handle) : handle,
+    );
     options.config = { ...config, served };
     options.handler = (request, reply) => {
       request.bodySource = new HttpBody(reply, this.bodies);
@@ -168,6 +179,15 @@ export class HttpRequests implements ExceptionFilter {
     const methods = this.routes.methodsOf(url);
     return methods.length > 0 ? new MethodNotAllowed(methods) : undefined;
   }
+}
+
+/** Names the ignored query parameters in a header, so that the body of the response keeps its shape. */
+function namingIgnored(handle: ServedRoute['handle']): ServedRoute['handle'] {
+  return (request, reply) => {
+    const names = ignoredParameters(request);
+    if (names) reply.header('x-agentstate-ignored-parameters', names.map(encodeURIComponent).join(', '));
+    return handle(request, reply);
+  };
 }
 
 /** The router matches `objects/` with `objects/:id`. An empty namespace of `/v1` has an error of its own. */

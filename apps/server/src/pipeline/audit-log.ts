@@ -8,6 +8,7 @@ import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
 import { ENGINE } from '../replication';
 import { SharedBudget } from '../telemetry/shared-budget';
+import { ignoredParameters } from './ignored-parameters';
 import type { ApiRequest } from './request';
 
 const MESSAGES = { admin: 'admin request', denied: 'request denied', data: 'data access' } as const;
@@ -60,7 +61,10 @@ export class AuditLog implements OnApplicationShutdown {
   record(request: ApiRequest, status: number): void {
     const access = request.isAdmitted ? request.access : undefined;
     if (access?.operation === 'ADMIN') {
-      this.write('admin', request, status, adminTargetOf(request));
+      this.write('admin', request, status, {
+        ignored_parameters: ignoredParameters(request),
+        ...adminTargetOf(request),
+      });
     } else if (access === undefined && request.route?.capability[0] === 'ADMIN') {
       this.write('denied', request, status, adminTargetOf(request));
     } else if (isDenied(request.errorCode, status)) {
@@ -136,6 +140,7 @@ interface Target {
   readonly id?: string | undefined;
   readonly path?: string | undefined;
   readonly snapshot_id?: string | undefined;
+  readonly ignored_parameters?: readonly string[] | undefined;
 }
 
 function isDenied(code: ErrorCode | undefined, status: number): boolean {

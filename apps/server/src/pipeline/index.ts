@@ -1,5 +1,6 @@
 export { METHODS_WITH_BODY } from './body';
 export { DecodedRequest } from './decoded-request';
+export { ignoredParameters } from './ignored-parameters';
 export { Pipeline, type ServedRoute } from './pipeline';
 export { PipelineModule } from './pipeline.module';
 export {
