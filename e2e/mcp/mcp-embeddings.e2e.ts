@@ -26,7 +26,7 @@ const service = createServer((request, response) => {
     const { model, input } = body as { model: string; input: string[] };
     const isValid = request.url === '/v1/embeddings' && request.headers.authorization === `Bearer ${KEY}`;
     const status = isValid ? await onRequest(input) : 404;
-    if (status) return response.writeHead(status).end(`no vectors for ${KEY}`);
+    if (status) return response.writeHead(status, { 'retry-after': '0' }).end(`no vectors for ${KEY}`);
     return response.end(
       JSON.stringify({ data: input.map((text) => ({ embedding: vectorOf(text, model) })) }),
     );
@@ -194,6 +194,25 @@ test('--add-vectors replaces missing and outdated vectors, also those of another
   expect((await search('peanut', '--embeddings-model=large')).out).toContain(ADA);
   expect((await addVectors('--embeddings-model=large')).out).toBe('new vectors: 3\n');
   expect((await search('snack', '--embeddings-model=large')).out).toContain(ADA);
+});
+
+test('--add-vectors outlasts a rate limit, shortens a long text, and skips one that breaks the service', async () => {
+  const texts = { a: 'train', broken: 'crash', long: `piano${' '.repeat(2_000)}train` };
+  for (const [id, text] of Object.entries(texts)) await objects.put({ id, body: { text } });
+  const failures = [429, 503];
+  onRequest = (input) => {
+    if (failures.length > 0) return failures.shift();
+    if (input.includes('crash')) return 500;
+    return input.some((text) => text.length > 1_500) ? 413 : undefined;
+  };
+  const { code, out, err } = await addVectors();
+  expect({ code, out }).toEqual({ code: 0, out: 'new vectors: 2\n' });
+  expect(err).toMatch(/status 429.*; retrying in 0 s\n/);
+  expect(err.match(/skipped.*/g)).toEqual([expect.stringMatching(/^skipped broken: .*status 500/)]);
+  expect(err).not.toContain(KEY);
+  expect(await storedVector('long')).toEqual(vectorOf('piano'));
+  onRequest = () => undefined;
+  expect((await addVectors()).out).toBe('new vectors: 1\n');
 });
 
 test.each([

@@ -31,6 +31,11 @@ export const MCP_LIMITS = {
   /** Texts in one request to that service, and the beginning of each that is sent. OpenAI accepts 8,192 tokens. */
   embeddedTexts: 32,
   embeddedBytes: 8_000,
+  /** A text that is too long for the model is halved while it is longer than this. */
+  shortenedBytes: 200,
+  /** Retries of one request by `--add-vectors`. Pauses of 1 to 32 s outlast a rate limit per minute. */
+  embeddingRetries: 6,
+  retryAfterSeconds: 120,
   warningBytes: 500,
   errorCharacters: 1_000,
 } as const;

@@ -83,6 +83,7 @@ export function mcpCommand(terminal: Terminal): Command {
       const added = await mcp.addVectors(target, embeddings, {
         prefix: options.addVectors ? undefined : mcp.ENTITIES,
         skipped: (id, reason) => log(oneLine(`skipped ${id}: ${reason}`)),
+        retrying: (seconds, reason) => log(`${reason}; retrying in ${seconds} s`),
       });
       terminal.out(`new vectors: ${added}\n`);
     });

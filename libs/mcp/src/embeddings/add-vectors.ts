@@ -1,23 +1,36 @@
+import { setTimeout } from 'node:timers/promises';
 import { NotFoundError, PayloadTooLargeError, PreconditionFailedError, type StoredObject } from '#client';
 import type { Target } from '../call';
 import { ENTITIES, ENTITY, RELATIONS } from '../graph/layout';
 import { MCP_LIMITS } from '../limits';
-import { Embedder, EmbeddingsError, type EmbeddingsService } from './embedder';
+import { Embedder, EmbeddingsError, type EmbeddingsService, type Pause } from './embedder';
 import { fieldsOf, hasCurrentVector, textOf, vectorOwnerOf } from './stored-vectors';
+
+interface AddOptions {
+  readonly prefix?: string;
+  /** Receives the objects that keep lacking a vector. */
+  readonly skipped: (id: string, reason: string) => void;
+  /** Receives each pause before a retry. */
+  readonly retrying: (seconds: number, reason: string) => void;
+}
 
 /**
  * Gives objects a vector unless they have one for their text and this model, and returns their number. An interrupted run
- * can be repeated. `skipped` receives the objects that keep lacking one.
+ * can be repeated.
  */
 export async function addVectors(
   { client, ns }: Target,
   service: EmbeddingsService,
-  { prefix, skipped }: { readonly prefix?: string; readonly skipped: (id: string, reason: string) => void },
+  { prefix, skipped, retrying }: AddOptions,
 ): Promise<number> {
   const objects = client.namespace(ns);
   let added = 0;
+  const pause: Pause = (seconds, reason) => {
+    retrying(seconds, reason);
+    return setTimeout(seconds * 1_000);
+  };
   const add = async (group: readonly StoredObject[]): Promise<void> => {
-    const embedder = new Embedder(service, undefined, MCP_LIMITS.addVectorsSeconds);
+    const embedder = new Embedder(service, undefined, MCP_LIMITS.addVectorsSeconds, pause);
     const texts = group.map(embeddedText);
     try {
       const vectors = await embedder.vectorsOf(texts);
@@ -32,7 +45,7 @@ export async function addVectors(
         }
       }
     } catch (error) {
-      if (!(error instanceof EmbeddingsError && error.isAboutTexts)) throw error;
+      if (!(error instanceof EmbeddingsError && (await isCausedByTexts(error, service)))) throw error;
       // One text that the service rejects must not block all others.
       if (group.length === 1) skipped(group[0]!.id, error.message);
       else for (const object of group) await add([object]);
@@ -48,6 +61,18 @@ export async function addVectors(
     await add(due);
   }
   return added;
+}
+
+/** Status 500 or an invalid vector can result from one text, or from a broken service. A plain text decides. */
+async function isCausedByTexts(
+  { isAboutTexts, refusal }: EmbeddingsError,
+  service: EmbeddingsService,
+): Promise<boolean> {
+  if (isAboutTexts || (refusal?.status !== 500 && refusal?.status !== 200)) return isAboutTexts;
+  return new Embedder(service).vectorsOf(['test']).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** The text that the tools embed when they write this object. */

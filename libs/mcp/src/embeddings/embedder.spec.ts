@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
-import { Embedder } from './embedder';
+import { Embedder, type Pause } from './embedder';
 
 // Goal: each text gets its own vector, and every fault of the service is an error without the key.
 // Method: an HTTP server whose responses each test chooses.
@@ -21,9 +21,9 @@ beforeAll(() => once(server.listen(0, '127.0.0.1'), 'listening'));
 beforeEach(() => void (requests = []));
 afterAll(() => void server.close().closeAllConnections());
 
-function embedder(seconds = 60, apiKey = KEY): Embedder {
+function embedder(seconds = 60, apiKey = KEY, pause?: Pause): Embedder {
   const url = new URL(`http://127.0.0.1:${(server.address() as AddressInfo).port}/embeddings`);
-  return new Embedder({ url, model: 'm', apiKey }, undefined, seconds);
+  return new Embedder({ url, model: 'm', apiKey }, undefined, seconds, pause);
 }
 
 test('texts are shortened, sent once in groups, and matched with their vectors by index', async () => {
@@ -61,4 +61,41 @@ test('a response that never ends is an error', async () => {
 
 test('the error for a key that is no valid header does not quote it', async () => {
   await expect(embedder(60, 'secret\nkey').vectorsOf(['a'])).rejects.toThrow(/^(?!.*secret).*\[key\]/s);
+});
+
+const sendLengths: typeof respond = (response, input) =>
+  response.end(JSON.stringify({ data: input.map((text) => ({ embedding: [text.length] })) }));
+
+test.each([
+  [400, "This model's maximum context length is 512 tokens"],
+  [413, ''],
+  [422, '`inputs` must have less than 512 tokens'],
+  [500, 'input is too large to process'],
+])('status %i with %j halves the text that is too long, and no other', async (status, body) => {
+  let limit = 1_000;
+  respond = (response, input) =>
+    input.some((text) => text.length > limit)
+      ? response.writeHead(status).end(body)
+      : sendLengths(response, input);
+  const texts = ['a'.repeat(900), 'b'.repeat(3_000), 'c'];
+  expect(await embedder().vectorsOf(texts)).toEqual([[900], [748], [1]]);
+  limit = 0;
+  await expect(embedder().vectorsOf(texts)).rejects.toMatchObject({ isAboutTexts: true });
+});
+
+test.each<[number, string | undefined, number[]]>([
+  [429, undefined, [1, 2, 4, 8, 16, 32]],
+  [503, 'soon', [1, 2, 4, 8, 16, 32]],
+  [429, '7', [7, 7, 7, 7, 7, 7]],
+  [502, 'Thu, 01 Jan 2015 00:00:00 GMT', [0, 0, 0, 0, 0, 0]],
+  [429, '3600', []],
+  [429, 'Fri, 01 Jan 2100 00:00:00 GMT', []],
+  [400, '1', []],
+  [501, undefined, []],
+])('status %i with Retry-After %s is retried after %j seconds', async (status, retryAfter, expected) => {
+  respond = (response) => response.writeHead(status, retryAfter ? { 'retry-after': retryAfter } : {}).end();
+  const pauses: number[] = [];
+  const one = embedder(60, KEY, (seconds) => Promise.resolve(void pauses.push(seconds)));
+  await expect(one.vectorsOf(['a'])).rejects.toThrow(`status ${status}`);
+  expect([pauses, requests.length]).toEqual([expected, expected.length + 1]);
 });
