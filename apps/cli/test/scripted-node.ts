@@ -54,24 +54,28 @@ export class ScriptedNode {
     return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
   }
 
-  async run(
-    args: readonly string[],
-    {
-      isInteractive = false,
-      environment = { AGENTSTATE_ENDPOINT: this.endpoint },
-      person,
-    }: Partial<Pick<Terminal, 'isInteractive' | 'environment' | 'person'>> = {},
-  ): Promise<{ readonly out: string; readonly err: string; readonly code: number }> {
-    let out = '';
-    let err = '';
-    const code = await runProgram(args, {
-      environment,
-      isInteractive,
-      person,
-      out: (text) => (out += text),
-      err: (text) => (err += text),
-      nowMs: Date.now,
-    });
-    return { out, err, code: code ?? 0 };
+  run(args: readonly string[], settings?: Settings): ReturnType<typeof runCommand> {
+    const environment = settings?.environment ?? { AGENTSTATE_ENDPOINT: this.endpoint };
+    return runCommand(args, { ...settings, environment });
   }
+}
+
+type Settings = Partial<Pick<Terminal, 'isInteractive' | 'environment' | 'person'>>;
+
+/** Runs a command line in this process. */
+export async function runCommand(
+  args: readonly string[],
+  { isInteractive = false, environment = {}, person }: Settings = {},
+): Promise<{ readonly out: string; readonly err: string; readonly code: number }> {
+  let out = '';
+  let err = '';
+  const code = await runProgram(args, {
+    environment,
+    isInteractive,
+    person,
+    out: (text) => (out += text),
+    err: (text) => (err += text),
+    nowMs: Date.now,
+  });
+  return { out, err, code: code ?? 0 };
 }

@@ -1,6 +1,6 @@
 import type { SnapshotPart, SnapshotRecord } from '#replication';
 import { CommandFailure } from '../terminal';
-import { exists } from './data-folder';
+import { exists, foldersIn } from './data-folder';
 import { sha256 } from './sha256';
 
 export interface CheckedParts {
@@ -17,6 +17,7 @@ export async function checkParts(
   dataDir: string,
   record: SnapshotRecord,
   onBytes: (bytes: number) => void = () => undefined,
+  isUnpublished = false,
 ): Promise<CheckedParts> {
   let rows = 0;
   let rawBytes = 0;
@@ -25,24 +26,24 @@ export async function checkParts(
     await readWholePart(dataDir, record, part, (bytes, position) => {
       rawBytes += bytes.length;
       onBytes(before + position);
-    });
+    }, isUnpublished);
     before += part.bytes;
     rows += part.rows;
   }
   return { rows, rawBytes };
 }
 
-/** Reads and verifies one part, and checks that it matches the manifest. It may be in an `unpublished` file. */
+/** Reads and verifies one part, and checks that it matches the manifest. An unpublished part has a temporary name. */
 export async function readWholePart(
   dataDir: string,
   record: SnapshotRecord,
   part: SnapshotPart,
   onPiece: (bytes: Uint8Array, positionBytes: number) => void | Promise<void>,
-  unpublished?: string,
+  isUnpublished = false,
 ): Promise<void> {
-  const { partFile, readPart } = await import('#snapshots');
+  const { partFile, partName, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  const file = unpublished ?? partFile(dataDir, record.snapshotId, part.group, part.revision);
+  const file = isUnpublished ? `${foldersIn(dataDir).snapshots}/${partName(record.snapshotId, part.group, part.revision)}.tmp` : partFile(dataDir, record.snapshotId, part.group, part.revision);
   if (part.isOutvoted) {
     throw new CommandFailure(
       `group ${part.group} of the snapshot ${record.snapshotId} differs from that of the other replicas. Use the snapshot of another node.`,

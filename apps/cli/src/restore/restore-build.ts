@@ -112,16 +112,22 @@ export async function buildRestored(
 }
 
 async function loadPart(
-  { dataDir, record }: RestorePlan,
+  { dataDir, record, isOwnState }: RestorePlan,
   part: SnapshotPart,
   store: StateStore,
   onProgress: OnProgress,
 ): Promise<void> {
   const { rowsOfPiece } = await import('#state-machine');
-  await readWholePart(dataDir, record, part, (bytes, position) => {
-    store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] });
-    onProgress(`group ${part.group}: rows`, position / part.bytes);
-  });
+  await readWholePart(
+    dataDir,
+    record,
+    part,
+    (bytes, position) => {
+      store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] });
+      onProgress(`group ${part.group}: rows`, position / part.bytes);
+    },
+    isOwnState,
+  );
 }
 
 /** Returns the state of the meta group. Fails if the snapshot lacks it, or lacks the parts of one of the node's shards. */

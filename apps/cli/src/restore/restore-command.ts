@@ -1,14 +1,14 @@
-import { mkdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Command, Option } from 'commander';
 import { META_GROUP, commitSeq, readTime } from '#contracts';
-import type { LostGroup, RollTarget } from '#replication';
-import { lockData, expectStopped, exists } from '../data/data-folder';
+import type { LostGroup, RollTarget, SnapshotRecord } from '#replication';
+import { lockData, expectStopped, exists, snapshotIn } from '../data/data-folder';
+import { withLock } from '../data/folder-changes';
 import { CommandFailure, type Terminal, UsageError } from '../terminal';
 import { downloadBackup } from './from-backup';
 import { type Restored, buildRestored } from './restore-build';
 import { identityIn, planRestore, type RestorePlan } from './restore-plan';
-import { snapshotState } from './state-snapshot';
+import { withStateSnapshot } from './state-snapshot';
 
 interface TargetOptions {
   readonly toSeq?: string;
@@ -85,31 +85,31 @@ export function restoreCommand(terminal: Terminal): Command {
 
 async function restore(options: RestoreOptions, terminal: Terminal): Promise<void> {
   if (options.at !== undefined) throw new UsageError('--at requires --from; for a snapshot, use --to-time');
-  const { dataDir, nodeId, ignoreDamagedLog = false } = options;
-  const isOwnState = options.snapshotId === undefined;
+  const { dataDir, snapshotId, ns, nodeId, ignoreDamagedLog = false } = options;
+  const isOwnState = snapshotId === undefined;
   const target = isOwnState ? targetOfState(options) : readTarget(options);
   await expectStopped(dataDir);
   await completeInterruptedRestore(dataDir, terminal);
   const bar = new ProgressBar(terminal);
-  const snapshotId = options.snapshotId ?? (await ownState(options, terminal));
   const skippedEntries = terminal.environment['RAFT_SKIP_ENTRIES'];
-  const request = {
-    dataDir,
-    snapshotId,
-    target,
-    ns: options.ns,
-    nodeId,
-    ignoreDamagedLog,
-    isOwnState,
-    skippedEntries,
+  const request = { dataDir, target, ns, nodeId, ignoreDamagedLog, isOwnState, skippedEntries };
+  const approve = async (record: SnapshotRecord): Promise<RestorePlan> => {
+    const plan = await planRestore({ record, ...request }, (bytes) =>
+      bar.show(`checking, ${Math.round(bytes / 1_000_000)} MB`, 0),
+    ).finally(() => bar.end());
+    terminal.out(explainPlan(plan));
+    await confirm(options, terminal);
+    return plan;
   };
-  const plan = await planRestore(request, (bytes) =>
-    bar.show(`checking, ${Math.round(bytes / 1_000_000)} MB`, 0),
-  ).finally(() => bar.end());
-  terminal.out(explainPlan(plan));
-  await confirm(options, terminal);
-  const build = (building: string): Promise<Restored> =>
-    buildRestored(plan, building, progressOn(bar, terminal));
+  // A named snapshot is checked without the lock, which needs a writable disk with free space.
+  const named = isOwnState ? undefined : await approve(await snapshotIn(dataDir, snapshotId));
+  const build = async (building: string): Promise<Restored> => {
+    const from = (plan: RestorePlan): Promise<Restored> =>
+      buildRestored(plan, building, progressOn(bar, terminal));
+    if (named) return from(named);
+    const node = { dataDir, nodeId, identity: await identityIn(dataDir), nowMs: terminal.nowMs() };
+    return withStateSnapshot(node, (record) => approve(record).then(from));
+  };
   const { kept, restored } = await replace(dataDir, terminal, build).finally(() => bar.end());
   terminal.out(explainRestored(restored, kept));
 }
@@ -120,8 +120,7 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
     throw new UsageError('--from can only be combined with --at, --node-id and --yes');
   }
   const atMs = at === undefined ? undefined : timeOption(at, '--at');
-  await mkdir(dataDir, { recursive: true });
-  await expectStopped(dataDir);
+  if (await exists(dataDir)) await expectStopped(dataDir);
   await completeInterruptedRestore(dataDir, terminal);
   await confirm(options, terminal);
   const nodeId = options.nodeId ?? (await identityIn(dataDir))?.name;
@@ -133,9 +132,10 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
       ...{ from, atMs, into, environment: terminal.environment },
       onProgress: (what) => bar.show(what, 0),
     });
+    const record = await snapshotIn(into, snapshotId);
     const plan = await planRestore(
       {
-        ...{ dataDir: into, snapshotId, nodeId, isBackup: true, isOwnState: false, ignoreDamagedLog: false },
+        ...{ dataDir: into, record, nodeId, isBackup: true, isOwnState: false, ignoreDamagedLog: false },
         ...{ target: { kind: 'latest' }, skippedEntries: terminal.environment['RAFT_SKIP_ENTRIES'] },
       },
       () => undefined,
@@ -175,11 +175,6 @@ function timeOption(text: string, option: string): number {
   throw new UsageError(`${option}: ${JSON.stringify(text)} ${reason}.`);
 }
 
-async function ownState({ dataDir, nodeId }: RestoreOptions, terminal: Terminal): Promise<string> {
-  const identity = await identityIn(dataDir);
-  return (await snapshotState({ dataDir, identity, nodeId, nowMs: terminal.nowMs() })).snapshotId;
-}
-
 /** Completes a restore that was interrupted in its last step, before anything else is read. */
 async function completeInterruptedRestore(dataDir: string, terminal: Terminal): Promise<void> {
   const { RestoreSwitch } = await import('#snapshots');
@@ -208,8 +203,7 @@ async function replace(
   const { BUILDING_FOLDER, RestoreSwitch, nodeFolders, shardsIn, spreadSnapshots } =
     await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  const lock = await lockData(dataDir);
-  try {
+  return withLock(dataDir, async () => {
     const folders = new RestoreSwitch(dataDir);
     await folders.resume();
     await nodeFolders.makeFolder(dataDir, BUILDING_FOLDER);
@@ -220,9 +214,7 @@ async function replace(
     // The restored node has one shard, and keeps the snapshots of all.
     if (shardsIn(dataDir).length > 1) await spreadSnapshots(nodeDisk, dataDir, 1);
     return { kept: await folders.begin(terminal.nowMs()), restored };
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 const progressOn = (bar: ProgressBar, terminal: Terminal): Parameters<typeof buildRestored>[2] => ({

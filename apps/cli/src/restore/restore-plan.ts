@@ -4,7 +4,7 @@ import { EntryKind, type GroupId } from '#contracts';
 import type { LogGroupState, NodeIdentity, RollTarget, SnapshotPart, SnapshotRecord } from '#replication';
 import type { LogReader } from '#wal';
 import { checkParts } from '../data/check-parts';
-import { exists, foldersIn, snapshotIn } from '../data/data-folder';
+import { exists, foldersIn } from '../data/data-folder';
 import { CommandFailure } from '../terminal';
 import { groupOfPosition } from './position-group';
 import { UNKNOWN_CLUSTER } from './state-snapshot';
@@ -12,7 +12,7 @@ import { openNodeLog } from '../data/stored-groups';
 
 export interface RestoreRequest {
   readonly dataDir: string;
-  readonly snapshotId: string;
+  readonly record: SnapshotRecord;
   readonly target: RollTarget;
   /** The namespace that a target position refers to. */
   readonly ns?: string | undefined;
@@ -22,7 +22,7 @@ export interface RestoreRequest {
   readonly ignoreDamagedLog: boolean;
   /** Value of RAFT_SKIP_ENTRIES, with the same meaning as for a running node. */
   readonly skippedEntries: string | undefined;
-  /** The snapshot is the node's own state, taken by this command, so the node's log continues it. */
+  /** The snapshot is the node's own state, so the node's log continues it. It is not published yet. */
   readonly isOwnState: boolean;
   /** The data was downloaded from a backup, which doesn't show how many positions were assigned after it. */
   readonly isBackup?: boolean;
@@ -30,7 +30,6 @@ export interface RestoreRequest {
 
 /** A restore whose input has been read and verified. */
 export interface RestorePlan extends RestoreRequest {
-  readonly record: SnapshotRecord;
   /** The node in the folder; `undefined` if the folder contains only snapshots. */
   readonly identity: NodeIdentity | undefined;
   /** Whether the log in the folder continues the snapshot. */
@@ -53,9 +52,8 @@ export async function planRestore(
   request: RestoreRequest,
   onBytes: (bytes: number) => void,
 ): Promise<RestorePlan> {
-  const { dataDir, snapshotId, isOwnState, ignoreDamagedLog } = request;
-  const record = await snapshotIn(dataDir, snapshotId);
-  const { rows, rawBytes } = await checkParts(dataDir, record, onBytes);
+  const { dataDir, record, isOwnState, ignoreDamagedLog } = request;
+  const { rows, rawBytes } = await checkParts(dataDir, record, onBytes, isOwnState);
   const identity = await identityIn(dataDir);
   const { reader, damage } = await readLog(request);
   try {
@@ -78,7 +76,7 @@ export async function planRestore(
     const seqGroup =
       target.kind === 'seq' && reader ? groupOfPosition(record, reader, target.seq, request.ns) : undefined;
     await expectSpace(dataDir, rawBytes);
-    return { ...request, target, record, identity, isOfThisLog, log, damagedLog: damage, seqGroup, rows };
+    return { ...request, target, identity, isOfThisLog, log, damagedLog: damage, seqGroup, rows };
   } finally {
     reader?.close();
   }

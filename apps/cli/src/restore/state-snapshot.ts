@@ -1,7 +1,8 @@
 import { META_GROUP, memberId, type GroupId, type NodeName } from '#contracts';
 import type { NodeIdentity, PartWriter, SnapshotPart, SnapshotRecord } from '#replication';
 import type { StateReader } from '#state-machine';
-import { lockData, exists, foldersIn } from '../data/data-folder';
+import { exists, foldersIn } from '../data/data-folder';
+import { withArchive } from '../data/folder-changes';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
 import { nodeStates } from '../data/stored-groups';
@@ -18,38 +19,30 @@ export interface StoppedNode {
 
 /**
  * Creates a snapshot of the states of a stopped node. Each group is at its last applied log index, and the log
- * continues from there.
+ * continues from there. The snapshot is published only if `use` succeeds. The caller holds the lock.
  */
-export async function snapshotState(node: StoppedNode): Promise<SnapshotRecord> {
-  const { openArchive } = await import('#snapshots');
-  const { nodeDisk } = await import('#wal');
+export async function withStateSnapshot<Result>(
+  node: StoppedNode,
+  use: (record: SnapshotRecord) => Promise<Result>,
+): Promise<Result> {
   const { dataDir, identity, nowMs: createdMs } = node;
-  const folders = foldersIn(dataDir);
-  if (!(await exists(folders.groups))) throw noState(dataDir);
-  const lock = await lockData(dataDir);
-  try {
-    const archive = await openArchive({ dir: folders.snapshots, disk: nodeDisk });
-    const snapshotId = `state-${new Date(createdMs).toISOString().replaceAll(/[:.]/g, '-')}`;
+  if (!(await exists(foldersIn(dataDir).groups))) throw noState(dataDir);
+  const snapshotId = `state-${new Date(createdMs).toISOString().replaceAll(/[:.]/g, '-')}`;
+  return withArchive(dataDir, snapshotId, async (archive) => {
     const clusterId = identity?.clusterId ?? UNKNOWN_CLUSTER;
     const parts: SnapshotPart[] = [];
     let self: SnapshotRecord['node'] | undefined;
-    try {
-      for await (const [group, state] of nodeStates(dataDir)) {
-        if (group === META_GROUP) self = await nodeIn(state, node);
-        const part = await writePart(() => archive.begin(snapshotId, group), group, state);
-        if (part !== undefined) parts.push(part);
-      }
-      if (self === undefined || parts.length === 0) throw noState(dataDir);
-      const record = { snapshotId, createdMs, clusterId, node: self, parts };
-      await archive.publish(record);
-      return record;
-    } catch (error) {
-      await archive.discard(snapshotId);
-      throw error;
+    for await (const [group, state] of nodeStates(dataDir)) {
+      if (group === META_GROUP) self = await nodeIn(state, node);
+      const part = await writePart(() => archive.begin(snapshotId, group), group, state);
+      if (part !== undefined) parts.push(part);
     }
-  } finally {
-    await lock.release();
-  }
+    if (self === undefined || parts.length === 0) throw noState(dataDir);
+    const record = { snapshotId, createdMs, clusterId, node: self, parts };
+    const result = await use(record);
+    await archive.publish(record);
+    return result;
+  });
 }
 
 /** Returns `undefined` for a replica that has not received any data yet. */

@@ -4,9 +4,11 @@ import { Command } from 'commander';
 import { ConnectionError } from '#client';
 import { META_GROUP } from '#contracts';
 import type { SnapshotRecord } from '#replication';
+import type { Archive } from '#snapshots';
 import { AdminClient, type ClientOptions } from '../cluster/admin-client';
-import { checkParts, readWholePart } from '../data/check-parts';
-import { expectStopped, snapshotIn, snapshotsIn, lockData, exists, foldersIn } from '../data/data-folder';
+import { checkParts } from '../data/check-parts';
+import { expectStopped, snapshotIn, snapshotsIn, exists, foldersIn } from '../data/data-folder';
+import { withArchive, withLock } from '../data/folder-changes';
 import { CommandFailure, type Terminal } from '../terminal';
 
 interface FolderOptions {
@@ -146,9 +148,7 @@ function importCommand(terminal: Terminal): Command {
     .description('import a snapshot file into a data folder')
     .requiredOption('--from <file>', 'file written by snapshot export')
     .action(async ({ dataDir, from }: FolderOptions & { readonly from: string }) => {
-      const { mkdir } = await import('node:fs/promises');
-      await mkdir(dataDir, { recursive: true });
-      await expectStopped(dataDir);
+      if (await exists(dataDir)) await expectStopped(dataDir);
       terminal.out(`${(await importFrom(dataDir, from)).snapshotId}\n`);
     });
 }
@@ -189,32 +189,27 @@ async function exportTo(dataDir: string, record: SnapshotRecord, file: string): 
 
 /** Adds an exported snapshot to a data folder after verifying all of it. */
 async function importFrom(dataDir: string, file: string): Promise<SnapshotRecord> {
-  const { openArchive, partName, readExported } = await import('#snapshots');
+  const { partName, readExported } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
   if (!(await exists(file))) throw new CommandFailure(`the file ${file} does not exist. Check --from.`);
   const exported = readExported(nodeDisk, file);
   const { record } = exported;
   const { snapshots: dir } = foldersIn(dataDir);
-  const lock = await lockData(dataDir);
-  try {
-    const archive = await openArchive({ dir, disk: nodeDisk });
+  const add = async (archive: Archive): Promise<SnapshotRecord> => {
     if (archive.records().some(({ snapshotId }) => snapshotId === record.snapshotId)) {
       throw new CommandFailure(`the snapshot ${record.snapshotId} already exists in ${dir}`);
     }
-    try {
-      for (const part of record.parts) {
-        const unpublished = `${dir}/${partName(record.snapshotId, part.group, part.revision)}.tmp`;
-        await exported.extract(nodeDisk, part, unpublished);
-        await readWholePart(dataDir, record, part, () => undefined, unpublished);
-      }
-      await archive.publish(record);
-    } catch (error) {
-      await archive.discard(record.snapshotId);
-      throw error;
-    }
+    for (const part of record.parts)
+      await exported.extract(
+        nodeDisk,
+        part,
+        `${dir}/${partName(record.snapshotId, part.group, part.revision)}.tmp`,
+      );
+    await checkParts(dataDir, record, undefined, true);
+    await archive.publish(record);
     return record;
-  } finally {
-    exported.close();
-    await lock.release();
-  }
+  };
+  return withLock(dataDir, () => withArchive(dataDir, record.snapshotId, add)).finally(() =>
+    exported.close(),
+  );
 }

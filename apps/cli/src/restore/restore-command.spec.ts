@@ -1,0 +1,65 @@
+import { rmSync, truncateSync, copyFileSync, statSync } from 'node:fs';
+import path from 'node:path';
+import { runCommand } from '../../test/scripted-node';
+import { FIXTURES, listing, newFolder } from '../../test/stored-folders';
+import { snapshotsIn } from '../data/data-folder';
+
+// Goal: a restore that is declined or refused leaves nothing behind. Method: compare real data folders.
+
+const restore = (dataDir: string, reply: string, ...args: string[]): ReturnType<typeof runCommand> =>
+  runCommand(['restore', '--data-dir', dataDir, ...args], { person: { ask: () => Promise.resolve(reply) } });
+
+test.each([
+  ['is declined', [], 'n', 'canceled'],
+  ['is declined in a folder without snapshots', ['snapshots'], 'n', 'canceled'],
+  ['is declined in a folder without a manifest', ['snapshots/MANIFEST'], 'n', 'canceled'],
+  ['lacks the log', ['wal'], 'y', 'mount it'],
+  ['lacks the state', ['groups'], 'y', 'contains no node state'],
+  ['lacks the identity', ['node.json'], 'y', 'node.json is missing'],
+])('a restore of the own state that %s', async (_, removed, reply, message) => {
+  const dataDir = newFolder('6');
+  for (const name of removed) rmSync(path.join(dataDir, name), { recursive: true });
+  const before = listing(dataDir);
+  expect(await restore(dataDir, reply)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining(message) as string,
+  });
+  expect(listing(dataDir)).toEqual(before);
+});
+
+test('a restore of a snapshot that is declined', async () => {
+  const dataDir = newFolder('6');
+  const before = listing(dataDir);
+  const [snapshot] = await snapshotsIn(dataDir);
+  expect((await restore(dataDir, 'n', '--snapshot-id', snapshot!.snapshotId)).err).toContain('canceled');
+  expect(listing(dataDir)).toEqual(before);
+});
+
+test.each([
+  ['n', 'canceled'],
+  ['y', 'no complete backup'],
+])('a restore of an empty backup into a new folder, with the reply %s', async (reply, message) => {
+  const parent = newFolder();
+  expect((await restore(path.join(parent, 'a/b'), reply, '--from', newFolder())).err).toContain(message);
+  expect(listing(parent)).toEqual([]);
+});
+
+test('an import of a truncated snapshot into a new folder', async () => {
+  const [parent, file] = [newFolder(), path.join(newFolder(), 'file')];
+  copyFileSync(path.join(FIXTURES, '6/exported.snapshot'), file);
+  truncateSync(file, statSync(file).size - 10);
+  const args = ['snapshot', 'import', '--data-dir', path.join(parent, 'a'), '--from', file];
+  expect((await runCommand(args)).code).toBe(1);
+  expect(listing(parent)).toEqual([]);
+});
+
+test('the snapshot of the state gets its name only after the confirmation, which may never come', async () => {
+  const dataDir = newFolder('6');
+  const names = async (): Promise<string> => (await snapshotsIn(dataDir)).map((one) => one.snapshotId).join();
+  let atQuestion = '';
+  const ask = async (): Promise<string> => ((atQuestion = await names()), 'y');
+  expect((await runCommand(['restore', '--data-dir', dataDir], { person: { ask } })).code).toBe(0);
+  expect(atQuestion).not.toContain('state-');
+  expect(await names()).toContain('state-');
+  expect((await runCommand(['snapshot', 'verify', '--data-dir', dataDir])).code).toBe(0);
+});
