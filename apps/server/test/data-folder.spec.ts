@@ -73,7 +73,9 @@ describe('the data folder', () => {
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = newFolder();
     writeFileSync(join(DATA_DIR, 'node.json'), '{"format":8}');
-    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow('has format version 8');
+    await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow(
+      /node.json was written by a release later than \d+\.\d+\.\d+\. /,
+    );
     expect(readdirSync(DATA_DIR)).toEqual(['node.json']);
   });
 });

@@ -7,18 +7,6 @@ export const FOLDER_FORMAT_VERSION = 1;
 const POINTER_FILE = 'CURRENT';
 const POINTER_PATTERN = /^agentstate-state (\d+)\ngeneration (\d+)\n$/;
 
-/** The state folder was written by a newer program. */
-export class UnknownFolderFormat extends Error {
-  constructor(
-    readonly location: string,
-    readonly version: number,
-    supported: number,
-  ) {
-    super(`${location} has format version ${version}; this program reads versions up to ${supported}`);
-    this.name = 'UnknownFolderFormat';
-  }
-}
-
 /** Returns the generation that a group's pointer file names; `undefined` without a pointer file. */
 export async function readPointer(groupFolder: string): Promise<number | undefined> {
   let text: string;

@@ -3,7 +3,7 @@ import { mkdir, open, readFile, readdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { StateCorruption, type IdentityStore, type NodeIdentity } from '#replication';
-import { UnknownFolderFormat } from './generation-pointer';
+import { FIRST_RELEASE, type Release, RELEASES } from './releases';
 
 const FILE = 'node.json';
 /** Replaces a corrupt or missing {@link FILE}. It leaves the data folder together with the states. */
@@ -12,10 +12,13 @@ const INCARNATION_FILE = 'incarnation';
 /**
  * The version of this file stands for the whole data folder, because every release reads it before any data. Raise it
  * with every change of the log, the commands or the rows: an earlier release would mistake them for corruption.
+ * Each value needs an entry in {@link RELEASES}.
  */
 const FORMAT = 7;
 /** Format 1 had no checksum. */
 const FORMAT_WITHOUT_CHECKSUM = 1;
+/** Two releases have written this format. Only the later one creates {@link OWNER_FILE}, at every start. */
+const FORMAT_OF_TWO_RELEASES = 2;
 
 /** The files that make up an identity; the first one is decisive. */
 export const IDENTITY_FILES = [FILE, INCARNATION_FILE] as const;
@@ -24,6 +27,16 @@ export const IDENTITY_FILES = [FILE, INCARNATION_FILE] as const;
 const OWNED_FOLDERS = ['wal', 'groups'] as const;
 const OWNER_FILE = 'owner';
 const INCARNATION = /^[0-9a-f]{32}$/;
+
+/** A later release has written the data folder. */
+export class UnknownFolderFormat extends Error {
+  constructor(file: string) {
+    super(
+      `${file} was written by a release later than ${RELEASES.get(FORMAT)?.name}. Use that release, or see "Go back to an earlier release" in docs/operations/upgrade.md.`,
+    );
+    this.name = 'UnknownFolderFormat';
+  }
+}
 
 /** The folder of the log or of the states belongs to another node. */
 export class ForeignFolder extends Error {
@@ -57,6 +70,17 @@ export class IdentityFile implements IdentityStore {
   /** Rejects with `StateCorruption` or `UnknownFolderFormat`. */
   async load(): Promise<NodeIdentity | undefined> {
     return (await this.read())?.identity;
+  }
+
+  /** Returns the release that last wrote the folder. Changes nothing, needs no lock, and rejects like {@link load}. */
+  async release(): Promise<Release | undefined> {
+    const format = (await this.read())?.format;
+    if (format === undefined) return undefined;
+    if (format === FORMAT_OF_TWO_RELEASES && !(await readIfThere(join(this.folder, 'wal', OWNER_FILE))))
+      return FIRST_RELEASE;
+    const release = RELEASES.get(format);
+    if (release === undefined) throw new StateCorruption(join(this.folder, FILE), 'invalid content');
+    return release;
   }
 
   async save(identity: NodeIdentity): Promise<void> {
@@ -109,7 +133,7 @@ export class IdentityFile implements IdentityStore {
     if (text === undefined) return undefined;
     const { format, checksum, ...identity } = parse(path, text);
     if (format === FORMAT_WITHOUT_CHECKSUM && checksum === undefined) return { format, identity };
-    if (format > FORMAT) throw new UnknownFolderFormat(path, format, FORMAT);
+    if (format > FORMAT) throw new UnknownFolderFormat(path);
     if (checksum !== checksumOf(identity)) throw new StateCorruption(path, 'checksum mismatch');
     return { format, identity };
   }

@@ -1,12 +1,12 @@
-import path from 'node:path';
 import { Command } from 'commander';
 import { META_GROUP, NAMESPACE_PATTERN, type GroupId, type LogEntry, type LogIndex } from '#contracts';
 import type { NodeIdentity } from '#replication';
 import type { LogReader } from '#wal';
-import { lockData, expectStopped, exists, foldersIn } from '../data/data-folder';
+import { lockData, expectNoRestore, expectStopped, exists, foldersIn, noNodeData } from '../data/data-folder';
 import { sha256 } from '../data/sha256';
 import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { nodeStates, openNodeLog } from '../data/stored-groups';
+import { releaseCommand } from './release-command';
 
 interface DumpOptions {
   readonly dataDir: string;
@@ -31,7 +31,10 @@ export function adminCommand(terminal: Terminal): Command {
     .option('--ns <namespace>', 'only this namespace')
     .addHelpText('after', HELP)
     .action((options: DumpOptions) => dumpDataDir(options, terminal));
-  return new Command('admin').description('read the data of a stopped node').addCommand(dump);
+  return new Command('admin')
+    .description('read the data folder of a node')
+    .addCommand(dump)
+    .addCommand(releaseCommand(terminal));
 }
 
 async function dumpDataDir({ dataDir, ns }: DumpOptions, terminal: Terminal): Promise<void> {
@@ -39,18 +42,14 @@ async function dumpDataDir({ dataDir, ns }: DumpOptions, terminal: Terminal): Pr
     throw new UsageError(`${JSON.stringify(ns)} is not a valid namespace. Example: --ns agent://production`);
   }
   await expectStopped(dataDir);
-  if (await exists(path.join(dataDir, 'restore.json'))) {
-    throw new CommandFailure(
-      `a restore in ${dataDir} was interrupted in its last step. Start the node or repeat the restore to complete it.`,
-    );
-  }
+  await expectNoRestore(dataDir);
   const { IdentityFile } = await import('#storage');
   const { OverlaidStore, rollForward, withoutSkipped } = await import('#replication');
   const { readApplied } = await import('#state-machine');
   const { groups: folder, wal } = foldersIn(dataDir);
   const identity = await new IdentityFile(dataDir).load();
   if (identity === undefined || !(await exists(folder)) || !(await exists(wal))) {
-    throw new CommandFailure(`${dataDir} contains no node data. Check --data-dir.`);
+    throw noNodeData(dataDir);
   }
   const lock = await lockData(dataDir, 'untouched');
   let log: LogReader | undefined;

@@ -41,11 +41,27 @@ export function notReadable(file: string): CommandFailure {
   return new CommandFailure(`${file} is not readable by this user. Run the command as the user of the node.`);
 }
 
+export const noNodeData = (dataDir: string): CommandFailure =>
+  new CommandFailure(`${dataDir} contains no node data. Check --data-dir.`);
+
+export async function expectFolder(dataDir: string): Promise<void> {
+  if (!(await exists(dataDir)))
+    throw new CommandFailure(`the folder ${dataDir} does not exist. Check --data-dir.`);
+}
+
+/** Fails if the folder may have files of both the old node and a restored one. */
+export async function expectNoRestore(dataDir: string): Promise<void> {
+  if (await exists(path.join(dataDir, 'restore.json'))) {
+    throw new CommandFailure(
+      `a restore in ${dataDir} was interrupted in its last step. Start the node or repeat the restore to complete it.`,
+    );
+  }
+}
+
 /** Fails if the data folder does not exist or a running node uses it. The check does not change the folder. */
 export async function expectStopped(dataDir: string): Promise<void> {
   const { isKnownInUse } = await import('#storage');
-  if (!(await exists(dataDir)))
-    throw new CommandFailure(`the folder ${dataDir} does not exist. Check --data-dir.`);
+  await expectFolder(dataDir);
   if (await isKnownInUse(dataDir)) throw inUse(dataDir);
 }
 
