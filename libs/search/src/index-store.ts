@@ -53,8 +53,9 @@ export class IndexStore {
     for (const name of existsSync(folder) ? readdirSync(folder) : []) {
       const files = this.folderOf(name, true);
       try {
-        const { state, segments } = files.open();
-        this.add(name, new SearchIndex(state, files, this.fullBytes, segments));
+        const saved = files.open();
+        if (saved) this.add(name, new SearchIndex(saved.state, files, this.fullBytes, saved.segments));
+        else files.delete();
       } catch (error) {
         files.delete();
         this.onProblem({ index: name, kind: 'corrupt', error });

@@ -1,5 +1,7 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { deserialize, serialize } from 'node:v8';
+import { gunzipSync, gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import { IndexedObjects } from '../testing/indexed-objects';
 
@@ -108,6 +110,14 @@ it.each([
   index.restart();
   expect(() => index.find({ text: 'nut' })).toThrow('being replaced');
   expect([index.problems.map(({ kind }) => kind), filesOf(index)]).toEqual([['corrupt'], []]);
+});
+
+it('is deleted without a warning if an earlier release has saved it', () => {
+  const index = new IndexedObjects().change(notes(12)).save();
+  const file = join(index.folder, 'text', 'manifest');
+  const manifest = deserialize(gunzipSync(readFileSync(file))) as object;
+  writeFileSync(file, gzipSync(serialize({ ...manifest, format: 1 })));
+  expect([index.restart(), filesOf(index), index.problems]).toEqual([[], [], []]);
 });
 
 it('deletes a file that a crash has left without a manifest', () => {

@@ -6,6 +6,7 @@ import { type SearchSettings, VECTOR_METRICS, type VectorMetric, type WhereCondi
 import { parseWhere } from '#state-machine';
 import { sharedFolder } from '#testkit';
 import { IndexedObjects, type TestQuery } from '../testing/indexed-objects';
+import { Segment } from './segments/segment';
 
 /** Goal: an index ranks the right objects first. Method: examples, judged queries, and comparisons with full scans. */
 const indexOf = (bodies: Readonly<Record<string, unknown>>, settings: SearchSettings = {}) =>
@@ -209,6 +210,41 @@ describe('vectors', () => {
       expect(index.indexes.store.bytes).toBeLessThanOrEqual(500_000);
     },
   );
+
+  describe.each(VECTOR_METRICS)('with a large common part, by %s,', (metric) => {
+    let seed = 1;
+    const random = () =>
+      Array.from({ length: 96 }, () => (seed = (seed * 48_271) % 0x7fff_ffff) / 2 ** 30 - 1);
+    const centers = [random(), random(), random()] as const;
+    const near = (center: number[]) => random().map((value, at) => value + 12 * center[at]!);
+    const drifted = (share: number) => centers[0].map((value, at) => value + share * centers[1][at]!);
+    afterEach(() => jest.restoreAllMocks());
+
+    it.each([
+      ['one center', () => centers[0], 400],
+      ['a drifting center', (id: number) => drifted(id / 3_000), 400],
+      ['three clusters', (id: number) => centers[id % 3]!, 600],
+    ])('are not all read: %s', (_, centerOf, mostRows) => {
+      const index = new IndexedObjects(vectors(96, metric));
+      // The first segments have one vector each. Merges and a purge then move the center.
+      for (let id = 0; id < 1_500; id++) {
+        index.change([[`${id}`, { v: base64(near(centerOf(id))) }]]);
+        if (id < 70 || id % 100 === 0) index.save();
+      }
+      index.change([['0']]);
+      while (index.indexes.purge('vector', 1));
+      const readPart = jest.spyOn(Segment.prototype, 'readPart');
+      for (const vector of [1, 701, 1_401].map((id) => near(centerOf(id)))) {
+        const best = index.find({ vector, limit: 3 }, true);
+        for (const exact of [true, false]) {
+          readPart.mockClear();
+          expect(find(index, { vector, limit: 3, exact })).toEqual(best);
+          expect(index.reads).toBeLessThan(30);
+          expect(readPart.mock.calls.length).toBeLessThan(mostRows);
+        }
+      }
+    });
+  });
 
   it('can be base64, which is never text', () => {
     const [short, long] = [base64([1, 0.5]), base64(Array.from({ length: 16 }, (_, at) => Math.sin(at + 1)))];

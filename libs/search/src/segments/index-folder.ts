@@ -8,7 +8,7 @@ import type { ColumnCache } from './column-cache';
 import { type Layout, Segment } from './segment';
 
 /** Raise it with any change of the files, of the splitting into words or of the vectors' codes. */
-const FORMAT = 1;
+const FORMAT = 2;
 const MANIFEST = 'manifest';
 /** An index leaves this much of the disk to the log and the state. */
 const FREE_BYTES = 512 * 1_048_576;
@@ -30,10 +30,10 @@ export class IndexFolder<State> {
     private readonly cache: ColumnCache,
   ) {}
 
-  /** Throws if a file is missing, or if the manifest is corrupt or has another format. */
-  open(): { readonly state: State; readonly segments: readonly Segment[] } {
+  /** Returns `undefined` for another format. Throws if a file is missing, or if the manifest is corrupt. */
+  open(): { readonly state: State; readonly segments: readonly Segment[] } | undefined {
     const manifest = deserialize(gunzipSync(fs.readFileSync(join(this.path, MANIFEST)))) as Manifest<State>;
-    if (manifest.format !== FORMAT) throw new Error(`${this.path} has the format ${manifest.format}`);
+    if (manifest.format !== FORMAT) return undefined;
     for (const { file } of manifest.segments) fs.accessSync(join(this.path, file), fs.constants.R_OK);
     const segments = manifest.segments.map(({ file, live, weight, layout }) => {
       const path = join(this.path, file);

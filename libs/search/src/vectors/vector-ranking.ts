@@ -1,9 +1,9 @@
 // Orders the vectors of an index by upper bounds of their scores. The byte codes give bounds that always hold. The signs
-// give bounds that hold for 98% of the rows, from an eighth of the data; the byte code then replaces the best of these.
+// give bounds that hold for 98% of the rows, from an eighth of the data; the fine codes then replace the best of either.
 import { FEW_VECTORS } from '../query';
 import type { Candidate, SelectedRows, Selection } from '../segments/selection';
 import { dotProducts, ROWS, TABLE_STEPS, TABLES, tableSums } from './kernels';
-import { quantize, type Quantized, rotate } from './quantize';
+import { quantize, rotate } from './quantize';
 import type { VectorSpace } from './space';
 import { CHECKSUMS, FACTORS, MEASURES } from './vector-codes';
 
@@ -37,13 +37,14 @@ export function vectorCandidates(selection: Selection, query: VectorQuery): Iter
 
 class Bounds {
   private readonly scores: Float64Array;
-  /** 1 for each slot whose bound is from its byte code. */
+  /** 1 for each slot whose bound is from its fine code. */
   private readonly isRefined: Uint8Array;
   private readonly space: VectorSpace;
   private readonly rotated: Float64Array;
-  private readonly steps: Int16Array;
-  private readonly query: Quantized;
-  private readonly code: Uint8Array;
+  private readonly length: number;
+  private readonly code: Int16Array;
+  private readonly codeBytes: Uint8Array;
+  private readonly rest: Float64Array;
   /** Held, because the cache may be too small for them. */
   private readonly details = new Map<
     SelectedRows,
@@ -58,9 +59,10 @@ class Bounds {
     this.scores = new Float64Array(selection.slots);
     this.isRefined = new Uint8Array(selection.slots);
     this.rotated = rotate(vector, new Float64Array(space.width));
-    this.steps = new Int16Array(space.width);
-    this.query = quantize(this.rotated, this.steps, QUERY_STEPS);
-    this.code = new Uint8Array(space.width);
+    this.length = Math.sqrt(this.rotated.reduce((sum, value) => sum + value * value, 0));
+    this.code = new Int16Array(space.width);
+    this.codeBytes = new Uint8Array(this.code.buffer);
+    this.rest = new Float64Array(space.width);
   }
 
   *candidates(): Generator<Candidate> {
@@ -72,66 +74,86 @@ class Bounds {
     }
   }
 
-  scanCodes(part: SelectedRows, isKept: boolean): void {
-    const { segment, start, rows } = part;
+  scanCodes({ segment, start, rows }: SelectedRows, isKept: boolean): void {
     const { width } = this.space;
-    const codes = segment.column('codes', Uint8Array, isKept);
-    const [measures] = this.detailsOf(part);
-    for (let first = 0; first < rows.length; first += ROWS) {
-      const products = dotProducts(this.steps, codes.subarray(first * width, (first + ROWS) * width));
-      for (let row = first; row < first + ROWS && row < rows.length; row++)
-        this.scores[start + row] = this.boundOf(products[row - first]!, measures, row);
-    }
-    this.isRefined.fill(1, start, start + rows.length);
-  }
-
-  scanSigns({ segment, start, rows }: SelectedRows): void {
-    const { space, scores, query } = this;
-    const rowBytes = space.width / 8;
-    const signs = segment.column('signs', Uint8Array);
+    const codes = segment.column('byte codes', Uint8Array, isKept);
+    const byteMeasures = segment.column('byte measures', Float64Array);
     const factors = segment.column('factors', Float64Array);
     const measures = segment.column('measures', Float64Array);
-    const { product, step, lowest, distance } = fillTables(
-      this.rotated,
-      segment.column('center', Float64Array),
-    );
-    const margin = STANDARD_ERRORS * distance;
+    const { product, share } = this.split(segment.column('center', Float64Array));
+    const steps = new Int16Array(width);
+    const rest = quantize(this.rest, steps, QUERY_STEPS);
     for (let first = 0; first < rows.length; first += ROWS) {
-      const sums = tableSums(space.width, signs.subarray(first * rowBytes, (first + ROWS) * rowBytes));
+      const products = dotProducts(steps, codes.subarray(first * width, (first + ROWS) * width));
       for (let row = first; row < first + ROWS && row < rows.length; row++) {
-        const at = row * FACTORS;
-        const estimate = product + factors[at]! + factors[at + 1]! * (lowest + step * sums[row - first]!);
-        // The signs are those of the byte code, so its error counts, too.
-        const slack = margin * factors[at + 2]! + query.length * measures[row * MEASURES + 2]!;
-        scores[start + row] = space.scoreOf(estimate + slack, query.length, measures[row * MEASURES + 1]!);
+        const at = row * MEASURES;
+        const error = byteMeasures[at + 2]!;
+        const estimate = products[row - first]! * rest.scale * byteMeasures[at]!;
+        // By the Cauchy-Schwarz inequality, quantizing changes a dot product by at most this much.
+        const slack = rest.length * error + rest.error * (byteMeasures[at + 1]! + error);
+        const known = product + share * factors[row * FACTORS]!;
+        this.scores[start + row] = this.boundOf(known + estimate + slack, measures, row);
       }
     }
   }
 
-  /** Computes the bound of a slot from its byte code. Returns `false` if that was done before. */
+  scanSigns({ segment, start, rows }: SelectedRows): void {
+    const { space, scores } = this;
+    const rowBytes = space.width / 8;
+    const signs = segment.column('signs', Uint8Array);
+    const factors = segment.column('factors', Float64Array);
+    const measures = segment.column('measures', Float64Array);
+    const { product, share } = this.split(segment.column('center', Float64Array));
+    const { step, lowest, length } = fillTables(this.rest);
+    const margin = STANDARD_ERRORS * length;
+    for (let first = 0; first < rows.length; first += ROWS) {
+      const sums = tableSums(space.width, signs.subarray(first * rowBytes, (first + ROWS) * rowBytes));
+      for (let row = first; row < first + ROWS && row < rows.length; row++) {
+        const at = row * FACTORS;
+        const estimate = factors[at + 1]! * (lowest + step * sums[row - first]!);
+        const known = product + share * factors[at]!;
+        scores[start + row] = this.boundOf(known + estimate + margin * factors[at + 2]!, measures, row);
+      }
+    }
+  }
+
+  /** Computes the bound of a slot from its fine code. Returns `false` if that was done before. */
   refine(slot: number): boolean {
     if (this.isRefined[slot] === 1) return false;
-    const { code } = this;
+    const { codeBytes } = this;
     const part = this.selection.partOf(slot);
     const row = slot - part.start;
     const [measures, checksums] = this.detailsOf(part);
-    part.segment.readPart('codes', row * code.length, code, checksums[row * CHECKSUMS]!);
-    this.scores[slot] = this.boundOf(dotProducts(this.steps, code)[0]!, measures, row);
+    part.segment.readPart('fine codes', row * codeBytes.length, codeBytes, checksums[row * CHECKSUMS]!);
+    const product = fineProduct(this.rotated, this.code) * measures[row * MEASURES]!;
+    this.scores[slot] = this.boundOf(product, measures, row, 1);
     this.isRefined[slot] = 1;
     return true;
   }
 
-  private boundOf(product: number, measures: Float64Array, row: number): number {
-    const { query } = this;
-    const length = measures[row * MEASURES + 1]!;
-    const error = measures[row * MEASURES + 2]!;
-    // By the Cauchy-Schwarz inequality, quantizing changes a dot product by at most this much.
-    const slack = query.length * error + query.error * (length + error);
-    return this.space.scoreOf(
-      product * query.scale * measures[row * MEASURES]! + slack,
-      query.length,
-      length,
-    );
+  /**
+   * Splits the query into `share × center + rest`. Only the product of `rest` and a row's distance from the center needs
+   * an estimate, so a part that all vectors have in common adds no error. `product` is that of the query and the center.
+   */
+  private split(center: Float64Array): { product: number; share: number } {
+    const { rotated, rest } = this;
+    let [product, squares] = [0, 0];
+    for (let at = 0; at < center.length; at++) {
+      product += rotated[at]! * center[at]!;
+      squares += center[at]! * center[at]!;
+    }
+    const share = squares > 0 ? product / squares : 0;
+    for (let at = 0; at < center.length; at++) rest[at] = rotated[at]! - share * center[at]!;
+    return { product, share };
+  }
+
+  /**
+   * Turns a bound of the dot product with a row's fine code into a bound of its score. A scan adds the code's error twice.
+   * So copies of a vector are all refined before the first is returned, and come in the order of their ids.
+   */
+  private boundOf(product: number, measures: Float64Array, row: number, errors = 2): number {
+    const slack = errors * this.length * measures[row * MEASURES + 2]!;
+    return this.space.scoreOf(product + slack, this.length, measures[row * MEASURES + 1]!);
   }
 
   private detailsOf(part: SelectedRows): readonly [Float64Array, Uint32Array] {
@@ -145,22 +167,26 @@ class Bounds {
   }
 }
 
-/**
- * Fills the tables for a query's `distance` from the center of a segment. Its dot product with a row's signs is then
- * `lowest + step × sum`. `product` is the dot product of the query and the center.
- */
-function fillTables(
-  query: Float64Array,
-  center: Float64Array,
-): { product: number; distance: number; lowest: number; step: number } {
-  let [product, squares, lowest, widest] = [0, 0, 0, 0];
+/** Four sums, because each addition would otherwise wait for the one before. */
+function fineProduct(query: Float64Array, code: Int16Array): number {
+  let [first, second, third, fourth] = [0, 0, 0, 0];
+  for (let at = 0; at < code.length; at += 4) {
+    first += query[at]! * code[at]!;
+    second += query[at + 1]! * code[at + 1]!;
+    third += query[at + 2]! * code[at + 2]!;
+    fourth += query[at + 3]! * code[at + 3]!;
+  }
+  return first + second + third + fourth;
+}
+
+/** Fills the tables for a query of this `length`. Its dot product with a row's signs is then `lowest + step × sum`. */
+function fillTables(query: Float64Array): { length: number; lowest: number; step: number } {
+  let [squares, lowest, widest] = [0, 0, 0];
   for (let first = 0; first < query.length; first += 4) {
     let range = 0;
     for (let at = first; at < first + 4; at++) {
-      const rest = query[at]! - center[at]!;
-      product += query[at]! * center[at]!;
-      squares += rest * rest;
-      range += Math.abs(rest);
+      squares += query[at]! * query[at]!;
+      range += Math.abs(query[at]!);
     }
     lowest -= range;
     widest = Math.max(widest, range);
@@ -169,14 +195,14 @@ function fillTables(
   for (let first = 0; first < query.length; first += 4) {
     // Entry 0 has four negative signs. Each further bit turns one of them.
     SUMS[0] = 0.5;
-    for (let at = first; at < first + 4; at++) SUMS[0] += Math.max(0, center[at]! - query[at]!) * unit;
+    for (let at = first; at < first + 4; at++) SUMS[0] += Math.max(0, -query[at]!) * unit;
     for (let bit = 0; bit < 4; bit++) {
-      const change = (query[first + bit]! - center[first + bit]!) * unit;
+      const change = query[first + bit]! * unit;
       for (let entry = 0; entry < 1 << bit; entry++) SUMS[entry + (1 << bit)] = SUMS[entry]! + change;
     }
     for (let entry = 0; entry < 16; entry++) TABLES[4 * first + entry] = SUMS[entry]!;
   }
-  return { product, distance: Math.sqrt(squares), lowest, step: (2 * widest) / TABLE_STEPS };
+  return { length: Math.sqrt(squares), lowest, step: (2 * widest) / TABLE_STEPS };
 }
 
 const SUMS = new Float64Array(16);
