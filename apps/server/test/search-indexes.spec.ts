@@ -9,7 +9,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { StateError } from '#contracts';
+import { StateError, VECTOR_METRICS, type VectorMetric } from '#contracts';
 import { Search, type SearchQuery } from '#search';
 import { readOptions } from '../src/api/requests/parameters';
 import { startTestServer, type TestServer } from './test-server';
@@ -50,19 +50,20 @@ async function store(ns: string, id: string, body: unknown): Promise<void> {
 }
 
 async function fill(ns: string, objects: number, text: string): Promise<void> {
-  for (let n = 0; n < objects; n++) await store(ns, `${n}`, { text: text.padEnd(100_000) });
+  for (let n = 0; n < objects; n++)
+    await store(ns, `${n}`, { text: text.padEnd(100_000), v: [1, n], w: [n, 1] });
 }
 
 const search = (ns: string, text: string, more: Partial<SearchQuery> = {}) =>
   searches.search(ns, { text, limit: 50, ...more }, readOptions({}));
 
-async function count(ns: string, text: string, pages = 50): Promise<number> {
-  try {
-    return (await search(ns, text)).hits.length;
-  } catch (error) {
-    if ((error as StateError).extras.state === 'building' && pages > 0) return count(ns, text, pages - 1);
-    throw error;
-  }
+async function count(ns: string, text: string, more: Partial<SearchQuery> = {}): Promise<number> {
+  for (let pages = 0; ; pages++)
+    try {
+      return (await search(ns, text, more)).hits.length;
+    } catch (error) {
+      if ((error as StateError).extras.state !== 'building' || pages === 50) throw error;
+    }
 }
 
 const files = () =>
@@ -208,6 +209,62 @@ it('that exhausts the heap of the thread is refused, and the saved ones stay', a
   await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'not_ready' });
   await expect(search('hostile', 'nut')).rejects.toMatchObject({ code: 'storage_full' });
   expect((await search('a', 'nut')).hits).toHaveLength(20);
+});
+
+it('stays saved if a search ends its thread', async () => {
+  await fill('a', 20, 'nut');
+  await count('a', 'nut');
+  await restart();
+  await expect(search('a', 7 as never)).rejects.toMatchObject({ code: 'not_ready' });
+  expect((await search('a', 'nut')).hits).toHaveLength(20);
+});
+
+describe('of a field that searches name', () => {
+  const field = (path: string, metric: VectorMetric = 'cosine', dimensions = 2) => ({
+    vector: new Float32Array(dimensions).fill(1),
+    vectorField: { path, metric, dimensions },
+  });
+  const byVector = (ns: string, query: Partial<SearchQuery>) => count(ns, '', { text: undefined, ...query });
+  const EMPTY = [field('$.z'), field('$.x'), field('$.y'), field('$.v', 'cosine', 3)];
+  const OTHERS = [field('$.v', 'dot'), ...VECTOR_METRICS.map((metric) => field('$.w', metric))];
+
+  it('stays saved whatever other searches name, and all such indexes are few and erasable', async () => {
+    await fill('a', 12, 'nut');
+    await store('a', 'secret', { v: [1, 1], w: [1, 1] });
+    for (const query of [...EMPTY, field('$.v')]) await count('a', 'nut', query);
+    await restart();
+    for (const query of [...EMPTY, ...OTHERS, ...OTHERS])
+      expect(await count('a', 'nut', query)).toBe(OTHERS.includes(query) ? 13 : 12);
+    const { ready } = searches.indexes.stats();
+    await restart();
+    expect((await search('a', 'nut', field('$.v'))).hits).toHaveLength(13);
+    const withSecret = () => files().filter((file) => readFileSync(file).includes('secret'));
+    expect([ready, readdirSync(folder).length, withSecret().length]).toEqual([5, 4, 3]);
+    await test.send('DELETE', '/v1/a/objects/secret');
+    expect([await searches.indexes.purge(['a']), withSecret()]).toEqual([true, []]);
+    jest.spyOn(test.engine.namespaces, 'hasReplica').mockReturnValue(false);
+    expect([await searches.indexes.purge([]), files()]).toEqual([true, []]);
+  });
+
+  it('is built once if searches alternate between fields, or between spellings of a path', async () => {
+    await fill('a', 12, 'nut');
+    for (const path of ['$.v', '$.w']) await count('a', 'nut', field(path));
+    for (const path of ['$.v', '$.w', "$['v']"])
+      expect((await search('a', 'nut', field(path))).hits).toHaveLength(12);
+  });
+
+  it('displaces no saved index from a node that has its most indexes', async () => {
+    await restart(1_000_000);
+    for (let ns = 0; ns < 16; ns++) {
+      await store(`${ns}`, 'one', { text: ''.padEnd(1_100_000), v: [1, 1], w: [1, 1] });
+      await byVector(`${ns}`, field('$.v'));
+    }
+    await restart(1_000_000);
+    const saved = files();
+    for (const query of OTHERS) expect(await byVector('0', query)).toBe(1);
+    await searches.indexes.purge([]);
+    expect([files(), searches.indexes.stats().ready]).toEqual([saved, 17]);
+  });
 });
 
 it('is rebuilt after its thread has failed', async () => {

@@ -46,10 +46,14 @@ export class FollowedIndex {
   constructor(
     readonly name: string,
     public status: IndexStatus,
-    readonly isDurable: boolean,
+    readonly place: { readonly key: string; readonly hasReplica: boolean; readonly isSpare: boolean },
     private readonly options: FollowerOptions,
   ) {
     this.purgedThrough = status.purgedThrough;
+  }
+
+  get isDurable(): boolean {
+    return this.place.hasReplica && !this.place.isSpare;
   }
 
   get position(): CommitSeq {

@@ -6,7 +6,6 @@ import type { DerivedData, Engine, NamespaceOperations } from '#replication';
 import { indexTooLarge } from './errors';
 import { FollowedIndex, type FollowerOptions } from './followed-index';
 import type { IndexStoreOptions, Problem } from './index-store';
-import type { Source } from './indexes';
 import { Lanes } from './lanes';
 import { configuredSpecs, isCurrent, isSame } from './query-settings';
 import { type IndexSpec, type IndexStatus, newState } from './search-index';
@@ -29,6 +28,10 @@ const REFUSAL_MS = 30_000;
 /** The node keeps one index for each such part of its memory. */
 const BYTES_PER_INDEX = 65_536;
 const LEAST_INDEXES = 16;
+/** The saved indexes of a namespace for vector fields that searches name. */
+const SAVED_FIELDS = 3;
+/** Ends the key of the index that all further fields take turns in. It is never saved, because any search can replace it. */
+const SPARE = ' spare';
 
 const WARNINGS: Readonly<Record<Problem['kind'], string>> = {
   corrupt: 'search index is corrupt; rebuilding it',
@@ -65,25 +68,31 @@ export class OpenIndexes implements DerivedData {
 
   /** Returns the index with this content, if there is one. */
   find(spec: IndexSpec): FollowedIndex | undefined {
-    const known = this.indexes.get(keyOf(spec));
-    return known && isSame(known.status.spec, spec) && !this.hasMoved(known) ? known : undefined;
+    return keysOf(spec)
+      .map((key) => this.indexes.get(key))
+      .find((known) => known && isSame(known.status.spec, spec) && !this.hasMoved(known));
   }
 
-  /** Returns the index with this content, which may be new. Throws if it was too large a moment ago. */
+  /** Returns the index with this content, which may be new. Throws if one of its kind was too large a moment ago. */
   open(spec: IndexSpec): FollowedIndex {
-    const key = keyOf(spec);
     const known = this.find(spec);
     if (known !== undefined) return known;
-    if (performance.now() < (this.refused.get(key) ?? 0)) throw indexTooLarge(this.options.memoryBytes);
-    this.drop(this.indexes.get(key));
-    if (this.indexes.size >= this.maxIndexes) this.drop(this.leastValuable());
-    const isDurable = this.options.engine.namespaces.hasReplica(spec.ns);
-    const index = this.add(
-      randomUUID(),
-      { ...newState(spec), objects: 0, hasUnsavedChanges: false },
-      isDurable,
-    );
-    this.thread.call('create', index.name, spec, isDurable).catch(() => undefined);
+    if (performance.now() < (this.refused.get(kindOf(spec)) ?? 0))
+      throw indexTooLarge(this.options.memoryBytes);
+    let key = this.vacate(spec);
+    const isFurtherField = keysOf(spec).some((one) => this.indexes.has(one));
+    while (this.indexes.size >= this.maxIndexes) {
+      const least = this.leastValuable();
+      if (isFurtherField && isValuable(least)) {
+        // It must not displace a saved index. So it exceeds the limit by one, and is the next to be dropped.
+        key = kindOf(spec) + SPARE;
+        break;
+      }
+      this.drop(least);
+    }
+    const status = { ...newState(spec), objects: 0, hasUnsavedChanges: false };
+    const index = this.add(key, randomUUID(), status, this.options.engine.namespaces.hasReplica(spec.ns));
+    this.thread.call('create', index.name, spec, index.isDurable).catch(() => undefined);
     return index;
   }
 
@@ -99,7 +108,7 @@ export class OpenIndexes implements DerivedData {
     const required = new Set<string>();
     for (const ns of namespaces.searchable())
       for (const spec of configuredSpecs(ns, namespaces.settings(ns)?.search)) {
-        const key = keyOf(spec);
+        const key = kindOf(spec);
         required.add(key);
         if (!this.indexes.has(key) && !this.refused.has(key) && this.indexes.size < this.maxIndexes)
           this.open(spec);
@@ -170,10 +179,8 @@ export class OpenIndexes implements DerivedData {
     try {
       for (const name of suspects) await rm(join(folder, name), { recursive: true, force: true });
       if ((await this.savedNames()).length === 0) return;
-      for (const [name, status] of await this.thread.call('openSaved')) {
-        this.drop(this.indexes.get(keyOf(status.spec)));
-        this.add(name, status, true);
-      }
+      for (const [name, status] of await this.thread.call('openSaved'))
+        this.add(this.vacate(status.spec), name, status, true);
     } catch (error) {
       onWarning('saved search indexes not opened; rebuilding them', error);
     }
@@ -189,40 +196,52 @@ export class OpenIndexes implements DerivedData {
   /** The next thread opens the saved indexes, except those that may have caused the failure. */
   private restart(error: NodeJS.ErrnoException, call: ThreadCall | undefined): void {
     this.options.onWarning('search thread failed; reopening its indexes', error);
-    const [first, , source] = call?.args ?? [];
-    const searched = call?.method === 'search' && 'indexes' in (source as Source) ? source : { indexes: [] };
-    let suspects = typeof first === 'string' ? [first] : (searched as { indexes: readonly string[] }).indexes;
-    if (call?.method === 'openSaved') suspects = ['.'];
+    const suspects = call ? suspectsOf(call) : [];
     // Building it again at once would end the next thread, too.
     this.forget(suspects, error.code === 'ERR_WORKER_OUT_OF_MEMORY');
     this.forget([...this.indexes.values()].map(({ name }) => name));
     this.ready = this.openSaved(suspects);
   }
 
-  private add(name: string, status: IndexStatus, isDurable: boolean): FollowedIndex {
-    const index = new FollowedIndex(name, status, isDurable, this.follower);
-    this.indexes.set(keyOf(status.spec), index);
+  /** Returns the key for a new index, and drops the index that has it. A saved field only loses its key if it is empty. */
+  private vacate(spec: IndexSpec): string {
+    const keys = keysOf(spec);
+    const first = (test: (status: IndexStatus | undefined) => boolean): string | undefined =>
+      keys.slice(0, SAVED_FIELDS).find((key) => test(this.indexes.get(key)?.status));
+    const key =
+      first((known) => isSame(spec, known?.spec)) ??
+      first((known) => known === undefined) ??
+      first((known) => isEmpty(known!)) ??
+      keys.at(-1)!;
+    this.drop(this.indexes.get(key));
+    return key;
+  }
+
+  private add(key: string, name: string, status: IndexStatus, hasReplica: boolean): FollowedIndex {
+    const place = { key, hasReplica, isSpare: key.endsWith(SPARE) };
+    const index = new FollowedIndex(name, status, place, this.follower);
+    this.indexes.set(key, index);
     return index;
   }
 
-  /** Chooses a small index if there is one, because it is quickly built again; among equals the longest unused. */
+  /** Among equally valuable indexes, chooses the longest unused. */
   private leastValuable(): FollowedIndex {
     return [...this.indexes.values()].reduce((left, right) =>
-      (Number(left.status.isLarge) - Number(right.status.isLarge) || left.searchedMs - right.searchedMs) <= 0
+      (Number(isValuable(left)) - Number(isValuable(right)) || left.searchedMs - right.searchedMs) <= 0
         ? left
         : right,
     );
   }
 
   /** Whether this node has gained or lost its replica. A lost replica may have been corrupt. */
-  private hasMoved({ status, isDurable }: FollowedIndex): boolean {
-    return isDurable !== this.options.engine.namespaces.hasReplica(status.spec.ns);
+  private hasMoved({ status, place }: FollowedIndex): boolean {
+    return place.hasReplica !== this.options.engine.namespaces.hasReplica(status.spec.ns);
   }
 
   private drop(index: FollowedIndex | undefined): void {
     if (index?.isOpen !== true) return;
     index.isOpen = false;
-    this.indexes.delete(keyOf(index.status.spec));
+    this.indexes.delete(index.place.key);
     // The call only fails if the thread has ended.
     this.thread.call('drop', index.name).catch(() => undefined);
   }
@@ -234,12 +253,48 @@ export class OpenIndexes implements DerivedData {
       if (!forgotten.has(index.name)) continue;
       index.isOpen = false;
       this.indexes.delete(key);
-      if (isRefused) this.refused.set(key, performance.now() + REFUSAL_MS);
+      if (isRefused) this.refused.set(kindOf(index.status.spec), performance.now() + REFUSAL_MS);
     }
   }
 }
 
-/** A namespace has one index of each kind for a field that searches name, or it could displace the others with many. */
-function keyOf({ ns, kind, hasOwnField }: IndexSpec): string {
+function kindOf({ ns, kind, hasOwnField }: IndexSpec): string {
   return `${ns} ${kind} ${hasOwnField}`;
+}
+
+/** Returns the keys that an index can have. They are few, or a reader could fill the node by naming many fields. */
+function keysOf(spec: IndexSpec): readonly string[] {
+  const kind = kindOf(spec);
+  if (!spec.hasOwnField) return [kind];
+  return [...Array.from({ length: SAVED_FIELDS }, (_, at) => `${kind} ${at}`), kind + SPARE];
+}
+
+function isEmpty({ isComplete, objects }: IndexStatus): boolean {
+  return isComplete && objects === 0;
+}
+
+/** A small index is quickly built again. */
+function isValuable({ status, place }: FollowedIndex): boolean {
+  return status.isLarge && !isEmpty(status) && !place.isSpare;
+}
+
+/** Returns the saved indexes that a failed call was changing or opening; `.` is the folder of all. */
+function suspectsOf({ method, args }: ThreadCall): readonly string[] {
+  switch (method) {
+    case 'create':
+    case 'apply':
+    case 'save':
+    case 'purge':
+    case 'drop':
+      return [args[0]];
+    case 'sync':
+      return args[0];
+    case 'openSaved':
+      return ['.'];
+    // A search checks all that it reads, so its failure is no reason to delete the files of other readers.
+    case 'search':
+    case 'resume':
+    case 'end':
+      return [];
+  }
 }

@@ -1,5 +1,6 @@
 // Checks a search against the settings of its namespace. A search can add a vector field, but not override the operator.
 import type { SearchSettings, VectorSettings } from '#contracts';
+import { stepsOf } from './bodies';
 import { invalid } from './errors';
 import type { SearchQuery } from './query';
 import type { SearchPlan } from './ranking/run-search';
@@ -29,13 +30,15 @@ export function configuredSpecs(ns: string, settings: SearchSettings = {}): read
 
 /** Whether a search can still need this index. */
 export function isCurrent(spec: IndexSpec, settings: SearchSettings = {}): boolean {
-  if (spec.hasOwnField && (settings.vector !== undefined || settings.text?.length === 0)) return false;
-  if (spec.kind === 'text' && spec.hasOwnField) return isSame(spec.fields.paths, settings.text ?? ['$']);
-  return spec.hasOwnField || isSame(spec, specsOf(spec.ns, settings, undefined)[spec.kind]);
+  if (spec.hasOwnField) return settings.vector === undefined && settings.text?.length !== 0;
+  return isSame(spec, specsOf(spec.ns, settings, undefined)[spec.kind]);
 }
 
-export function isSame(left: object, right: object | undefined): boolean {
-  return JSON.stringify(left) === JSON.stringify(right);
+/** Whether two indexes have the same content. The spelling of a vector's path makes no difference. */
+export function isSame(left: IndexSpec, right: IndexSpec | undefined): boolean {
+  const contentOf = ({ fields, ...rest }: IndexSpec): string =>
+    JSON.stringify([rest, 'path' in fields ? { ...fields, path: stepsOf(fields.path) } : fields]);
+  return right !== undefined && contentOf(left) === contentOf(right);
 }
 
 function specsOf(
@@ -47,15 +50,11 @@ function specsOf(
   vector: Extract<IndexSpec, { kind: 'vector' }> | undefined;
 } {
   const field = settings.vector ?? named;
-  const hasOwnField = field !== settings.vector;
+  // All searches share one text index, so it doesn't depend on the field that they name.
+  const fields = { paths: [...(settings.text ?? ['$'])], hidden: settings.vector?.path };
   return {
-    text: {
-      ns,
-      hasOwnField,
-      kind: 'text',
-      fields: { paths: [...(settings.text ?? ['$'])], hidden: field?.path },
-    },
-    vector: field && { ns, hasOwnField, kind: 'vector', fields: field },
+    text: { ns, hasOwnField: false, kind: 'text', fields },
+    vector: field && { ns, hasOwnField: field !== settings.vector, kind: 'vector', fields: field },
   };
 }
 

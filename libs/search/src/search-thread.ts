@@ -7,10 +7,9 @@ import type { Indexes } from './indexes';
 
 type Method = Exclude<keyof Indexes, 'store'>;
 
-export interface ThreadCall {
-  readonly method: Method;
-  readonly args: readonly unknown[];
-}
+export type ThreadCall = {
+  [Name in Method]: { readonly method: Name; readonly args: Parameters<Indexes[Name]> };
+}[Method];
 
 export interface ThreadResponse {
   readonly result?: unknown;
@@ -58,7 +57,7 @@ export class SearchThread {
     ...args: Parameters<Indexes[Name]>
   ): Promise<ReturnType<Indexes[Name]>> {
     if (this.isStopped) throw new StateError('draining', 'This node is shutting down; use another one.');
-    const call: ThreadCall = { method, args };
+    const call = { method, args } as ThreadCall;
     this.worker ??= this.start();
     this.worker.postMessage(call);
     const { result, rejection } = await new Promise<ThreadResponse>((resolve) =>

@@ -101,7 +101,7 @@ export class SearchRun {
     vectors: Iterator<Candidate> | undefined,
   ): Reading<readonly Hit[]> {
     const { objects, target, depth } = this;
-    const { query, text } = this.plan;
+    const { query, text, vector: field } = this.plan;
     const byText = texts ? yield* texts : [];
     let ranked = explained(byText, 'text');
     if (target && vectors) {
@@ -116,7 +116,8 @@ export class SearchRun {
         ? yield* fuse({ byText, byVector, depth, space, objects })
         : explained(byVector, 'vector');
     }
-    return yield* hitsOf(ranked.slice(0, query.limit), query, text, objects);
+    const shown = { paths: text.paths, hidden: field?.path ?? text.hidden };
+    return yield* hitsOf(ranked.slice(0, query.limit), query, shown, objects);
   }
 }
 
