@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(() => scratch.clear());
 
-test('README', () => sources.followReadme('TypeScript'));
+test('tutorial', () => sources.followTutorial('TypeScript'));
 
 test('client', async () => {
   const project = await Project.temporary(scratch);

@@ -46,7 +46,7 @@ function oldestPython(name: string): string {
 const imports = (modules: string) => () =>
   test('loads', () => project.run(PYTHON, ['-c', `import ${modules}`]));
 
-test('README', () => repository.followReadme('Python'));
+test('tutorial', () => repository.followTutorial('Python'));
 testGuide('how-to/use-the-sdks', 'client', imports('agentstate'));
 for (const adapter of adapters('python'))
   testGuide(`frameworks/${adapter}`, adapter, () => {

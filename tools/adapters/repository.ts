@@ -8,6 +8,7 @@ import { until } from '../launcher/until';
 import { type Language, Project, ROOT } from './project';
 
 const INSTALLERS = { ts: /^np[mx] /, python: /^pip / };
+const TUTORIAL = 'docs/tutorials/survive-a-crash.md';
 
 /** A git repository with the working tree. Runs the documented commands that install from it, as they are printed. */
 export class Repository {
@@ -30,11 +31,11 @@ export class Repository {
   }
 
   /**
-   * Follows a section of the README in an empty folder. Its three blocks install and start a node, define a worker, and
+   * Follows a section of the tutorial in an empty folder. Its three blocks install and start a node, define a worker, and
    * run it twice, with the output in comments.
    */
-  async followReadme(heading: string): Promise<void> {
-    const section = (await readFile(path.join(ROOT, 'README.md'), 'utf8')).split(`### ${heading}\n`)[1]!;
+  async followTutorial(heading: string): Promise<void> {
+    const section = (await readFile(path.join(ROOT, TUTORIAL), 'utf8')).split(`\n## ${heading}\n`)[1]!;
     const [setup = [], worker = [], runs = []] = [...section.matchAll(/^```\w+\n(.*?)\n```$/gms)].map(
       (block) => block[1]!.split('\n'),
     );
