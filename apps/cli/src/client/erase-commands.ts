@@ -15,7 +15,7 @@ interface EraseOptions extends ErasureOptions, FilterOptions {
 
 const ERASE_HELP = `
 Erases every matching version, and all earlier versions of the same object, from the files of every node. This cannot be
-undone. Snapshots that may contain the data are replaced by a new one.
+undone. Snapshots are rewritten without the data, and keep their ids.
 
 Examples:
   $ agentstate erase agent://demo --tag user=ada --wait
