@@ -1,6 +1,5 @@
-import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
+import { slowDownDisk } from '../../tools/launcher/slow-disk';
 import { until } from '../../tools/launcher/until';
 import { type ThreeNodes, urlsOf } from '../cluster/three-nodes';
 import { NAMESPACE } from '../workload';
@@ -8,9 +7,6 @@ import type { PeerNetwork } from './peer-network';
 import type { Store } from './stores';
 
 export const REGIONS = ['a', 'b', 'c'];
-
-/** The log of AgentState is opened with `O_DSYNC`, so its positioned writes are its syncs. */
-const SYNCS = 'fsync,fdatasync,pwrite64,pwritev';
 
 export interface Scene {
   readonly cluster: ThreeNodes;
@@ -37,15 +33,7 @@ function limitLinks({ network, sick }: Scene, bytesPerSecond: number): void {
 export const FAULTS: Readonly<Record<string, Fault>> = {
   frozen: { start: ({ cluster, sick }) => cluster.nodes[sick]!.pause() },
   'cut-off': { start: (scene) => limitLinks(scene, 0) },
-  'slow-disk': {
-    start: async ({ cluster, sick }) => {
-      const options = `-f -o /dev/null -e trace=${SYNCS} -e inject=${SYNCS}:delay_exit=2s`;
-      const tracer = spawn('strace', [...options.split(' '), `-p${cluster.nodes[sick]!.processId}`]);
-      await once(tracer, 'spawn');
-      const message = String(await once(tracer.stderr, 'data'));
-      if (!message.includes('attached')) throw new Error(message);
-    },
-  },
+  'slow-disk': { start: ({ cluster, sick }) => slowDownDisk(cluster.nodes[sick]!) },
   'one-link': {
     start: ({ network, sick, peer }) => {
       network.bytesPerSecond = (link) => (link.includes(sick) && link.includes(peer) ? 0 : Infinity);
