@@ -7,8 +7,9 @@ import { launchChromium } from '../tools/browser/chromium';
 import { ServerProcess } from '../tools/launcher/server-process';
 import { cpuMsOf } from '../tools/launcher/usage';
 import { median } from './percentiles';
+import { storeObjects } from './store-objects';
 import { steadyPuts } from './watch/steady-puts';
-import { NAMESPACE, requestBody } from './workload';
+import { NAMESPACE, putObject, requestBody, WARM_UP_CALLS } from './workload';
 
 const PUTS_PER_SECOND = 500;
 const BATCH = 125;
@@ -42,6 +43,7 @@ export async function consoleBench({ rounds, seconds, objects, print }: Settings
   const write = () => steadyPuts({ port, seconds, putsPerSecond: PUTS_PER_SECOND, keys: objects, kinds: 1 });
   try {
     await fill(new Client(url), objects);
+    await storeObjects(port, WARM_UP_CALLS, (key) => putObject(key % objects));
     await write();
     const page = await browser.newPage();
     const runs = [];

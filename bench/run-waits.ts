@@ -4,8 +4,12 @@ import { Scratch } from '../tools/launcher/scratch';
 import { until } from '../tools/launcher/until';
 import { cpuMsOf } from '../tools/launcher/usage';
 import { Latencies, median } from './percentiles';
+import { WARM_UP_CALLS } from './workload';
 
 const SAMPLES = 30;
+const TURNS = 200;
+/** A run with a timer and a child makes about ten calls. */
+const WARM_UP_RUNS = WARM_UP_CALLS / 10;
 const SENDERS = 64;
 const IDLE_MS = 10_000;
 const CHILDREN = 100;
@@ -39,14 +43,20 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
   };
   const served = runs.serve(handle, { concurrency: 500, signal: stop.signal });
   const count = (tags: Record<string, string>): Promise<number> => client.count('waits', { tags });
+  const turn = async (): Promise<unknown> => runs.wait((await runs.send('turn', {})).id);
   const idle = async (): Promise<string> => {
-    const turnMs = median(await timesOf(SAMPLES, async () => runs.wait((await runs.send('turn', {})).id)));
+    // The node compacts the data of the earlier runs.
+    await delay(IDLE_MS);
     const beforeMs = cpuMsOf(node);
     await delay(IDLE_MS);
     const share = (100 * (cpuMsOf(node) - beforeMs)) / IDLE_MS;
+    const turnMs = median(await warmTimesOf(TURNS, turn));
     return `send to end ${turnMs.toFixed(1)} ms, CPU time of the idle node ${share.toFixed(1)}%`;
   };
   try {
+    const warmUp = () => ({ untilMs: Date.now() + 1_000, children: 1 });
+    for (const id of await sendAll(runs, 'warm-up', WARM_UP_RUNS, warmUp)) await runs.wait(id);
+    parentStarts = 0;
     const timers = await sendAll(runs, 'timer', SAMPLES, (at) => ({
       untilMs: Date.now() + 1_000 + 100 * at,
     }));
@@ -61,8 +71,6 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
       (await count({ state: 'ready' })) === 0
     );
     await until('the runs to sleep', isAsleep, DEADLINE_MS);
-    // The node compacts the data of those runs.
-    await delay(IDLE_MS);
     print(`with ${sleeping} sleeping runs: ${await idle()}`);
     print(await burst(client, sleeping / 10));
   } finally {
@@ -76,7 +84,7 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
 async function burst(client: Client, due: number): Promise<string> {
   const runs = client.runs('burst');
   const put = (): Promise<unknown> => client.put('other', { id: 'a', body: 1 });
-  const before = await timesOf(1_000, put);
+  const before = await warmTimesOf(1_000, put);
   // Long enough for all sends.
   const dueMs = Date.now() + 3 * due * Math.min(median(before), 1) + 5_000;
   await sendAll(runs, 'due', due, () => null, dueMs);
@@ -102,6 +110,11 @@ async function timesOf(count: number, call: () => Promise<unknown>): Promise<num
     times.push(performance.now() - startMs);
   }
   return times;
+}
+
+/** Omits the first three quarters of the calls as a warm-up. */
+async function warmTimesOf(count: number, call: () => Promise<unknown>): Promise<number[]> {
+  return (await timesOf(4 * count, call)).slice(-count);
 }
 
 async function sendAll<Value>(

@@ -35,3 +35,6 @@ export const getObject = (key: number): LoadRequest => ({ method: 'GET', path: o
 /** Builds one request for each of the {@link KEYS} ids. */
 export const forEachKey = (request: (key: number) => LoadRequest): readonly LoadRequest[] =>
   Array.from({ length: KEYS }, (_, key) => request(key));
+
+/** V8 optimizes the code of a node during its first calls, however long these take. */
+export const WARM_UP_CALLS = 30_000;

@@ -6,7 +6,7 @@ import { agentstateNodes } from '../cluster/agentstate-nodes';
 import { etcdNodes, etcdVersion } from '../cluster/etcd-nodes';
 import type { ThreeNodes } from '../cluster/three-nodes';
 import { median } from '../percentiles';
-import { BODY_BYTES, CONNECTIONS } from '../workload';
+import { BODY_BYTES, CONNECTIONS, WARM_UP_CALLS } from '../workload';
 import { etcdGoClient, etcdNodeClient, hasGo, type LoadClient, type Operation, sdkClient } from './clients';
 
 interface SdkBenchOptions {
@@ -23,8 +23,6 @@ interface Figures {
 }
 
 const OPERATIONS = ['put', 'get'] as const;
-/** V8 optimizes the code of the nodes during their first calls, however long these take. */
-const WARM_UP_CALLS = 30_000;
 
 /** Measures the calls of a program: three nodes through the SDK, and three etcd nodes through their clients, in turn. */
 export async function sdkBench({ rounds, seconds, print }: SdkBenchOptions): Promise<void> {

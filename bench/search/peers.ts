@@ -29,7 +29,9 @@ async function comparePgvector(url: string, comparison: Comparison): Promise<voi
     const selects = queries.map(
       (query) => `select id from bench order by v <=> '[${query.join()}]' limit 10;\n`,
     );
-    const results = [...(await psql('\\timing on', selects)).matchAll(/([\d\n]+)Time: ([\d.]+).*/g)];
+    // The first pass is a warm-up.
+    const output = await psql('\\timing on', [...selects, ...selects]);
+    const results = [...output.matchAll(/([\d\n]+)Time: ([\d.]+).*/g)].slice(selects.length);
     const bytes = await psql("select pg_total_relation_size('bench')");
     report(
       name,

@@ -83,6 +83,10 @@ export async function searchBench({ objects, rounds, seconds, print }: SearchOpt
     );
     for (const { embedding: vector } of queries)
       nearest.push((await client.search(NS, { vector })).map(({ object }) => object.id));
+    // A warm-up of each kind of search, and of puts with an index.
+    for (const queryOf of Object.values(KINDS))
+      for (const query of queries) await client.search(NS, queryOf(query));
+    await write(NS);
     await metric('event_loop_lag_seconds');
     for (const [kind, queryOf] of Object.entries(KINDS)) {
       const latencies = await timeDuring(write(NS), (at) =>

@@ -8,7 +8,7 @@ import { ServerProcess } from '../../tools/launcher/server-process';
 import { cpuMsOf } from '../../tools/launcher/usage';
 import { Latencies } from '../percentiles';
 import { startRedis } from '../redis';
-import { CONNECTIONS } from '../workload';
+import { CONNECTIONS, WARM_UP_CALLS } from '../workload';
 import { HttpStreams } from './http-streams';
 import { RedisStreams } from './redis-streams';
 import { SdkStreams } from './sdk-streams';
@@ -16,6 +16,7 @@ import type { StreamServer } from './stream-server';
 
 const STREAMS = 1_000;
 const TOKENS_PER_SECOND = 20;
+const WARM_UP_SECONDS = 3;
 const TICK_MS = 10;
 const TICKS_PER_TOKEN = 1_000 / TICK_MS / TOKENS_PER_SECOND;
 const REFERENCE = '@durable-streams/server@0.3.7';
@@ -69,6 +70,11 @@ async function measureAppends(server: StreamServer, seconds: number): Promise<st
   const text = 'x'.repeat(100);
   const latencies = new Latencies();
   await Promise.all(Array.from({ length: CONNECTIONS }, (_, at) => server.create(`full-${at}`)));
+  let warmUpCalls = WARM_UP_CALLS;
+  const warmUp = async (at: number): Promise<void> => {
+    while (warmUpCalls-- > 0) await server.append(`full-${at}`, text);
+  };
+  await Promise.all(Array.from({ length: CONNECTIONS }, (_, at) => warmUp(at)));
   const startCpuMs = cpuMsOf(server.process);
   const endMs = performance.now() + seconds * 1_000;
   const append = async (at: number): Promise<void> => {
@@ -88,7 +94,7 @@ async function measureAppends(server: StreamServer, seconds: number): Promise<st
  * next tokens together, as the SDKs do. Each stream has a reader.
  */
 async function measureTokens(server: StreamServer, seconds: number): Promise<string> {
-  const latencies = new Latencies();
+  let latencies = new Latencies();
   const pending = new Map<string, string>();
   const names = Array.from({ length: STREAMS }, (_, at) => `live-${at}`);
   let deliveries = 0;
@@ -112,33 +118,38 @@ async function measureTokens(server: StreamServer, seconds: number): Promise<str
     pending.set(name, (waiting ?? '') + token);
     return waiting === undefined ? write(name) : undefined;
   };
-  const startCpuMs = cpuMsOf(server.process);
-  const writing = new Map<string, Promise<unknown>>();
-  let failure: Error | undefined;
-  const ticks = (seconds * 1_000) / TICK_MS;
-  const startMs = performance.now();
-  for (let tick = 0; tick < ticks; tick++) {
-    while (performance.now() < startMs + tick * TICK_MS)
-      await new Promise((resolve) => setTimeout(resolve, 1));
-    const token = `${performance.now().toFixed(2)}\n`;
-    for (let at = tick % TICKS_PER_TOKEN; at < STREAMS; at += TICKS_PER_TOKEN) {
-      const name = names[at] as string;
-      const written = server.combinesAppends ? server.append(name, token) : gather(name, token);
-      if (written)
-        writing.set(
-          name,
-          written.catch((error: Error) => (failure ??= error)),
-        );
+  const measure = async (seconds: number): Promise<string> => {
+    [latencies, deliveries] = [new Latencies(), 0];
+    const startCpuMs = cpuMsOf(server.process);
+    const writing = new Map<string, Promise<unknown>>();
+    let failure: Error | undefined;
+    const ticks = (seconds * 1_000) / TICK_MS;
+    const startMs = performance.now();
+    for (let tick = 0; tick < ticks; tick++) {
+      while (performance.now() < startMs + tick * TICK_MS)
+        await new Promise((resolve) => setTimeout(resolve, 1));
+      const token = `${performance.now().toFixed(2)}\n`;
+      for (let at = tick % TICKS_PER_TOKEN; at < STREAMS; at += TICKS_PER_TOKEN) {
+        const name = names[at] as string;
+        const written = server.combinesAppends ? server.append(name, token) : gather(name, token);
+        if (written)
+          writing.set(
+            name,
+            written.catch((error: Error) => (failure ??= error)),
+          );
+      }
     }
-  }
-  await Promise.all(writing.values());
-  if (failure !== undefined) throw failure;
-  const sent = STREAMS * TOKENS_PER_SECOND * seconds;
-  while (latencies.summary().count < sent) await new Promise((resolve) => setTimeout(resolve, 50));
-  const { p50, p99 } = latencies.summary();
-  const cpuMicros = ((cpuMsOf(server.process) - startCpuMs) * 1_000) / sent;
-  const totalSeconds = (performance.now() - startMs) / 1_000;
-  return `${sent} tokens in ${totalSeconds.toFixed(1)} s and ${deliveries} events, ${cpuMicros.toFixed(0)} µs of CPU each, delivered after p50 ${p50.toFixed(0)} ms, p99 ${p99.toFixed(0)} ms`;
+    await Promise.all(writing.values());
+    if (failure !== undefined) throw failure;
+    const sent = STREAMS * TOKENS_PER_SECOND * seconds;
+    while (latencies.summary().count < sent) await new Promise((resolve) => setTimeout(resolve, 50));
+    const { p50, p99 } = latencies.summary();
+    const cpuMicros = ((cpuMsOf(server.process) - startCpuMs) * 1_000) / sent;
+    const totalSeconds = (performance.now() - startMs) / 1_000;
+    return `${sent} tokens in ${totalSeconds.toFixed(1)} s and ${deliveries} events, ${cpuMicros.toFixed(0)} µs of CPU each, delivered after p50 ${p50.toFixed(0)} ms, p99 ${p99.toFixed(0)} ms`;
+  };
+  await measure(WARM_UP_SECONDS);
+  return measure(seconds);
 }
 
 async function startNode(folder: string): Promise<StreamServer> {

@@ -5,6 +5,8 @@ import { NATS, NATS_IS_MISSING, NatsServer } from '../../tools/launcher/nats-ser
 import { ServerProcess } from '../../tools/launcher/server-process';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
 import type { ThreeNodes } from '../cluster/three-nodes';
+import { storeObjects } from '../store-objects';
+import { WARM_UP_CALLS } from '../workload';
 import { idleWatchers, stalledWatchers } from './idle-watchers';
 import { type LagOptions, lagLines, measureLag } from './watch-lag';
 
@@ -48,9 +50,10 @@ async function measure(system: ThreeNodes, seconds: number, print: (line: string
   const few = { writer, nodes, watchers: 100, putsPerSecond: 500, kinds: 1 };
   const many = { writer, nodes, watchers: 1_000, putsPerSecond: 2_000, kinds: 1_000 };
   const broad = { writer, nodes, watchers: 1_000, putsPerSecond: 20, kinds: 1 };
-  // Warm-up: in the first seconds V8 is still compiling.
-  await measureLag({ ...few, seconds: 3 });
+  await storeObjects(writer.port, WARM_UP_CALLS);
   for (const load of [few, many, broad]) {
+    // A warm-up, because each load uses other code.
+    await measureLag({ ...load, seconds: 3 });
     const options: LagOptions = { ...load, seconds };
     for (const line of lagLines(options, await measureLag(options))) print(line);
   }
