@@ -25,6 +25,7 @@ WORKERS = str(Path(__file__).with_name("runs_workers.py"))
 SAMPLES = 15
 RUNS = 1_000
 SENDERS = 16
+WARM_UP_ROUNDS = 3
 TAKEOVER_SECONDS = 20
 IDLE_SECONDS = 5
 STREAMS = 500
@@ -110,6 +111,18 @@ async def runs_per_second(system: System) -> float:
     return RUNS / (time.perf_counter() - start)
 
 
+async def warm_up(system: System) -> None:
+    """V8 optimizes the code of a node during its first thousands of calls, and databases fill their caches."""
+
+    async def read() -> None:
+        for _ in range(5):
+            await anext(system.outputs(await system.send("emit")))
+
+    for _ in range(WARM_UP_ROUNDS):
+        await runs_per_second(system)
+        await asyncio.gather(*(read() for _ in range(SENDERS)))
+
+
 async def takeover_seconds(system: System) -> float:
     """Kills the worker of a run while a second one is idle. Returns NaN if that doesn't continue in time."""
     async with worker(system):
@@ -138,13 +151,15 @@ async def token_delay_ms(system: Ours) -> float:
     """One worker streams all runs, and this process reads them. Returns the 95th percentile."""
     runs, delays, tokens = system.client.runs("streams"), list[float](), TOKENS_PER_SECOND * STREAM_SECONDS
 
-    async def chat(number: int) -> None:
+    async def chat(number: int, tokens: int) -> None:
         await asyncio.sleep(number / STREAMS * RAMP_SECONDS)
         run = await runs.send(uuid.uuid4().hex, {"tokens": tokens, "pause": 1 / TOKENS_PER_SECOND})
         delays.extend([time.time() - event.data async for event in runs.events(run.id) if event.type == "output"])
 
     async with worker(system, "streams", str(STREAMS)):
-        await asyncio.gather(*map(chat, range(STREAMS)))
+        for count in (2 * TOKENS_PER_SECOND, tokens):  # The first pass is a warm-up.
+            delays.clear()
+            await asyncio.gather(*(chat(number, count) for number in range(STREAMS)))
     assert len(delays) >= STREAMS * tokens, f"{len(delays)} of {STREAMS * tokens} tokens have arrived"
     if repeated := len(delays) - STREAMS * tokens:
         print(f"  overloaded: runs have lost their leases, and repeated {repeated} tokens")
@@ -168,18 +183,25 @@ async def row(label: str, measure: Callable[[Any], Awaitable[float]], system: Sy
     print(f"  {label:44}{await measure(system):10.1f}", flush=True)
 
 
+async def column(system: System) -> None:
+    await warm_up(system)
+    await row("send to first event, median ms", first_event_ms, system)
+    await row("runs with three steps, per second", runs_per_second, system)
+
+
 async def compare(name: str, system: System, old_runs: int = 0) -> None:
     print(name, flush=True)
     async with worker(system):
-        await row("send to first event, median ms", first_event_ms, system)
-        await row("runs with three steps, per second", runs_per_second, system)
         if isinstance(system, Ours):
+            # These come first, because between the columns they would warm up only the second one.
             await row(f"requests of an idle worker in {IDLE_SECONDS} s", idle_requests, system)
+            await warm_up(system)
             await row(f"{STREAMS} runs x {TOKENS_PER_SECOND} tokens/s, delay p95 ms", token_delay_ms, system)
+        await column(system)
+        if isinstance(system, Ours):
             await add_old_runs(system, old_runs)
             print(f"  after {old_runs} finished and {old_runs} waiting runs:")
-            await row("send to first event, median ms", first_event_ms, system)
-            await row("runs with three steps, per second", runs_per_second, system)
+            await column(system)
         if len(system.arguments) == 2:
             await row(f"kill to next worker, s (nan: over {TAKEOVER_SECONDS})", takeover_seconds, system)
 
