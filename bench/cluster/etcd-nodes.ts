@@ -5,10 +5,12 @@ import { Program } from '../../tools/launcher/program';
 import { requestBody, type LoadRequest } from '../workload';
 import { type Advertise, agreedLeader, type ThreeNodes } from './three-nodes';
 
-/** Returns the installed version of etcd, or `undefined`. */
-export function etcdVersion(): string | undefined {
+/** Prints the version of the etcd in `PATH`, and returns whether there is one. */
+export function findEtcd(print: (line: string) => void): boolean {
   const { error, stdout } = spawnSync('etcd', ['--version'], { encoding: 'utf8' });
-  return error === undefined ? /etcd Version: (\S+)/.exec(stdout)?.[1] : undefined;
+  if (error) print('etcd is skipped: add a current release to PATH, for example from conda-forge');
+  else print(`etcd ${/etcd Version: (\S+)/.exec(stdout)?.[1]}`);
+  return !error;
 }
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');

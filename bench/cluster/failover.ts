@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
 import { agentstateNodes } from './agentstate-nodes';
-import { etcdNodes, etcdVersion } from './etcd-nodes';
+import { etcdNodes, findEtcd } from './etcd-nodes';
 import type { ThreeNodes } from './three-nodes';
 
 const ATTEMPT_EVERY_MS = 20;
@@ -16,9 +16,8 @@ interface FailoverOptions {
 
 /** Measures how long writes stop after the leader is killed, with three nodes of this project and of etcd. */
 export async function failoverBench({ rounds, print }: FailoverOptions): Promise<void> {
-  const version = etcdVersion();
-  print(version === undefined ? 'etcd is not installed (apt-get install etcd-server)' : `etcd ${version}`);
-  for (const start of version === undefined ? [agentstateNodes] : [agentstateNodes, etcdNodes]) {
+  const hasEtcd = findEtcd(print);
+  for (const start of hasEtcd ? [agentstateNodes, etcdNodes] : [agentstateNodes]) {
     const folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-bench-'));
     let system: ThreeNodes | undefined;
     try {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Scratch } from '../../tools/launcher/scratch';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
-import { etcdNodes, etcdVersion } from '../cluster/etcd-nodes';
+import { etcdNodes, findEtcd } from '../cluster/etcd-nodes';
 import { type ThreeNodes, urlsOf } from '../cluster/three-nodes';
 import { installEtcd3 } from '../sdk/clients';
 import { type Fault, FAULTS, REGIONS } from './faults';
@@ -37,9 +37,8 @@ export async function failuresBench({
 }: FailuresOptions): Promise<void> {
   const scratch = new Scratch();
   try {
-    const version = etcdVersion();
-    print(version === undefined ? 'etcd is not installed (apt-get install etcd-server)' : `etcd ${version}`);
-    const Etcd3 = version === undefined ? undefined : await installEtcd3(await scratch.folder());
+    const hasEtcd = findEtcd(print);
+    const Etcd3 = hasEtcd ? await installEtcd3(await scratch.folder()) : undefined;
     const etcd: System | undefined = Etcd3 && {
       start: (folder, { advertise }) => etcdNodes(folder, advertise),
       connect: (urls) => etcdStore(Etcd3, urls),

@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { cpuMsOf } from '../../tools/launcher/usage';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
-import { etcdNodes, etcdVersion } from '../cluster/etcd-nodes';
+import { etcdNodes, findEtcd } from '../cluster/etcd-nodes';
 import type { ThreeNodes } from '../cluster/three-nodes';
 import { median } from '../percentiles';
 import { BODY_BYTES, CONNECTIONS, WARM_UP_CALLS } from '../workload';
@@ -34,9 +34,8 @@ export async function sdkBench({ rounds, seconds, print }: SdkBenchOptions): Pro
     clusters.push(ours);
     await ours.leader();
     clients.push(sdkClient(ours));
-    const version = etcdVersion();
-    print(version === undefined ? 'etcd is not installed (apt-get install etcd-server)' : `etcd ${version}`);
-    if (version !== undefined) {
+    const hasEtcd = findEtcd(print);
+    if (hasEtcd) {
       const etcd = await etcdNodes(folder);
       clusters.push(etcd);
       clients.push(await etcdNodeClient(etcd, path.join(folder, 'node-client')));
