@@ -3,21 +3,18 @@ import type { SeededStream } from '#testkit';
 import { until } from '../../tools/launcher/until';
 import type { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
-import { flood, type FloodKind } from './floods';
-import { PATIENCE_MS } from './workloads';
+import { flood } from './floods';
+import type { Settings } from './settings';
+import { sicken } from './sicknesses';
+import { type Load, PATIENCE_MS } from './workloads';
 
 /** A flood takes this share of a period, and so does the longest downtime of a node: 10 s of 3 minutes. */
 const FAULT_SHARE = 1 / 18;
 
-export interface FaultOptions {
-  readonly random: SeededStream;
-  readonly periodSeconds: number;
-  readonly floods: readonly FloodKind[];
-  readonly end: AbortSignal;
-  readonly print: (line: string) => void;
-}
-
-/** Starts the nodes. In each period it kills one and floods one, at independent times, so both sometimes overlap. */
+/**
+ * Starts the nodes. In each period it kills one and floods one, at independent times, so both sometimes overlap. When all
+ * nodes are ready again, it makes one sick.
+ */
 export class Faults {
   /** This node is never killed, because a restart would hide a leak. */
   readonly survivor: ClusterNode;
@@ -28,9 +25,10 @@ export class Faults {
 
   constructor(
     private readonly cluster: Cluster,
-    private readonly options: FaultOptions,
+    private readonly settings: Settings,
+    random: SeededStream,
   ) {
-    this.survivor = options.random.fork('survivor').pick(cluster.nodes);
+    this.survivor = random.fork('survivor').pick(cluster.nodes);
     this.crash = new Promise((_, reject) => (this.onCrash = reject));
   }
 
@@ -38,57 +36,67 @@ export class Faults {
     void node.spawn().exit.then((exit) => {
       if (this.killed !== node) this.onCrash(new Error(`${node.name} crashed: ${JSON.stringify(exit)}`));
     });
-    const isReady = (): Promise<boolean> =>
-      delay(250)
-        .then(() => fetch(`${node.url}/ready`))
-        .then(
-          ({ ok }) => ok,
-          () => false,
-        );
-    await until(`${node.name} to be ready`, isReady, PATIENCE_MS);
+    await ready(node);
   }
 
-  async run(): Promise<void> {
-    const { random, periodSeconds, floods, print } = this.options;
-    const faultMs = Math.round(periodSeconds * 1_000 * FAULT_SHARE);
-    const kills = this.inEachPeriod('kills', async (random) => {
-      const node = random.pick(this.cluster.others(this.survivor));
-      print(`kill ${node.name}`);
-      this.killed = node;
-      await node.kill();
-      await delay(random.below(faultMs));
-      this.killed = undefined;
-      await this.start(node);
-    });
+  async run(load: Load): Promise<void> {
+    const { cluster, settings } = this;
+    const { end, print } = load;
+    const periodMs = settings.periodSeconds * 1_000;
+    const faultMs = Math.round(periodMs * FAULT_SHARE);
+    const patients = settings.sicknesses.flatMap((kind) =>
+      (['leader', 'follower'] as const).map((role) => ({ kind, role })),
+    );
     // The kinds take turns, so that all parts of the run have the same load.
-    const first = random.fork('first flood').below(floods.length);
-    const flooding = this.inEachPeriod('floods', async (random, period) => {
-      const kind = floods[(first + period) % floods.length];
-      if (kind === undefined) return;
-      const node = random.pick(this.cluster.nodes);
-      print(`flood ${node.name} with ${kind}`);
-      const statuses = await flood(
-        kind,
-        node.url,
-        Math.ceil(periodSeconds / 3),
-        AbortSignal.timeout(faultMs),
-      );
-      print(`the flood got ${JSON.stringify(statuses)}`);
-    });
-    await Promise.all([kills, flooding]);
-  }
-
-  private async inEachPeriod(
-    name: string,
-    act: (random: SeededStream, period: number) => Promise<void>,
-  ): Promise<void> {
-    const { periodSeconds, end } = this.options;
-    const random = this.options.random.fork(name);
+    const first = load.random.fork('first kinds').below(2 ** 16);
     const startMs = performance.now();
     for (let period = 0; !end.aborted; period++) {
-      const dueMs = startMs + (period + random.between(0.1, 0.6)) * periodSeconds * 1_000;
-      await delay(Math.max(0, dueMs - performance.now()), undefined, { signal: end }).catch(() => undefined);
-      if (!end.aborted) await act(random, period);
+      const random = load.random.fork(`period ${period}`);
+      const at = async (share: number, act: () => Promise<void>): Promise<void> => {
+        const leftMs = startMs + (period + share) * periodMs - performance.now();
+        await delay(Math.max(0, leftMs), undefined, { signal: end }).catch(() => undefined);
+        if (!end.aborted) await act();
+      };
+      const [victim, downMs] = [random.pick(cluster.others(this.survivor)), random.below(faultMs)];
+      const kill = at(random.between(0.05, 0.3), async () => {
+        print(`kill ${victim.name}`);
+        this.killed = victim;
+        await victim.kill();
+        await delay(downMs);
+        this.killed = undefined;
+        await this.start(victim);
+      });
+      const [kind, target] = [
+        settings.floods[(first + period) % settings.floods.length],
+        random.pick(cluster.nodes),
+      ];
+      const flooding = at(random.between(0.05, 0.3), async () => {
+        if (kind === undefined) return;
+        print(`flood ${target.name} with ${kind}`);
+        const ttlSeconds = Math.ceil(settings.periodSeconds / 3);
+        print(
+          `the flood got ${JSON.stringify(await flood({ kind, url: target.url, ttlSeconds, durationMs: faultMs }))}`,
+        );
+      });
+      await Promise.all([kill, flooding]);
+      await at(random.between(0.5, 0.7), async () => {
+        const patient = patients[(first + period) % patients.length];
+        if (patient === undefined) return;
+        await Promise.all(cluster.nodes.map(ready));
+        await sicken(cluster, { ...patient, follower: random.below(2) }, load);
+        await Promise.all(cluster.nodes.map(ready));
+      });
     }
   }
+}
+
+async function ready({ name, url }: ClusterNode): Promise<void> {
+  const isReady = (): Promise<boolean> =>
+    delay(250)
+      .then(() => fetch(`${url}/ready`))
+      .then(
+        ({ ok }) => ok,
+        () => false,
+      );
+  await until(`${name} to be ready`, isReady, PATIENCE_MS);
 }

@@ -1,6 +1,8 @@
 // Runaway agents: legal requests, as fast as a node takes them. They use plain HTTP, because the SDK would slow down.
+import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
+import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import type { BatchOperation, Client } from '#client';
 
 const BATCH_SIZE = 128;
@@ -63,13 +65,31 @@ export async function prepareScans(client: Client): Promise<void> {
   for (let batch = 0; batch < SCANNED_BATCHES; batch++) await client.batch('scanned', smallPuts(batch));
 }
 
-/** Floods a node until `end`. Returns the number of responses by status. */
-export async function flood(
-  kind: FloodKind,
-  url: string,
-  ttlSeconds: number,
-  end: AbortSignal,
-): Promise<Record<string, number>> {
+interface FloodOptions {
+  readonly kind: FloodKind;
+  readonly url: string;
+  readonly ttlSeconds: number;
+  readonly durationMs: number;
+}
+
+/**
+ * Floods a node, and returns the number of responses by status. It uses its own thread, because the main thread relays the
+ * links between the nodes.
+ */
+export async function flood(options: FloodOptions): Promise<unknown> {
+  const thread = new Worker(__filename, { workerData: options });
+  const [statuses] = (await once(thread, 'message')) as unknown[];
+  await thread.terminate();
+  return statuses;
+}
+
+async function sendFlood({
+  kind,
+  url,
+  ttlSeconds,
+  durationMs,
+}: FloodOptions): Promise<Record<string, number>> {
+  const end = AbortSignal.timeout(durationMs);
   const requestOf = FLOODS[kind].requests(ttlSeconds);
   const agent = new Agent({ keepAlive: true });
   end.addEventListener('abort', () => setTimeout(() => agent.destroy(), LAST_RESPONSE_MS));
@@ -93,3 +113,6 @@ export async function flood(
   await Promise.all(Array.from({ length: FLOODS[kind].connections }, connection));
   return statuses;
 }
+
+if (!isMainThread)
+  void sendFlood(workerData as FloodOptions).then((statuses) => parentPort?.postMessage(statuses));

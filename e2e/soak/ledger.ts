@@ -14,6 +14,13 @@ interface Entry {
 const PAUSE_MS = 250;
 const PRINTED_FAULTS = 20;
 
+/** Whether a slow or unavailable cluster explains the error. */
+export function isOutage(sdk: Sdk, error: unknown): boolean {
+  const { ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError } = sdk;
+  const outages = [ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError];
+  return [...outages, sdk.LeaseLostError, sdk.FenceStaleError].some((type) => error instanceof type);
+}
+
 /** Collects the faults of a run, and checks acknowledged writes one period later: after a kill and a flood. */
 export class Ledger {
   /** Time to live of the data. It leaves at least two minutes for a late check. */
@@ -24,6 +31,8 @@ export class Ledger {
   failedCalls = 0;
   /** Checks that came so late that the data was allowed to be gone. */
   lateChecks = 0;
+  /** The current fault of one node. While it is set, no call may fail. */
+  sickness: string | undefined;
   private readonly entries: Entry[] = [];
 
   constructor(
@@ -37,16 +46,18 @@ export class Ledger {
     if (++this.faults <= PRINTED_FAULTS) console.log(`FAULT: ${text}`);
   }
 
-  /** Counts an error that a slow or unavailable cluster explains, and returns true. Any other error is a fault. */
+  /** Records an error, and returns whether it is an outage. */
   tolerate(kind: string, error: unknown): boolean {
-    const { ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError } =
-      this.sdk;
-    const outages = [ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError];
-    const lostLeases = [this.sdk.LeaseLostError, this.sdk.FenceStaleError];
-    const isTolerated = [...outages, ...lostLeases].some((type) => error instanceof type);
-    if (isTolerated) this.failedCalls++;
-    else this.fault(`${kind}: ${error instanceof Error ? error.stack : String(error)}`);
+    const isTolerated = isOutage(this.sdk, error);
+    this.failedCall(`${kind}: ${error instanceof Error ? error.stack : String(error)}`, isTolerated);
     return isTolerated;
+  }
+
+  /** Counts an outage, which a flood can cause. Any other error is a fault, and so is an outage during a sickness. */
+  failedCall(text: string, isOutage: boolean): void {
+    if (this.sickness !== undefined) this.fault(`${this.sickness}: ${text}`);
+    else if (isOutage) this.failedCalls++;
+    else this.fault(text);
   }
 
   add(entry: Entry): void {

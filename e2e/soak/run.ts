@@ -1,10 +1,11 @@
-// Goal: a cluster loses no acknowledged write and leaks nothing over a long time. Method: a steady load with kills and
-// floods. CONTRIBUTING.md describes the command.
+// Goal: over a long time, a cluster loses no acknowledged write, repeats no work and leaks nothing. Method: a steady load
+// with kills, floods and sick nodes. CONTRIBUTING.md describes the command.
 import { setTimeout as delay } from 'node:timers/promises';
 import { SeededStream } from '#testkit';
 import { Scratch } from '../../tools/launcher/scratch';
 import { Cluster } from '../launcher/cluster';
 import type { CountingWriters } from '../launcher/counting-writers';
+import { place } from '../launcher/namespace-admin';
 import { atMoment, backedUp, moment, outputOf, parseDump } from '../launcher/restores/backups';
 import { COUNTERS, runCounters } from './counters';
 import { Faults } from './faults';
@@ -12,7 +13,9 @@ import { Figures } from './figures';
 import { prepareScans } from './floods';
 import { Ledger } from './ledger';
 import { installPackages, type Packages } from './packages';
+import { sendRuns } from './runs';
 import { nodeEnvironment, readSettings } from './settings';
+import { RUNS, Workers } from './workers';
 import { runWorkloads } from './workloads';
 
 const SAMPLES_PER_MINUTE = 12;
@@ -72,20 +75,23 @@ async function checkBackup(
 }
 
 async function soak(cluster: Cluster, packages: Packages, ledger: Ledger, backups: string): Promise<void> {
-  const { seed, minutes, periodSeconds, floods } = settings;
+  const { seed, minutes, floods } = settings;
   const random = new SeededStream(seed);
   const stop = new AbortController();
-  const faults = new Faults(cluster, { random, periodSeconds, floods, print, end: stop.signal });
+  const faults = new Faults(cluster, settings, random);
   const guarded = <Result>(work: Promise<Result>): Promise<Result> =>
     Promise.race([work, faults.crash, interrupted]);
   cluster.atEnd(() => stop.abort());
   await guarded(Promise.all(cluster.nodes.map((node) => faults.start(node))));
-  process.env['AGENTSTATE_ENDPOINT'] = cluster.nodes.map(({ url }) => url).join();
+  const endpoints = (process.env['AGENTSTATE_ENDPOINT'] = cluster.nodes.map(({ url }) => url).join());
   const client = new packages.sdk.Client({ token: null });
+  // Only a namespace with settings reports its group, whose leader the sicknesses need.
+  await guarded(place(faults.survivor, RUNS, {}));
   if (floods.includes('scans')) await guarded(prepareScans(client));
 
   const figures = new Figures(cluster.nodes, faults.survivor, backups);
-  const load = { packages, client, ledger, random, end: stop.signal };
+  const load = { packages, client, ledger, random, end: stop.signal, print };
+  const workers = scratch.keep(new Workers(endpoints, ledger));
   startMs = performance.now();
   print(
     `seed ${seed}, ${minutes} minutes; figures are of node-1/node-2/node-3; ${faults.survivor.name} is never killed`,
@@ -95,9 +101,11 @@ async function soak(cluster: Cluster, packages: Packages, ledger: Ledger, backup
       measure(figures, ledger).finally(() => stop.abort()),
       runCounters(load),
       runWorkloads(load),
-      faults.run(),
+      sendRuns(load, workers),
+      faults.run(load),
     ]),
   );
+  await workers.stop();
   console.log(`first minute: ${lines[0]}\nlast minute:  ${lines.at(-1)}\n${totals(ledger)}`);
   for (const [kind, count] of ledger.checked) if (count === 0) ledger.fault(`no check of ${kind} has passed`);
   figures.checkPeaks(ledger);
@@ -111,7 +119,7 @@ async function main(): Promise<{ readonly isPassed: boolean; readonly remark: st
     const backups = await scratch.folder();
     const environment = nodeEnvironment(settings, backups);
     const ledger = new Ledger(packages.sdk, settings.periodSeconds);
-    await Cluster.with({ nodes: 3, environment, isStartedByTest: true, hasDirectLinks: true }, (cluster) =>
+    await Cluster.with({ nodes: 3, environment, isStartedByTest: true }, (cluster) =>
       soak(cluster, packages, ledger, backups),
     );
     const skipped =

@@ -1,15 +1,15 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { MEMORY_LIMIT_MIB } from './figures';
 import { type FloodKind, FLOODS } from './floods';
+import { type SicknessKind, SICKNESSES } from './sicknesses';
 
 export interface Settings {
   readonly minutes: number;
   readonly seed: number;
   readonly periodSeconds: number;
   readonly floods: readonly FloodKind[];
+  readonly sicknesses: readonly SicknessKind[];
 }
-
-const KINDS = Object.keys(FLOODS);
 
 const atLeast =
   (least: number) =>
@@ -18,23 +18,25 @@ const atLeast =
     throw new InvalidArgumentError(`Use a whole number of at least ${least}.`);
   };
 
-function floodKinds(text: string): readonly string[] {
-  const kinds = text === 'none' ? [] : text.split(',');
-  if (kinds.every((kind) => KINDS.includes(kind))) return kinds;
-  throw new InvalidArgumentError(`Use none, or some of ${KINDS.join()}.`);
+function kindsOption(name: string, all: readonly string[]): Option {
+  const parse = (text: string): readonly string[] => {
+    const kinds = text === 'none' ? [] : text.split(',');
+    if (kinds.every((kind) => all.includes(kind))) return kinds;
+    throw new InvalidArgumentError(`Use none, or some of ${all.join()}.`);
+  };
+  return new Option(`--${name} <kinds>`, `kinds of ${name}, or none`)
+    .argParser(parse)
+    .default(all, all.join());
 }
 
 /** Reads the command line. Exits with code 2 if it is invalid. */
 export function readSettings(): Settings {
   return new Command('npm run soak --')
     .option('--minutes <number>', 'duration of the load', atLeast(1), 60)
-    .option('--seed <number>', 'decides the load, the kills and the floods', atLeast(0), 1)
-    .option('--period-seconds <number>', 'each period has one kill and one flood', atLeast(10), 180)
-    .addOption(
-      new Option('--floods <kinds>', 'kinds of floods, or none')
-        .argParser(floodKinds)
-        .default(KINDS, KINDS.join()),
-    )
+    .option('--seed <number>', 'decides the load and the faults', atLeast(0), 1)
+    .option('--period-seconds <number>', 'each period has a kill, a flood and a sick node', atLeast(10), 180)
+    .addOption(kindsOption('floods', Object.keys(FLOODS)))
+    .addOption(kindsOption('sicknesses', Object.keys(SICKNESSES)))
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
     .parse()
     .opts<Settings>();

@@ -20,6 +20,7 @@ export interface Load {
   readonly random: SeededStream;
   /** Aborted when the load must stop. */
   readonly end: AbortSignal;
+  readonly print: (line: string) => void;
 }
 
 /** Writes under a new id, and returns the check. A round that fails leaves no check. */
@@ -28,7 +29,7 @@ type Round = (id: string, random: SeededStream) => Promise<Check>;
 const sentence = (random: SeededStream): string =>
   Array.from({ length: 5 + random.below(40) }, () => random.pick(WORDS)).join(' ');
 
-const difference = (id: string, found: unknown, wanted: unknown): string | undefined =>
+export const difference = (id: string, found: unknown, wanted: unknown): string | undefined =>
   isDeepStrictEqual(found, wanted)
     ? undefined
     : `${id} has ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`;
