@@ -34,6 +34,7 @@ export class Workers {
         this.running.delete(worker);
         await worker.kill();
         this.start();
+        this.ledger.count('worker kills');
       }
     } catch (error) {
       if (!end.aborted) throw error;
