@@ -213,8 +213,11 @@ if (run === undefined) {
   process.stderr.write(USAGE);
   process.exitCode = 2;
 } else {
-  run().catch((error: unknown) => {
-    process.stderr.write(`benchmark failed: ${error instanceof Error ? error.message : String(error)}\n`);
-    process.exitCode = 1;
-  });
+  void run()
+    .catch((error: unknown) => {
+      process.stderr.write(`benchmark failed: ${error instanceof Error ? error.message : String(error)}\n`);
+      process.exitCode = 1;
+    })
+    // After a run against a sick etcd node, timers can keep the process alive although all clients are closed.
+    .then(() => process.exit());
 }
