@@ -21,7 +21,7 @@ const USAGE = `usage: node tools/run.mjs <task> [arguments]
   bench     run the benchmarks
   cluster   run three nodes in three regions on this machine
   sim       run the deterministic simulator
-  soak      run three nodes under load, kills and floods for an hour
+  soak      run three nodes for an hour, with kills, floods and sick nodes
   fuzz      test the parsers with mutated inputs
   keys      add new keys to .env
 `;
