@@ -246,6 +246,23 @@ describe('vectors', () => {
     });
   });
 
+  it('are ruled out by cached byte codes before an approximate search reads their fine codes', () => {
+    let seed = 1;
+    const random = () =>
+      Array.from({ length: 96 }, () => (seed = (seed * 48_271) % 0x7fff_ffff) / 2 ** 30 - 1);
+    const index = new IndexedObjects(vectors(96));
+    index.change(Array.from({ length: 1_500 }, (_, id) => [`${id}`, { v: base64(random()) }]));
+    index.save();
+    const query = { vector: random(), limit: 3 };
+    const best = find(index, { ...query, exact: true });
+    const readPart = jest.spyOn(Segment.prototype, 'readPart');
+    const found = find(index, { ...query, exact: false });
+    const reads = readPart.mock.calls.length;
+    readPart.mockRestore();
+    expect(found).toEqual(best);
+    expect(reads).toBeLessThan(20);
+  });
+
   it('can be base64, which is never text', () => {
     const [short, long] = [base64([1, 0.5]), base64(Array.from({ length: 16 }, (_, at) => Math.sin(at + 1)))];
     const digest = createHash('sha512').update('a').digest('hex');

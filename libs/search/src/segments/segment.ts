@@ -72,6 +72,10 @@ export class Segment {
     return (this.columns ?? this.file!.layout).has(name);
   }
 
+  isInMemory(name: string): boolean {
+    return this.inMemory(name) !== undefined;
+  }
+
   /** Without `isKept`, a column that is read from the file doesn't displace others from the cache. */
   column<Values>(name: string, Type: ArrayType<Values>, isKept = true): Values {
     const { buffer, byteOffset, byteLength } = this.inMemory(name) ?? this.load(name, isKept);

@@ -12,6 +12,9 @@ const QUERY_STEPS = 4_095;
 const STANDARD_ERRORS = 2;
 /** Reading the code of one row costs as much as scanning this many. */
 const SPARSE_ROWS = 16;
+const [BY_BYTE_CODE, BY_FINE_CODE] = [1, 2];
+
+type BoundRows = (first: number, end: number) => void;
 
 export interface VectorQuery {
   readonly space: VectorSpace;
@@ -37,8 +40,10 @@ export function vectorCandidates(selection: Selection, query: VectorQuery): Iter
 
 class Bounds {
   private readonly scores: Float64Array;
-  /** 1 for each slot whose bound is from its fine code. */
-  private readonly isRefined: Uint8Array;
+  /** For each slot, the code from which {@link refine} has last computed its bound. */
+  private readonly refined: Uint8Array;
+  /** The signs can leave thousands of rows. Byte codes in memory rule out most, without a read of the file for each. */
+  private readonly cachedBytes = new Map<SelectedRows, BoundRows>();
   private readonly space: VectorSpace;
   private readonly rotated: Float64Array;
   private readonly length: number;
@@ -57,7 +62,7 @@ class Bounds {
   ) {
     this.space = space;
     this.scores = new Float64Array(selection.slots);
-    this.isRefined = new Uint8Array(selection.slots);
+    this.refined = new Uint8Array(selection.slots);
     this.rotated = rotate(vector, new Float64Array(space.width));
     this.length = Math.sqrt(this.rotated.reduce((sum, value) => sum + value * value, 0));
     this.code = new Int16Array(space.width);
@@ -74,18 +79,26 @@ class Bounds {
     }
   }
 
-  scanCodes({ segment, start, rows }: SelectedRows, isKept: boolean): void {
-    const { width } = this.space;
+  scanCodes(part: SelectedRows, isKept: boolean): void {
+    const { segment, rows } = part;
     const codes = segment.column('byte codes', Uint8Array, isKept);
+    const boundRows = this.byteBounds(part, codes);
+    for (let first = 0; first < rows.length; first += ROWS)
+      boundRows(first, Math.min(first + ROWS, rows.length));
+  }
+
+  /** Returns a function that computes the bounds of up to {@link ROWS} rows from their byte codes. */
+  private byteBounds({ segment, start }: SelectedRows, codes: Uint8Array): BoundRows {
+    const { width } = this.space;
     const byteMeasures = segment.column('byte measures', Float64Array);
     const factors = segment.column('factors', Float64Array);
     const measures = segment.column('measures', Float64Array);
     const { product, share } = this.split(segment.column('center', Float64Array));
     const steps = new Int16Array(width);
     const rest = quantize(this.rest, steps, QUERY_STEPS);
-    for (let first = 0; first < rows.length; first += ROWS) {
-      const products = dotProducts(steps, codes.subarray(first * width, (first + ROWS) * width));
-      for (let row = first; row < first + ROWS && row < rows.length; row++) {
+    return (first, end) => {
+      const products = dotProducts(steps, codes.subarray(first * width, end * width));
+      for (let row = first; row < end; row++) {
         const at = row * MEASURES;
         const error = byteMeasures[at + 2]!;
         const estimate = products[row - first]! * rest.scale * byteMeasures[at]!;
@@ -94,10 +107,13 @@ class Bounds {
         const known = product + share * factors[row * FACTORS]!;
         this.scores[start + row] = this.boundOf(known + estimate + slack, measures, row);
       }
-    }
+    };
   }
 
-  scanSigns({ segment, start, rows }: SelectedRows): void {
+  scanSigns(part: SelectedRows): void {
+    const { segment, start, rows } = part;
+    if (segment.isInMemory('byte codes'))
+      this.cachedBytes.set(part, this.byteBounds(part, segment.column('byte codes', Uint8Array)));
     const { space, scores } = this;
     const rowBytes = space.width / 8;
     const signs = segment.column('signs', Uint8Array);
@@ -117,17 +133,23 @@ class Bounds {
     }
   }
 
-  /** Computes the bound of a slot from its fine code. Returns `false` if that was done before. */
+  /** Computes the bound of a slot from its next finer code. Returns `false` if there is none. */
   refine(slot: number): boolean {
-    if (this.isRefined[slot] === 1) return false;
+    if (this.refined[slot] === BY_FINE_CODE) return false;
     const { codeBytes } = this;
     const part = this.selection.partOf(slot);
     const row = slot - part.start;
+    const boundRows = this.cachedBytes.get(part);
+    if (boundRows && this.refined[slot] !== BY_BYTE_CODE) {
+      boundRows(row, row + 1);
+      this.refined[slot] = BY_BYTE_CODE;
+      return true;
+    }
     const [measures, checksums] = this.detailsOf(part);
     part.segment.readPart('fine codes', row * codeBytes.length, codeBytes, checksums[row * CHECKSUMS]!);
     const product = fineProduct(this.rotated, this.code) * measures[row * MEASURES]!;
     this.scores[slot] = this.boundOf(product, measures, row, 1);
-    this.isRefined[slot] = 1;
+    this.refined[slot] = BY_FINE_CODE;
     return true;
   }
 
