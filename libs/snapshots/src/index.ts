@@ -12,6 +12,7 @@ export {
   SHARDS_FOLDER,
   joinRecords,
   partFile,
+  setAsideUnlisted,
   shardFolder,
   shardsIn,
   spreadSnapshots,

@@ -1,9 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs';
-import { link } from 'node:fs/promises';
+import { link, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { META_GROUP, type GroupId } from '#contracts';
 import { shardFor, type SnapshotRecord } from '#replication';
 import { UNFINISHED, openArchive, partName, withParts, type Archive } from './archive';
+import { MANIFEST_NAME } from './manifest';
 import type { SnapshotDisk } from './snapshot-disk';
 
 // The first shard of a node stores its data in the data folder itself, the others in `shards/<number>/`. Each has the
@@ -29,6 +30,27 @@ export function partFile(dataDir: string, snapshotId: string, group: GroupId, re
   const fileIn = (shard: number): string =>
     join(snapshotsOf(dataDir, shard), partName(snapshotId, group, revision));
   return fileIn(shardsIn(dataDir).find((shard) => existsSync(fileIn(shard))) ?? 0);
+}
+
+/**
+ * Moves the snapshots of each shard aside if their manifest is missing, because an archive would delete them. The data
+ * folder must be locked. Returns the old and the new path of each moved folder.
+ */
+export async function setAsideUnlisted(
+  dataDir: string,
+  prefix: string,
+): Promise<{ from: string; to: string }[]> {
+  const moved = [];
+  for (const shard of shardsIn(dataDir)) {
+    const from = snapshotsOf(dataDir, shard);
+    const names = existsSync(from) ? readdirSync(from) : [];
+    if (names.includes(MANIFEST_NAME) || !names.some((name) => /\.group-[\d.]+$/.test(name))) continue;
+    // Not in the folder of the shard, which is deleted if the node has fewer shards.
+    const to = join(dataDir, `${prefix}-snapshots${shard === 0 ? '' : `-${shard}`}`);
+    await rename(from, to);
+    moved.push({ from, to });
+  }
+  return moved;
 }
 
 /** Joins the snapshots of all shards into those of their node. The first shard must come first. */

@@ -1,4 +1,4 @@
-import { rmSync, truncateSync, copyFileSync, statSync } from 'node:fs';
+import { rmSync, truncateSync, copyFileSync, cpSync, readdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { runCommand } from '../../test/scripted-node';
 import { FIXTURES, listing, newFolder } from '../../test/stored-folders';
@@ -62,4 +62,30 @@ test('the snapshot of the state gets its name only after the confirmation, which
   expect(atQuestion).not.toContain('state-');
   expect(await names()).toContain('state-');
   expect((await runCommand(['snapshot', 'verify', '--data-dir', dataDir])).code).toBe(0);
+});
+
+test.each([
+  ['restore', '--yes'],
+  ['snapshot', 'import', '--from', path.join(FIXTURES, '6/exported.snapshot')],
+])('%s moves snapshots without a manifest aside, where no start deletes them', async (...args) => {
+  const dataDir = newFolder('6');
+  rmSync(path.join(dataDir, 'snapshots/MANIFEST'));
+  const parts = listing(path.join(dataDir, 'snapshots'));
+  const { code, err } = await runCommand([...args, '--data-dir', dataDir]);
+  const kept = readdirSync(dataDir).filter((name) => name.startsWith('quarantine-'));
+  expect({ code, kept: kept.map((name) => listing(path.join(dataDir, name))) }).toEqual({
+    code: 0,
+    kept: [parts],
+  });
+  expect(err).toContain(kept[0]);
+});
+
+test('a restore keeps the snapshots of a further shard whose manifest is missing', async () => {
+  const dataDir = newFolder('6');
+  const folder = path.join(dataDir, 'shards/1/snapshots');
+  cpSync(path.join(dataDir, 'snapshots'), folder, { recursive: true });
+  rmSync(path.join(folder, 'MANIFEST'));
+  const parts = listing(folder);
+  const { err } = await restore(dataDir, 'y');
+  expect(listing(/was moved to (.*)/.exec(err)![1]!)).toEqual(parts);
 });

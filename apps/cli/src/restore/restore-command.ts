@@ -203,7 +203,7 @@ async function replace(
   const { BUILDING_FOLDER, RestoreSwitch, nodeFolders, shardsIn, spreadSnapshots } =
     await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  return withLock(dataDir, async () => {
+  return withLock(dataDir, terminal, async () => {
     const folders = new RestoreSwitch(dataDir);
     await folders.resume();
     await nodeFolders.makeFolder(dataDir, BUILDING_FOLDER);

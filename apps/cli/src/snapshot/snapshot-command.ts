@@ -149,7 +149,7 @@ function importCommand(terminal: Terminal): Command {
     .requiredOption('--from <file>', 'file written by snapshot export')
     .action(async ({ dataDir, from }: FolderOptions & { readonly from: string }) => {
       if (await exists(dataDir)) await expectStopped(dataDir);
-      terminal.out(`${(await importFrom(dataDir, from)).snapshotId}\n`);
+      terminal.out(`${(await importFrom(dataDir, from, terminal)).snapshotId}\n`);
     });
 }
 
@@ -188,7 +188,7 @@ async function exportTo(dataDir: string, record: SnapshotRecord, file: string): 
 }
 
 /** Adds an exported snapshot to a data folder after verifying all of it. */
-async function importFrom(dataDir: string, file: string): Promise<SnapshotRecord> {
+async function importFrom(dataDir: string, file: string, terminal: Terminal): Promise<SnapshotRecord> {
   const { partName, readExported } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
   if (!(await exists(file))) throw new CommandFailure(`the file ${file} does not exist. Check --from.`);
@@ -209,7 +209,7 @@ async function importFrom(dataDir: string, file: string): Promise<SnapshotRecord
     await archive.publish(record);
     return record;
   };
-  return withLock(dataDir, () => withArchive(dataDir, record.snapshotId, add)).finally(() =>
+  return withLock(dataDir, terminal, () => withArchive(dataDir, record.snapshotId, add)).finally(() =>
     exported.close(),
   );
 }

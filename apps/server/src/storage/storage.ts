@@ -1,5 +1,5 @@
-import { closeSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
-import { readdir, rename } from 'node:fs/promises';
+import { closeSync, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { LostEntries } from '#raft';
@@ -15,6 +15,7 @@ import {
   openArchive,
   readManifest,
   RestoreSwitch,
+  setAsideUnlisted,
   SnapshotCorruption,
   SnapshotFormatUnsupported,
   type Archive,
@@ -227,18 +228,20 @@ export class Storage {
    */
   private async checkSnapshots(): Promise<void> {
     const { dataDir } = this.context.config;
+    const report = (kept: string, cause: unknown): void =>
+      this.reportCorruption(new Error(`the snapshots were moved to ${kept}`, { cause }));
+    for (const { from, to } of await setAsideUnlisted(dataDir, quarantineName()))
+      report(to, new Error(`${join(from, MANIFEST_NAME)} is missing`));
     const folder = join(dataDir, 'snapshots');
-    const names = await readdir(folder).catch((): string[] => []);
-    if (!names.some((name) => name === MANIFEST_NAME || /\.group-[\d.]+$/.test(name))) return;
+    if (!existsSync(join(folder, MANIFEST_NAME))) return;
     try {
-      if (!names.includes(MANIFEST_NAME)) throw new Error(`${join(folder, MANIFEST_NAME)} is missing`);
       readManifest(nodeDisk, folder);
     } catch (error) {
       const identity = await this.identities.load();
-      if (names.includes(MANIFEST_NAME) && (identity === undefined || !hasOtherNodes(identity))) throw error;
+      if (identity === undefined || !hasOtherNodes(identity)) throw error;
       const kept = join(dataDir, `${quarantineName()}-snapshots`);
       await rename(folder, kept);
-      this.reportCorruption(new Error(`the snapshots were moved to ${kept}`, { cause: error }));
+      report(kept, error);
     }
   }
 
