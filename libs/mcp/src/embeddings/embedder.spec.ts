@@ -68,6 +68,10 @@ const sendLengths: typeof respond = (response, input) =>
 
 test.each([
   [400, "This model's maximum context length is 512 tokens"],
+  [400, 'Input length 900 exceeds maximum allowed token size 512'],
+  [400, 'expected maxLength: 2048, actual: 3000'],
+  [400, 'Range of input length should be [1, 2048]'],
+  [400, 'the input token count is 25000 but the model supports up to 20000'],
   [413, ''],
   [422, '`inputs` must have less than 512 tokens'],
   [500, 'input is too large to process'],
@@ -88,6 +92,8 @@ test.each<[number, string | undefined, number[]]>([
   [503, 'soon', [1, 2, 4, 8, 16, 32]],
   [429, '7', [7, 7, 7, 7, 7, 7]],
   [502, 'Thu, 01 Jan 2015 00:00:00 GMT', [0, 0, 0, 0, 0, 0]],
+  [408, '2', [2, 2, 2, 2, 2, 2]],
+  [524, '2', [2, 2, 2, 2, 2, 2]],
   [429, '3600', []],
   [429, 'Fri, 01 Jan 2100 00:00:00 GMT', []],
   [400, '1', []],

@@ -46,9 +46,11 @@ const VECTOR = z.custom<Vector>(
 const RESPONSE = z.object({ data: z.array(z.object({ index: z.int().optional(), embedding: VECTOR })) });
 const REJECTED_INPUT = [400, 413, 422];
 const REJECTED_KEY = [401, 403];
-const TRANSIENT = [429, 500, 502, 503, 504, 529];
+/** Cloudflare, which is in front of many services, adds 520 to 524. */
+const TRANSIENT = [408, 429, 500, 502, 503, 504, 520, 521, 522, 523, 524, 529];
 /** Services share no code for this error. Some report it with status 500, as llama.cpp does. */
-const TOO_LONG = /too (?:long|large)|context (?:length|size|window)|(?:max|many|than|exceed).{0,40}tokens/i;
+const TOO_LONG =
+  /too (?:long|large)|context (?:length|size|window)|(?:max|many|than|exceed).{0,40}tokens|input length|maxLength|token count/i;
 
 /**
  * Requests the vectors for one piece of work, such as a call of a tool. All requests share one time limit. With `pause`,
