@@ -20,9 +20,9 @@ let searches: Search;
 let folder: string;
 let warnings: string[];
 
-function start(memoryBytes = 3_000_000): void {
+function start(memoryBytes = 3_000_000, patienceMs = 0): void {
   const onWarning = (what: string) => warnings.push(what);
-  searches = new Search({ engine: test.engine, folder, memoryBytes, patienceMs: 0, onWarning });
+  searches = new Search({ engine: test.engine, folder, memoryBytes, patienceMs, onWarning });
 }
 
 async function restart(memoryBytes?: number): Promise<void> {
@@ -251,6 +251,15 @@ describe('of a field that searches name', () => {
     for (const path of ['$.v', '$.w']) await count('a', 'nut', field(path));
     for (const path of ['$.v', '$.w', "$['v']"])
       expect((await search('a', 'nut', field(path))).hits).toHaveLength(12);
+  });
+
+  it('serves concurrent searches for more fields than it has indexes', async () => {
+    await searches.indexes.stop();
+    start(undefined, 4_000);
+    await fill('a', 12, 'nut');
+    const queries = [field('$.v'), field('$.v', 'euclidean'), ...OTHERS];
+    const results = await Promise.all(queries.map((query) => search('a', 'nut', query)));
+    expect(results.map(({ hits }) => hits.length)).toEqual(queries.map(() => 12));
   });
 
   it('displaces no saved index from a node that has its most indexes', async () => {

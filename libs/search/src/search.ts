@@ -31,6 +31,7 @@ const FEW_OBJECTS = 250;
 export class Search {
   readonly indexes: OpenIndexes;
   private readonly turns: SearchTurns;
+  private readonly lastRepeated = new Map<string, Promise<SearchResult>>();
   private lastNumber = 0;
 
   constructor(private readonly options: SearchOptions) {
@@ -44,13 +45,20 @@ export class Search {
    */
   async search(ns: string, query: SearchQuery, read: ReadOptions): Promise<SearchResult> {
     const deadlineMs = performance.now() + this.options.patienceMs;
-    for (;;) {
-      try {
-        return await this.attempt(ns, query, read, deadlineMs);
-      } catch (error) {
+    const attempt = (): Promise<SearchResult | undefined> =>
+      this.attempt(ns, query, read, deadlineMs).catch((error: unknown) => {
         if (!isIndexLost(error) || performance.now() >= deadlineMs) throw error;
-      }
-    }
+        return undefined;
+      });
+    return (await attempt()) ?? this.repeat(ns, attempt);
+  }
+
+  /** Repeats one search of a namespace at a time. Two that need the same unsaved index would keep replacing it. */
+  private repeat(ns: string, attempt: () => Promise<SearchResult | undefined>): Promise<SearchResult> {
+    const run = async (): Promise<SearchResult> => (await attempt()) ?? run();
+    const result = this.lastRepeated.get(ns)?.then(run, run) ?? run();
+    this.lastRepeated.set(ns, result);
+    return result.finally(() => this.lastRepeated.get(ns) === result && this.lastRepeated.delete(ns));
   }
 
   private async attempt(
