@@ -153,6 +153,13 @@ describe('tokens', () => {
     expect((await share(test, ns, get)).status).toBe(401);
   });
 
+  it('are checked again for a call that follows a permitted one of another kind', async () => {
+    const append = { op: 'append', id: 's', body: '"x"', headers: { 'content-type': 'text/plain' } };
+    const calls = [{ op: 'delete', id: 'a' }, append, append];
+    const response = await share(test, ns, calls, { token: tokenWith({ ops: ['DELETE'] }) });
+    expect(codes(response)).toEqual(['not_found', 'operation_denied', 'operation_denied']);
+  });
+
   it('limit the size of each call, not that of the request', async () => {
     const calls = [put('a', 'x'.repeat(80)), put('b', 'x'.repeat(100)), put('c', 'x'.repeat(80))];
     const response = await share(test, ns, calls, { token: tokenWith({ max_bytes: 100 }) });
