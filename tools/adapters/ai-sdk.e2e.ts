@@ -90,6 +90,11 @@ test('the application of the guide', async () => {
       await page.getByText('Order 4211 was found.').waitFor();
       await page.getByRole('button', { name: 'Approve' }).click();
       await page.getByText('so I will refund it').nth(1).waitFor();
+      // A web server waits for the end of a running answer, and no other worker would finish this one.
+      await until('the second question', async () => {
+        const waiting = await fetch(`${url}/v1/ai-sdk/runs?status=waiting`);
+        return ((await waiting.json()) as unknown[]).length === 1;
+      });
       // The tab is still open.
       for (const child of started) child.kill();
       await Promise.all(started.map((child) => once(child, 'exit')));
