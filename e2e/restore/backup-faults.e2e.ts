@@ -11,6 +11,7 @@ import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
 import { atMoment, backedUp, erase, moment, restorableRanges, restored } from '../launcher/restores/backups';
 import { Client } from '../launcher/client';
+import { place } from '../launcher/namespace-admin';
 import { filesWith, newCanary } from '../../tools/launcher/folder-search';
 import { admin, takeSnapshot } from '../launcher/restores/snapshots';
 
@@ -95,6 +96,21 @@ describe('a backup', () => {
     expect(err).toContain(path.relative(folder, corrupt));
     const { ranges } = JSON.parse(out) as { ranges: { until: string }[] };
     expect(Math.max(...ranges.map((range) => Date.parse(range.until)))).toBeLessThan(laterMs);
+  });
+
+  test('has the first moments of a new group, also if a snapshot precedes its first upload', async () => {
+    const { folder, server, url, client } = await start();
+    await backedUp([url]);
+    await rename(folder, `${folder}-away`);
+    const { group_id } = await place({ name: 'node-1', url }, 'pinned', { regions: ['local'] });
+    await client.put('a', { body: 'bank' });
+    await new Client(url, 'pinned').put('a', { body: 'pinned' });
+    const earlyMs = await moment();
+    await takeSnapshot(url);
+    await rename(`${folder}-away`, folder);
+    await backedUp([url], [0, 1, group_id]);
+    await server.kill();
+    expect(await bodiesAt(folder, earlyMs)).toEqual(['bank', 'pinned']);
   });
 
   test('gets the last entries of a shard that is removed while the target fails', async () => {

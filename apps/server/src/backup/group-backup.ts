@@ -14,7 +14,7 @@ import {
   type BackupTarget,
   type StoredGroup,
 } from '#backup';
-import type { GroupId, LogEntry, LogIndex } from '#contracts';
+import { META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
 import type { NodeManifest, SnapshotOperations, SnapshotPart, SnapshotRecord } from '#replication';
 import { partName } from '#snapshots';
 import { NamespaceRemoval, isRemoved, type NamespaceRemovalOptions } from './namespace-removal';
@@ -101,7 +101,9 @@ export class GroupBackup {
       const manifest = await snapshots.manifest();
       const floor = (manifest.groups.find((one) => one.group === group)?.firstIndex ?? Infinity) - 1;
       if (floor === Infinity) throw new Error(`this node does not hold group ${group}`);
-      const start = this.lowest ?? this.newestPart(manifest)?.part.index ?? floor;
+      // The moments between the creation of a group and its first snapshot need its log from the beginning.
+      const isWhole = group !== META_GROUP && floor <= FIRST_INDEX;
+      const start = this.lowest ?? (isWhole ? undefined : this.newestPart(manifest)?.part.index) ?? floor;
       let last = Math.max(start, floor, this.removedBefore, FIRST_INDEX) as LogIndex;
       while ((last = endOfLog(this.stored, last)) < end) {
         const next = this.stored.segments.find((segment) => segment.first > last)?.first ?? Infinity;
