@@ -1,4 +1,4 @@
-import { META_GROUP, StateError, type CommitSeq } from '#contracts';
+import { META_GROUP, StateError, type CommitSeq, type Term } from '#contracts';
 import { DEFAULT_GROUP, NO_SETTINGS } from '#replication';
 import { SseParser } from '../sse';
 import { LoneNode, type NodeRun } from './lone-node';
@@ -163,3 +163,34 @@ test('a move can be cancelled at any point, even during a crash', async () => {
   }
   expect([...outcomes]).toContain('moving: cancelled');
 }, 120_000);
+
+/** Goal: writes wait only for the end of a move, also if its target has an election during the copy. */
+test('a copy that an election interrupts starts again while the namespace takes writes', async () => {
+  const host = new LoneNode(SEED, SEGMENT_BYTES);
+  const run = (await host.drive(host.boot())) as NodeRun;
+  const { node } = run;
+  const { driver } = node['context'];
+  const ids = Array.from({ length: 20 }, (_, at) => `large-${String(at).padStart(2, '0')}`);
+  const bodyJson = JSON.stringify('x'.repeat(200_000));
+  for (const id of ids) {
+    const operations = [{ op: 'put', id, type: 'thing', bodyJson, tags: {}, parents: [] }] as const;
+    await host.drive(node.engine.write({ kind: 'write', ns: MOVED, operations }, { timeoutMs: 60_000 }));
+  }
+  const movingTo = () => node.directory.namespaces.get(MOVED)?.movingTo;
+  const entriesWhileFrozen = async (): Promise<number> => {
+    const set = node.engine.namespaces.set(MOVED, ELSEWHERE);
+    while (driver.get(movingTo() ?? META_GROUP)?.ownership.get(MOVED)?.state !== 'loading') await turn();
+    const target = driver.get(movingTo()!)!;
+    const begun = target.applied;
+    while (target.applied < begun + 3) await turn();
+    target.advanceTerm((target.term + 1) as Term);
+    while (driver.get(DEFAULT_GROUP)?.ownership.get(MOVED) === undefined) await turn();
+    const frozenAt = target.applied;
+    while (movingTo() !== undefined) await turn();
+    await set;
+    return target.applied - frozenAt;
+  };
+  // A copy of all objects takes more than 15 entries.
+  expect(await host.drive(entriesWhileFrozen())).toBeLessThan(5);
+  expect(await host.drive(idsOf(run))).toHaveLength(ids.length);
+}, 60_000);

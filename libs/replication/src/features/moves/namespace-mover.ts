@@ -206,10 +206,14 @@ export class NamespaceMover {
     generation: number,
   ): Promise<void> {
     const isAhead = await succeeds(() => copy.ahead());
+    // Rows that were copied ahead may have been deleted since, with no record of it. This step fails if another node
+    // leads the target by now, and so leaves the namespace unfrozen: that node can copy ahead again.
+    if (!isAhead) await dropRows(copy, ns);
     await this.decide(group, { ns, generation, state: 'frozen', seqFloor: NO_FLOOR });
-    if (isAhead && (await succeeds(() => copy.rest()))) return;
-    // Rows that were copied ahead may have been deleted since, with no record of it.
-    await dropRows(copy, ns);
+    if (isAhead) {
+      if (await succeeds(() => copy.rest())) return;
+      await dropRows(copy, ns);
+    }
     await copy.frozen();
   }
 
