@@ -4,6 +4,7 @@ Arguments: the URL of a node, and the number of old runs. The workers are proces
 """
 
 import asyncio
+import json
 import os
 import re
 import sys
@@ -19,14 +20,17 @@ from typing import Any
 
 from agentstate import AsyncClient
 from dbos import DBOSClient
+from nodes import cluster_of
 from postgres import postgres
 
 WORKERS = str(Path(__file__).with_name("runs_workers.py"))
 SAMPLES = 15
 RUNS = 1_000
 SENDERS = 16
-WARM_UP_ROUNDS = 3
+ROUNDS = 3
 TAKEOVER_SECONDS = 20
+TAKEOVER = f"kill to next worker, s (nan: over {TAKEOVER_SECONDS})"
+WARM_UP_SECONDS = 15
 IDLE_SECONDS = 5
 STREAMS = 500
 TOKENS_PER_SECOND = 20
@@ -118,7 +122,8 @@ async def warm_up(system: System) -> None:
         for _ in range(5):
             await anext(system.outputs(await system.send("emit")))
 
-    for _ in range(WARM_UP_ROUNDS):
+    end = time.perf_counter() + WARM_UP_SECONDS
+    while time.perf_counter() < end:
         await runs_per_second(system)
         await asyncio.gather(*(read() for _ in range(SENDERS)))
 
@@ -167,52 +172,60 @@ async def token_delay_ms(system: Ours) -> float:
 
 
 async def add_old_runs(system: Ours, count: int) -> None:
-    """Stores copies of a finished run, and as many of a waiting run with its queue."""
+    """Stores copies of a finished run, and as many of a waiting run with its queue. Each has its own thread."""
     sent = [await system.runs.wait(await system.send(kind)) for kind in ("emit", "ask")]
     await asyncio.sleep(1)
     ids = [*(f"runs/run/{run.id}" for run in sent), f"runs/queue/{sent[1].thread}"]
     stored = await system.client.get_many("bench", ids)
-    originals = [one.model_dump(include={"id", "type", "body", "tags"}) for one in stored]
+    puts = json.dumps([{"op": "put", **one.model_dump(include={"id", "type", "body", "tags"})} for one in stored])
+    names = re.compile("|".join(name for run in sent for name in (run.id, run.thread)))
     for start in range(0, count, 40):
-        numbers = range(start, min(start + 40, count))
-        copies = [{**one, "op": "put", "id": f"{one['id']}-{number}"} for number in numbers for one in originals]
-        await system.client.batch("bench", copies)
+        copies = (json.loads(names.sub(rf"\g<0>-{number}", puts)) for number in range(start, min(start + 40, count)))
+        await system.client.batch("bench", [put for copy in copies for put in copy])
 
 
 async def row(label: str, measure: Callable[[Any], Awaitable[float]], system: System) -> None:
     print(f"  {label:44}{await measure(system):10.1f}", flush=True)
 
 
-async def column(system: System) -> None:
-    await warm_up(system)
-    await row("send to first event, median ms", first_event_ms, system)
-    await row("runs with three steps, per second", runs_per_second, system)
+async def columns(*systems: System) -> None:
+    """Prints medians of rounds. The systems take turns, so that neither their order nor the machine favors one."""
+    for system in systems:
+        await warm_up(system)
+    for label, measure in (
+        ("send to first event, ms", first_event_ms),
+        ("runs per second", runs_per_second),
+    ):
+        rounds = [[await measure(system) for system in systems] for _ in range(ROUNDS)]
+        print(f"  {label:44}" + "".join(f"{median(column):10.1f}" for column in zip(*rounds, strict=True)), flush=True)
 
 
-async def compare(name: str, system: System, old_runs: int = 0) -> None:
+async def measure_ours(new: Ours, full: Ours, old_runs: int) -> None:
+    print(f"AgentState; in the second column with {old_runs} finished and {old_runs} waiting runs", flush=True)
+    async with worker(new), worker(full):
+        await row(f"requests of an idle worker in {IDLE_SECONDS} s", idle_requests, new)
+        await add_old_runs(full, old_runs)
+        await columns(new, full)
+        await row(f"{STREAMS} runs x {TOKENS_PER_SECOND} tokens/s, delay p95 ms", token_delay_ms, new)
+        await row(TAKEOVER, takeover_seconds, new)
+
+
+async def measure_dbos(name: str, system: Dbos) -> None:
     print(name, flush=True)
     async with worker(system):
-        if isinstance(system, Ours):
-            # These come first, because between the columns they would warm up only the second one.
-            await row(f"requests of an idle worker in {IDLE_SECONDS} s", idle_requests, system)
-            await warm_up(system)
-            await row(f"{STREAMS} runs x {TOKENS_PER_SECOND} tokens/s, delay p95 ms", token_delay_ms, system)
-        await column(system)
-        if isinstance(system, Ours):
-            await add_old_runs(system, old_runs)
-            print(f"  after {old_runs} finished and {old_runs} waiting runs:")
-            await column(system)
+        await columns(system)
         if len(system.arguments) == 2:
-            await row(f"kill to next worker, s (nan: over {TAKEOVER_SECONDS})", takeover_seconds, system)
+            await row(TAKEOVER, takeover_seconds, system)
 
 
 def main() -> None:
-    asyncio.run(compare("AgentState", Ours(sys.argv[1]), int(sys.argv[2])))
+    with cluster_of(1) as second:
+        asyncio.run(measure_ours(Ours(sys.argv[1]), Ours(second.nodes[0].url), int(sys.argv[2])))
     for name, *polling in (("DBOS",), ("DBOS, polling its queue every 10 ms", "0.01")):
         with postgres(tcp=True) as settings:
             port = dict(part.split("=") for part in settings.split())["port"]
             system = Dbos(f"postgresql://postgres@127.0.0.1:{port}/postgres", *polling)
-            asyncio.run(compare(name, system))
+            asyncio.run(measure_dbos(name, system))
             system.client.destroy()
 
 
