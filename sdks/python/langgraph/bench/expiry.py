@@ -24,7 +24,8 @@ WORDS = (Path(__file__).parents[1] / "LICENSE").read_text().split()
 # One thread in this many has a message that is large enough for a stream.
 LARGE_EVERY = 1_000
 COLUMNS = ("objects", "streams", "objects MB", "history MB", "tables MB", "state MB", "log MB", "snapshots MB")
-QUIET_SECONDS = 7
+# Longer than a node's pause between two compactions.
+QUIET_SECONDS = 30
 
 
 @contextmanager
