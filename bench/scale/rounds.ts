@@ -1,7 +1,6 @@
 import { cpuTimes } from '../../tools/launcher/usage';
 import { loadAll } from '../connection-load';
 import { median } from '../percentiles';
-import { CONNECTIONS } from '../workload';
 import type { Method, System } from './systems';
 
 /** The figures of one run. CPU times are microseconds per request. */
@@ -38,11 +37,7 @@ export async function measureRounds(
   for (const [, system] of order) {
     let requests = WARM_UP_REQUESTS_PER_PROCESS * (1 + systemTimes(system).length);
     const destinations = await system.destinations(method);
-    await loadAll(
-      destinations,
-      CONNECTIONS * destinations.length,
-      (_, hasUnsent) => requests-- > 0 || hasUnsent,
-    );
+    await loadAll(destinations, options.connections, (_, hasUnsent) => requests-- > 0 || hasUnsent);
   }
   const results: Rounds = new Map();
   for (let round = 0; round < options.rounds; round++, order.reverse()) {
