@@ -79,6 +79,9 @@ export interface ErrorExtras {
   readonly conflict_count?: number;
   /** The author of the first answer to a question. */
   readonly by?: string | null;
+  /** The node whose disk has no room for a copy, and the free space that it lacks. */
+  readonly node_id?: string;
+  readonly missing_bytes?: number;
   /** The progress of a search index. */
   readonly state?: 'building';
   readonly indexed_objects?: number;

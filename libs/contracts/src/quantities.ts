@@ -38,6 +38,13 @@ export function parseBytes(text: string): number | undefined {
   return count === undefined || size === undefined ? undefined : scaled(count, size);
 }
 
+/** Formats a size with its largest unit: `1.5 MiB`. */
+export function describeBytes(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${Number((bytes / 1_024 ** power).toFixed(1))} ${units[power]}`;
+}
+
 /**
  * Parses `500ms`, `7d`, `1.5 hours` or `1h30m` into whole milliseconds. A number without a unit counts in `unitMs`.
  * `1M` is ambiguous: it may be a minute or a month.

@@ -21,6 +21,13 @@ export type { DerivedData } from './features/erasure/derived-data';
 export type { BackupPort } from './features/snapshots/backup-port';
 export type { SnapshotPolicy } from './features/snapshots/node-snapshots';
 export { describeHealth, type Health, HEALTH_CAUSES } from './protocol/health';
+export {
+  type CopyWork,
+  describeShortage,
+  type DiskStatus,
+  type DiskWait,
+  type Shortage,
+} from './protocol/disk-reports';
 export type { ReplicaStatus } from './protocol/node-status';
 export {
   Formation,

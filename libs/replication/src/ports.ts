@@ -55,6 +55,8 @@ export interface LogStore {
   forget(group: GroupId): void;
   /** Returns `low` once free space has reached the low-water mark: writes that grow the data must then be refused. */
   space(): 'ok' | 'low';
+  /** Reads the free space again, which other files change, too. Resolves once {@link stats} has it; never rejects. */
+  checkSpace(): Promise<void>;
   stats(): LogStats;
   /** The files of the log, oldest first. */
   segments(): readonly LogSegment[];
@@ -86,6 +88,9 @@ export interface LogStats {
   readonly pendingMs: number;
   /** Free space on the disk at the last check. */
   readonly freeBytes: number;
+  /** With less free space, {@link LogStore.space} is `low`: the low-water mark, and the room for compacting the states. */
+  readonly marginBytes: number;
+  readonly lowWaterBytes: number;
 }
 
 /** A file of the log. */

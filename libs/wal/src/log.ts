@@ -84,7 +84,7 @@ export class Log implements LogStore {
     this.spaceWatch = new SpaceWatch({
       disk,
       folder,
-      isLow: (freeBytes) => freeBytes < settings.lowWaterBytes + settings.reservedBytes(),
+      marginBytes: () => settings.lowWaterBytes + settings.reservedBytes(),
       refreshBytes: Math.min(SPACE_REFRESH_BYTES, segmentBytes / 4),
       activity,
       onRefreshed: (freeBytes) => {
@@ -109,7 +109,7 @@ export class Log implements LogStore {
     const newest = segments.newest();
     if (newest !== undefined) commit.startAt(newest.id, newest.usedBytes);
     const isSpaceLow = (): boolean => this.isSpaceLow();
-    const onRemoved = (): void => this.spaceWatch.refresh();
+    const onRemoved = (): void => void this.spaceWatch.refresh();
     this.cleaner = new Cleaner({
       disk,
       folder,
@@ -127,7 +127,7 @@ export class Log implements LogStore {
     if (recovered.prepared === undefined)
       supply.prepare(isNew ? firstSegmentBytes(segmentBytes) : segmentBytes);
     else supply.adopt(recovered.prepared);
-    this.spaceWatch.refresh();
+    void this.spaceWatch.refresh();
     this.cleaner.step();
   }
 
@@ -180,7 +180,7 @@ export class Log implements LogStore {
     for (const write of writes) this.take(write);
     this.whenDurable(onDurable);
     this.commit.pump();
-    if (this.supply.lacksRoom) this.spaceWatch.refresh();
+    if (this.supply.lacksRoom) void this.spaceWatch.refresh();
   }
 
   compact(group: GroupId, index: LogIndex): void {
@@ -192,7 +192,7 @@ export class Log implements LogStore {
     const place = this.tail.put({ kind: RecordKind.floor, group, term, index });
     this.countingRecent(log, () => log.setFloor(index, term, place));
     this.commit.pump();
-    if (this.supply.lacksRoom) this.spaceWatch.refresh();
+    if (this.supply.lacksRoom) void this.spaceWatch.refresh();
   }
 
   forget(group: GroupId): void {
@@ -209,13 +209,13 @@ export class Log implements LogStore {
   space(): 'ok' | 'low' {
     const low = this.isSpaceLow();
     // A rejected client does not append, so only this call can detect that there is room again.
-    if (low) this.checkSpace();
+    if (low) void this.checkSpace();
     return low ? 'low' : 'ok';
   }
 
-  /** Reads the free space again, which other files on the disk change, too. */
-  checkSpace(): void {
-    if (this.closing === undefined && this.failure === undefined) this.spaceWatch.refresh();
+  checkSpace(): Promise<void> {
+    const isOpen = this.closing === undefined && this.failure === undefined;
+    return isOpen ? this.spaceWatch.refresh() : Promise.resolve();
   }
 
   stats(): LogStats {
@@ -226,6 +226,8 @@ export class Log implements LogStore {
       bytes,
       pendingMs: this.commit.pendingMs,
       freeBytes: this.spaceWatch.freeBytes,
+      marginBytes: this.spaceWatch.marginBytes,
+      lowWaterBytes: this.settings.lowWaterBytes,
     };
   }
 
@@ -487,7 +489,8 @@ function assertFits(log: GroupLog, { group, reset, hardState, entries }: LogWrit
 export interface SpaceWatchOptions {
   readonly disk: Disk;
   readonly folder: string;
-  readonly isLow: (freeBytes: number) => boolean;
+  /** With less free space, the disk is nearly full. */
+  readonly marginBytes: () => number;
   /** Appended bytes after which the free space is checked again. */
   readonly refreshBytes: number;
   readonly activity: Activity;
@@ -498,9 +501,10 @@ export interface SpaceWatchOptions {
 /** Tracks whether the disk is nearly full, without a system call per append. */
 export class SpaceWatch {
   freeBytes = 0;
+  marginBytes = 0;
   private low = false;
   private appendedBytes = 0;
-  private checking = false;
+  private checking: Promise<void> | undefined;
 
   constructor(private readonly options: SpaceWatchOptions) {}
 
@@ -510,22 +514,27 @@ export class SpaceWatch {
 
   appended(bytes: number): void {
     this.appendedBytes += bytes;
-    if (this.appendedBytes >= this.options.refreshBytes) this.refresh();
+    if (this.appendedBytes >= this.options.refreshBytes) void this.refresh();
   }
 
-  refresh(): void {
-    if (this.checking) return;
-    this.checking = true;
+  /** Resolves once the check has ended. Concurrent calls share one check. */
+  refresh(): Promise<void> {
+    if (this.checking !== undefined) return this.checking;
+    let checked: () => void;
+    const checking = (this.checking = new Promise((resolve) => (checked = resolve)));
     this.appendedBytes = 0;
-    const { activity, disk, folder, isLow, onRefreshed } = this.options;
+    const { activity, disk, folder, marginBytes, onRefreshed } = this.options;
     activity.begin();
     disk.freeBytes(folder, (error, bytes) => {
-      this.checking = false;
-      // If the free space cannot be read, the disk counts as nearly full.
-      this.low = error !== null || isLow(bytes);
+      this.checking = undefined;
       this.freeBytes = bytes;
+      this.marginBytes = marginBytes();
+      // If the free space cannot be read, the disk counts as nearly full.
+      this.low = error !== null || bytes < this.marginBytes;
       if (error === null) onRefreshed(bytes);
       activity.end();
+      checked();
     });
+    return checking;
   }
 }

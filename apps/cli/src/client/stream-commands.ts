@@ -1,10 +1,9 @@
 import { once } from 'node:events';
 import { Command } from 'commander';
 import { type Client, NotFoundError, Pages, type Stream, stringifyJson } from '#client';
-import { LIMITS } from '#contracts';
+import { describeBytes, LIMITS } from '#contracts';
 import { readInputBytes, readInputChunks } from '../input';
 import { outAndWait, type Terminal, UsageError } from '../terminal';
-import { describeBytes } from '../token/duration';
 import { readRecords } from '../transfer/records';
 import {
   type ConnectionOptions,

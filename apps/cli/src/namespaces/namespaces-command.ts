@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { ApiError, PermissionDeniedError } from '#client';
 import type { SearchSettings } from '#client';
+import { describeBytes } from '#contracts';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from '../client/connection';
 import { printJson } from '../client/printing';
 import { collected } from '../client/values';
@@ -8,7 +9,7 @@ import { AdminClient } from '../cluster/admin-client';
 import { type RequestOptions, CONNECTION_HELP, requestCommand, print } from '../cluster/request-command';
 import { table } from '../cluster/table';
 import { type Terminal, UsageError } from '../terminal';
-import { describeBytes, describeSeconds, durationSeconds, sizeBytes } from '../token/duration';
+import { describeSeconds, durationSeconds, sizeBytes } from '../token/duration';
 
 const LIST_HELP = `${CONNECTION_HELP}
 The table shows namespaces with settings, and those with objects that the token may read. The JSON output has only the

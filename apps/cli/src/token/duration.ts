@@ -34,10 +34,3 @@ export function describeSeconds(seconds: number): string {
   }
   return parts.slice(0, 2).join(' ') || '0 s';
 }
-
-/** Formats a size with its largest unit: `1.5 MiB`. */
-export function describeBytes(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${Number((bytes / 1_024 ** power).toFixed(1))} ${units[power]}`;
-}

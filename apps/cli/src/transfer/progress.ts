@@ -1,4 +1,4 @@
-import { describeBytes } from '../token/duration';
+import { describeBytes } from '#contracts';
 import type { Terminal } from '../terminal';
 
 const REDRAW_MS = 200;

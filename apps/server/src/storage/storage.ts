@@ -156,7 +156,7 @@ export class Storage {
     // An earlier record stays valid, and a failing disk shows in the writes of the log itself.
     this.endTimer = setInterval(() => void log.recordEnd().catch(() => undefined), RECORD_END_MS).unref();
     this.spaceTimer = setInterval(() => {
-      log.checkSpace();
+      void log.checkSpace();
       void this.ballast.adjust({
         dataBytes: log.stats().bytes + stores.bytes(),
         workingBytes: stores.workingBytes(),

@@ -173,6 +173,14 @@ export class ClusterAdmin implements ClusterOperations {
     return [this.status(), ...answers.filter((answer) => answer !== undefined)];
   }
 
+  /** Returns the status of the other shards of this node that respond. */
+  async askOtherShards(): Promise<readonly NodeStatus[]> {
+    const own = this.nodes().find(({ member }) => member === this.options.member);
+    const shards = this.others().filter(({ name }) => own !== undefined && nodeOf(name) === nodeOf(own.name));
+    const statuses = await Promise.all(shards.map(({ member }) => this.ask(member)));
+    return statuses.filter((status) => status !== undefined);
+  }
+
   private others(): readonly NodeDocument[] {
     const { member } = this.options;
     return this.nodes().filter((node) => node.state !== 'removed' && node.member !== member);

@@ -1,6 +1,7 @@
 import type { GroupId, MemberId } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Admission } from '../admission/admission';
+import type { DiskAccount } from '../disk/disk-account';
 import type { DamagedGroups } from '../group/damaged-groups';
 import type { Driver } from '../group/driver';
 import type { Replica } from '../group/replica';
@@ -30,6 +31,7 @@ export interface NodeContext {
   readonly stores: StateStores;
   readonly network: Network;
 
+  readonly disk: DiskAccount;
   readonly admission: Admission;
   readonly driver: Driver;
   readonly host: ReplicaHost;

@@ -22,7 +22,9 @@ import { PeerBook } from '../cluster/peer-book';
 import { RegionPolicy } from '../cluster/region-policy';
 import { Router } from '../cluster/router';
 import { RouteTable } from '../cluster/routing';
+import { nodeOf } from '../cluster/shards';
 import { TrustedClock } from '../cluster/trusted-clock';
+import { DiskAccount } from '../disk/disk-account';
 import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
 import { SnapshotSender } from '../group/catch-up/snapshot-sender';
 import { DamagedGroups } from '../group/damaged-groups';
@@ -121,6 +123,10 @@ export class NodeCore implements NodePart {
     this.context.forwarding.pending.abandonReplaced();
   }
 
+  status(): Partial<NodeStatus> {
+    return { disk: this.context.disk.status() };
+  }
+
   private newContext(): CoreContext {
     const { identity, clock, random, digest, log, stores, network, observer, onFatal } = this.settings;
     const { region } = this.settings.address;
@@ -175,6 +181,7 @@ export class NodeCore implements NodePart {
       holders(group).every((holder) => holder === member);
     return {
       ...base,
+      disk: this.newDiskAccount(),
       admission,
       time,
       host: this.newHost(driver, directory, damaged, time),
@@ -200,6 +207,18 @@ export class NodeCore implements NodePart {
       onWarning: (what, error) => observer.warning(what, error),
       onFatal,
     };
+  }
+
+  private newDiskAccount(): DiskAccount {
+    const { identity, log, clock, logBytes, snapshotPolicy } = this.settings;
+    return new DiskAccount({
+      node: nodeOf(identity.name),
+      log,
+      clock,
+      // The log keeps all entries since the newest snapshot.
+      logLimitBytes: snapshotPolicy.intervalMs > 0 ? Math.max(logBytes, snapshotPolicy.logBytes) : logBytes,
+      otherShards: async () => (await this.context.admin.askOtherShards()).flatMap(({ disk }) => disk ?? []),
+    });
   }
 
   private newDriver(queues: Admission): Driver {

@@ -1,6 +1,7 @@
 import type { CommitSeq, GivenUp, GroupId, LogIndex, MemberId, Term } from '#contracts';
 import type { ConfState, Role } from '#raft';
 import type { BalanceStatus } from './balance-reports';
+import type { DiskStatus } from './disk-reports';
 import type { Health } from './health';
 import type { RegionStatus } from './region-reports';
 
@@ -89,6 +90,8 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly delaysRemoval?: boolean;
   /** `low` if its disk has no room for writes that grow the data, hangs or is slow. */
   readonly space: 'ok' | 'low';
+  /** Absent from older nodes. */
+  readonly disk?: DiskStatus;
   /** The upper quartile of the recent syncs of its log. Absent from older nodes. */
   readonly syncMs?: number;
   /** Whether a replica lags, or its disk has recovered only recently. Absent from older nodes. */

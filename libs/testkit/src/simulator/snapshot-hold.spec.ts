@@ -253,7 +253,7 @@ describe('a log above its size limit', () => {
     await host.drive(take(run));
     await host.drive(put(run, 120));
     host.disk.capacityBytes = host.disk.usedBytes + LIMITS_OF_A_RUN.log.lowWaterBytes - 2 * SEGMENT_BYTES;
-    run.log.checkSpace();
+    void run.log.checkSpace();
     await until(host, 'a trimmed log', () => run.log.stats().activeSegments === 1);
     await until(host, 'free space', () => run.log.space() === 'ok');
     expect([idsOf(run), floorOf(run)]).toEqual([['snap-1', 'auto-2-base'], newestPoint(run)]);

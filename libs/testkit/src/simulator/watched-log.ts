@@ -55,6 +55,10 @@ export class WatchedLog implements LogStore {
     return this.inner.space();
   }
 
+  checkSpace(): Promise<void> {
+    return this.inner.checkSpace();
+  }
+
   stats(): LogStats {
     return this.inner.stats();
   }
