@@ -129,6 +129,23 @@ it('dumps one object per line and closes the dump', async () => {
   await until('the end of the dump', () => closed() === 1);
 });
 
+it('ends a dump that fails with an error line, and cuts the connection', async () => {
+  const next = jest.fn().mockReturnValueOnce([Buffer.from('{"id":"a"}')]);
+  next.mockImplementation(() => {
+    throw new Error('the state is closed');
+  });
+  jest.spyOn(test.engine.snapshots, 'dump').mockResolvedValueOnce({ next, close: () => undefined });
+  const socket = connect(test.server.httpPort, '127.0.0.1');
+  socket.write('GET /admin/dump HTTP/1.1\r\nhost: localhost\r\n\r\n');
+  const response = (await socket.toArray()).join('');
+  const lines = response.split('\n').filter((line) => line.startsWith('{'));
+  expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([
+    { id: 'a' },
+    { error: { code: 'not_ready', detail: expect.stringContaining('The dump was cut') as string } },
+  ]);
+  expect(response).not.toMatch(/\r\n0\r\n\r\n$/);
+});
+
 it('closes a dump whose client disconnects before it starts', async () => {
   const limited = await startTestServer({ MAX_CONNECTIONS_PER_ADDRESS: '1' });
   const socket = connect(limited.server.httpPort, '127.0.0.1');

@@ -73,6 +73,7 @@ export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN
     historyRetentionCommits: read('HISTORY_RETENTION_COMMITS') ?? Number.MAX_SAFE_INTEGER,
     historyRetentionBytes: read('HISTORY_RETENTION_BYTES') ?? 1_073_741_824,
     erasureRoundsPerDay: read('ERASURE_ROUNDS_PER_DAY') ?? 24,
+    erasureReaderWaitSeconds: read('ERASURE_READER_WAIT') ?? 900,
     walSegmentBytes,
     walRetentionBytes,
     snapshotIntervalSeconds: read('SNAPSHOT_INTERVAL') ?? 86_400,

@@ -110,6 +110,7 @@ export interface ServerConfig {
   readonly historyRetentionBytes: number;
   /** 0 disables erasures. */
   readonly erasureRoundsPerDay: number;
+  readonly erasureReaderWaitSeconds: number;
   readonly walSegmentBytes: number;
   /** Maximum size of the log segments kept for rolling snapshots forward. */
   readonly walRetentionBytes: number;

@@ -77,6 +77,7 @@ export const VARIABLES = {
   HISTORY_RETENTION_SECONDS: forms.duration('seconds', 0, LIMITS.ttlSeconds, '7d'),
   HISTORY_RETENTION_BYTES: forms.size(0, 1_000_000_000_000, '1GiB'),
   ERASURE_ROUNDS_PER_DAY: forms.wholeNumber(0, 86_400, 24),
+  ERASURE_READER_WAIT: forms.duration('seconds', 1, 86_400, '15m'),
   HISTORY_RETENTION_COMMITS: forms.wholeNumber(0, 1_000_000_000_000, 1_000_000),
   WAL_SEGMENT_BYTES: forms.size(65_536, 1_024 * MEGABYTE, '64MiB'),
   WAL_RETENTION_BYTES: forms.size(0, 1_048_576 * MEGABYTE, '1GiB'),

@@ -241,6 +241,7 @@ type Settings = Pick<
   | 'watchLimits'
   | 'maxClockOffsetMs'
   | 'erasureRoundsPerDay'
+  | 'erasureReaderWaitMs'
   | 'snapshotPolicy'
   | 'skippedEntries'
   | 'tuning'
@@ -288,6 +289,7 @@ function engineSettings(config: ServerConfig, groups: number): Settings {
     maxClockOffsetMs: config.maxClockOffsetMs,
     skippedEntries: config.raftSkipEntries,
     erasureRoundsPerDay: config.erasureRoundsPerDay,
+    erasureReaderWaitMs: config.erasureReaderWaitSeconds * 1_000,
   };
 }
 

@@ -54,7 +54,7 @@ export class WholeNode {
       manifest: () => engine.snapshots.manifest(),
       trim: (snapshotId) => engine.snapshots.trim(snapshotId),
       openDump: (ns) => this.openDump(ns),
-      readDump: (dump, maxBytes) => this.dumps.get(dump)?.next(maxBytes) ?? [],
+      readDump: (dump, maxBytes) => this.readDump(dump, maxBytes),
       closeDump: (dump) => {
         this.dumps.get(dump)?.close();
         this.dumps.delete(dump);
@@ -184,6 +184,13 @@ export class WholeNode {
     if (stream === undefined) return undefined;
     this.dumps.set(++this.lastDump, stream);
     return this.lastDump;
+  }
+
+  private readDump(dump: number, maxBytes: number): readonly Uint8Array[] {
+    const stream = this.dumps.get(dump);
+    // No objects would mean that the dump is complete.
+    if (stream === undefined) throw new StateError('not_ready', 'The shard has closed the dump.');
+    return stream.next(maxBytes);
   }
 
   private async hasSnapshot(shard: number, snapshotId: string): Promise<boolean> {

@@ -76,6 +76,8 @@ export interface NodeOptions {
   readonly historyRetentionBytes: number;
   /** Limit for the rewrites of a group's files by erasures. */
   readonly erasureRoundsPerDay: number;
+  /** Maximum time that an erasure waits for the open reads of a state that it has replaced. */
+  readonly erasureReaderWaitMs: number;
   /** An optional fast transport for watch events between nodes; closed with the node. */
   readonly bus?: WatchBus;
   /** Replaces parts of {@link NODE_TUNING}. Tests lower its limits, so that short runs reach them. */

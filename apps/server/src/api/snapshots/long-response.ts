@@ -1,4 +1,6 @@
 import type { FastifyReply } from 'fastify';
+import type { StateError } from '#contracts';
+import { problemOf, stateErrorOf } from '../../http/errors';
 import { writableOf } from '../../http/http2';
 
 export const LONG_RESPONSE = {
@@ -18,9 +20,19 @@ export function beginResponse(reply: FastifyReply, contentType: string): void {
 }
 
 /**
+ * Ends a response that has the status 200, but has failed. Its last line is `{"error": <problem>}`. The connection is then
+ * cut, so that a client that doesn't look for this line still takes no part of the response for the whole.
+ */
+export function cutResponse(reply: FastifyReply, error: StateError): void {
+  const response = writableOf(reply.raw);
+  if (response.destroyed || response.writableEnded) return;
+  response.write(`{"error":${problemOf(error, reply.request.id).json}}\n`, () => reply.raw.destroy(error));
+}
+
+/**
  * Returns the result of work that ends soon. For longer work, it sends the response itself and returns `undefined`: the
  * status 200, line breaks that keep the connection open, and the result as JSON, which may begin with white space. If
- * that work fails, the connection is cut, so that no client takes the status for a success.
+ * that work fails, the response is cut.
  */
 export async function respondWhenDone<Result>(
   reply: FastifyReply,
@@ -43,7 +55,7 @@ export async function respondWhenDone<Result>(
     response.end(JSON.stringify(result));
   } catch (error) {
     if (!response.headersSent) throw error;
-    response.destroy(error as Error);
+    cutResponse(reply, stateErrorOf(error));
   } finally {
     clearTimeout(timer);
   }

@@ -7,9 +7,9 @@ import { STATE_FORMAT_VERSION } from '#state-machine';
 import { FORMAT_VERSION } from '#wal';
 import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
-import { writableOf } from '../../http/http2';
-import { type NodeDump, WholeNode } from '../../whole-node/whole-node';
-import { beginResponse, respondWhenDone } from './long-response';
+import { WholeNode } from '../../whole-node/whole-node';
+import { DumpResponse } from './dump-response';
+import { respondWhenDone } from './long-response';
 import type {
   ManifestView,
   SnapshotListView,
@@ -46,8 +46,8 @@ export class SnapshotsService {
   /** Starts streaming a dump and resolves once it has begun. */
   async dump(ns: string | undefined, reply: FastifyReply): Promise<void> {
     if (ns !== undefined) this.authorizer.checkRegionPin(ns, 'ADMIN');
-    this.authorizer.whileAuthorized(reply).addEventListener('abort', () => reply.raw.destroy());
-    new NdjsonStream(reply, await this.node.dump(ns)).start();
+    const authorized = this.authorizer.whileAuthorized(reply);
+    new DumpResponse(reply, await this.node.dump(ns)).start(authorized);
   }
 }
 
@@ -106,50 +106,4 @@ function rollsForward(record: SnapshotRecord, { clusterId, groups }: NodeManifes
     const held = groups.find(({ group }) => group === part.group);
     return held !== undefined && held.firstIndex <= part.index + 1 && part.revision === undefined;
   });
-}
-
-/** Bytes written to the connection at a time. */
-const PIECE_BYTES = 131_072;
-const LINE_END = Buffer.from('\n');
-
-/**
- * Streams a dump as `application/x-ndjson`, one object per line, at the speed of the client. If the client
- * disconnects, the dump is closed. If reading fails, the connection is cut, so that a partial dump never looks
- * complete.
- */
-class NdjsonStream {
-  constructor(
-    private readonly reply: FastifyReply,
-    private readonly dump: NodeDump,
-  ) {}
-
-  start(): void {
-    this.reply.takeOver();
-    const response = this.reply.raw;
-    // The client may have disconnected while the dump was opened. `close` does not fire again.
-    if (writableOf(response).destroyed) return this.dump.close();
-    beginResponse(this.reply, 'application/x-ndjson');
-    response.on('drain', () => void this.more());
-    response.on('close', () => this.dump.close());
-    response.on('error', () => this.dump.close());
-    void this.more();
-  }
-
-  private async more(): Promise<void> {
-    const response = this.reply.raw;
-    if (writableOf(response).destroyed || response.writableEnded) return;
-    try {
-      const objects = await this.dump.next(PIECE_BYTES);
-      if (writableOf(response).destroyed) return;
-      if (objects.length === 0) {
-        response.end();
-        return;
-      }
-      const hasRoom = response.write(Buffer.concat(objects.flatMap((object) => [object, LINE_END])));
-      // Yield between chunks, so that a fast client does not block other requests.
-      if (hasRoom) setImmediate(() => void this.more());
-    } catch (error) {
-      response.destroy(error as Error);
-    }
-  }
 }

@@ -103,8 +103,7 @@ export class DataEraser {
   /** Resolves once no work is under way. */
   async stop(): Promise<void> {
     this.stopped = true;
-    this.states.stop();
-    await this.run;
+    await Promise.all([this.states.stop(), this.run]);
   }
 
   /** A group that waits or fails doesn't delay the others. */

@@ -11,6 +11,7 @@ import { SnapshotErasures } from './snapshot-erasures';
 
 export interface ErasureSettings {
   readonly erasureRoundsPerDay: number;
+  readonly erasureReaderWaitMs: number;
   readonly backups?: BackupPort | undefined;
   readonly derived?: DerivedData | undefined;
   readonly observer: Pick<SnapshotEvents, 'restorePointsChanged'>;
@@ -30,12 +31,13 @@ const GIVEN_UP: Readonly<Record<GivenUp['kind'], string>> = {
 /** Erases deleted objects and moved namespaces from the files of this node, and leads the erasures of its groups. */
 export function erasurePart(
   context: NodeContext,
-  { erasureRoundsPerDay, backups, derived, observer }: ErasureSettings,
+  { erasureRoundsPerDay, erasureReaderWaitMs, backups, derived, observer }: ErasureSettings,
   { stored, operations }: SnapshotsPart,
 ): NodePart {
   const { host, log, admin } = context;
   const eraser = new DataEraser({
     ...context,
+    erasureReaderWaitMs,
     snapshots: stored,
     backups,
     derived,

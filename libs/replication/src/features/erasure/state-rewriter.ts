@@ -4,8 +4,9 @@ import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import { UncertainInstall } from '../../group/uncertain-install';
 import { DoubledStore } from './doubled-store';
+import { ReplacedStates, type ReplacedStatesOptions } from './replaced-states';
 
-export interface StateRewriterOptions {
+export interface StateRewriterOptions extends ReplacedStatesOptions {
   readonly driver: Driver;
   readonly stores: StateStores;
   readonly clock: Clock;
@@ -13,6 +14,7 @@ export interface StateRewriterOptions {
   readonly building: Set<GroupId>;
   /** Called when the process must end. */
   readonly onFatal: (error: Error) => void;
+  readonly onWarning: (what: string, error: Error) => void;
 }
 
 /** Rows that are copied without a break, so that nothing waits for long. */
@@ -20,9 +22,6 @@ const PIECE_ROWS = 512;
 const PIECE_BYTES = 1_048_576;
 const FIRST_KEY = new Uint8Array([0]);
 const AFTER_LAST_KEY = new Uint8Array([0xff]);
-/** Maximum time that open reads of a replaced state get to complete. */
-const READERS_MS = 60_000;
-const LOOK_AGAIN_MS = 50;
 
 /**
  * Copies the state of a replica, row by row, into a new folder that replaces the old one. Deleted rows otherwise stay in
@@ -30,44 +29,45 @@ const LOOK_AGAIN_MS = 50;
  */
 export class StateRewriter {
   private readonly rewritten = new WeakMap<Replica, LogIndex>();
+  private readonly replaced: ReplacedStates;
   private stopped = false;
 
-  constructor(private readonly options: StateRewriterOptions) {}
+  constructor(private readonly options: StateRewriterOptions) {
+    this.replaced = new ReplacedStates(options);
+  }
 
   /** Returns whether the replica is still here, and its files contain no row that was removed by this entry. */
   async rewriteThrough(replica: Replica, index: LogIndex): Promise<boolean> {
-    if ((this.rewritten.get(replica) ?? 0) < index) {
-      const at = replica.applied;
-      if (!(await this.rewrite(replica))) return false;
-      this.rewritten.set(replica, at);
-    }
-    return this.isHeld(replica);
+    const isRewritten = (): boolean => (this.rewritten.get(replica) ?? 0) >= index;
+    if (!isRewritten()) await this.rewrite(replica);
+    return isRewritten() && this.isHeld(replica);
   }
 
-  stop(): void {
+  stop(): Promise<void> {
     this.stopped = true;
+    return this.replaced.stop();
   }
 
-  /** Copies a state into a new folder and installs the copy; returns whether that was completed. */
-  private async rewrite(replica: Replica): Promise<boolean> {
-    const { stores, building } = this.options;
-    const { group } = replica;
+  /** Copies a state into a new folder and installs the copy. */
+  private async rewrite(replica: Replica): Promise<void> {
+    const { stores, building, onWarning } = this.options;
+    const { group, applied } = replica;
     // A snapshot from the leader may have arrived while named snapshots were rewritten.
-    if (building.has(group) || !this.isHeld(replica)) return false;
+    if (building.has(group) || !this.isHeld(replica)) return;
     building.add(group);
     try {
       const next = await stores.begin(group);
-      if (!this.isHeld(replica)) {
-        await next.abandon();
-        return false;
-      }
+      if (!this.isHeld(replica)) return await next.abandon();
       const before = await this.copyAndInstall(replica, next);
-      await this.waitForReaders(before);
-      await before.close();
-      await next.cleanUp();
-      return true;
+      const deletion = this.replaced
+        .delete(replica, before, next)
+        .then(() => void this.rewritten.set(replica, applied))
+        .catch((error: unknown) => onWarning('a replaced state was not deleted; retrying', error as Error))
+        .finally(() => building.delete(group));
+      // A long dump of this group must not delay the erasures of other groups.
+      if (before.openReads === 0 || this.stopped) await deletion;
     } finally {
-      building.delete(group);
+      if (!this.replaced.has(group)) building.delete(group);
     }
   }
 
@@ -113,14 +113,6 @@ export class StateRewriter {
     }
     into.copyRows(piece);
     return isMore;
-  }
-
-  private async waitForReaders(store: StateStore): Promise<void> {
-    const { clock } = this.options;
-    const deadlineMs = clock.monotonicMs() + READERS_MS;
-    while (store.openReads > 0 && !this.stopped && clock.monotonicMs() < deadlineMs) {
-      await new Promise<void>((resolve) => clock.after(LOOK_AGAIN_MS, resolve));
-    }
   }
 
   private isHeld(replica: Replica): boolean {
