@@ -10,8 +10,16 @@ import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
+/** Returns whether the disk has room for a write of this size. */
+type Admit = (bytes: number) => boolean;
+
+const UNLIMITED: Admit = () => true;
+
+const sizeOf = ([key, value]: Row): number => key.length + value.length;
+
 /** Rows in bytewise order of their keys. Strings with one character per byte sort in the same order. */
 class SortedRows {
+  bytes = 0;
   private readonly keys: string[] = [];
   private readonly rows: Row[] = [];
 
@@ -27,7 +35,9 @@ class SortedRows {
       const at = this.lowerBound(text);
       // A view would keep its whole buffer in memory.
       const row = [key.slice(), value.slice()] as const;
+      this.bytes += sizeOf(row);
       if (this.keys[at] === text) {
+        this.bytes -= sizeOf(this.rows[at] as Row);
         this.rows[at] = row;
         continue;
       }
@@ -38,6 +48,7 @@ class SortedRows {
       const text = keyText(key);
       const at = this.lowerBound(text);
       if (this.keys[at] !== text) continue;
+      this.bytes -= sizeOf(this.rows[at] as Row);
       this.keys.splice(at, 1);
       this.rows.splice(at, 1);
     }
@@ -58,6 +69,7 @@ class SortedRows {
     for (const row of rows) {
       this.keys.push(keyText(row[0]));
       this.rows.push(row);
+      this.bytes += sizeOf(row);
     }
   }
 
@@ -84,6 +96,8 @@ class SortedRows {
 class SimulatedStateDisk {
   synced = new SortedRows();
   unsynced: WriteSet[] = [];
+  /** Size of the rows, including those of the unsynced batches. */
+  bytes = 0;
 
   flush(): void {
     for (const writes of this.unsynced) this.synced.apply(writes);
@@ -94,6 +108,7 @@ class SimulatedStateDisk {
   crash(random: Random): void {
     this.unsynced.length = random.below(this.unsynced.length + 1);
     this.flush();
+    this.bytes = this.synced.bytes;
   }
 }
 
@@ -108,7 +123,10 @@ export class MemoryStateStore implements StateStore {
   isFull = false;
   private pinned = 0;
 
-  constructor(private readonly disk = new SimulatedStateDisk()) {
+  constructor(
+    private readonly disk = new SimulatedStateDisk(),
+    private readonly admit = UNLIMITED,
+  ) {
     this.rows.apply({ puts: disk.synced.all(), deletes: [] });
     for (const writes of disk.unsynced) this.rows.apply(writes);
   }
@@ -142,9 +160,12 @@ export class MemoryStateStore implements StateStore {
 
   write(writes: WriteSet): void {
     this.assertOpen();
-    if (this.isFull) throw new StateDiskFull('memory');
+    // As in RocksDB, a row needs new space even if it replaces another.
+    const bytes = writes.puts.reduce((sum, row) => sum + sizeOf(row), 0);
+    if (this.isFull || !this.admit(bytes)) throw new StateDiskFull('memory');
     this.rows.apply(writes);
     this.disk.unsynced.push(writes);
+    this.disk.bytes = this.rows.bytes;
   }
 
   flush(): Promise<void> {
@@ -155,7 +176,7 @@ export class MemoryStateStore implements StateStore {
   }
 
   bytes(): number {
-    return this.rows.all().reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+    return this.rows.bytes;
   }
 
   /** Scans return copies, so only pinned reads are open. */
@@ -174,7 +195,6 @@ export class MemoryStateStore implements StateStore {
   }
 }
 
-/** The state folders of one simulated node. */
 /** The binding of RocksDB copies keys into a buffer of this size. */
 const MAX_KEY_BYTES = 4_096;
 
@@ -182,15 +202,26 @@ function assertLength(key: Uint8Array): void {
   if (key.length > MAX_KEY_BYTES) throw new RangeError(`a key has ${key.length} bytes`);
 }
 
+/** The state folders of one simulated node. */
 export class MemoryStateStores implements StateStores {
   private readonly disks = new Map<GroupId, SimulatedStateDisk>();
+  /** For each group, the next state that is being built, or the replaced one until it is cleaned up. */
+  private readonly spares = new Map<GroupId, SimulatedStateDisk>();
   private readonly opened = new Map<GroupId, MemoryStateStore>();
+
+  constructor(private readonly admit = UNLIMITED) {}
+
+  /** Size of all generations of all states, open or not. */
+  get usedBytes(): number {
+    return [...this.disks.values(), ...this.spares.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+  }
 
   async open(group: GroupId): Promise<MemoryStateStore> {
     await this.refuseOpen(group);
+    this.spares.delete(group);
     const disk = this.disks.get(group) ?? new SimulatedStateDisk();
     this.disks.set(group, disk);
-    const store = new MemoryStateStore(disk);
+    const store = new MemoryStateStore(disk, this.admit);
     this.opened.set(group, store);
     return store;
   }
@@ -203,17 +234,27 @@ export class MemoryStateStores implements StateStores {
 
   begin(group: GroupId): Promise<NextGeneration> {
     const disk = new SimulatedStateDisk();
-    const store = new MemoryStateStore(disk);
+    const store = new MemoryStateStore(disk, this.admit);
+    let spare = disk;
+    this.spares.set(group, spare);
+    const deleteSpare = (): void => {
+      if (this.spares.get(group) === spare) this.spares.delete(group);
+    };
     const install = async (): Promise<void> => {
       await store.flush();
+      spare = this.disks.get(group) ?? new SimulatedStateDisk();
+      this.spares.set(group, spare);
       this.disks.set(group, disk);
       this.opened.set(group, store);
     };
     return Promise.resolve({
       store,
       install,
-      cleanUp: () => Promise.resolve(),
-      abandon: () => store.close(),
+      cleanUp: () => Promise.resolve(deleteSpare()),
+      abandon: () => {
+        deleteSpare();
+        return store.close();
+      },
     });
   }
 
@@ -224,6 +265,7 @@ export class MemoryStateStores implements StateStores {
   async destroy(group: GroupId): Promise<void> {
     await this.refuseOpen(group);
     this.disks.delete(group);
+    this.spares.delete(group);
     this.opened.delete(group);
   }
 

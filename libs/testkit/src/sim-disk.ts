@@ -18,6 +18,8 @@ export interface SimOperation {
 export interface SimDiskOptions {
   /** Total size of all files; unlimited by default. */
   readonly capacityBytes?: number;
+  /** Returns the size of other data on the same disk, such as the states of replicas. */
+  readonly otherBytes?: () => number;
   /**
    * Called for each operation when it takes effect. If it returns an error, the operation fails with this error and
    * has no effect. After a failed sync, later syncs skip the same sectors.
@@ -77,7 +79,12 @@ export class SimDisk implements Disk {
   automatic = false;
   inject: ((operation: SimOperation) => Error | undefined) | undefined;
   capacityBytes: number;
+  /** Total size of the writes that {@link admit} has accepted. */
+  admittedBytes = 0;
+  /** Number of writes that did not fit. */
+  overflows = 0;
   readonly history: SimOperation[] = [];
+  private readonly otherBytes: () => number;
   private readonly folders = new Map<string, Folder>();
   private pending: Pending[] = [];
   /** Incremented by each crash. File handles and operations of an earlier era have no effect. */
@@ -85,6 +92,7 @@ export class SimDisk implements Disk {
 
   constructor(options: SimDiskOptions = {}) {
     this.capacityBytes = options.capacityBytes ?? Number.MAX_SAFE_INTEGER;
+    this.otherBytes = options.otherBytes ?? (() => 0);
     this.inject = options.inject;
   }
 
@@ -97,9 +105,25 @@ export class SimDisk implements Disk {
     return this.pending[0]?.operation;
   }
 
-  /** Total size of all files, as processes read them. */
   get usedBytes(): number {
-    return this.takenBytes();
+    return this.fileBytes + this.otherBytes();
+  }
+
+  /** Total size of all files, as processes read them. */
+  get fileBytes(): number {
+    let bytes = 0;
+    for (const { cached } of this.folders.values()) {
+      for (const inode of cached.values()) bytes += inode.cached.byteLength;
+    }
+    return bytes;
+  }
+
+  /** Returns whether a write that needs this much new space fits, and counts it. */
+  admit(bytes: number): boolean {
+    const fits = this.usedBytes + bytes <= this.capacityBytes;
+    if (fits) this.admittedBytes += bytes;
+    else this.overflows++;
+    return fits;
   }
 
   /** Paths of all files, as processes see them. */
@@ -247,7 +271,7 @@ export class SimDisk implements Disk {
   freeBytes(path: string, done: (error: Error | null, bytes: number) => void): void {
     let bytes = 0;
     const perform = (): void => {
-      bytes = Math.max(0, this.capacityBytes - this.takenBytes());
+      bytes = Math.max(0, this.capacityBytes - this.usedBytes);
     };
     this.start({ kind: 'freeBytes', path }, perform, (error) => done(error, bytes));
   }
@@ -315,7 +339,7 @@ export class SimDisk implements Disk {
     const end = position + bytes;
     const growth = Math.max(0, end - inode.cached.byteLength);
     if (growth > 0) {
-      if (this.takenBytes() + growth > this.capacityBytes) throw diskError('ENOSPC');
+      if (!this.admit(growth)) throw diskError('ENOSPC');
       inode.cached = resized(inode.cached, end);
     }
     let at = position;
@@ -341,14 +365,6 @@ export class SimDisk implements Disk {
     this.history.push(operation);
     const error = this.inject?.(operation);
     if (error !== undefined) throw error;
-  }
-
-  private takenBytes(): number {
-    let bytes = 0;
-    for (const { cached } of this.folders.values()) {
-      for (const inode of cached.values()) bytes += inode.cached.byteLength;
-    }
-    return bytes;
   }
 
   private inodes(): Set<Inode> {

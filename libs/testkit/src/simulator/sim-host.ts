@@ -3,6 +3,7 @@ import type { GroupId, MemberId, NodeName } from '#contracts';
 import type { ConfState } from '#raft';
 import {
   Node,
+  StateDiskFull,
   cannotBegin,
   hasEnded,
   type IdentityStore,
@@ -82,9 +83,10 @@ const SNAPSHOT_FOLDER = 'snapshots';
  */
 export class SimHost {
   readonly member: MemberId;
-  disk = new SimDisk();
+  /** The log, the snapshots and the states all take room from it. */
+  disk = this.newDisk();
   image = new LogImage();
-  stores = new MemoryStateStores();
+  stores = this.newStores();
   readonly openStores = new Map<GroupId, StateStore>();
   life: Life | undefined;
   node: Node | undefined;
@@ -101,10 +103,15 @@ export class SimHost {
   syncDelayMs = 0;
   /** While true, disk operations neither complete nor fail. */
   isDiskHung = false;
+  /** The hosts whose data takes room from this disk: this one, and perhaps the other shards of its node. */
+  diskUsers: readonly SimHost[] = [this];
+  /** Overrides the number of shards that the node announces at its next start. */
+  shards: number | undefined;
   /** The links of the running process. */
   links: Network | undefined;
   /** The disk with the log, while an empty one replaces it. */
   private hiddenDisk: SimDisk | undefined;
+  private scratch = this.newStores();
   private undisturbedSinceMs = 0;
   private identity: NodeIdentity;
   private lives = 0;
@@ -191,7 +198,7 @@ export class SimHost {
   hideLog(): void {
     if (this.hiddenDisk !== undefined) return;
     this.hiddenDisk = this.disk;
-    this.disk = new SimDisk();
+    this.disk = this.newDisk();
   }
 
   /** Restores a hidden log. Returns whether there was one. */
@@ -218,6 +225,7 @@ export class SimHost {
     this.lives++;
     this.undisturbedSinceMs = this.options.scheduler.nowMs;
     this.diskPlanned = false;
+    this.scratch = this.newStores();
     this.options.rules.forget(this.member);
     this.open(life).catch((error: unknown) => {
       if (!life.alive) return;
@@ -318,7 +326,7 @@ export class SimHost {
       ...(this.options.forgets ? SHORT_HISTORY : {}),
       tuning: { ...LIMITS_OF_A_RUN.node.tuning, ...this.options.tuning },
       replicaLimits: { ...LIMITS_OF_A_RUN.node.replicaLimits, stepBytes: this.options.steps?.stepBytes },
-      scratch: new MemoryStateStores(),
+      scratch: this.scratch,
       identity: this.identity,
       identities: this.identities(life),
       log,
@@ -341,7 +349,8 @@ export class SimHost {
         },
         corruptionFound: onBroken,
         warning: (what, error) => {
-          if (error.name !== 'StateError' && life.alive) onBroken(error);
+          const isExpected = error.name === 'StateError' || error instanceof StateDiskFull;
+          if (!isExpected && life.alive) onBroken(error);
           this.options.note(`node ${member} reports: ${what}: ${error.message}`);
         },
       },
@@ -423,7 +432,7 @@ export class SimHost {
       host: name,
       port: 1,
       httpUrl: `http://${name}`,
-      shards: this.options.shards(),
+      shards: this.shards ?? this.options.shards(),
     };
   }
 
@@ -495,10 +504,20 @@ export class SimHost {
     return isLost && this.options.random.chance(0.5) ? { ...write, hardState: undefined } : write;
   }
 
+  private newDisk(): SimDisk {
+    const bytesOf = ({ disk, stores, scratch }: SimHost): number =>
+      stores.usedBytes + scratch.usedBytes + (disk === this.disk ? 0 : disk.fileBytes);
+    return new SimDisk({ otherBytes: () => this.diskUsers.reduce((sum, host) => sum + bytesOf(host), 0) });
+  }
+
+  private newStores(): MemoryStateStores {
+    return new MemoryStateStores((bytes) => this.disk.admit(bytes));
+  }
+
   private emptyDisk(): void {
-    this.disk = new SimDisk();
+    this.disk = this.newDisk();
     this.image = new LogImage();
-    this.stores = new MemoryStateStores();
+    this.stores = this.newStores();
     this.identity = this.options.identity;
   }
 }
