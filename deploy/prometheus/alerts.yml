@@ -114,6 +114,27 @@ groups:
           summary: Writes fail because a disk is full
           description: '{{ $labels.instance }} rejects writes with status 507.'
           runbook: docs/operations/troubleshooting.md#writes-answer-507-storage_full
+      - alert: AgentStateDiskFillingUp
+        # Like NodeFilesystemSpaceFillingUp of the node mixin. The second condition ignores a short burst on a disk that is
+        # mostly empty: with 1.5 times as much data as free space, 40% of the disk is free.
+        expr: 'storage_free_bytes and predict_linear(storage_free_bytes[6h], 24 * 3600) < storage_margin_bytes and 1.5 * (storage_free_bytes - storage_margin_bytes) < sum without (kind) (storage_bytes_total)'
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: A disk will be full within a day
+          description: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space. At the rate of the last six hours, it will refuse writes within a day.'
+          runbook: docs/operations/troubleshooting.md#a-disk-will-soon-be-full
+      - alert: AgentStateCopyLacksRoom
+        # A wait disappears for a moment during an election or a restart.
+        expr: 'max by (cluster, instance, work) (max_over_time(storage_missing_bytes[2m])) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A copy waits for disk space
+          description: '{{ $labels.instance }} needs {{ $value | humanize1024 }}B more free disk space. Waiting work: {{ $labels.work }}.'
+          runbook: docs/operations/troubleshooting.md#a-copy-waits-for-disk-space
       - alert: AgentStateQuotaNearlyFull
         expr: 'max by (cluster, ns) (namespace_quota_used / namespace_quota_limit) > 0.9'
         for: 15m

@@ -33,6 +33,18 @@ tests:
           series: 'agentstate_ops_total{cluster="bad",result="error",code="storage_full"}',
           values: '0+30x90',
         }
+      - { series: 'storage_free_bytes{cluster="bad"}', values: '10000-10x90' }
+      - { series: 'storage_margin_bytes{cluster="bad"}', values: '500x90' }
+      - { series: 'storage_bytes_total{cluster="bad",kind="state"}', values: '30000+10x90' }
+      - { series: 'storage_missing_bytes{cluster="bad",work="move"}', values: '2000x90' }
+      # One disk is rather full but steady. The other fills fast, but is mostly empty. One fork was refused.
+      - { series: 'storage_free_bytes{cluster="good",instance="node-1"}', values: '10000-1x90' }
+      - { series: 'storage_margin_bytes{cluster="good",instance="node-1"}', values: '500x90' }
+      - { series: 'storage_bytes_total{cluster="good",instance="node-1",kind="state"}', values: '30000+1x90' }
+      - { series: 'storage_free_bytes{cluster="good",instance="node-2"}', values: '100000-100x90' }
+      - { series: 'storage_margin_bytes{cluster="good",instance="node-2"}', values: '500x90' }
+      - { series: 'storage_bytes_total{cluster="good",instance="node-2",kind="state"}', values: '0+100x90' }
+      - { series: 'storage_missing_bytes{cluster="good",work="fork"}', values: '_x86 2000 stale' }
       - { series: 'namespace_quota_used{cluster="bad",ns="a"}', values: '95x90' }
       - { series: 'namespace_quota_limit{cluster="bad",ns="a"}', values: '100x90' }
       - { series: 'namespace_quota_used{cluster="good",ns="a"}', values: '50x90' }
@@ -117,6 +129,8 @@ tests:
           - { labels: '{alertname="AgentStateLogSyncSlow",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateDiskHangs",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateStorageFull",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateDiskFillingUp",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateCopyLacksRoom",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateQuotaNearlyFull",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchDrops",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchBacklog",cluster="bad"}', value: 1 }
@@ -166,3 +180,33 @@ tests:
               summary: A node is missing from its cluster
               description: No other node has been connected to eu-1 for two minutes.
               runbook: docs/operations/troubleshooting.md#a-node-does-not-answer
+  - name: the alerts of a disk name the node and the bytes
+    interval: 1m
+    input_series:
+      # In a day the disk still has 1.5 GiB, but that is less than its margin of 2 GiB.
+      - { series: 'storage_free_bytes{instance="node-2"}', values: '3221225472-1048576x90' }
+      - { series: 'storage_margin_bytes{instance="node-2"}', values: '2147483648x90' }
+      - { series: 'storage_bytes_total{instance="node-2",kind="state"}', values: '1073741824x90' }
+      - { series: 'storage_bytes_total{instance="node-2",kind="snapshots"}', values: '1073741824x90' }
+      # An election interrupts the wait.
+      - {
+          series: 'storage_missing_bytes{instance="node-2",work="move"}',
+          values: '1610612736x61 stale 1610612736x27',
+        }
+    alert_rule_test:
+      - alertname: AgentStateDiskFillingUp
+        eval_time: 64m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: node-2 }
+            exp_annotations:
+              summary: A disk will be full within a day
+              description: node-2 has 2.938GiB of free disk space. At the rate of the last six hours, it will refuse writes within a day.
+              runbook: docs/operations/troubleshooting.md#a-disk-will-soon-be-full
+      - alertname: AgentStateCopyLacksRoom
+        eval_time: 64m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: node-2, work: move }
+            exp_annotations:
+              summary: A copy waits for disk space
+              description: 'node-2 needs 1.5GiB more free disk space. Waiting work: move.'
+              runbook: docs/operations/troubleshooting.md#a-copy-waits-for-disk-space

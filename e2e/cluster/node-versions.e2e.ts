@@ -26,7 +26,7 @@ async function buildInfo({ url }: ClusterNode) {
 function versionsSeenBy({ url }: ClusterNode, { up }: Cluster) {
   return until('all running nodes to respond', async () => {
     const { out } = await agentstate(['cluster', 'status'], { environment: { AGENTSTATE_ENDPOINT: url } });
-    const rows = [...out.matchAll(/ (yes|NO) +\S+ *(.*)/g)];
+    const rows = [...out.matchAll(/ (yes|NO) +\S+ +(\S+)/g)];
     const alive = rows.filter((row) => row[1] === 'yes');
     return alive.length === up.length ? rows.map((row) => row[2]) : undefined;
   });

@@ -310,6 +310,7 @@ function consoleTests(): void {
     await cluster.node('node-3').start();
     await ui.shows('Up', ui.named('node-3'));
     await ui.shows(/Version \d+\.\d+\.\d+/, ui.named('node-3'));
+    await ui.shows(/B free · .*B reserved/, ui.named('node-3'));
     await ui.go('namespaces');
     await ui.shows('movedus-west-2', ui.page.getByRole('row'));
   });

@@ -1,5 +1,6 @@
 import { groupId, memberId, type NodeName, StateError } from '#contracts';
 import type { ClusterView, NodeDocument, ReplicaStatus } from '#replication';
+import type { DiskView } from '../src/api/cluster/cluster.view';
 import { KEY, type TestServer, claims, mint, startTestServer } from './test-server';
 
 /** Goal: /admin/cluster returns the documented responses. Method: a single node that reports a larger cluster. */
@@ -76,6 +77,7 @@ describe('/admin/cluster', () => {
       unhealthy: [SLOW],
       members,
     };
+    const common = { region: 'local', shards: 1, disk: null };
     const settled = { replicas: null, under_replicated: false, repair: [], namespaces: 0 };
     const underRepair = { replicas: 3, under_replicated: true, repair: ['adding node-3'], namespaces: 1 };
     expect(response.json()).toEqual({
@@ -85,15 +87,56 @@ describe('/admin/cluster', () => {
       node_id: 'node-1',
       region: 'local',
       nodes: [
-        { node_id: 'node-1', region: 'local', http_url: urlOf(1), shards: 1, version: '0.2.0', alive: true },
-        { node_id: 'node-2', region: 'local', http_url: urlOf(2), shards: 1, version: null, alive: true },
-        { node_id: 'node-3', region: 'local', http_url: urlOf(3), shards: 1, version: null, alive: false },
+        { node_id: 'node-1', http_url: urlOf(1), version: '0.2.0', alive: true, ...common },
+        { node_id: 'node-2', http_url: urlOf(2), version: null, alive: true, ...common },
+        { node_id: 'node-3', http_url: urlOf(3), version: null, alive: false, ...common },
       ],
       groups: [
         { group_id: 0, regions: null, ...numbers, ...settled },
         { group_id: 1, regions: ['eu'], ...numbers, ...underRepair },
       ],
     });
+  });
+
+  it('joins the disk reports of the shards of a node, and names the work that lacks room', async () => {
+    const move = { work: 'move', group: groupId(2), ns: 'agent://a', missingBytes: 3 * 2 ** 29 } as const;
+    const snapshot = (missingBytes: number) => ({ work: 'snapshot', missingBytes }) as const;
+    const first = { freeBytes: 900, marginBytes: 200, reservedBytes: 30, waits: [snapshot(2_048)] };
+    const second = { freeBytes: 800, marginBytes: 100, reservedBytes: 40, waits: [snapshot(1_024), move] };
+    const nodes = [
+      node(1, 'active'),
+      { ...node(2, 'active'), disk: first },
+      { ...node(5, 'active'), name: 'node-2/1' as NodeName, disk: second },
+    ];
+    jest.spyOn(test.engine.cluster, 'view').mockResolvedValue({ ...threeNodes(true), nodes });
+    const response = await test.send('GET', '/admin/cluster');
+    const waits = [
+      {
+        work: 'move',
+        group_id: 2,
+        ns: 'agent://a',
+        missing_bytes: 3 * 2 ** 29,
+        detail: 'Namespace agent://a: the move needs 1.5 GiB more free disk space on node-2.',
+      },
+      {
+        work: 'snapshot',
+        group_id: null,
+        ns: null,
+        missing_bytes: 2_048,
+        detail: 'All groups: the snapshot needs 2 KiB more free disk space on node-2.',
+      },
+    ];
+    expect(response.json<{ nodes: { disk: unknown }[] }>().nodes.map(({ disk }) => disk)).toEqual([
+      null,
+      { free_bytes: 800, margin_bytes: 200, reserved_bytes: 70, waits },
+    ]);
+  });
+
+  it('reports the free space of its own disk, also as a metric', async () => {
+    jest.restoreAllMocks();
+    const { nodes } = (await test.send('GET', '/admin/cluster')).json<{ nodes: { disk: DiskView }[] }>();
+    expect(nodes[0]?.disk.free_bytes).toBeGreaterThan(0);
+    expect((await test.send('GET', '/metrics')).text).toMatch(/^storage_free_bytes [1-9]/m);
   });
 
   it('returns the known state of a group without a leader', async () => {

@@ -70,15 +70,26 @@ test('status names the cause of an unhealthy replica', async () => {
   expect(out).toContain('Group 0 on node-2: cut off from the leader.');
 });
 
+test('status shows the disks, and names the work that lacks room', async () => {
+  const detail = 'Group 2: the erasure needs 1.5 GiB more free disk space on node-1.';
+  const disk = { free_bytes: 3 * 2 ** 30, reserved_bytes: 2 ** 29, waits: [{ detail }] };
+  const nodes = STATUS.nodes.map((one) => ({ ...one, disk: one.node_id === 'node-1' ? disk : null }));
+  node.reply = { status: 200, text: JSON.stringify({ ...STATUS, nodes }) };
+  const { out } = await run('status');
+  expect(out).toContain('http://127.0.0.1:8081  0.2.0    3 GiB  512 MiB');
+  expect(out).toContain('http://127.0.0.1:8082  <0.2.0   -      -');
+  expect(out).toContain(`${detail} Enlarge that disk, or delete data.`);
+});
+
 test('status prints tables by region, with roles, lag and problems', async () => {
   const { out, err, code } = await run('status');
   expect({ err, code }).toEqual({ err: '', code: 0 });
   expect(out).toBe(`cluster c0ffee, as seen by node-1
 
-REGION  NODE    ALIVE  URL                    VERSION
-eu      node-3  NO     -                      -
-us      node-1  yes    http://127.0.0.1:8081  0.2.0
-        node-2  yes    http://127.0.0.1:8082  <0.2.0
+REGION  NODE    ALIVE  URL                    VERSION  FREE  RESERVED
+eu      node-3  NO     -                      -        -     -
+us      node-1  yes    http://127.0.0.1:8081  0.2.0    -     -
+        node-2  yes    http://127.0.0.1:8082  <0.2.0   -     -
 
 GROUP     REGIONS  NAMESPACES  LEADER  TERM  COMMIT  MEMBER  REGION  ROLE             LAG
 0 (meta)  any      -           node-1  2     40      node-1  us      leader           0

@@ -1,3 +1,4 @@
+import { describeBytes } from '#contracts';
 import { type Row, table } from './table';
 
 /** The fields of `GET /admin/cluster` that are displayed. */
@@ -11,6 +12,12 @@ export interface ClusterStatus {
     readonly alive: boolean;
     /** `null` if the node is down or older than 0.2.0. Absent if the responding node is older than 0.2.0. */
     readonly version?: string | null;
+    /** `null` if the node is down or runs 0.3.0 or older. Absent if the responding node does. */
+    readonly disk?: {
+      readonly free_bytes: number;
+      readonly reserved_bytes: number;
+      readonly waits: readonly { readonly detail: string }[];
+    } | null;
   }[];
   readonly groups: readonly {
     readonly group_id: number;
@@ -44,7 +51,7 @@ export interface ClusterStatus {
 export function explainStatus(status: ClusterStatus): string {
   const parts = [
     `cluster ${status.cluster_id}, as seen by ${status.node_id}\n`,
-    table([['REGION', 'NODE', 'ALIVE', 'URL', 'VERSION'], ...nodeRows(status)]),
+    table([['REGION', 'NODE', 'ALIVE', 'URL', 'VERSION', 'FREE', 'RESERVED'], ...nodeRows(status)]),
     table([
       ['GROUP', 'REGIONS', 'NAMESPACES', 'LEADER', 'TERM', 'COMMIT', 'MEMBER', 'REGION', 'ROLE', 'LAG'],
       ...status.groups.flatMap((group) => groupRows(group, status)),
@@ -69,12 +76,14 @@ function nodeRows({ nodes }: ClusterStatus): readonly Row[] {
   const sorted = [...nodes].sort(
     (left, right) => compare(left.region, right.region) || compare(left.node_id, right.node_id),
   );
-  return sorted.map(({ region, node_id: name, alive, http_url: url, version }, at) => [
+  return sorted.map(({ region, node_id: name, alive, http_url: url, disk, version }, at) => [
     sorted[at - 1]?.region === region ? '' : region,
     name,
     alive ? 'yes' : 'NO',
     url || '-',
     alive ? versionText(version) : '-',
+    disk ? describeBytes(disk.free_bytes) : '-',
+    disk ? describeBytes(disk.reserved_bytes) : '-',
   ]);
 }
 
@@ -103,6 +112,8 @@ function groupRows(group: ClusterStatus['groups'][number], { nodes }: ClusterSta
   return members.map((member, at) => [...(at === 0 ? head : head.map(() => '')), ...member]);
 }
 
+const MAKE_ROOM = 'Enlarge that disk, or delete data.';
+
 function problemsOf({ nodes, groups }: ClusterStatus): readonly string[] {
   const down = nodes.filter(({ alive }) => !alive).map(({ node_id: name }) => name);
   const leaderless = groups.filter(({ leader }) => leader === null).map((group) => group.group_id);
@@ -112,6 +123,7 @@ function problemsOf({ nodes, groups }: ClusterStatus): readonly string[] {
           `Down: ${down.join(', ')}. Restart each node, or remove it with: agentstate cluster remove-node <node>`,
         ]
       : []),
+    ...nodes.flatMap(({ disk }) => disk?.waits.map(({ detail }) => `${detail} ${MAKE_ROOM}`) ?? []),
     ...groups.flatMap(({ group_id: group, damage = [], unhealthy = [] }) =>
       [...damage, ...unhealthy].map((what) => `Group ${group} on ${what}.`),
     ),

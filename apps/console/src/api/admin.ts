@@ -8,6 +8,13 @@ export interface ClusterNode {
   readonly alive: boolean;
   /** `null` if the node is down or older than 0.2.0. Absent if the responding node is older than 0.2.0. */
   readonly version?: string | null;
+  /** `null` if the node is down or runs 0.3.0 or older. Absent if the responding node does. */
+  readonly disk?: {
+    readonly free_bytes: number;
+    readonly margin_bytes: number;
+    readonly reserved_bytes: number;
+    readonly waits: readonly { readonly ns: string | null; readonly work: string; readonly detail: string }[];
+  } | null;
 }
 
 export interface Group {

@@ -41,6 +41,11 @@ export function ClusterView() {
           </p>
         )),
       )}
+      {waitsOf(cluster).map(({ detail }) => (
+        <p className="notice warn" role="status" key={detail}>
+          {detail} Enlarge that disk, or delete data.
+        </p>
+      ))}
       <Stats
         values={{
           'Nodes up': `${nodes.filter(({ alive }) => alive).length} of ${nodes.length}`,
@@ -83,6 +88,10 @@ export function ClusterView() {
   );
 }
 
+function waitsOf({ nodes }: Cluster) {
+  return nodes.flatMap(({ disk }) => disk?.waits ?? []);
+}
+
 function replicasOn({ node_id: name, alive }: ClusterNode, groups: readonly Group[]) {
   return groups.flatMap(({ group_id: group, members, commit_index: commit }) =>
     members
@@ -118,7 +127,22 @@ function NodeCard({ node, cluster }: { node: ClusterNode; cluster: Cluster }) {
         Leads {replicas.filter(({ state, role }) => state !== 'down' && role === 'leader').length} of{' '}
         {count(replicas.length, 'group')} · Version {versionOf(node)}
       </small>
+      <DiskSpace disk={node.disk} />
     </article>
+  );
+}
+
+function DiskSpace({ disk }: Pick<ClusterNode, 'disk'>): ReactNode {
+  if (!disk) return null;
+  const { free_bytes: free, margin_bytes: margin, reserved_bytes: reserved, waits } = disk;
+  const problem = free < margin ? 'Disk nearly full' : waits.length > 0 && 'Lacks room';
+  return (
+    <div className="row wrap">
+      <small className="grow">
+        {size(free)} free · {size(reserved)} reserved
+      </small>
+      {problem && <span className="badge warn">{problem}</span>}
+    </div>
   );
 }
 
@@ -211,6 +235,8 @@ function HeavyCallers({ cluster: { heavy_callers: callers = [] } }: { cluster: C
 function Moves({ cluster }: { cluster: Cluster }) {
   const read = useAdmin('namespaces', 5_000);
   const moves = read.data?.filter(({ state }) => state !== 'active');
+  const lacksRoom = (ns: string): boolean =>
+    waitsOf(cluster).some((wait) => wait.work === 'move' && wait.ns === ns);
   return (
     <section className="card sheet" aria-label="Moves">
       <h2>Moves</h2>
@@ -220,6 +246,7 @@ function Moves({ cluster }: { cluster: Cluster }) {
         {moves?.map(({ ns, state, group_id: from, moving_to_group_id: to }) => (
           <li key={ns} className="row">
             <span className="clip grow">{ns}</span>
+            {lacksRoom(ns) && <span className="badge warn">Waits for room</span>}
             <span className="badge warn">
               {state === 'moving' ? `From group ${from} to ${to}` : 'Erasing old copies'}
             </span>

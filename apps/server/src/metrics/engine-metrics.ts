@@ -1,6 +1,7 @@
 import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
-import type { QuotaReport, RunsReport, WaitObserver } from '#replication';
+import type { DiskStatus, QuotaReport, RunsReport, WaitObserver } from '#replication';
 import { FAULT_REASONS } from '#transport';
+import { registerDiskMetrics } from './disk-metrics';
 import { registerQuotaMetrics } from './quota-metrics';
 import { registerRunMetrics } from './run-metrics';
 import { FastHistogram, type Observations } from './fast-histogram';
@@ -70,6 +71,7 @@ export interface EngineGauges {
   readonly walBytes: number;
   readonly walPendingSeconds: number;
   readonly storageBytes: Readonly<Record<string, number>>;
+  readonly disk: DiskStatus;
   /** Offset of this node's clock from the trusted time or from the other nodes. */
   readonly clockAheadSeconds: number;
   readonly logTimeAheadSeconds: number;
@@ -94,6 +96,7 @@ export class EngineMetrics implements EngineObserver {
     this.metrics = createMetrics(registry);
     this.waits = waitMetrics(registry);
     this.registerGauges(registry);
+    registerDiskMetrics(registry, () => this.gauges?.().disk);
     this.initializeSeries();
   }
 

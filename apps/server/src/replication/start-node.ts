@@ -307,6 +307,7 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
     clockAheadSeconds: node.engine.time.wallAheadMs() / 1_000,
     logTimeAheadSeconds: node.engine.time.logAheadMs() / 1_000,
     storageBytes: { wal: bytes, state: node.stateBytes(), snapshots: snapshots.bytes() },
+    disk: node.diskStatus(),
     groups: node.replicas().map(({ group, term, role, leader, commit, applied, health = 'ok' }) => ({
       group,
       health,

@@ -106,6 +106,7 @@ export class ClusterAdmin implements ClusterOperations {
         ...node,
         alive: byMember.has(node.member),
         programVersion: byMember.get(node.member)?.programVersion,
+        disk: byMember.get(node.member)?.disk,
       })),
       heavyCallers: statuses.flatMap(({ heavyCallers = [], member }) =>
         heavyCallers.map((one) => ({ member, ...one })),

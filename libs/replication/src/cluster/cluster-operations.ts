@@ -8,7 +8,7 @@ export interface ClusterView {
   readonly clusterId: string;
   readonly member: MemberId;
   readonly nodes: readonly (NodeDocument &
-    Pick<NodeStatus, 'programVersion'> & { readonly alive: boolean })[];
+    Pick<NodeStatus, 'programVersion' | 'disk'> & { readonly alive: boolean })[];
   readonly groups: readonly GroupView[];
   readonly heavyCallers: readonly (HeavyCaller & { readonly member: MemberId })[];
   /** `undefined` while the meta group has no reachable leader. */

@@ -11,6 +11,7 @@ import { refuseOutsideRegions } from '../cluster/region-change';
 import { homeGroupIds } from '../group/default-group';
 import type { Replica } from '../group/replica';
 import { StateCorruption } from '../group/state-corruption';
+import type { DiskStatus } from '../protocol/disk-reports';
 import type { GroupDamage, ReplicaStatus } from '../protocol/node-status';
 import { PeerKind } from '../protocol/peer-kinds';
 import type { Engine } from './engine';
@@ -102,6 +103,10 @@ export class Node {
   /** Whether a peer that has proven the secret is the node that the cluster has recorded under its member id. */
   knows(peer: { readonly memberId: MemberId; readonly incarnation: string }): PeerStanding {
     return this.core.book.knows(peer);
+  }
+
+  diskStatus(): DiskStatus {
+    return this.context.disk.status();
   }
 
   /** Approximate size of all replicas' states on disk, in bytes. */

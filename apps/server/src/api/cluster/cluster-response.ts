@@ -8,6 +8,7 @@ import {
   type ReplicaStatus,
 } from '#replication';
 import type { ClusterGroupView, ClusterView, GroupMemberView } from './cluster.view';
+import { diskResponse } from './disk-response';
 
 type Role = ReplicaStatus['role'];
 type Replica = GroupView['replicas'][number];
@@ -43,6 +44,7 @@ export function clusterResponse(
         alive,
         shards,
         version: programVersion ?? null,
+        disk: diskResponse(name, view.nodes),
       })),
     groups: view.groups.map((group) => groupResponse(group, nameOf, alive)),
     heavy_callers: [...view.heavyCallers]

@@ -1,6 +1,55 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { HEALTH_CAUSES } from '#replication';
 
+/** A copy that waits for room on a disk, or that was refused in the last five seconds. */
+export class DiskWaitView {
+  @ApiProperty({
+    example: 'move',
+    description: 'The kind of copy, such as move, fork, merge, erasure, snapshot, catch_up or index',
+  })
+  work!: string;
+
+  @ApiProperty({ type: 'integer', nullable: true, example: 2, description: 'null: all groups of the node' })
+  group_id!: number | null;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: 'agent://demo',
+    description: 'The namespace of a move or an index; otherwise null',
+  })
+  ns!: string | null;
+
+  @ApiProperty({ type: 'integer', example: 1_610_612_736, description: 'The free space that the disk lacks' })
+  missing_bytes!: number;
+
+  @ApiProperty({ example: 'Namespace agent://demo: the move needs 1.5 GiB more free disk space on node-1.' })
+  detail!: string;
+}
+
+/** The disk of a node. */
+export class DiskView {
+  @ApiProperty({ type: 'integer', example: 5_368_709_120, description: 'Includes the reserved bytes' })
+  free_bytes!: number;
+
+  @ApiProperty({
+    type: 'integer',
+    example: 268_435_456,
+    description: 'With less free space, the node refuses writes that add data',
+  })
+  margin_bytes!: number;
+
+  @ApiProperty({
+    type: 'integer',
+    example: 0,
+    description: 'The room that running copies have reserved and not used yet',
+  })
+  reserved_bytes!: number;
+
+  @ApiProperty({ type: [DiskWaitView], description: 'The copies that lack room, the largest lack first' })
+  waits!: readonly DiskWaitView[];
+}
+
 /** A node of the cluster. */
 export class ClusterNodeView {
   @ApiProperty({ example: 'node-1' })
@@ -28,6 +77,13 @@ export class ClusterNodeView {
     description: 'The version of AgentState that it runs; null if it is not alive, or older than 0.2.0',
   })
   version!: string | null;
+
+  @ApiProperty({
+    type: DiskView,
+    nullable: true,
+    description: 'null if the node is not alive, or runs 0.3.0 or older',
+  })
+  disk!: DiskView | null;
 }
 
 /** A step of the balancer. */
