@@ -23,8 +23,10 @@ export interface CleanerOptions {
   readonly commit: GroupCommit;
   readonly activity: Activity;
   readonly segmentBytes: number;
-  /** While the disk is full, no segment is emptied by copying many bytes. */
+  /** While the disk is nearly full, a segment is only emptied by copying many bytes if that frees more. */
   readonly isSpaceLow: () => boolean;
+  /** Whether the copies of one segment fit on the disk, even if it is nearly full. */
+  readonly hasRoomForSegment: () => boolean;
   readonly onRemoved: () => void;
   readonly onFatal: (error: Error) => void;
 }
@@ -112,10 +114,12 @@ export class Cleaner {
     const { segments, segmentBytes } = this.options;
     const sizeBytes = oldest.firstSequence === 1 ? firstSegmentBytes(segmentBytes) : segmentBytes;
     if (oldest.liveBytes <= sizeBytes * SPARSE_SHARE) return true;
-    if (oldest.firstSequence < this.emptiedBelow) return !this.options.isSpaceLow();
+    if (oldest.firstSequence < this.emptiedBelow && !this.options.isSpaceLow()) return true;
     let usedBytes = 0;
     for (const segment of segments.all()) usedBytes += segment.usedBytes;
-    return !this.options.isSpaceLow() && usedBytes > 2 * segments.liveBytes() + 2 * segmentBytes;
+    // The entries of a stuck group may fill the oldest segment. They must not keep the garbage of all others on a full disk.
+    const hasRoom = !this.options.isSpaceLow() || this.options.hasRoomForSegment();
+    return hasRoom && usedBytes > 2 * segments.liveBytes() + 2 * segmentBytes;
   }
 
   /** Returns `undefined` when the segment is corrupt. No caller waits for this work, so the error goes to `onFatal`. */

@@ -49,6 +49,22 @@ describe('disk full', () => {
     await log.close();
   });
 
+  it('frees the segments behind one that a stuck group has filled', async () => {
+    const disk = new SimDisk({ capacityBytes: 16 * SEGMENT_BYTES });
+    const log = await openOn(disk, 4 * SEGMENT_BYTES);
+    const append = (group: GroupId, index: number): Promise<void> =>
+      new Promise((resolve) => log.append([{ group, entries: [entry(index)] }], resolve));
+    const stuck = 2 as GroupId;
+    for (let index = 1; index <= 8; index++) await append(stuck, index);
+    let last = 0;
+    while (log.space() === 'ok' && last < 1000) await append(GROUP, ++last);
+    log.compact(GROUP, last as LogIndex);
+    await log.reclaim();
+    await log.checkSpace();
+    expect([log.space(), log.state(stuck)?.lastIndex]).toEqual(['ok', 8]);
+    await log.close();
+  });
+
   it('counts the space that other parts of the node reserve', async () => {
     const disk = new SimDisk({ capacityBytes: 8 * SEGMENT_BYTES });
     let reserved = 0;

@@ -120,6 +120,7 @@ export class Log implements LogStore {
       activity,
       segmentBytes,
       isSpaceLow,
+      hasRoomForSegment: () => !supply.lacksRoom && this.spaceWatch.freeBytes >= segmentBytes,
       onRemoved,
       onFatal,
     });
