@@ -98,6 +98,16 @@ export const newestHeld = (checkpoints: readonly Checkpoint[]): Checkpoint['held
     .sort((left, right) => left.timeMs - right.timeMs)
     .at(-1);
 
+/** Returns the time up to which every group of the region is uploaded; `Infinity` if no moment has all groups. */
+export function lastCompleteMs(checkpoints: readonly Checkpoint[]): number {
+  const marks = checkpoints.flatMap(({ groups }) => groups);
+  const stays = newestHeld(checkpoints)?.stays.filter(({ untilMs }) => untilMs === undefined) ?? [];
+  const ends = stays.map(({ group, fromMs }) =>
+    Math.max(fromMs - 1, ...marks.filter((mark) => mark.group === group).map(({ timeMs }) => timeMs)),
+  );
+  return Math.min(...ends) || Infinity;
+}
+
 /** Continues the record of stays with the groups that the region holds at a later time. */
 export function heldAt(
   before: Checkpoint['held'],

@@ -14,6 +14,7 @@ export {
 export {
   encodeCheckpoint,
   heldAt,
+  lastCompleteMs,
   newestHeld,
   readIntactCheckpoints,
   type Checkpoint,

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { encodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogIndex, type NodeName, type Term } from '#contracts';
 import { catalogOf } from './catalog';
-import { encodeCheckpoint, heldAt, type Checkpoint } from './checkpoint';
+import { encodeCheckpoint, heldAt, lastCompleteMs, readCheckpoint, type Checkpoint } from './checkpoint';
 import { checkpointKey, pieceKey, segmentKey } from './keys';
 import { openTarget } from './location';
 import { RestorePoints } from './restore-points';
@@ -81,6 +81,16 @@ describe('the restore points of a backup', () => {
     const { ranges, points } = await read([[0, 6, 50], [1, 5, 30]]);
     expect(ranges).toEqual(['10-30']);
     expect(points.end()).toMatchObject({ timeMs: ms(30), runs: [{ through: 6 }, { through: 5 }] });
+  });
+
+  test('name the groups that end earlier or are missing, and keep the last complete moment', async () => {
+    // prettier-ignore
+    const { points } = await read([[0, 5, 50], [1, 5, 30]], { 40: [0, 1], 41: [0, 1, 2] });
+    const earlier = [{ group: 1, asOfMs: ms(30) }];
+    expect(points.end()?.gaps).toEqual({ missing: [2], earlier });
+    expect(points.partlyAt(ms(35))?.gaps).toEqual({ missing: [], earlier });
+    expect([points.at(ms(35)), points.partlyAt(ms(51))]).toEqual([undefined, undefined]);
+    expect(lastCompleteMs([await readCheckpoint(target, checkpointKey(CLUSTER, 'a'))])).toBe(ms(30));
   });
 
   test('end where a group begins that is not uploaded yet', async () => {

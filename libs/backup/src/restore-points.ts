@@ -1,4 +1,5 @@
 import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
+import type { Gaps } from '#replication';
 import { basesOf, endOfLog, type Base, type StoredCluster, type StoredGroup } from './catalog';
 import { newestHeld, readCheckpoint, type Checkpoint, type Mark, type Stay } from './checkpoint';
 import { decodeSegment, entryTime } from './segment';
@@ -20,14 +21,18 @@ export interface Run extends TimeRange {
 
 /** The input of a restore: one run for each group. */
 export interface RestorePoint {
-  /** Everything acknowledged before this time is included. */
+  /** Everything acknowledged before this time is included, except in the groups of `gaps`. */
   readonly timeMs: number;
   readonly node: Checkpoint['node'];
   readonly runs: readonly Run[];
+  /** The groups that the backup lacks, or that end before the others. */
+  readonly gaps: Gaps;
 }
 
 /** The parts of a snapshot are not taken in the same instant, but within this time. */
 const TAKING_MS = 10_000;
+/** The nodes begin a round of uploads within this time of each other. It is half of the shortest interval. */
+const ROUND_MS = 500;
 
 /**
  * The moments to which the backup of one cluster can be restored. Both the list of them and every restore come from
@@ -78,17 +83,25 @@ export class RestorePoints {
 
   /** Returns `undefined` for a moment outside of {@link ranges}. */
   at(timeMs: number): RestorePoint | undefined {
+    const point = this.partlyAt(timeMs);
+    return point && point.gaps.missing.length + point.gaps.earlier.length === 0 ? point : undefined;
+  }
+
+  /** Like {@link at}, but it is enough that one group reaches the moment. The others end earlier, or are missing. */
+  partlyAt(timeMs: number): RestorePoint | undefined {
     const { node } = this;
-    const runs = this.perGroup((all) => {
+    const chosen = this.perGroup((all) => {
       const begun = all.filter(({ fromMs }) => fromMs <= timeMs);
       const fitting = begun.filter(({ untilMs }) => timeMs <= untilMs);
       return fitting.findLast(({ fromMs }) => fromMs + TAKING_MS <= timeMs) ?? fitting[0] ?? begun.at(-1);
     });
-    const isComplete = this.stays.every(
-      ({ group, fromMs, untilMs = Infinity }) =>
-        timeMs < fromMs || timeMs > untilMs || (runs.get(group)?.untilMs ?? -1) >= timeMs,
+    const isReached = [...chosen.values()].some(({ untilMs }) => timeMs <= untilMs);
+    if (node === undefined || !chosen.has(META_GROUP) || !isReached) return undefined;
+    const runs = this.withoutEnded(chosen);
+    const needed = this.stays.filter(
+      ({ fromMs, untilMs = Infinity }) => fromMs <= timeMs && timeMs <= untilMs,
     );
-    return isComplete && node !== undefined ? { timeMs, node, runs: this.withoutEnded(runs) } : undefined;
+    return { timeMs, node, runs, gaps: gapsIn(runs, needed, timeMs) };
   }
 
   /** Returns the newest state of each group. After a disaster, one group that lags behind must not hold back the others. */
@@ -98,7 +111,9 @@ export class RestorePoints {
     if (node === undefined || !newest.has(META_GROUP)) return undefined;
     const runs = this.withoutEnded(newest);
     const ends = runs.filter(({ stored }) => this.isHeld(stored.group)).map(({ untilMs }) => untilMs);
-    return { timeMs: Math.min(...ends), node, runs };
+    const held = this.stays.filter(({ untilMs }) => untilMs === undefined);
+    const lastRoundMs = Math.max(...ends) - ROUND_MS;
+    return { timeMs: Math.min(...ends), node, runs, gaps: gapsIn(runs, held, lastRoundMs) };
   }
 
   private perGroup(choose: (runs: readonly Run[]) => Run | undefined): ReadonlyMap<GroupId, Run> {
@@ -121,6 +136,18 @@ export class RestorePoints {
   private isHeld(group: GroupId): boolean {
     return this.stays.some((stay) => stay.group === group && stay.untilMs === undefined);
   }
+}
+
+function gapsIn(runs: readonly Run[], needed: readonly Stay[], timeMs: number): Gaps {
+  const groups = [...new Set(needed.map(({ group }) => group))].sort((left, right) => left - right);
+  const endOf = (group: GroupId): number | undefined =>
+    runs.find(({ stored }) => stored.group === group)?.untilMs;
+  return {
+    missing: groups.filter((group) => endOf(group) === undefined),
+    earlier: groups
+      .map((group) => ({ group, asOfMs: endOf(group) ?? Infinity }))
+      .filter(({ asOfMs }) => asOfMs < timeMs),
+  };
 }
 
 async function runOf(

@@ -82,6 +82,15 @@ export interface ErrorExtras {
   /** The node whose disk has no room for a copy, and the free space that it lacks. */
   readonly node_id?: string;
   readonly missing_bytes?: number;
+  /** An incomplete snapshot, the groups that it lacks, and those that it has from an earlier moment. */
+  readonly snapshot_id?: string;
+  readonly missing_groups?: readonly number[];
+  readonly earlier_groups?: readonly { readonly group_id: number; readonly as_of: string }[];
+  /** The groups that a list of namespaces could not read, their known names, and the rest of the page. */
+  readonly unreachable_groups?: readonly number[];
+  readonly unreachable_namespaces?: readonly string[];
+  readonly namespaces?: readonly object[];
+  readonly next_cursor?: string | undefined;
   /** The progress of a search index. */
   readonly state?: 'building';
   readonly indexed_objects?: number;

@@ -19,6 +19,14 @@ export { parseEntryName, withoutSkipped, type EntryName } from './group/entry-na
 export { NODE_TUNING, type NodeObserver, type NodeOptions, type NodeTuning } from './node/node-options';
 export type { DerivedData } from './features/erasure/derived-data';
 export type { BackupPort } from './features/snapshots/backup-port';
+export {
+  describeGaps,
+  gapsOf,
+  groupsOfGaps,
+  isComplete,
+  type Gaps,
+} from './features/snapshots/snapshot-gaps';
+export type { ListedNamespace, ListingFailure } from './node/engine';
 export type { SnapshotPolicy } from './features/snapshots/node-snapshots';
 export { describeHealth, type Health, HEALTH_CAUSES } from './protocol/health';
 export {

@@ -107,6 +107,19 @@ export class Archive implements SnapshotArchive {
     );
   }
 
+  giveUp(snapshotId: string, group: GroupId): Promise<void> {
+    const without = (record: SnapshotRecord): SnapshotRecord => ({
+      ...record,
+      parts: record.parts.filter((part) => part.group !== group),
+      missing: [...new Set([...(record.missing ?? []), group])],
+    });
+    return this.exclusively(async () => {
+      const changed = this.named.map((one) => (one.snapshotId === snapshotId ? without(one) : one));
+      await this.replaceManifest(changed.filter(({ parts }) => parts.length > 0));
+      await this.removeUnnamed();
+    });
+  }
+
   discard(snapshotId: string): Promise<void> {
     return this.exclusively(async () => {
       const isNamed = this.named.some((record) => record.snapshotId === snapshotId);
@@ -200,11 +213,17 @@ export class Archive implements SnapshotArchive {
   }
 }
 
-/** Adds the parts that a record lacks from other records of the same snapshot. */
+/** Adds the parts that a record lacks from other records of the same snapshot. A group is missing if none has its part. */
 export function withParts(record: SnapshotRecord, others: readonly SnapshotRecord[]): SnapshotRecord {
   const all = [record, ...others].flatMap(({ parts }) => parts);
   const parts = all.filter((part) => all.find(({ group }) => group === part.group) === part);
-  return { ...record, parts: parts.sort((left, right) => left.group - right.group) };
+  const lacking = new Set([record, ...others].flatMap(({ missing = [] }) => missing));
+  for (const { group } of parts) lacking.delete(group);
+  return {
+    ...record,
+    parts: parts.sort((left, right) => left.group - right.group),
+    missing: lacking.size > 0 ? [...lacking].sort((left, right) => left - right) : undefined,
+  };
 }
 
 function byAge(left: SnapshotRecord, right: SnapshotRecord): number {

@@ -5,7 +5,9 @@ import { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 import { expectDistinct, expectRecord } from './record-rules';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
-export const MANIFEST_FORMAT_VERSION = 2;
+export const MANIFEST_FORMAT_VERSION = 3;
+/** A manifest of complete snapshots keeps this version. Its readers would take an incomplete snapshot for a complete one. */
+const COMPLETE_FORMAT_VERSION = 2;
 export const MANIFEST_NAME = 'MANIFEST';
 const HEAD = /^agentstate-snapshots (\d+) ([0-9a-f]{8})\n/;
 
@@ -45,7 +47,10 @@ export function decodeManifest(bytes: Uint8Array, path: string): readonly Snapsh
 export function encodeManifest(snapshots: readonly SnapshotRecord[]): Uint8Array {
   const body = encodeUtf8(`${JSON.stringify({ snapshots }, undefined, 2)}\n`);
   const sum = crc32(body).toString(16).padStart(8, '0');
-  return Buffer.concat([encodeUtf8(`agentstate-snapshots ${MANIFEST_FORMAT_VERSION} ${sum}\n`), body]);
+  const hasGaps = ({ missing, parts }: SnapshotRecord): boolean =>
+    missing !== undefined || parts.some(({ asOfMs }) => asOfMs !== undefined);
+  const version = snapshots.some(hasGaps) ? MANIFEST_FORMAT_VERSION : COMPLETE_FORMAT_VERSION;
+  return Buffer.concat([encodeUtf8(`agentstate-snapshots ${version} ${sum}\n`), body]);
 }
 
 /** Replaces the manifest atomically: a crash leaves the old one or the new one. */

@@ -38,6 +38,10 @@ export class PartFile implements PartWriter {
     this.file = options.disk.create(options.path);
   }
 
+  get writtenBytes(): number {
+    return this.position;
+  }
+
   async write(piece: StatePiece): Promise<void> {
     const before = this.pending;
     const compressed = this.compress(piece.bytes);

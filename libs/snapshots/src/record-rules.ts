@@ -13,7 +13,7 @@ const LAST_MS = 8_640_000_000_000_000;
 
 /** Throws when the record has a value that no node writes. */
 export function expectRecord(record: SnapshotRecord): void {
-  const { snapshotId, createdMs, clusterId, node, parts } = record;
+  const { snapshotId, createdMs, clusterId, node, parts, missing = [] } = record;
   expectSnapshotId(snapshotId);
   expectNumber('createdMs', createdMs, LAST_MS);
   expectNumber('node.member', node.member);
@@ -25,8 +25,10 @@ export function expectRecord(record: SnapshotRecord): void {
     expectPart(part);
     expectNumber('bytes', part.bytes);
     if (part.revision !== undefined) expectNumber('revision', part.revision);
+    if (part.asOfMs !== undefined) expectNumber('asOfMs', part.asOfMs, LAST_MS);
   }
-  expectDistinct(parts.map(({ group }) => group));
+  for (const group of missing) expectNumber('missing', group, LARGEST_GROUP);
+  expectDistinct([...parts.map(({ group }) => group), ...missing]);
 }
 
 export function expectSnapshotId(snapshotId: string): void {

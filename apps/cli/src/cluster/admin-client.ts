@@ -36,7 +36,9 @@ export class AdminClient {
   }
 }
 
-function adviceFor({ code, status }: ApiError): string | undefined {
+function adviceFor({ code, status, problem }: ApiError): string | undefined {
+  // Another node would have the same incomplete snapshot.
+  if ('snapshot_id' in problem) return '';
   if (status === 401 || status === 403) return tokenAdvice('--ns admin://global --ops ADMIN');
   return code === 'timeout'
     ? '\nThe request may have succeeded. Check agentstate cluster status before you retry.'

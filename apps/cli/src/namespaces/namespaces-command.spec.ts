@@ -39,6 +39,21 @@ test('set sends the settings and prints the result', async () => {
   expect(received()).toEqual([`PUT ${PATH} ${body}`]);
 });
 
+test('usage prints the reachable namespaces, names the others, and fails if some are absent', async () => {
+  node.reply = { status: 200, text: '[{"ns":"pinned","unreachable":true}]' };
+  expect(await run('usage')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('outdated: pinned') as string,
+  });
+  const problem = { code: 'timeout', detail: 'The list lacks group 2.', namespaces: [{ ns: 'plain' }] };
+  node.reply = { status: 504, text: JSON.stringify(problem) };
+  expect(await run('usage')).toEqual({
+    code: 1,
+    out: '{"ns":"plain"}\n',
+    err: expect.stringContaining(problem.detail) as string,
+  });
+});
+
 test('list, get and delete', async () => {
   expect((await run('get agent://demo')).out).toBe(SHOWN);
   expect(JSON.parse((await run('get agent://demo --output json')).out)).toEqual(PINNED);

@@ -10,6 +10,11 @@ import { type RequestOptions, CONNECTION_HELP, requestCommand, print } from '../
 import { table } from '../cluster/table';
 import { type Terminal, UsageError } from '../terminal';
 import { describeSeconds, durationSeconds, sizeBytes } from '../token/duration';
+import { listNamespaces, type NamespaceList, reportUnreachable } from './namespace-list';
+
+const NO_LIST: NamespaceList = { namespaces: [], failure: undefined };
+/** Each attempt already waits for an election, and an error still has the reachable namespaces. */
+const LIST_RETRY = { maxRetries: 2 };
 
 const LIST_HELP = `${CONNECTION_HELP}
 The table shows namespaces with settings, and those with objects that the token may read. The JSON output has only the
@@ -65,7 +70,8 @@ function listCommand(terminal: Terminal): Command {
     .description('list the namespaces with their settings')
     .action(async (options: RequestOptions) => {
       const all = (await new AdminClient(options, terminal).send('GET', '/admin/namespaces')) as Namespace[];
-      const others = options.output === 'json' ? [] : await namesWithObjects(options, terminal);
+      const list = options.output === 'json' ? NO_LIST : await namespacesWithObjects(options, terminal);
+      const others = list.namespaces.map(({ ns }) => ns);
       const configured = new Set(all.map(({ ns }) => ns));
       print(
         terminal,
@@ -76,21 +82,27 @@ function listCommand(terminal: Terminal): Command {
           others.filter((ns) => !configured.has(ns)),
         ),
       );
+      reportUnreachable(list, terminal);
     });
 }
 
-function namesWithObjects(options: RequestOptions, terminal: Terminal): Promise<readonly string[]> {
-  return withClient(options, terminal, async (client) => {
-    try {
-      return (await client.namespaces({ pageSize: 1_000 }).all()).map(({ ns }) => ns);
-    } catch (error) {
-      const isAdminPort = error instanceof ApiError && error.code === 'unknown_route';
-      if (!isAdminPort && !(error instanceof PermissionDeniedError)) throw error;
-      const reason = isAdminPort ? 'the admin port does not list them' : 'the token lacks GET';
-      terminal.err(`Namespaces without settings are not shown, because ${reason}.\n`);
-      return [];
-    }
-  });
+function namespacesWithObjects(options: RequestOptions, terminal: Terminal): Promise<NamespaceList> {
+  return withClient(
+    options,
+    terminal,
+    async (client) => {
+      try {
+        return await listNamespaces(client);
+      } catch (error) {
+        const isAdminPort = error instanceof ApiError && error.code === 'unknown_route';
+        if (!isAdminPort && !(error instanceof PermissionDeniedError)) throw error;
+        const reason = isAdminPort ? 'the admin port does not list them' : 'the token lacks GET';
+        terminal.err(`Namespaces without settings are not shown, because ${reason}.\n`);
+        return NO_LIST;
+      }
+    },
+    { retry: LIST_RETRY },
+  );
 }
 
 function usageCommand(terminal: Terminal): Command {
@@ -100,9 +112,10 @@ function usageCommand(terminal: Terminal): Command {
     .addHelpText('after', USAGE_HELP)
     .action(async (options: ConnectionOptions & { readonly prefix?: string }) => {
       const { prefix } = options;
-      const all = await withClient(options, terminal, (client) =>
-        client.namespaces({ pageSize: 1_000, ...(prefix !== undefined && { prefix }) }).all(),
-      );
+      const list = await withClient(options, terminal, (client) => listNamespaces(client, prefix), {
+        retry: LIST_RETRY,
+      });
+      const all = list.namespaces;
       if (!forPeople(options, terminal)) for (const one of all) printJson(terminal, one);
       else {
         const rows = all.map((one) => [
@@ -114,6 +127,7 @@ function usageCommand(terminal: Terminal): Command {
         ]);
         terminal.out(table([['NAMESPACE', 'OBJECTS', 'BYTES', 'HISTORY', 'RETENTION'], ...rows]));
       }
+      reportUnreachable(list, terminal);
     });
 }
 
@@ -297,6 +311,7 @@ interface Namespace {
   /** Absent in responses of version 0.1. */
   readonly moving_to_group_id?: number | null;
   readonly state: string;
+  readonly unreachable?: boolean;
   readonly under_replicated: boolean;
 }
 
@@ -310,7 +325,7 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
       .map(([region, count]) => `${region}=${count}`)
       .join() || '-',
     String(one.group_id),
-    one.state === 'moving' && one.moving_to_group_id ? `moving to ${one.moving_to_group_id}` : one.state,
+    stateOf(one),
     limitsOf(one) || '-',
     indexesOf(one) || '-',
   ]);
@@ -319,6 +334,11 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
     ...rows,
     ...withDefaults.map((ns) => [ns, 'any', 'default', '-', '-', 'active', '-', '-']),
   ]);
+}
+
+function stateOf({ state, moving_to_group_id: target, unreachable }: Namespace): string {
+  const text = state === 'moving' && target ? `moving to ${target}` : state;
+  return unreachable ? `${text} (unreachable)` : text;
 }
 
 function indexesOf({ indexes = [], indexes_building: building, search = {} }: Namespace): string {

@@ -48,7 +48,11 @@ async function listRanges({ from, json, verify }: ListOptions, terminal: Termina
   const corrupt = verify === true ? await corruptKeys(backup, terminal) : new Set<string>();
   const intact = { ...backup, keys: backup.keys.filter((key) => !corrupt.has(key)) };
   const ranges: { readonly from: string; readonly until: string; readonly cluster_id: string }[] = [];
+  const { describeGaps, groupsOfGaps } = await import('#replication');
   for await (const { clusterId, points } of clustersIn(intact)) {
+    const gaps = points.end()?.gaps;
+    if (gaps !== undefined && groupsOfGaps(gaps).length > 0)
+      terminal.err(`the end of the backup of ${clusterId} is incomplete: ${describeGaps(gaps)}\n`);
     for (const { fromMs, untilMs } of points.ranges)
       ranges.push({ from: timeText(fromMs), until: timeText(untilMs), cluster_id: clusterId });
   }

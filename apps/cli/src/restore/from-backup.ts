@@ -2,7 +2,7 @@ import { rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { BackupTarget, RestorePoint, Run, StoredSnapshot, TimeRange } from '#backup';
 import { META_GROUP, NO_MEMBER, memberId, type GroupId, type Term } from '#contracts';
-import type { LogWrite, SnapshotArchive, SnapshotPart } from '#replication';
+import type { Gaps, LogWrite, SnapshotArchive, SnapshotPart } from '#replication';
 import { foldersIn } from '../data/data-folder';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
@@ -16,6 +16,8 @@ export interface BackupRequest {
   readonly environment: NodeJS.ProcessEnv;
   /** The moment to restore; `undefined` for the newest one. */
   readonly atMs: number | undefined;
+  /** Accepts a moment that some groups don't reach. */
+  readonly allowIncomplete: boolean;
   /** Folder to create. */
   readonly into: string;
   readonly onProgress: (what: string) => void;
@@ -25,6 +27,7 @@ export interface Downloaded {
   readonly snapshotId: string;
   /** Everything acknowledged before this time is included. */
   readonly timeMs: number;
+  readonly gaps: Gaps;
 }
 
 /**
@@ -36,9 +39,9 @@ export async function downloadBackup(request: BackupRequest): Promise<Downloaded
   onProgress('reading the list of objects');
   const backup = await openBackup(from, environment);
   const { target } = backup;
-  const { node, runs, timeMs } = await (atMs === undefined
+  const { node, runs, timeMs, gaps } = await (atMs === undefined
     ? endOf(backup, from)
-    : pointAt(backup, from, atMs));
+    : pointAt(backup, request, atMs));
   const meta = runs.find(({ stored }) => stored.group === META_GROUP)?.base.snapshot;
   if (meta === undefined) throw new Error('a restore point must have a snapshot of the meta group');
   const { snapshotId, createdMs } = meta;
@@ -62,7 +65,7 @@ export async function downloadBackup(request: BackupRequest): Promise<Downloaded
       await downloadLog(target, run, { part: parts.get(run.stored.group), atMs, append });
     }
   });
-  return { snapshotId, timeMs };
+  return { snapshotId, timeMs, gaps };
 }
 
 /** Prefers a cluster that has a backup of every group to a newer one whose first backup is incomplete. */
@@ -77,13 +80,21 @@ async function endOf(backup: OpenedBackup, from: string): Promise<RestorePoint> 
   throw new CommandFailure(`${from} contains no complete backup. Check the location.`);
 }
 
-async function pointAt(backup: OpenedBackup, from: string, atMs: number): Promise<RestorePoint> {
+async function pointAt(
+  backup: OpenedBackup,
+  { from, allowIncomplete }: BackupRequest,
+  atMs: number,
+): Promise<RestorePoint> {
+  const { describeGaps } = await import('#replication');
   let ranges: readonly TimeRange[] = [];
+  let incomplete: RestorePoint | undefined;
   for await (const { points } of clustersIn(backup, atMs)) {
     const point = points.at(atMs);
     if (point !== undefined) return point;
     ranges = [...ranges, ...points.ranges];
+    incomplete ??= points.partlyAt(atMs);
   }
+  if (incomplete !== undefined && allowIncomplete) return incomplete;
   const lastMs = Math.max(...ranges.map(({ untilMs }) => untilMs).filter((untilMs) => untilMs < atMs));
   const nextMs = Math.min(...ranges.map(({ fromMs }) => fromMs).filter((fromMs) => fromMs > atMs));
   const problem =
@@ -92,7 +103,10 @@ async function pointAt(backup: OpenedBackup, from: string, atMs: number): Promis
       : nextMs === Infinity
         ? `the backup ends at ${timeText(lastMs)}. Choose an earlier time, or omit --at to restore its end.`
         : `the backup lacks the moments between ${timeText(lastMs)} and ${timeText(nextMs)}. Choose one of these times.`;
-  throw new CommandFailure(`${problem} \`agentstate backup list\` shows the restorable times.`);
+  const others = incomplete
+    ? ` With --allow-incomplete, it restores the other groups to that time, but ${describeGaps(incomplete.gaps)}.`
+    : '';
+  throw new CommandFailure(`${problem} \`agentstate backup list\` shows the restorable times.${others}`);
 }
 
 /** Downloads and verifies a part, and adds it to the snapshot that the restore starts from. */

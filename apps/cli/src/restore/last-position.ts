@@ -6,7 +6,7 @@ import type { RestorePlan } from './restore-plan';
 
 /** Added if other nodes may have assigned positions that this node has not seen, or if its log is missing. */
 const CLUSTER_GAP = 1_000_000_000;
-/** Added for a backup, and if neither the log nor the state shows the last position of the node. */
+/** Added for a backup, for a snapshot that lacks a group, and if neither the log nor the state shows the last position of the node. */
 const UNKNOWN_GAP = 1_000_000_000_000;
 
 /** Highest position that this node can have assigned, and whether no other node can have assigned a higher one. */
@@ -22,7 +22,7 @@ interface Reached {
  */
 export async function lastPosition(plan: RestorePlan, meta: StateReader): Promise<CommitSeq> {
   const reached = await (plan.isOfThisLog ? reachedByLog(plan, meta) : reachedByState(plan));
-  const isUnknown = reached === undefined || plan.isBackup === true;
+  const isUnknown = reached === undefined || plan.isBackup === true || plan.record.missing !== undefined;
   const gap = isUnknown ? UNKNOWN_GAP : reached.isComplete ? 0 : CLUSTER_GAP;
   const snapshot = Math.max(...plan.record.parts.map(({ commitSeq }) => commitSeq));
   return (Math.max(snapshot, reached?.position ?? 0) + gap) as CommitSeq;

@@ -33,8 +33,12 @@ export interface Restored {
   readonly groups: readonly RestoredGroup[];
   readonly rolled: readonly (RolledState & { readonly group: GroupId })[];
   readonly lost: readonly LostGroup[];
+  /** The groups that the snapshot or the backup should have had. */
+  readonly missing: readonly GroupId[];
 }
 
+/** The log of a new group begins after this entry. */
+const FIRST_INDEX = 1;
 const DEFAULT_PEER_PORT = 7400;
 /**
  * A restore uses more memory than a running node, because no other work competes for it. With a node's limits, the
@@ -105,7 +109,7 @@ export async function buildRestored(
       homeGroups: homeGroupsIn(meta) ?? Math.max(1, ...opened.keys()),
     };
     await identities.save(identity);
-    return { identity, groups, rolled, lost };
+    return { identity, groups, rolled, lost, missing: record.missing ?? [] };
   } finally {
     for (const store of opened.values()) await store.close();
   }
@@ -141,7 +145,9 @@ async function metaOfComplete(
     throw new CommandFailure(
       'the snapshot is incomplete: group 0 (the cluster metadata) is missing. Use another snapshot.',
     );
-  const missing = groupsInShards(meta, record.node.name).find((group) => !opened.has(group));
+  const missing = groupsInShards(meta, record.node.name).find(
+    (group) => !opened.has(group) && !record.missing?.includes(group),
+  );
   if (missing === undefined || isOwnState || isBackup === true) return meta;
   throw new CommandFailure(
     `the snapshot is incomplete: group ${missing} is missing. If you copied the data folder, include its folder shards; otherwise use another snapshot.`,
@@ -187,6 +193,8 @@ async function rollAll(
   const rebuild = async (group: GroupId): Promise<void> => {
     const log = reader.groups.get(group);
     if (opened.has(group) || log === undefined || log.lastIndex === 0) return;
+    // The restore then reports the group as lost.
+    if (record.missing?.includes(group) && log.floorIndex > FIRST_INDEX) return;
     const store = await stores.open(group);
     opened.set(group, store);
     beginState(store, [], sha256);

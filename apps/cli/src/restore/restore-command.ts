@@ -4,6 +4,7 @@ import { META_GROUP, commitSeq, readTime } from '#contracts';
 import type { LostGroup, RollTarget, SnapshotRecord } from '#replication';
 import { lockData, expectStopped, exists, snapshotIn } from '../data/data-folder';
 import { withLock } from '../data/folder-changes';
+import { expectComplete, gapsText } from '../data/incomplete';
 import { CommandFailure, type Terminal, UsageError } from '../terminal';
 import { downloadBackup } from './from-backup';
 import { type Restored, buildRestored } from './restore-build';
@@ -24,6 +25,7 @@ interface RestoreOptions extends TargetOptions {
   readonly snapshotId?: string;
   readonly nodeId?: string;
   readonly ignoreDamagedLog?: true;
+  readonly allowIncomplete?: true;
   readonly yes?: true;
 }
 
@@ -38,6 +40,9 @@ from the current state.
 With only --snapshot-id, the result is exactly the snapshot. Without it, the command restores the node's own state and its
 complete log: use this if the node is the only replica left. Writes that other nodes acknowledged without this node are
 then lost. On a terminal the command asks for confirmation unless --yes is given.
+
+A snapshot that was taken while a group was unavailable needs --allow-incomplete, and so does a moment of a backup that
+some groups don't reach. The command names these groups.
 
 With --from, nothing but a backup is needed: a bucket, or a folder. Credentials, region and endpoint of S3 are read from the
 usual variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
@@ -72,6 +77,7 @@ export function restoreCommand(terminal: Terminal): Command {
       '--ignore-damaged-log',
       'restore exactly the snapshot or the state if the log is missing or corrupt',
     )
+    .option('--allow-incomplete', 'restore even if groups are missing, or are from an earlier moment')
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText('after', HELP)
     .action((options: RestoreOptions) => {
@@ -94,10 +100,13 @@ async function restore(options: RestoreOptions, terminal: Terminal): Promise<voi
   const skippedEntries = terminal.environment['RAFT_SKIP_ENTRIES'];
   const request = { dataDir, target, ns, nodeId, ignoreDamagedLog, isOwnState, skippedEntries };
   const approve = async (record: SnapshotRecord): Promise<RestorePlan> => {
+    if (options.allowIncomplete !== true) await expectComplete(record);
     const plan = await planRestore({ record, ...request }, (bytes) =>
       bar.show(`checking, ${Math.round(bytes / 1_000_000)} MB`, 0),
     ).finally(() => bar.end());
     terminal.out(explainPlan(plan));
+    const gaps = await gapsText(record);
+    if (gaps !== undefined) terminal.out(`the snapshot is incomplete: ${gaps}\n`);
     await confirm(options, terminal);
     return plan;
   };
@@ -117,7 +126,7 @@ async function restore(options: RestoreOptions, terminal: Terminal): Promise<voi
 async function restoreBackup(from: string, options: RestoreOptions, terminal: Terminal): Promise<void> {
   const { dataDir, snapshotId, toSeq, toTime, to, at } = options;
   if ([snapshotId, toSeq, toTime, to].some((one) => one !== undefined)) {
-    throw new UsageError('--from can only be combined with --at, --node-id and --yes');
+    throw new UsageError('--from can only be combined with --at, --node-id, --allow-incomplete and --yes');
   }
   const atMs = at === undefined ? undefined : timeOption(at, '--at');
   if (await exists(dataDir)) await expectStopped(dataDir);
@@ -128,8 +137,9 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
   const build = async (building: string): Promise<Restored> => {
     // The folder is removed with everything that remains in it, also after a crash.
     const into = path.join(building, 'backup');
-    const { snapshotId, timeMs } = await downloadBackup({
+    const { snapshotId, timeMs, gaps } = await downloadBackup({
       ...{ from, atMs, into, environment: terminal.environment },
+      allowIncomplete: options.allowIncomplete === true,
       onProgress: (what) => bar.show(what, 0),
     });
     const record = await snapshotIn(into, snapshotId);
@@ -142,7 +152,13 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
     );
     bar.end();
     terminal.out(`restoring ${from} as of ${new Date(timeMs).toISOString()}\n`);
-    return buildRestored(plan, building, progressOn(bar, terminal));
+    const { describeGaps, groupsOfGaps } = await import('#replication');
+    if (groupsOfGaps(gaps).length > 0) terminal.out(`the backup is incomplete: ${describeGaps(gaps)}\n`);
+    return buildRestored(
+      { ...plan, record: { ...record, missing: gaps.missing } },
+      building,
+      progressOn(bar, terminal),
+    );
   };
   const { kept, restored } = await replace(dataDir, terminal, build).finally(() => bar.end());
   terminal.out(explainRestored(restored, kept));
@@ -247,14 +263,14 @@ function explainPlan(plan: RestorePlan): string {
   ].join('\n');
 }
 
-function explainRestored({ identity, groups, rolled, lost }: Restored, kept: string): string {
+function explainRestored({ identity, groups, rolled, lost, missing }: Restored, kept: string): string {
   const data = groups.filter(({ group }) => group !== META_GROUP);
   return [
     ...rolled.map(
       ({ group, entries, commitSeq, timeMs }) =>
         `group ${group}: applied ${entries} log entries, up to position ${commitSeq} at ${new Date(timeMs).toISOString()}`,
     ),
-    ...lost.map(explainLost),
+    ...lost.map((one) => explainLost(one, missing.includes(one.group))),
     `restored node ${identity.name} as the only node of the new cluster ${identity.clusterId}`,
     ...data.map(({ group, commitSeq }) => `group ${group} continues at position ${commitSeq + 1}`),
     `the old data is in ${kept}`,
@@ -262,13 +278,14 @@ function explainRestored({ identity, groups, rolled, lost }: Restored, kept: str
   ].join('\n');
 }
 
-function explainLost({ group, namespaces, isAllowed, isDefault }: LostGroup): string {
+function explainLost({ group, namespaces, isAllowed, isDefault }: LostGroup, isMissing: boolean): string {
   const others = isDefault ? ['its namespaces without settings'] : [];
   const what = [...namespaces, ...others].join(', ') || 'no namespace';
   const after = isAllowed
     ? 'these namespaces are now empty'
     : 'these namespaces are unavailable, because they are pinned to other regions';
-  return `group ${group} had no replica on this node; ${after}: ${what}`;
+  const why = isMissing ? 'was unavailable and is missing' : 'had no replica on this node';
+  return `group ${group} ${why}; ${after}: ${what}`;
 }
 
 const WIDTH = 30;

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { Command } from 'commander';
-import { ConnectionError } from '#client';
+import { ConnectionError, type Problem } from '#client';
 import { META_GROUP } from '#contracts';
 import type { SnapshotRecord } from '#replication';
 import type { Archive } from '#snapshots';
@@ -9,6 +9,9 @@ import { AdminClient, type ClientOptions } from '../cluster/admin-client';
 import { checkParts } from '../data/check-parts';
 import { expectStopped, snapshotIn, snapshotsIn, exists, foldersIn } from '../data/data-folder';
 import { withArchive, withLock } from '../data/folder-changes';
+import { expectComplete, gapsText } from '../data/incomplete';
+import { withNewestRevision } from '../data/newest-revision';
+import { oneLine } from '../printable';
 import { CommandFailure, type Terminal } from '../terminal';
 
 interface FolderOptions {
@@ -19,9 +22,14 @@ interface OneOptions extends FolderOptions {
   readonly snapshotId: string;
 }
 
+interface ExportOptions extends OneOptions {
+  readonly to: string;
+  readonly allowIncomplete?: true;
+}
+
 const CREATE_HELP = `
 Every node of the cluster takes the snapshot at the same log index. Waits as long as the snapshot makes progress, and
-prints its id.
+prints its id. If a group is unavailable, the nodes store an incomplete snapshot; the command names it, and exits with 1.
 Any node can handle the request: --endpoint, AGENTSTATE_ENDPOINT, or http://127.0.0.1:8080. Outside dev mode the command
 needs a token with ADMIN on admin://global: --token or AGENTSTATE_TOKEN.
 
@@ -34,14 +42,15 @@ Examples:
   $ agentstate snapshot list --data-dir ./data
 `;
 const VERIFY_HELP = `
-Reads every file and verifies all checksums and digests. The node may be running.
+Reads every file and verifies all checksums and digests. The node may be running. With --snapshot-id, an incomplete
+snapshot is an error too.
 
 Examples:
   $ agentstate snapshot verify --data-dir ./data
   $ agentstate snapshot verify --data-dir ./data --snapshot-id snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z
 `;
 const EXPORT_HELP = `
-Writes the complete snapshot to a single file and verifies it first. The node may be running.
+Writes the snapshot to a single file and verifies it first. The node may be running.
 
 Examples:
   $ agentstate snapshot export --data-dir ./data --snapshot-id snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z --to backup.snapshot
@@ -81,10 +90,10 @@ function createCommand(terminal: Terminal): Command {
 }
 
 async function createSnapshot(client: AdminClient): Promise<string> {
-  let status: number | undefined;
+  let begun: Promise<string> | undefined;
   const observed: typeof fetch = async (...request) => {
     const response = await fetch(...request);
-    status = response.status;
+    if (response.status === 200) begun = textUntilCut(response.clone());
     return response;
   };
   try {
@@ -92,10 +101,29 @@ async function createSnapshot(client: AdminClient): Promise<string> {
     const response = await client.send('POST', '/admin/snapshot', undefined, overrides);
     return (response as { readonly snapshot_id: string }).snapshot_id;
   } catch (error) {
-    if (status !== 200 || !((error as Error).cause instanceof ConnectionError)) throw error;
+    if (begun === undefined || !((error as Error).cause instanceof ConnectionError)) throw error;
     throw new CommandFailure(
-      "the connection ended before the snapshot was complete. If the snapshot has failed, the node's log has the reason.",
+      reasonOfCut(await begun) ??
+        "the connection ended before the snapshot was complete. If the snapshot has failed, the node's log has the reason.",
     );
+  }
+}
+
+async function textUntilCut({ body }: Response): Promise<string> {
+  const chunks: Uint8Array[] = [];
+  await body
+    ?.pipeTo(new WritableStream({ write: (chunk: Uint8Array) => void chunks.push(chunk) }))
+    .catch(() => undefined);
+  return Buffer.concat(chunks).toString();
+}
+
+/** A node that cuts a response first sends a line with the error. */
+function reasonOfCut(text: string): string | undefined {
+  try {
+    const { error } = JSON.parse(text) as { readonly error: Problem };
+    return `the node cut its response: ${oneLine(error.detail ?? '')} (${error.code})`;
+  } catch {
+    return undefined;
   }
 }
 
@@ -103,7 +131,10 @@ function listCommand(terminal: Terminal): Command {
   return offline('list', LIST_HELP)
     .description('list the snapshots in a data folder, oldest first')
     .action(async ({ dataDir }: FolderOptions) => {
-      for (const record of await snapshotsIn(dataDir)) terminal.out(`${lineOf(record)}\n`);
+      for (const record of await snapshotsIn(dataDir)) {
+        const gaps = await gapsText(record);
+        terminal.out(`${lineOf(record)}${gaps === undefined ? '' : `  INCOMPLETE: ${gaps}`}\n`);
+      }
     });
 }
 
@@ -117,8 +148,7 @@ function verifyCommand(terminal: Terminal): Command {
       let corrupt = 0;
       for (const record of records) {
         try {
-          const { rows } = await checkParts(dataDir, record);
-          terminal.out(`${record.snapshotId}: ok, ${rows} rows in ${record.parts.length} groups\n`);
+          terminal.out(await withNewestRevision(dataDir, record, (current) => verdictOn(dataDir, current)));
         } catch (error) {
           corrupt++;
           terminal.out(`${record.snapshotId}: CORRUPT, ${(error as Error).message}\n`);
@@ -128,6 +158,8 @@ function verifyCommand(terminal: Terminal): Command {
         throw new CommandFailure(
           `${corrupt} of ${records.length} snapshots are corrupt. Restore from another one.`,
         );
+      if (!all && (await gapsText(records[0] as SnapshotRecord)) !== undefined)
+        throw new CommandFailure('the snapshot is incomplete. Take another one when all groups work.');
     });
 }
 
@@ -136,10 +168,14 @@ function exportCommand(terminal: Terminal): Command {
     .description('export a snapshot to a file')
     .requiredOption('--snapshot-id <id>', 'id of the snapshot')
     .requiredOption('--to <file>', 'file to create; must not exist yet')
-    .action(async ({ dataDir, snapshotId, to }: OneOptions & { readonly to: string }) => {
-      const record = await snapshotIn(dataDir, snapshotId);
-      await checkParts(dataDir, record);
-      terminal.out(`${to}: ${await exportTo(dataDir, record, to)} bytes\n`);
+    .option('--allow-incomplete', 'export even if groups are missing, or are from an earlier moment')
+    .action(async ({ dataDir, snapshotId, to, allowIncomplete }: ExportOptions) => {
+      await withNewestRevision(dataDir, await snapshotIn(dataDir, snapshotId), async (record) => {
+        if (allowIncomplete !== true) await expectComplete(record);
+        await checkParts(dataDir, record);
+        terminal.out(`${to}: ${await exportTo(dataDir, record, to)} bytes\n`);
+        await warnOfGaps(record, terminal);
+      });
     });
 }
 
@@ -149,8 +185,22 @@ function importCommand(terminal: Terminal): Command {
     .requiredOption('--from <file>', 'file written by snapshot export')
     .action(async ({ dataDir, from }: FolderOptions & { readonly from: string }) => {
       if (await exists(dataDir)) await expectStopped(dataDir);
-      terminal.out(`${(await importFrom(dataDir, from, terminal)).snapshotId}\n`);
+      const record = await importFrom(dataDir, from, terminal);
+      terminal.out(`${record.snapshotId}\n`);
+      await warnOfGaps(record, terminal);
     });
+}
+
+async function verdictOn(dataDir: string, record: SnapshotRecord): Promise<string> {
+  const { rows } = await checkParts(dataDir, record);
+  const gaps = await gapsText(record);
+  const verdict = gaps === undefined ? 'ok' : `INCOMPLETE (${gaps})`;
+  return `${record.snapshotId}: ${verdict}, ${rows} rows in ${record.parts.length} groups\n`;
+}
+
+async function warnOfGaps(record: SnapshotRecord, terminal: Terminal): Promise<void> {
+  const gaps = await gapsText(record);
+  if (gaps !== undefined) terminal.err(`the snapshot ${record.snapshotId} is incomplete: ${gaps}\n`);
 }
 
 function offline(name: string, help: string): Command {

@@ -92,12 +92,13 @@ function NamespaceTable({ items }: { items: readonly NamespaceTotals[] }) {
           </tr>
         </thead>
         <tbody>
-          {items.map(({ ns, objects, bytes }) => (
+          {items.map(({ ns, objects, bytes, unreachable }) => (
             <tr key={ns}>
               <td>
                 <a data-row className="item clip" href={hrefOf({ view: 'namespace', ns })}>
                   {ns}
                 </a>
+                {unreachable && <Tag text="unreachable" />}
               </td>
               {placements && (
                 <td className="muted wide-only">

@@ -34,8 +34,8 @@ export interface GroupBackupOptions {
   readonly folder: string;
   /** Time for which every moment can be restored; 0 keeps all. */
   readonly retentionMs: number;
-  /** Returns the start of that time. */
-  readonly keptFromMs: () => number;
+  /** Returns the start of that time, or the last moment at which all groups can be restored if that is earlier. */
+  readonly keptFromMs: () => Promise<number>;
   readonly nowMs: () => number;
   /** Aborted when the engine stops. */
   readonly signal: AbortSignal;
@@ -172,11 +172,12 @@ export class GroupBackup {
     return Math.max(0, ...this.stored.removals.map(({ before }) => before));
   }
 
-  /** The log doesn't continue a part that was rewritten without some data. */
+  /** The log doesn't continue a part that was rewritten without some data. An earlier part is not of its snapshot's time. */
   private newestPart({ snapshots, clusterId }: NodeManifest): LocalPart | undefined {
     return snapshots
       .filter((record) => record.clusterId === clusterId)
       .flatMap((record) => record.parts.map((part) => ({ record, part })))
+      .filter(({ part }) => part.asOfMs === undefined)
       .findLast(
         ({ part }) => part.group === this.options.group && part.revision === undefined && !part.isOutvoted,
       );
@@ -205,7 +206,7 @@ export class GroupBackup {
     // A leftover that is new may be another node's upload in progress.
     for (const key of stored.leftovers) if (this.leftovers.has(key)) await target.remove(key);
     this.leftovers = new Set(stored.leftovers);
-    if (retentionMs > 0 && (await prune(target, clusterId, stored, keptFromMs())))
+    if (retentionMs > 0 && (await prune(target, clusterId, stored, await keptFromMs())))
       await this.log.run(() => this.list());
     this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
   }

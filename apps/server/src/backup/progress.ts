@@ -3,6 +3,7 @@ import {
   checkpointKey,
   encodeCheckpoint,
   heldAt,
+  lastCompleteMs,
   newestHeld,
   predecessorsOf,
   putVerified,
@@ -42,9 +43,10 @@ export class Progress {
 
   constructor(private readonly options: ProgressOptions) {}
 
-  /** Earlier moments are past the retention. */
-  get keptFromMs(): number {
-    return (this.retention?.time.timeMs ?? 0) - this.options.retentionMs;
+  /** Earlier moments are past the retention. While the backup of a group stands still, the last complete moment stays. */
+  async keptFromMs(): Promise<number> {
+    const retainedMs = (this.retention?.time.timeMs ?? 0) - this.options.retentionMs;
+    return Math.min(retainedMs, lastCompleteMs([...(await this.readAll()).values()]));
   }
 
   /** Returns the newest mark of a group that any node has stored. */
@@ -59,8 +61,7 @@ export class Progress {
   async resume(own: readonly GroupId[]): Promise<void> {
     const { target, clusterId, name } = this.options;
     if (own.some((group) => !this.known.includes(group))) {
-      const [cluster] = catalogOf(await target.list(`${clusterId}/checkpoints/`));
-      const intact = await readIntactCheckpoints(target, cluster?.checkpoints ?? []);
+      const intact = await this.readAll();
       this.marks = intact.get(checkpointKey(clusterId, name))?.groups ?? this.marks;
       this.all = [...intact.values()];
       this.held = newestHeld(this.all);
@@ -112,6 +113,12 @@ export class Progress {
     const ends = [...marks, ...stays.map(({ group, untilMs = Infinity }) => ({ group, timeMs: untilMs }))];
     const recent = new Set(ends.filter((end) => end.timeMs >= timeMs).map(({ group }) => group));
     return [...new Set(ends.map(({ group }) => group))].filter((group) => !recent.has(group));
+  }
+
+  private async readAll(): Promise<ReadonlyMap<string, Checkpoint>> {
+    const { target, clusterId } = this.options;
+    const [cluster] = catalogOf(await target.list(`${clusterId}/checkpoints/`));
+    return readIntactCheckpoints(target, cluster?.checkpoints ?? []);
   }
 
   /** Continues from the checkpoints, so that a start with a wrong clock counts as a step too. */

@@ -69,6 +69,8 @@ export const hasLeavingReplicas = ({ groups }: ClusterView): boolean =>
     (one) =>
       one.wanted !== undefined &&
       !one.isGivenUp &&
+      // Without a leader, the replica stays for as long as the group has no quorum.
+      one.leader !== undefined &&
       one.replicas.some(({ member }) => !wantedOn(one).includes(member)),
   );
 

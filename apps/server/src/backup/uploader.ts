@@ -55,6 +55,7 @@ export class Uploader {
     await progress.resume(own);
     signal.throwIfAborted();
     const ends = await Promise.all(own.map((group) => engine.snapshots.committed(group).catch(failed)));
+    const available = own.filter((_, at) => ends[at] !== undefined);
     const reached: { readonly mark: Mark; readonly backup: GroupBackup }[] = [];
     for (const [at, group] of own.entries()) {
       const [backup, index] = [this.backupOf(view.clusterId, group), ends[at]];
@@ -66,7 +67,7 @@ export class Uploader {
     }
     await progress.store(reached, { held: groupsIn(view, config.region), timeMs });
     // A large snapshot takes longer than an interval. During its upload, the log is uploaded as usual.
-    this.maintaining ??= this.maintain(view, own)
+    this.maintaining ??= this.maintain(view, own, available)
       .catch(failed)
       .finally(() => (this.maintaining = undefined));
   }
@@ -84,7 +85,7 @@ export class Uploader {
         snapshots: engine.snapshots,
         folder: path.join(config.dataDir, 'snapshots'),
         retentionMs: config.backupRetentionSeconds * 1_000,
-        keptFromMs: () => this.progress?.keptFromMs ?? 0,
+        keptFromMs: async () => (await this.progress?.keptFromMs()) ?? 0,
         nowMs: () => engine.time.logMs(),
         removal: {
           folder: path.join(workFolder, String(group)),
@@ -102,7 +103,11 @@ export class Uploader {
   }
 
   /** The meta group comes last, because a restore begins with it. */
-  private async maintain(view: ClusterView, own: readonly GroupId[]): Promise<void> {
+  private async maintain(
+    view: ClusterView,
+    own: readonly GroupId[],
+    available: readonly GroupId[],
+  ): Promise<void> {
     const { engine, signal, failed, isResharding } = this.options;
     const backups = [...own]
       .sort((left, right) => right - left)
@@ -112,8 +117,9 @@ export class Uploader {
     if (own.includes(META_GROUP)) await this.pruneEnded(view).catch(failed);
     signal.throwIfAborted();
     const manifest = await engine.snapshots.manifest();
-    if (isResharding() || hasLeavingReplicas(view) || !backups.some((one) => one.needsSnapshot(manifest)))
-      return;
+    // A snapshot would lack an unavailable group again, so that group must not cause one after another.
+    const isNeeded = available.some((group) => this.groups.get(group)?.needsSnapshot(manifest));
+    if (isResharding() || hasLeavingReplicas(view) || !isNeeded) return;
     this.taking ??= engine.snapshots
       .take('base')
       .catch(failed)
@@ -126,7 +132,7 @@ export class Uploader {
     const retentionMs = config.backupRetentionSeconds * 1_000;
     if (retentionMs === 0 || performance.now() < this.pruneAtMs) return;
     const held = groupsIn(view, config.region);
-    for (const group of this.progress?.endedBefore(this.progress.keptFromMs) ?? []) {
+    for (const group of this.progress?.endedBefore(await this.progress.keptFromMs()) ?? []) {
       if (held.includes(group)) continue;
       const [cluster] = catalogOf(await target.list(`${view.clusterId}/group-${group}/`));
       for (const key of [...(cluster?.groups.values() ?? [])].flatMap(keysOf)) await target.remove(key);

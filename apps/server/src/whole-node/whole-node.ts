@@ -2,13 +2,14 @@ import { setTimeout } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { AggregatorRegistry } from 'prom-client';
 import { META_GROUP, StateError } from '#contracts';
-import type {
-  DumpStream,
-  Engine,
-  LogSegment,
-  NodeManifest,
-  ReadinessCheck,
-  SnapshotRecord,
+import {
+  type DumpStream,
+  type Engine,
+  isComplete,
+  type LogSegment,
+  type NodeManifest,
+  type ReadinessCheck,
+  type SnapshotRecord,
 } from '#replication';
 import { SHARDS_FOLDER, joinRecords } from '#snapshots';
 import { ServerMetrics } from '../metrics';
@@ -109,7 +110,9 @@ export class WholeNode {
         await setTimeout(LOOK_AGAIN_MS);
       }
     });
-    return record;
+    // Other nodes may have the part of a group that another shard of this one has given up.
+    const own = (await this.manifest()).snapshots.find((one) => one.snapshotId === record.snapshotId);
+    return own === undefined || isComplete(own) ? record : own;
   }
 
   async manifest(): Promise<NodeManifest> {

@@ -27,6 +27,8 @@ export interface Routing {
    * that leads to it.
    */
   groupsWith(patterns: readonly NamespacePattern[]): ReadonlyMap<GroupId, string>;
+  /** Returns the namespaces with these names whose documents place them in a group, if this node may serve them. */
+  placedIn(group: GroupId, patterns: readonly NamespacePattern[]): readonly string[];
   /** Returns the namespaces with these names that are moving to another group, if this node may serve them. */
   movingAmong(patterns: readonly NamespacePattern[]): readonly string[];
   /** Increases with every change of a route. */
@@ -62,6 +64,16 @@ export class RouteTable implements Routing {
       if (matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
     }
     return groups;
+  }
+
+  placedIn(group: GroupId, patterns: readonly NamespacePattern[]): readonly string[] {
+    const placed = [...this.directory.namespaces.values()].filter((one) => one.group === group);
+    return placed
+      .map(({ ns }) => ns)
+      .filter(
+        (ns) =>
+          matchesPattern(ns, patterns) && this.mayServe(ns) && !ns.startsWith(RESERVED_NAMESPACE_PREFIX),
+      );
   }
 
   movingAmong(patterns: readonly NamespacePattern[]): readonly string[] {

@@ -4,6 +4,8 @@ import type {
   CommandOutcome,
   NamespacePattern,
   NamespaceTotals,
+  GroupId,
+  StateError,
   ReadRequest,
 } from '#contracts';
 import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch';
@@ -27,8 +29,22 @@ export interface NamespaceQuery {
 
 /** Namespaces with objects, ordered by name. `next` is set if more may follow: the `after` of the next page. */
 export interface NamespacePage {
-  readonly namespaces: readonly NamespaceTotals[];
+  readonly namespaces: readonly ListedNamespace[];
   readonly next?: string;
+  /** The groups whose namespaces the page lacks. */
+  readonly failures?: readonly ListingFailure[];
+}
+
+export interface ListedNamespace extends NamespaceTotals {
+  /** Set if its group is unavailable. The totals are then those of one replica, and may be outdated. */
+  readonly isUnreachable?: true;
+}
+
+export interface ListingFailure {
+  readonly group: GroupId;
+  /** The requested names that are known to be in the group. A home group can have others. */
+  readonly names: readonly string[];
+  readonly error: StateError;
 }
 
 /** The address at which a leader accepts clients, and its {@link Engine.instance}. */

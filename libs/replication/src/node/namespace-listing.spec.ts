@@ -25,6 +25,14 @@ class Groups {
     ]);
   }
 
+  groupOf(): GroupId {
+    return SECOND;
+  }
+
+  placedIn(): readonly string[] {
+    return [];
+  }
+
   movingAmong(): readonly string[] {
     return [...this.moving];
   }

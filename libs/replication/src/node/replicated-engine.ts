@@ -29,7 +29,9 @@ export function replicatedEngine(
     write: (command, options) => router.write(command, options),
     read: (request, options) => router.read(request, options),
     listNamespaces: (query, options) =>
-      listNamespaces(query, routing, (request) => router.read(request, options)),
+      listNamespaces(query, routing, (request, consistency = options.consistency) =>
+        router.read(request, { ...options, consistency }),
+      ),
     claim: (request, options) => claims.claim(request, options),
     watch: (request, sink) => watches.watch(request, sink),
     followStream: (stream, reader) => watches.followStream(stream, reader),

@@ -35,6 +35,9 @@ export const PeerKind = {
   erasureFilter: 36,
   /** From a member that doesn't reach its leader, to a voter that does. */
   takeOver: 37,
+  /** Before a named snapshot, the receiver reserves its room; afterwards it learns which groups have not named it. */
+  snapshotRoom: 44,
+  snapshotNamed: 45,
 } as const;
 export type PeerKind = (typeof PeerKind)[keyof typeof PeerKind];
 

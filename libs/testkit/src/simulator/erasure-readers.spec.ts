@@ -39,17 +39,14 @@ async function erasingDuringDump(): Promise<Erasing> {
 
 test('a slow dump has all its objects, and the receipt follows its end', async () => {
   const { dump, stateAfter } = await erasingDuringDump();
-  await stateAfter(40_000);
-  expect(await stateAfter(40_000)).toBe('rewriting');
+  expect(await stateAfter(WAIT_MS - 5_000)).toBe('rewriting');
   expect([...dump.next(1e6), ...dump.next(1e6), ...dump.next(1e6)]).toHaveLength(3);
   dump.close();
-  expect(await stateAfter(10_000)).toBe('done');
+  expect(await stateAfter(4_000)).toBe('done');
 }, 120_000);
 
 test('a dump that outlasts the limit fails, and no longer delays the receipt', async () => {
   const { dump, stateAfter } = await erasingDuringDump();
-  await stateAfter(WAIT_MS / 2);
-  await stateAfter(WAIT_MS / 2);
-  expect(await stateAfter(20_000)).toBe('done');
+  expect(await stateAfter(WAIT_MS + 10_000)).toBe('done');
   expect(() => [dump.next(1e6), dump.next(1e6)]).toThrow('closed');
 }, 120_000);

@@ -39,7 +39,7 @@ export const LIMITS_OF_A_RUN = {
     historyRetentionCommits: 1_000_000,
     historyRetentionBytes: 1_073_741_824,
     erasureRoundsPerDay: 24,
-    erasureReaderWaitMs: 100_000,
+    erasureReaderWaitMs: 20_000,
   },
 } as const;
 

@@ -1,4 +1,4 @@
-import type { LogIndex } from '#contracts';
+import type { LogIndex, StateError } from '#contracts';
 import { DEFAULT_GROUP, Node, NO_SETTINGS, type SnapshotRecord } from '#replication';
 import { diskError } from '../sim-disk';
 import { LoneNode, SNAPSHOT_FOLDER, type NodeRun } from './lone-node';
@@ -158,8 +158,22 @@ describe('the number of retained snapshots', () => {
     for (let count = 0; count < 4; count++) await host.drive(run.node.engine.snapshots.take('auto'));
     const newest = idsOf(run).slice(-1);
     host.disk.capacityBytes = host.disk.usedBytes + LIMITS_OF_A_RUN.log.lowWaterBytes / 2;
+    void run.log.checkSpace();
     await until(host, 'the removal of the others', () => idsOf(run).length === 1);
     expect(idsOf(run)).toEqual(newest);
+  });
+
+  test('a scheduled snapshot without room replaces the oldest one, and a requested one is refused', async () => {
+    const host = new LoneNode(SEED, SEGMENT_BYTES);
+    const run = await booted(host);
+    await host.drive(put(run, 20));
+    for (let count = 0; count < 3; count++) await host.drive(run.node.engine.snapshots.take('auto'));
+    host.disk.capacityBytes = host.disk.usedBytes + LIMITS_OF_A_RUN.log.lowWaterBytes + SEGMENT_BYTES;
+    const refusal = (await host.drive(take(run).catch((error: unknown) => error))) as StateError;
+    host.disk.capacityBytes += refusal.extras.missing_bytes! - 1;
+    await expect(host.drive(take(run))).rejects.toMatchObject({ code: 'storage_full' });
+    const newest = await host.drive(run.node.engine.snapshots.take('auto'));
+    expect(idsOf(run)).toEqual(['auto-2', 'auto-3', newest?.snapshotId]);
   });
 
   test('without a limit all snapshots are retained, and the log after the oldest', async () => {
@@ -180,8 +194,8 @@ describe('the number of retained snapshots', () => {
 });
 
 /**
- * Goal: the node never removes the log after the newest snapshot, however large the log is and however full the disk.
- * It takes a newer snapshot instead, or reports the problem. Method: a real node over a simulated disk.
+ * Goal: the node keeps the log after the newest snapshot, however large it is. It takes a newer snapshot instead, or
+ * reports the problem. Only if that snapshot has no room is the log trimmed. Method: a real node over a simulated disk.
  */
 describe('a log above its size limit', () => {
   const LOG_BYTES = 12 * SEGMENT_BYTES;
@@ -228,7 +242,7 @@ describe('a log above its size limit', () => {
     expect(floorOf(run)).toBeLessThanOrEqual(newestPoint(run));
   });
 
-  test('stays on a nearly full disk and is reported', async () => {
+  test('is reported on a nearly full disk, and then trimmed if no snapshot has room', async () => {
     const host = new LoneNode(SEED, SEGMENT_BYTES, { snapshotPolicy: { ...policy, logBytes: LARGE } });
     const run = await booted(host);
     const only = (await host.drive(take(run))) as SnapshotRecord;
@@ -239,11 +253,25 @@ describe('a log above its size limit', () => {
     await until(host, 'the report', () => host.heldLog.length === 1);
     await rounds(host);
     expect([host.heldLog, floorOf(run)]).toEqual([[true], pointOf(only)]);
-    await expect(host.drive(take(run))).rejects.toThrow('no room for a snapshot');
+    await expect(host.drive(take(run))).rejects.toMatchObject({
+      code: 'storage_full',
+      extras: { node_id: expect.any(String) as string, missing_bytes: expect.any(Number) as number },
+    });
+
+    host.passTime(RELEASE_MS);
+    await until(host, 'the end of the report', () => host.heldLog.length === 2);
+    await until(host, 'free space', () => run.log.space() === 'ok');
+    expect(floorOf(run)).toBeGreaterThan(pointOf(only));
+    await rounds(host);
+    const { disk } = run.node.admin.status();
+    expect([idsOf(run), disk?.waits, host.warnings]).toMatchObject([
+      [only.snapshotId],
+      [{ work: 'snapshot' }],
+      [],
+    ]);
 
     host.disk.capacityBytes = capacityBytes;
-    await until(host, 'the end of the report', () => host.heldLog.length === 2);
-    expect(host.heldLog).toEqual([true, false]);
+    await until(host, 'the snapshot that has waited', () => idsOf(run).length === 2);
   });
 
   test('is released on a nearly full disk by a snapshot that is smaller than it', async () => {

@@ -115,6 +115,8 @@ export interface NamespaceTotals {
   readonly history_retention_seconds: number;
   /** The size above which the oldest history is removed. */
   readonly history_retention_bytes: number;
+  /** `true` if the group of the namespace is unavailable. The sizes may then be outdated. */
+  readonly unreachable?: boolean;
 }
 
 /** One step of a JSON patch (RFC 6902) over `{type, body, tags, ttl_seconds, not_before, attempts}`. */

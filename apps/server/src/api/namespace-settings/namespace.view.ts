@@ -118,6 +118,14 @@ export class NamespaceView {
 
   @ApiProperty({
     required: false,
+    example: false,
+    description:
+      'Only in the list: true if this node reaches no working leader of its group; otherwise absent',
+  })
+  unreachable?: boolean;
+
+  @ApiProperty({
+    required: false,
     type: [GivenUpView],
     description:
       'The last restore points that were lost because its bytes had to leave its earlier groups, if any',

@@ -1,5 +1,5 @@
 import { Inject, Injectable } from '@nestjs/common';
-import { StateError } from '#contracts';
+import { META_GROUP, StateError } from '#contracts';
 import type { Engine, NamespaceView as EngineView, NamespaceSettings } from '#replication';
 import { isSamePath, parseSingularPath, type SingularPath } from '#state-machine';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
@@ -22,7 +22,16 @@ export class NamespacesService {
   ) {}
 
   async list(): Promise<NamespaceView[]> {
-    return Promise.all((await this.engine.namespaces.list()).map((found) => this.responseOf(found)));
+    const [all, { groups }] = await Promise.all([
+      this.engine.namespaces.list().catch(nameMetaGroup),
+      this.engine.cluster.view(),
+    ]);
+    const led = groups.filter(({ leader }) => leader !== undefined && leader.health !== 'stalled');
+    const responseOf = async (found: EngineView): Promise<NamespaceView> =>
+      led.some(({ group }) => group === found.group)
+        ? this.responseOf(found)
+        : { ...viewOf(found, found.settings.indexes.length === 0 ? [] : null), unreachable: true };
+    return Promise.all(all.map(responseOf));
   }
 
   async get(ns: string): Promise<NamespaceView> {
@@ -150,6 +159,19 @@ function viewOf(
     under_replicated: replicas.placed < replicas.wanted,
     restore_points_given_up: givenUp && givenUpViews(givenUp),
   };
+}
+
+/** All settings are in the meta group. */
+function nameMetaGroup(error: unknown): never {
+  if (!(error instanceof StateError)) throw error;
+  throw new StateError(
+    error.code,
+    `The settings are in group ${META_GROUP}, which is unavailable. ${error.message}`,
+    {
+      ...error.extras,
+      unreachable_groups: [META_GROUP],
+    },
+  );
 }
 
 function notConfigured(): StateError {

@@ -1,8 +1,8 @@
 import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
-import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, type NamespaceTotals } from '#contracts';
-import type { Engine } from '#replication';
+import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, StateError } from '#contracts';
+import type { Engine, ListedNamespace, ListingFailure } from '#replication';
 import { Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
@@ -41,6 +41,13 @@ class NamespaceTotalsView {
     description: 'The size above which the oldest history is removed',
   })
   history_retention_bytes!: number;
+
+  @ApiProperty({
+    required: false,
+    example: false,
+    description: 'true if its group is unavailable, so that the sizes may be outdated; otherwise absent',
+  })
+  unreachable?: boolean;
 }
 
 @ApiTags('objects')
@@ -70,11 +77,15 @@ export class NamespaceListController {
       { patterns, after, limit },
       readOptions(request.access, parameters),
     );
-    if (page.next !== undefined) reply.header('x-next-cursor', Buffer.from(page.next).toString('base64url'));
-    reply.code(200).send(page.namespaces.map((totals) => this.viewOf(totals)));
+    const next = page.next === undefined ? undefined : Buffer.from(page.next).toString('base64url');
+    const views = page.namespaces.map((totals) => this.viewOf(totals));
+    if (page.failures !== undefined) throw incompleteList(page.failures, views, next);
+    if (next !== undefined) reply.header('x-next-cursor', next);
+    reply.code(200).send(views);
   }
 
-  private viewOf({ ns, objects, bytes, historyBytes, historyFrom }: NamespaceTotals): NamespaceTotalsView {
+  private viewOf(listed: ListedNamespace): NamespaceTotalsView {
+    const { ns, objects, bytes, historyBytes, historyFrom, isUnreachable } = listed;
     const settings = this.engine.namespaces.settings(ns);
     return {
       ns,
@@ -84,8 +95,27 @@ export class NamespaceListController {
       history_from_seq: historyFrom ?? 1,
       history_retention_seconds: settings?.retention.seconds ?? this.config.historyRetentionSeconds,
       history_retention_bytes: settings?.historyBytes ?? this.config.historyRetentionBytes,
+      ...(isUnreachable && { unreachable: true }),
     };
   }
+}
+
+/** Programs take the status 200 for a list of all names, so a page that may lack some is part of an error. */
+function incompleteList(
+  failures: readonly ListingFailure[],
+  namespaces: readonly NamespaceTotalsView[],
+  nextCursor: string | undefined,
+): StateError {
+  const groups = [...new Set(failures.map(({ group }) => group))];
+  const names = failures.flatMap((failure) => failure.names).sort();
+  const { code, message, extras } = (failures[0] as ListingFailure).error;
+  return new StateError(code, `The list lacks the namespaces of group ${groups.join(', ')}. ${message}`, {
+    ...extras,
+    unreachable_groups: groups,
+    unreachable_namespaces: names.slice(0, LIMITS.pageRowsDefault),
+    namespaces,
+    next_cursor: nextCursor,
+  });
 }
 
 /** Returns the part of a pattern whose names begin with `prefix`; nothing if no namespace can have such a name. */

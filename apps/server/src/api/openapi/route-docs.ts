@@ -195,6 +195,32 @@ class ProblemView {
   @ApiProperty({ required: false, type: 'integer', description: 'Only with merge_conflict' })
   conflict_count?: number;
 
+  @ApiProperty({ required: false, description: 'Only for a snapshot that was stored, but is incomplete' })
+  snapshot_id?: string;
+
+  @ApiProperty({ required: false, type: 'integer', isArray: true, description: 'Only with snapshot_id' })
+  missing_groups?: readonly number[];
+
+  @ApiProperty({ required: false, type: [Object], description: 'Only with snapshot_id: group_id, as_of' })
+  earlier_groups?: readonly object[];
+
+  @ApiProperty({
+    required: false,
+    type: 'integer',
+    isArray: true,
+    description: 'Only for lists of namespaces',
+  })
+  unreachable_groups?: readonly number[];
+
+  @ApiProperty({ required: false, type: [String], description: 'The known names in unreachable_groups' })
+  unreachable_namespaces?: readonly string[];
+
+  @ApiProperty({ required: false, type: [Object], description: 'The page without unreachable_groups' })
+  namespaces?: readonly object[];
+
+  @ApiProperty({ required: false, description: 'The cursor of the page after namespaces' })
+  next_cursor?: string;
+
   @ApiProperty({ required: false, description: 'Only with region_not_allowed' })
   region?: string;
 

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
 import { META_GROUP } from '#contracts';
-import type { LogSegment, NodeManifest, SnapshotRecord } from '#replication';
+import { gapsOf, isComplete, type LogSegment, type NodeManifest, type SnapshotRecord } from '#replication';
 import { PART_FORMAT_VERSION } from '#snapshots';
 import { STATE_FORMAT_VERSION } from '#state-machine';
 import { FORMAT_VERSION } from '#wal';
@@ -9,6 +9,7 @@ import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { WholeNode } from '../../whole-node/whole-node';
 import { DumpResponse } from './dump-response';
+import { gapFields, incompleteSnapshot } from './incomplete-snapshot';
 import { respondWhenDone } from './long-response';
 import type {
   ManifestView,
@@ -27,11 +28,15 @@ export class SnapshotsService {
   ) {}
 
   take(reply: FastifyReply): Promise<SnapshotView | undefined> {
-    return respondWhenDone(reply, this.node.takeSnapshot().then(snapshotResponse));
+    const taken = this.node.takeSnapshot().then((record) => {
+      if (!isComplete(record)) throw incompleteSnapshot(record);
+      return snapshotResponse(record);
+    });
+    return respondWhenDone(reply, taken);
   }
 
   async list(): Promise<SnapshotListView> {
-    return { snapshots: heldSnapshots(await this.node.manifest()) };
+    return snapshotLists(await this.node.manifest());
   }
 
   async manifest(): Promise<ManifestView> {
@@ -64,13 +69,19 @@ function snapshotResponse({ snapshotId, createdMs, parts }: SnapshotRecord): Sna
   };
 }
 
-function heldSnapshots(manifest: NodeManifest): readonly HeldSnapshotView[] {
-  return manifest.snapshots.map((record) => ({
+/** Incomplete snapshots have a list of their own, because programs take each element of `snapshots` for a complete one. */
+function snapshotLists(manifest: NodeManifest): SnapshotListView {
+  const viewOf = (record: SnapshotRecord): HeldSnapshotView => ({
     ...snapshotResponse(record),
     bytes: record.parts.reduce((sum, { bytes }) => sum + bytes, 0),
     cluster_id: record.clusterId,
     rolls_forward: rollsForward(record, manifest),
-  }));
+  });
+  const incomplete = manifest.snapshots.filter((record) => !isComplete(record));
+  return {
+    snapshots: manifest.snapshots.filter(isComplete).map(viewOf),
+    incomplete_snapshots: incomplete.map((record) => ({ ...viewOf(record), ...gapFields(gapsOf(record)) })),
+  };
 }
 
 function trimmedResponse(segments: readonly LogSegment[]): TrimmedView {
@@ -95,7 +106,7 @@ function manifestResponse(manifest: NodeManifest): ManifestView {
       applied_index: held.applied,
       commit_seq: held.commitSeq,
     })),
-    snapshots: heldSnapshots(manifest),
+    ...snapshotLists(manifest),
     bytes: { wal, state, snapshots, total: wal + state + snapshots },
   };
 }

@@ -59,9 +59,30 @@ export class HeldSnapshotView extends SnapshotView {
   rolls_forward!: boolean;
 }
 
+/** A group that a snapshot has from an earlier moment. */
+export class EarlierGroupView {
+  @ApiProperty({ type: 'integer', example: 2 })
+  group_id!: number;
+
+  @ApiProperty({ example: '2026-11-23T08:00:00.000Z', description: 'Later writes may be absent' })
+  as_of!: string;
+}
+
+/** A snapshot that was taken while a group was unavailable. */
+export class IncompleteSnapshotView extends HeldSnapshotView {
+  @ApiProperty({ type: 'integer', isArray: true, example: [3], description: 'Groups that it lacks' })
+  missing_groups!: readonly number[];
+
+  @ApiProperty({ type: [EarlierGroupView] })
+  earlier_groups!: readonly EarlierGroupView[];
+}
+
 export class SnapshotListView {
-  @ApiProperty({ type: [HeldSnapshotView], description: 'Oldest first' })
+  @ApiProperty({ type: [HeldSnapshotView], description: 'The complete snapshots, oldest first' })
   snapshots!: readonly HeldSnapshotView[];
+
+  @ApiProperty({ type: [IncompleteSnapshotView], description: 'Oldest first' })
+  incomplete_snapshots!: readonly IncompleteSnapshotView[];
 }
 
 /** Result of trimming the log. */
@@ -136,7 +157,7 @@ export class FormatVersionsView {
 }
 
 /** Contents of the node's disk. */
-export class ManifestView {
+export class ManifestView extends SnapshotListView {
   @ApiProperty({ type: FormatVersionsView })
   format_versions!: FormatVersionsView;
 
@@ -145,9 +166,6 @@ export class ManifestView {
 
   @ApiProperty({ type: [HeldGroupView], description: 'Log state of each group on this node' })
   indexes!: readonly HeldGroupView[];
-
-  @ApiProperty({ type: [HeldSnapshotView] })
-  snapshots!: readonly HeldSnapshotView[];
 
   @ApiProperty({ type: ManifestBytesView })
   bytes!: ManifestBytesView;

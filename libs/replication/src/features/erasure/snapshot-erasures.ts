@@ -9,6 +9,7 @@ import {
   readNamespace,
 } from '#state-machine';
 import type { RegionPolicy } from '../../cluster/region-policy';
+import { isNoRoom } from '../../disk/no-room';
 import type { Driver } from '../../group/driver';
 import type { Clock, LogStore, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
@@ -42,6 +43,8 @@ interface Job {
 
 const TIMEOUT_MS = 2_000;
 const RETRY_MS = 5_000;
+/** The disk account reports a wait only while it is repeated. */
+const ROOM_RETRY_MS = 2_000;
 const MARKS_PER_PAGE = 2_048;
 const LOG_PAGE_BYTES = 262_144;
 
@@ -131,7 +134,7 @@ export class SnapshotErasures {
           if (await this.isInLog(one, ns, this.sourceOf(job, { group, ns }, ids))) inLog.push(ns);
       job.result = { givenUp: await remove(removals), inLog };
     } catch (error) {
-      job.notBeforeMs = clock.monotonicMs() + RETRY_MS;
+      job.notBeforeMs = clock.monotonicMs() + (isNoRoom(error) ? ROOM_RETRY_MS : RETRY_MS);
       if (!(error instanceof StateError))
         onWarning('rewriting snapshots for an erasure failed; retrying', error as Error);
     }

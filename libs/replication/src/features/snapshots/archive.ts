@@ -18,6 +18,11 @@ export interface SnapshotPart {
   readonly revision?: number;
   /** Set if the parts of a majority of the replicas differ from this one. It must not be restored. */
   readonly isOutvoted?: true;
+  /**
+   * Set if the replica could not apply the entry that names the snapshot. The part is then its earlier state, whose last
+   * command has this time, and other replicas have other parts.
+   */
+  readonly asOfMs?: number;
 }
 
 /** A named snapshot on this node, with a part for each group that the node held. */
@@ -28,10 +33,14 @@ export interface SnapshotRecord {
   readonly clusterId: string;
   readonly node: { readonly member: MemberId; readonly name: NodeName; readonly region: string };
   readonly parts: readonly SnapshotPart[];
+  /** The groups that should have a part, here or on other nodes, and have none. Absent if there are none. */
+  readonly missing?: readonly GroupId[] | undefined;
 }
 
 /** Writes one part into files of its own, which belong to no published snapshot yet. */
 export interface PartWriter {
+  /** Size of the file so far. */
+  readonly writtenBytes: number;
   /** Writes the next piece; resolves once there is room for another. */
   write(piece: StatePiece): Promise<void>;
   /** Resolves once the whole part is synced. */
@@ -63,6 +72,8 @@ export interface SnapshotArchive {
   replace(snapshotId: string, part: SnapshotPart): Promise<void>;
   /** Sets `isOutvoted` in a published part. */
   markOutvoted(snapshotId: string, group: GroupId): Promise<void>;
+  /** Deletes a published part, and records its group as missing. */
+  giveUp(snapshotId: string, group: GroupId): Promise<void>;
   /** Deletes the unpublished files of a snapshot. */
   discard(snapshotId: string): Promise<void>;
   /** Deletes the parts for which `keep` returns false; resolves once neither their names nor their bytes are left. */

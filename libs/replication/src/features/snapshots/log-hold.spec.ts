@@ -34,7 +34,7 @@ function holdOf({
   const indexes = (numbers: readonly number[]): readonly LogIndex[] =>
     numbers as unknown as readonly LogIndex[];
   const pointsOf = (): HoldPoints => ({ published: indexes(points), coming: indexes(coming) });
-  return new LogHold({ log, pointsOf, logBytes: LIMIT });
+  return new LogHold({ log, pointsOf, isStuck: () => false, logBytes: LIMIT });
 }
 
 /**

@@ -11,6 +11,8 @@ export interface HoldPoints {
 export interface LogHoldOptions {
   readonly log: LogStore;
   readonly pointsOf: (group: GroupId) => HoldPoints;
+  /** Whether the group's replica is stalled or corrupt, so that no snapshot releases its entries. */
+  readonly isStuck: (group: GroupId) => boolean;
   /** Maximum size of the log while snapshots need it. */
   readonly logBytes: number;
 }
@@ -20,8 +22,9 @@ export interface LogHoldOptions {
  * oldest snapshot that the log still reaches. If the log exceeds its limit, or the disk is nearly full, it is
  * everything after the newest one. Without a snapshot, the log is trimmed as if this did not exist.
  *
- * Invariant: entries after the newest snapshot are kept, however large the log and however full the disk is. Above the
- * limit only a newer snapshot releases more ({@link outgrown}); while there is none, {@link isOverdue} reports it.
+ * Invariant: entries after the newest snapshot are held, however large the log is. Above the limit only a newer snapshot
+ * releases more ({@link outgrown}); while there is none, {@link isOverdue} reports it. `LogRelease` overrides the hold if
+ * that snapshot has no room.
  */
 export class LogHold {
   constructor(private readonly options: LogHoldOptions) {}
@@ -47,7 +50,7 @@ export class LogHold {
     for (const group of log.groups()) {
       const newest = this.newestOf(group);
       const state = log.state(group);
-      if (newest === undefined || state === undefined) continue;
+      if (newest === undefined || state === undefined || this.options.isStuck(group)) continue;
       released += state.lastIndex - newest;
       stays += newest - state.floorIndex;
     }
@@ -63,6 +66,14 @@ export class LogHold {
       if (state !== undefined && this.newestOf(group) === state.floorIndex) bytes += state.entryBytes;
     }
     return bytes;
+  }
+
+  /** Whether the disk is nearly full only because of the entries that the newest snapshot holds. */
+  get fillsDisk(): boolean {
+    const { log } = this.options;
+    if (log.space() !== 'low') return false;
+    const { freeBytes, marginBytes } = log.stats();
+    return this.heldBytes > Math.max(0, marginBytes - freeBytes);
   }
 
   /** Whether snapshots hold so much of the log that an operator must act. */

@@ -1,21 +1,26 @@
 import { StateError, type GivenUp, type GroupId, type LogIndex, type SnapshotCommand } from '#contracts';
-import { StatePieces, type Digest } from '#state-machine';
+import { readApplied, StatePieces, type Digest } from '#state-machine';
 import type { NodeIdentity } from '../../cluster/identity';
+import { isNoRoom } from '../../disk/no-room';
 import type { Clock } from '../../ports';
 import type { Replica } from '../../group/replica';
+import { StateCorruption } from '../../group/state-corruption';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
+import { Gathering } from './gathering';
 import type { HoldPoints } from './log-hold';
 import { PartQueue } from './part-queue';
+import { describeGaps, gapsOf, isComplete } from './snapshot-gaps';
+import type { SnapshotRoom } from './snapshot-room';
 
 /** Receives the results of named snapshots. */
 export interface SnapshotObserver {
-  /** A snapshot was taken on this node, or failed; `seconds` counts from its first part. */
+  /** A snapshot was taken on this node, or failed; an incomplete one counts as failed. `seconds` counts from its first part. */
   taken(result: 'ok' | 'failed', seconds: number): void;
   /** A replica on another node has a different state in the same snapshot: one of the two is wrong. */
   mismatch(what: string): void;
   /** Whether snapshots hold more of the log than its limit or the disk allows; called when that changes. */
   logHeld(isHeld: boolean): void;
-  /** A snapshot was deleted or rewritten. */
+  /** A snapshot is incomplete, or was deleted or rewritten. */
   changed(what: string, fields: object): void;
   warning(what: string, error: Error): void;
 }
@@ -28,23 +33,12 @@ export interface NamedSnapshotsOptions {
   /** Returns the time that a new snapshot would have. */
   readonly nowMs: () => number;
   readonly digest: Digest;
-  /** Whether this node has a replica of the group. */
-  readonly holds: (group: GroupId) => boolean;
+  readonly replica: (group: GroupId) => Replica | undefined;
+  /** Whether this node's state of the group is corrupt. Its replica may be closed. */
+  readonly isDamaged: (group: GroupId) => boolean;
+  readonly room: Pick<SnapshotRoom, 'claim' | 'noteFailure'>;
   readonly observer: SnapshotObserver;
   readonly onPublished: (record: SnapshotRecord) => void;
-}
-
-/** A snapshot that still lacks some of its parts. */
-interface Gathering {
-  readonly command: SnapshotCommand;
-  readonly sinceMs: number;
-  /** The time at which the writing of its parts has last advanced. */
-  progressMs: number;
-  readonly expected: ReadonlySet<GroupId>;
-  /** For each group whose part is written, or waits to be, the log index of that part. */
-  readonly taken: Map<GroupId, LogIndex>;
-  readonly parts: SnapshotPart[];
-  readonly cancelDeadline: () => void;
 }
 
 interface Waiting {
@@ -53,20 +47,28 @@ interface Waiting {
   readonly cancelDeadline: () => void;
 }
 
-/** A snapshot without progress for this time never completes: a group has moved away, or has no leader. */
+/** A snapshot without progress for this time never completes: for example, a replica has skipped its entry. */
 const GATHERING_MS = 600_000;
 /** Maximum number of snapshots whose states are open at a time: each one keeps old data on the disk. */
 const MOST_GATHERED = 4;
+/** Maximum wait for a replica that is not current, and for the outcome of the naming. No naming takes that long. */
+const NAMING_MS = 20_000;
+/** Number of snapshots whose outcome is remembered: entries and notices of one snapshot arrive in any order. */
+const REMEMBERED = 32;
 
 /**
  * The named snapshots of one node. A replica that has applied the entry that names a snapshot passes its state here.
  * The state is read from a scan that is opened at that moment, while the replica continues. Once there is a part of
  * every group that the node holds, the snapshot is published as a whole.
+ *
+ * Invariant: a group that can't apply that entry delays the others by at most `NAMING_MS`. The snapshot then has the
+ * replica's earlier state, or lacks the group, and its record says so.
  */
 export class NamedSnapshots {
   private readonly queue: PartQueue;
   private readonly gathered = new Map<string, Gathering>();
   private readonly waiting = new Map<string, Waiting[]>();
+  private readonly outcomes = new Map<string, 'named' | 'failed'>();
 
   constructor(private readonly options: NamedSnapshotsOptions) {
     this.queue = new PartQueue(options.archive, options.clock);
@@ -89,9 +91,7 @@ export class NamedSnapshots {
 
   /** Returns the log indexes from which the group's log can be rolled forward. */
   pointsOf(group: GroupId): HoldPoints {
-    const published = this.records()
-      .filter(({ clusterId }) => clusterId === this.options.identity.clusterId)
-      .map((record) => indexIn(record, group));
+    const published = this.recordsWith(group).map((record) => indexIn(record, group));
     const coming = [...this.gathered.values()].map(({ taken }) => taken.get(group));
     return { published, coming: coming.filter((index) => index !== undefined) };
   }
@@ -107,22 +107,39 @@ export class NamedSnapshots {
 
   /** Called while the replica's state is exactly as of the entry that names the snapshot. */
   take(replica: Replica, command: SnapshotCommand): void {
+    const gathering = this.gatheringOf(command);
+    if (gathering?.awaits(replica.group) !== true) return;
+    if (this.options.isDamaged(replica.group)) return this.giveUp(gathering, replica.group);
+    const { applied: index, appliedTerm: term, commitSeq } = replica;
+    this.write(gathering, replica, { index, term, commitSeq });
+  }
+
+  /** All groups have named the snapshot, except `unnamed`. */
+  conclude(command: SnapshotCommand, unnamed: readonly GroupId[]): void {
     const { snapshotId } = command;
-    if (this.record(snapshotId) !== undefined) return;
-    const gathering = this.gathered.get(snapshotId) ?? this.begin(command);
-    if (gathering === undefined || gathering.taken.has(replica.group)) return;
-    gathering.taken.set(replica.group, replica.applied);
-    this.queue.add({
-      snapshotId,
-      group: replica.group,
-      index: replica.applied,
-      term: replica.appliedTerm,
-      commitSeq: replica.commitSeq,
-      pieces: new StatePieces(replica.store, this.options.digest),
-      progressed: () => (gathering.progressMs = this.options.clock.monotonicMs()),
-      done: (part) => void this.add(gathering, part),
-      failed: (error) => this.fail(gathering, error),
-    });
+    if (!this.outcomes.has(snapshotId)) this.remember(snapshotId, 'named');
+    const gathering = unnamed.length > 0 ? this.gatheringOf(command) : this.gathered.get(snapshotId);
+    if (gathering === undefined) return;
+    for (const group of unnamed) if (gathering.awaits(group)) this.takeEarlier(gathering, group);
+    gathering.awaitsOutcome = false;
+    void this.publishIfFinished(gathering);
+  }
+
+  /** Stops waiting for replicas that are in trouble on this node only, and for notices that were lost. */
+  tick(): void {
+    const { clock, replica, isDamaged } = this.options;
+    for (const gathering of [...this.gathered.values()]) {
+      const isOverdue = clock.monotonicMs() >= gathering.sinceMs + NAMING_MS;
+      for (const group of gathering.held) {
+        const health = replica(group)?.health;
+        const isStopped = isDamaged(group) || health === 'stalled';
+        const isCurrent = health === 'ok' || health === 'disk_nearly_full';
+        if (gathering.awaits(group) && (isStopped || (isOverdue && !isCurrent)))
+          this.takeEarlier(gathering, group);
+      }
+      if (isOverdue) gathering.awaitsOutcome = false;
+      void this.publishIfFinished(gathering);
+    }
   }
 
   /** Resolves once the snapshot is published here; rejects when it failed, or after `timeoutMs` without progress. */
@@ -140,7 +157,9 @@ export class NamedSnapshots {
   async forget(group: GroupId, willReturn = false): Promise<void> {
     this.queue.cancel((part) => part.group === group);
     for (const gathering of [...this.gathered.values()]) {
-      if (gathering.expected.has(group)) this.fail(gathering, new Error(`group ${group} left this node`));
+      if (!gathering.held.has(group)) continue;
+      if (!this.options.isDamaged(group)) this.fail(gathering, new Error(`group ${group} left this node`));
+      else if (!gathering.hasPart(group)) this.giveUp(gathering, group);
     }
     if (willReturn) return;
     const held = this.records().filter(({ parts }) => parts.some((part) => part.group === group));
@@ -163,7 +182,7 @@ export class NamedSnapshots {
    * `through`. Returns `undefined` until a snapshot exists from which the remaining log can be rolled forward.
    */
   lostByCut(group: GroupId, floor: number, through: LogIndex): readonly GivenUp[] | undefined {
-    const own = this.records().filter(({ clusterId }) => clusterId === this.options.identity.clusterId);
+    const own = this.recordsWith(group);
     const firstFrom = (index: number): SnapshotRecord | undefined =>
       own.find((record) => indexIn(record, group) >= index);
     const [oldest, base] = [firstFrom(floor), firstFrom(through)];
@@ -181,27 +200,95 @@ export class NamedSnapshots {
     await this.queue.stop();
   }
 
+  /** Returns the snapshots of this cluster, except those that lack the group. */
+  private recordsWith(group: GroupId): readonly SnapshotRecord[] {
+    const { clusterId } = this.options.identity;
+    return this.records().filter((one) => one.clusterId === clusterId && !one.missing?.includes(group));
+  }
+
+  /** Returns `undefined` if the snapshot is published or has failed. */
+  private gatheringOf(command: SnapshotCommand): Gathering | undefined {
+    const { snapshotId } = command;
+    if (this.record(snapshotId) !== undefined || this.outcomes.get(snapshotId) === 'failed') return undefined;
+    return this.gathered.get(snapshotId) ?? this.begin(command);
+  }
+
   private begin(command: SnapshotCommand): Gathering | undefined {
-    const { clock, holds, observer } = this.options;
+    const { clock, replica, isDamaged, room, observer } = this.options;
     const { snapshotId, groups } = command;
     if (this.gathered.size >= MOST_GATHERED) {
+      this.remember(snapshotId, 'failed');
       this.settle(snapshotId, (one) => one.reject(tooMany()));
       observer.taken('failed', 0);
       return undefined;
     }
-    const gathering: Gathering = {
-      command,
-      sinceMs: clock.monotonicMs(),
-      progressMs: clock.monotonicMs(),
-      expected: new Set(groups.filter(holds)),
-      taken: new Map(),
-      parts: [],
-      cancelDeadline: this.afterStall(snapshotId, GATHERING_MS, () =>
-        this.fail(gathering, new Error('some of its parts were not completed in time')),
-      ),
-    };
+    const held = new Set(groups.filter((group) => replica(group) !== undefined || isDamaged(group)));
+    const gathering = new Gathering(command, held, room.claim(snapshotId), clock.monotonicMs());
+    gathering.room.catch((error: unknown) => this.fail(gathering, error as Error));
+    if (this.outcomes.has(snapshotId)) gathering.awaitsOutcome = false;
+    gathering.cancelDeadline = this.afterStall(snapshotId, GATHERING_MS, () =>
+      this.fail(gathering, new Error('some of its parts were not completed in time')),
+    );
     this.gathered.set(snapshotId, gathering);
     return gathering;
+  }
+
+  private remember(snapshotId: string, outcome: 'named' | 'failed'): void {
+    this.outcomes.set(snapshotId, outcome);
+    const [oldest = ''] = this.outcomes.keys();
+    if (this.outcomes.size > REMEMBERED) this.outcomes.delete(oldest);
+  }
+
+  /** Takes the present state of a replica that has not applied the snapshot's entry, if it has a usable one. */
+  private takeEarlier(gathering: Gathering, group: GroupId): void {
+    const replica = this.options.isDamaged(group) ? undefined : this.options.replica(group);
+    if (replica?.hasBegun !== true) return gathering.giveUp(group);
+    try {
+      const { appliedIndex: index, appliedTerm: term, commitSeq, lastTsMs } = readApplied(replica.store);
+      // A restore of the snapshot must not contain later writes.
+      if (lastTsMs > gathering.command.createdMs) gathering.giveUp(group);
+      else this.write(gathering, replica, { index, term, commitSeq }, { asOfMs: lastTsMs });
+    } catch (error) {
+      if (!(error instanceof StateCorruption)) throw error;
+      gathering.giveUp(group);
+    }
+  }
+
+  private write(
+    gathering: Gathering,
+    { group, store }: Replica,
+    position: Pick<SnapshotPart, 'index' | 'term' | 'commitSeq'>,
+    moment: Pick<SnapshotPart, 'asOfMs'> = {},
+  ): void {
+    const { snapshotId } = gathering.command;
+    if (this.gathered.get(snapshotId) !== gathering) return;
+    const pieces = new StatePieces(store, this.options.digest);
+    gathering.taken.set(group, position.index);
+    this.queue.add({
+      snapshotId,
+      group,
+      pieces,
+      room: gathering.room,
+      earlierBytes: () => gathering.writtenBytes,
+      progressed: () => (gathering.progressMs = this.options.clock.monotonicMs()),
+      done: (part) => {
+        if (!gathering.missing.has(group)) gathering.parts.push({ ...part, ...moment });
+        void this.publishIfFinished(gathering);
+      },
+      failed: (error) => {
+        // The part may have begun its file after the others were deleted.
+        if (this.gathered.get(snapshotId) !== gathering) this.discard(snapshotId);
+        else if (error instanceof StateCorruption || gathering.missing.has(group))
+          this.giveUp(gathering, group);
+        else this.fail(gathering, error);
+      },
+      ...position,
+    });
+  }
+
+  private giveUp(gathering: Gathering, group: GroupId): void {
+    gathering.giveUp(group);
+    void this.publishIfFinished(gathering);
   }
 
   /** Like `Clock.after`, but progress of the snapshot restarts the delay: no fixed time suits every size of state. */
@@ -216,19 +303,22 @@ export class NamedSnapshots {
     return () => cancel();
   }
 
-  private async add(gathering: Gathering, part: SnapshotPart): Promise<void> {
-    const { command, parts, expected } = gathering;
-    if (this.gathered.get(command.snapshotId) !== gathering) return;
-    parts.push(part);
-    if (![...expected].every((group) => parts.some((one) => one.group === group))) return;
+  private async publishIfFinished(gathering: Gathering): Promise<void> {
+    const { command, parts, missing } = gathering;
+    const { snapshotId, createdMs } = command;
+    if (this.gathered.get(snapshotId) !== gathering || gathering.isPublishing || !gathering.isFinished)
+      return;
+    if (parts.length === 0) return this.fail(gathering, new Error('this node has no usable state'));
+    gathering.isPublishing = true;
     const { identity, region, archive, observer, onPublished } = this.options;
     const { clusterId, member, name } = identity;
     const record: SnapshotRecord = {
-      snapshotId: command.snapshotId,
-      createdMs: command.createdMs,
+      snapshotId,
+      createdMs,
       clusterId,
       node: { member, name, region },
       parts: [...parts].sort((left, right) => left.group - right.group),
+      ...(missing.size > 0 && { missing: [...missing].sort((left, right) => left - right) }),
     };
     try {
       await archive.publish(record);
@@ -237,30 +327,43 @@ export class NamedSnapshots {
       return;
     }
     this.end(gathering);
-    observer.taken('ok', this.secondsOf(gathering));
-    this.settle(command.snapshotId, (one) => one.resolve(record));
+    if (missing.size > 0) this.discard(snapshotId);
+    observer.taken(isComplete(record) ? 'ok' : 'failed', this.secondsOf(gathering));
+    if (!isComplete(record)) {
+      const what = `the snapshot ${snapshotId} is incomplete: ${describeGaps(gapsOf(record))}`;
+      observer.changed(what, { alarm: 'snapshot_incomplete', snapshotId });
+    }
+    this.settle(snapshotId, (one) => one.resolve(record));
     onPublished(record);
   }
 
   private fail(gathering: Gathering, cause: Error): void {
     const { snapshotId } = gathering.command;
     if (this.gathered.get(snapshotId) !== gathering) return;
-    const { archive, observer } = this.options;
+    const { room, observer } = this.options;
     this.end(gathering);
+    this.remember(snapshotId, 'failed');
+    room.noteFailure(snapshotId, cause);
     this.queue.cancel((part) => part.snapshotId === snapshotId);
-    archive
-      .discard(snapshotId)
-      .catch((error: unknown) =>
-        observer.warning('the files of a failed snapshot could not be deleted', error as Error),
-      );
+    this.discard(snapshotId);
     observer.taken('failed', this.secondsOf(gathering));
     observer.warning(`the snapshot ${snapshotId} was not taken`, cause);
     this.settle(snapshotId, (one) => one.reject(snapshotError(cause)));
   }
 
+  private discard(snapshotId: string): void {
+    const { archive, observer } = this.options;
+    archive
+      .discard(snapshotId)
+      .catch((error: unknown) =>
+        observer.warning('the unfinished files of a snapshot could not be deleted', error as Error),
+      );
+  }
+
   private end(gathering: Gathering): void {
     gathering.cancelDeadline();
     this.gathered.delete(gathering.command.snapshotId);
+    gathering.room.then((room) => room.release()).catch(() => undefined);
   }
 
   private secondsOf({ sinceMs }: Gathering): number {
@@ -282,6 +385,7 @@ function indexIn({ parts }: SnapshotRecord, group: GroupId): LogIndex {
 }
 
 function snapshotError(cause: Error): StateError {
+  if (isNoRoom(cause)) return cause;
   if ((cause as NodeJS.ErrnoException).code === 'ENOSPC') {
     return new StateError('storage_full', 'There is no room on the disk for the snapshot.', {}, { cause });
   }

@@ -1,6 +1,7 @@
 import type { GivenUp, GroupId, LogIndex, MemberId, SnapshotCommand } from '#contracts';
 import type { Digest } from '#state-machine';
-import { StateOutvoted } from '../../group/damaged-groups';
+import type { DiskAccount } from '../../disk/disk-account';
+import { type DamagedGroups, StateOutvoted } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import type { Forwarding } from '../../peers/forwarding';
 import type { NodeIdentity } from '../../cluster/identity';
@@ -9,12 +10,23 @@ import type { Clock, LogStore, Network, StateStores } from '../../ports';
 import type { Replica } from '../../group/replica';
 import type { Routing } from '../../cluster/routing';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
+import type { BackupPort } from './backup-port';
 import { LogHold } from './log-hold';
+import { LogRelease } from './log-release';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
+import type { Gaps } from './snapshot-gaps';
+import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
-import { expiredSnapshots, kindOf, type SnapshotRetention, yieldsToFullDisk } from './snapshot-retention';
+import {
+  expiredSnapshots,
+  kindOf,
+  type SnapshotRetention,
+  snapshotsToFree,
+  yieldsToFullDisk,
+} from './snapshot-retention';
 import { type Removal, SnapshotRewriter } from './snapshot-rewriter';
+import { SnapshotRoom } from './snapshot-room';
 import { SnapshotSchedule } from './snapshot-schedule';
 import { SnapshotService } from './snapshot-service';
 
@@ -33,6 +45,9 @@ export interface NodeSnapshotsOptions {
   readonly scratch: StateStores;
   readonly policy: SnapshotPolicy;
   readonly driver: Driver;
+  readonly damaged: DamagedGroups;
+  readonly disk: DiskAccount;
+  readonly backups: BackupPort | undefined;
   readonly log: LogStore;
   readonly clock: Clock;
   readonly network: Network;
@@ -42,7 +57,11 @@ export interface NodeSnapshotsOptions {
   readonly groups: () => Iterable<GroupId>;
   readonly holders: (group: GroupId) => readonly MemberId[];
   readonly nameOf: (member: MemberId) => string;
-  readonly leadsMeta: () => boolean;
+  /** Returns the other members of the cluster. */
+  readonly peers: () => readonly MemberId[];
+  /** Whether this node takes the scheduled snapshots of the cluster. */
+  readonly isResponsible: () => boolean;
+  readonly haveRecovered: (gaps: Gaps) => Promise<boolean>;
   /** Whether any shard of this node should hold the group. Its snapshots change shards before its replica does. */
   readonly isPlannedHere: (group: GroupId) => boolean;
   /** Whether the group belongs in this shard, but is being repaired, or an earlier `SHARDS` first takes it to another one. */
@@ -56,56 +75,66 @@ export interface NodeSnapshotsOptions {
 const SIZE_MARGIN = 1.25;
 /** A snapshot on a nearly full disk must increase the free space by this share. */
 const LEAST_GAIN = 1 / 16;
+/** Time for which the held log may fill the disk. Restore points can't be regained, and a compaction may still free room. */
+const FILLED_MS = 15_000;
 
 /** Connects all parts of a node that deal with named snapshots. */
 export class NodeSnapshots {
   readonly operations: SnapshotOperations;
+  readonly notices: SnapshotNotices;
+  private readonly room: SnapshotRoom;
+  private readonly release: LogRelease;
   private readonly named: NamedSnapshots;
   private readonly peerParts: PeerParts;
   private readonly hold: LogHold;
   private readonly schedule: SnapshotSchedule;
   private readonly rewriter: SnapshotRewriter;
   private isLogHeld = false;
+  private filledSinceMs = Infinity;
 
   constructor(private readonly options: NodeSnapshotsOptions) {
-    const { identity, driver, log, policy, observer } = options;
+    const { identity, driver, damaged, log, policy, observer } = options;
     this.peerParts = new PeerParts({
       ...options,
       member: identity.member,
       snapshots: () => this.named,
       replica: (group) => driver.get(group),
-      onOutvoted: (snapshotId, { group }) => {
-        driver
-          .get(group)
-          ?.stallAt(
-            new StateOutvoted(
-              `the state of group ${group} differs from that of a majority, as of the snapshot ${snapshotId}`,
-            ),
-          );
-        options.archive
-          .markOutvoted(snapshotId, group)
-          .catch((error: unknown) =>
-            observer.warning('an outvoted snapshot could not be marked', error as Error),
-          );
-      },
+      onOutvoted: (snapshotId, { group }) => this.outvoted(snapshotId, group),
+    });
+    this.room = new SnapshotRoom({
+      ...options,
+      sizeBytes: () => this.stateBytes,
+      wouldFreeDisk: () => this.wouldFreeDisk(),
+      makeRoom: (bytes) =>
+        this.delete(snapshotsToFree(this.named.records(), policy, bytes), 'a new one needs its room'),
     });
     this.named = new NamedSnapshots({
       ...options,
       nowMs: () => newestLogTimeMs(driver),
-      holds: (group) => driver.get(group) !== undefined,
+      replica: (group) => driver.get(group),
+      isDamaged: (group) => damaged.has(group),
+      room: this.room,
       onPublished: (record) => this.published(record),
     });
+    this.notices = new SnapshotNotices({ ...options, room: this.room, snapshots: this.named });
     this.hold = new LogHold({
       log,
       pointsOf: (group) => this.named.pointsOf(group),
+      isStuck: (group) => damaged.has(group) || driver.get(group)?.isStalled === true,
       logBytes: policy.logBytes,
+    });
+    this.release = new LogRelease({
+      ...options,
+      hold: this.hold,
+      applied: (group) => driver.get(group)?.releasable,
     });
     this.operations = new SnapshotService({
       ...options,
       clusterId: identity.clusterId,
       snapshots: this.named,
       peerParts: this.peerParts,
-      wouldFreeDisk: () => this.wouldFreeDisk(),
+      room: this.room,
+      notices: this.notices,
     });
     this.rewriter = new SnapshotRewriter({
       ...options,
@@ -120,7 +149,9 @@ export class NodeSnapshots {
       logOutgrown: () => (this.hold.wouldRelease ? this.hold.outgrown : 0),
       wouldFreeDisk: () => this.wouldFreeDisk(),
       isAwaited: options.isAwaited,
-      isResponsible: options.leadsMeta,
+      isResponsible: options.isResponsible,
+      lacksRoom: () => this.room.isLacking,
+      haveRecovered: options.haveRecovered,
       hasChanged: () => this.hasChanged(),
       take: (kind) => this.operations.take(kind),
       onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
@@ -157,7 +188,7 @@ export class NodeSnapshots {
   }
 
   trimmableTo(group: GroupId): LogIndex | undefined {
-    return this.hold.trimmableTo(group);
+    return (this.room.isLacking ? this.release : this.hold).trimmableTo(group);
   }
 
   answerPart(body: Uint8Array): Uint8Array {
@@ -181,6 +212,11 @@ export class NodeSnapshots {
 
   /** Periodic work between requests. */
   tick(): void {
+    this.named.tick();
+    this.room.tick();
+    const nowMs = this.options.clock.monotonicMs();
+    this.filledSinceMs = this.isFilledByLog() ? Math.min(this.filledSinceMs, nowMs) : Infinity;
+    if (nowMs >= this.filledSinceMs + FILLED_MS) this.room.isLacking = true;
     this.schedule.tick();
     const { isOverdue } = this.hold;
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
@@ -193,6 +229,16 @@ export class NodeSnapshots {
     await Promise.all([this.rewriter.stop(), this.named.stop()]);
   }
 
+  private get stateBytes(): number {
+    return [...this.options.driver.all()].reduce((sum, { store }) => sum + store.bytes(), 0);
+  }
+
+  /** Whether the held log fills the disk, and neither a new snapshot nor the deletion of old ones frees it. */
+  private isFilledByLog(): boolean {
+    if (!this.hold.fillsDisk || this.isWriting || this.wouldFreeDisk()) return false;
+    return expiredSnapshots(this.named.records(), this.options.policy, true).length === 0;
+  }
+
   /** Whether the disk is nearly full, and a new snapshot fits and releases clearly more space than it takes. */
   private wouldFreeDisk(): boolean {
     const { log, driver, policy } = this.options;
@@ -200,7 +246,7 @@ export class NodeSnapshots {
     const newest = this.named.records().at(-1);
     const replaced = newest !== undefined && yieldsToFullDisk(newest, policy) ? newest.parts : [];
     const releasedBytes = replaced.reduce((sum, { bytes }) => sum + bytes, this.hold.heldBytes);
-    const neededBytes = SIZE_MARGIN * [...driver.all()].reduce((sum, { store }) => sum + store.bytes(), 0);
+    const neededBytes = SIZE_MARGIN * this.stateBytes;
     const { freeBytes } = log.stats();
     return neededBytes < freeBytes && releasedBytes - neededBytes > freeBytes * LEAST_GAIN;
   }
@@ -221,29 +267,46 @@ export class NodeSnapshots {
     );
   }
 
+  private outvoted(snapshotId: string, group: GroupId): void {
+    const { driver, archive, observer } = this.options;
+    const reason = `the state of group ${group} differs from that of a majority, as of the snapshot ${snapshotId}`;
+    driver.get(group)?.stallAt(new StateOutvoted(reason));
+    archive
+      .markOutvoted(snapshotId, group)
+      .catch((error: unknown) =>
+        observer.warning('an outvoted snapshot could not be marked', error as Error),
+      );
+  }
+
   private published(record: SnapshotRecord): void {
     this.peerParts.compare(record);
     void this.removeOld();
   }
 
   private async removeOld(): Promise<void> {
-    const { archive, policy, observer, log } = this.options;
+    const { policy, log } = this.options;
     const isDiskFull = log.space() === 'low';
-    const expired = expiredSnapshots(this.named.records(), policy, isDiskFull).map(
-      ({ snapshotId }) => snapshotId,
-    );
-    if (expired.length === 0) return;
     const reason = isDiskFull ? 'the disk is nearly full' : 'newer ones have reached SNAPSHOT_KEEP';
-    const deleted: string[] = [];
+    await this.delete(expiredSnapshots(this.named.records(), policy, isDiskFull), reason);
+  }
+
+  /** Resolves with whether any snapshot was deleted. */
+  private async delete(records: readonly SnapshotRecord[], reason: string): Promise<boolean> {
+    const { archive, observer } = this.options;
+    const unwanted = new Set(records.map(({ snapshotId }) => snapshotId));
+    if (unwanted.size === 0) return false;
+    const deleted = new Set<string>();
     try {
       await archive.retain(({ snapshotId }) => {
-        if (expired.includes(snapshotId)) deleted.push(snapshotId);
-        return !expired.includes(snapshotId);
+        if (unwanted.has(snapshotId)) deleted.add(snapshotId);
+        return !unwanted.has(snapshotId);
       });
-      for (const snapshotId of new Set(deleted))
-        observer.changed(`deleted the snapshot ${snapshotId}: ${reason}`, { snapshotId });
     } catch (error) {
       observer.warning('old snapshots could not be deleted', error as Error);
+      return false;
     }
+    for (const snapshotId of deleted)
+      observer.changed(`deleted the snapshot ${snapshotId}: ${reason}`, { snapshotId });
+    return deleted.size > 0;
   }
 }

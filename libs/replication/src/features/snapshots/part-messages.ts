@@ -1,4 +1,4 @@
-import type { GroupId } from '#contracts';
+import type { GroupId, SnapshotCommand } from '#contracts';
 import type { SnapshotPart } from './archive';
 
 /** Requests a node's part of a named snapshot (`PeerKind.snapshotPart`). */
@@ -12,4 +12,17 @@ export interface PartResponse {
   readonly part: SnapshotPart | null;
   /** Set while the node is writing the snapshot. */
   readonly isComing?: true;
+  /** Set if the node has the snapshot, but not the group's state at the entry that names it. */
+  readonly isMissing?: true;
+}
+
+/** Has a node reserve the room for its parts (`PeerKind.snapshotRoom`). */
+export interface RoomNotice {
+  readonly snapshotId: string;
+}
+
+/** Reports the end of the naming of a snapshot (`PeerKind.snapshotNamed`). */
+export interface NamedNotice extends Omit<SnapshotCommand, 'kind'> {
+  /** The groups that have not confirmed the entry. */
+  readonly unnamed: readonly GroupId[];
 }

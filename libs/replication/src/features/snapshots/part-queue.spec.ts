@@ -37,6 +37,8 @@ class Snapshotting {
       term: 1 as Term,
       commitSeq: 1 as CommitSeq,
       pieces: this.timed(new StatePieces(store, () => 'digest')),
+      room: Promise.resolve({ wrote: () => undefined }),
+      earlierBytes: () => 0,
       progressed: () => undefined,
       done: (part) => (end = part),
       failed: (error) => (end = error),
@@ -69,6 +71,7 @@ class Snapshotting {
 
   private archive(): SnapshotArchive {
     const writer: PartWriter = {
+      writtenBytes: 0,
       write: () => Promise.resolve(),
       finish: (part) => Promise.resolve({ ...part, bytes: 0 }),
     };

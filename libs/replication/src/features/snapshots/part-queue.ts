@@ -1,5 +1,6 @@
 import type { GroupId, LogIndex, Term, CommitSeq } from '#contracts';
 import type { StatePieces } from '#state-machine';
+import type { Reservation } from '../../disk/disk-account';
 import type { Clock } from '../../ports';
 import type { SnapshotArchive, SnapshotPart } from './archive';
 
@@ -11,6 +12,10 @@ export interface PartToWrite {
   readonly term: Term;
   readonly commitSeq: CommitSeq;
   readonly pieces: StatePieces;
+  /** Nothing is written before this resolves. */
+  readonly room: Promise<Pick<Reservation, 'wrote'>>;
+  /** Returns the size of the finished parts that share this room. */
+  readonly earlierBytes: () => number;
   /** Called after each piece of this part, or of a part that it waits for. */
   readonly progressed: () => void;
   readonly done: (part: SnapshotPart) => void;
@@ -78,6 +83,7 @@ export class PartQueue {
   private async write(part: PartToWrite): Promise<SnapshotPart> {
     const { snapshotId, group, index, term, commitSeq, pieces } = part;
     const { clock } = this;
+    const room = await part.room;
     const writer = this.archive.begin(snapshotId, group);
     let rows = 0;
     let [startMs, endMs] = [0, 0];
@@ -89,6 +95,7 @@ export class PartQueue {
       endMs = clock.monotonicMs();
       rows += piece.rows;
       await writer.write(piece);
+      room.wrote(part.earlierBytes() + writer.writtenBytes);
       for (const one of [part, ...this.waiting]) one.progressed();
       if (piece.isLast) break;
     }

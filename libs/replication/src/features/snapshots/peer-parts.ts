@@ -62,25 +62,34 @@ export class PeerParts {
   /** Responds to a peer with this node's part of a snapshot. */
   answer(body: Uint8Array): Uint8Array {
     const { snapshotId, group } = decodeBody<PartRequest>(body, { snapshotId: 'string', group: 'number' });
-    const part = this.options
-      .snapshots()
-      .record(snapshotId)
-      ?.parts.find((one) => one.group === group);
+    const record = this.options.snapshots().record(snapshotId);
+    const part = record?.parts.find((one) => one.group === group);
     const isComing = this.options.snapshots().isGathering(snapshotId);
-    const answer: PartResponse = { part: part ?? null, ...(isComing && { isComing }) };
+    // The peer would take an earlier part for a state that differs from its own.
+    const isMissing = part?.asOfMs !== undefined || record?.missing?.includes(group) === true;
+    const answer: PartResponse = isMissing
+      ? { part: null, isMissing }
+      : { part: part ?? null, ...(isComing && { isComing }) };
     return encodeBody(answer);
   }
 
-  /** Returns a group's part once a node that holds the group has it. Rejects if none writes it for `timeoutMs`. */
-  async fetch(snapshotId: string, group: GroupId, timeoutMs: number): Promise<SnapshotPart> {
+  /**
+   * Returns a group's part once a node that holds the group has it, or `undefined` if all that respond have given it up.
+   * Rejects if none writes it for `timeoutMs`.
+   */
+  async fetch(snapshotId: string, group: GroupId, timeoutMs: number): Promise<SnapshotPart | undefined> {
     const { clock, holders } = this.options;
     let deadlineMs = clock.monotonicMs() + timeoutMs;
     while (clock.monotonicMs() < deadlineMs) {
+      const responses: PartResponse[] = [];
       for (const peer of holders(group)) {
-        const { part, isComing } = (await this.ask(peer, snapshotId, group)) ?? {};
-        if (part && !part.isOutvoted) return part;
-        if (isComing) deadlineMs = clock.monotonicMs() + timeoutMs;
+        const response = await this.ask(peer, snapshotId, group);
+        if (response === undefined) continue;
+        if (response.part && !response.part.isOutvoted) return response.part;
+        if (response.isComing) deadlineMs = clock.monotonicMs() + timeoutMs;
+        responses.push(response);
       }
+      if (responses.length > 0 && responses.every(({ isMissing }) => isMissing)) return undefined;
       await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
     }
     throw new StateError('timeout', `No node has its part of group ${group} yet; it may still complete.`);
@@ -91,7 +100,7 @@ export class PeerParts {
     const { member, clock } = this.options;
     const untilMs = clock.monotonicMs() + COMPARE_FOR_MS;
     for (const part of record.parts) {
-      if (part.isOutvoted || part.revision !== undefined) continue;
+      if (part.isOutvoted || part.revision !== undefined || part.asOfMs !== undefined) continue;
       const members = this.membersOf(part.group);
       const vote = { majority: majorityOf(members), others: [] };
       this.found = this.found.filter(({ group, peer }) => group !== part.group || members.has(peer));
@@ -134,7 +143,8 @@ export class PeerParts {
 
   private async isDone({ record, part, peer, untilMs, vote }: Comparison): Promise<boolean> {
     const { clock, nameOf, observer, onOutvoted } = this.options;
-    const { part: other, isComing } = (await this.ask(peer, record.snapshotId, part.group)) ?? {};
+    const { part: other, isComing, isMissing } = (await this.ask(peer, record.snapshotId, part.group)) ?? {};
+    if (isMissing) return true;
     if (!other) return !isComing && clock.monotonicMs() >= untilMs;
     // A rewritten part is no longer the state of its replica.
     if (other.revision !== undefined) return true;

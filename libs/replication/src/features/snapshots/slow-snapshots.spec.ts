@@ -22,6 +22,7 @@ beforeEach(() => {
   pieceMs = MINUTE_MS;
   const records: SnapshotRecord[] = [];
   const writer: PartWriter = {
+    writtenBytes: 0,
     write: () => new Promise((resolve) => clock.after(pieceMs, resolve)),
     finish: (part) => Promise.resolve({ ...part, bytes: 0 }),
   };
@@ -36,7 +37,9 @@ beforeEach(() => {
       discard: () => Promise.resolve(),
     },
     digest: () => 'digest',
-    holds: () => true,
+    replica: () => ({}),
+    isDamaged: () => false,
+    room: { claim: () => Promise.resolve({ wrote: ignore, release: ignore }), noteFailure: ignore },
     observer: { taken: ignore, warning: ignore },
     onPublished: ignore,
   } as unknown as NamedSnapshotsOptions);
@@ -62,7 +65,7 @@ async function drive<Result>(work: Promise<Result>): Promise<Result> {
   return work;
 }
 
-function partFromPeer(snapshotId: string): Promise<SnapshotPart> {
+function partFromPeer(snapshotId: string): Promise<SnapshotPart | undefined> {
   const parts: PeerParts = new PeerParts({
     clock,
     snapshots: () => snapshots,

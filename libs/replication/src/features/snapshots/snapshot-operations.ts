@@ -39,7 +39,8 @@ export type SnapshotKind = SnapshotPrefix | 'base';
 export interface SnapshotOperations {
   /**
    * Takes a snapshot of every group as it is now. Resolves once this node has stored its parts; the result also
-   * contains the parts of groups that are only on other nodes. Rejects with `no_leader`, `overloaded`, `storage_full`,
+   * contains the parts of groups that are only on other nodes. It is incomplete (`gapsOf`) if a group has no quorum, or
+   * its replica here is stalled or corrupt. Rejects with `no_leader` (no group has one), `overloaded`, `storage_full`,
    * `not_ready` (it failed) or `timeout` (it has stalled, and may still complete).
    */
   take(kind?: SnapshotKind): Promise<SnapshotRecord>;

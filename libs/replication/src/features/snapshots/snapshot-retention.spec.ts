@@ -1,10 +1,14 @@
 import type { SnapshotRecord } from './archive';
 import { expiredSnapshots, type SnapshotRetention } from './snapshot-retention';
 
+/** An id that ends with `?` is that of an incomplete snapshot. */
 function expired(ids: string, retention: SnapshotRetention, isDiskFull = false): string {
-  const records = ids
-    .split(' ')
-    .map((snapshotId, createdMs) => ({ snapshotId, createdMs }) as SnapshotRecord);
+  const records = ids.split(' ').map((snapshotId, createdMs) => ({
+    snapshotId,
+    createdMs,
+    parts: [],
+    missing: snapshotId.endsWith('?') ? [1] : [],
+  })) as unknown as SnapshotRecord[];
   return expiredSnapshots(records, retention, isDiskFull)
     .map(({ snapshotId }) => snapshotId)
     .join(' ');
@@ -25,6 +29,20 @@ describe('the retention of snapshots', () => {
     expect(expired('auto-1 snap-2 auto-3-base auto-4-base auto-5-base', { keep: 2, keepRequested: 2 })).toBe(
       'auto-3-base',
     );
+  });
+
+  it('keeps the last complete one, also on a nearly full disk', () => {
+    const ids = 'auto-1 auto-2 auto-3? auto-4? auto-5?';
+    expect(expired(ids, { keep: 1 })).toBe('auto-1 auto-3? auto-4?');
+    expect(expired(ids, { keep: 7 }, true)).toBe('auto-1 auto-3? auto-4?');
+    expect(expired('auto-1 auto-2-base auto-3? auto-4?', { keep: 1 })).toBe('auto-3?');
+    expect(expired('auto-1 auto-2? auto-3', { keep: 1 })).toBe('auto-1 auto-2?');
+  });
+
+  it('lets requests that ended incomplete displace only each other', () => {
+    const ids = 'snap-1 snap-2 snap-3? snap-4? snap-5?';
+    expect(expired(ids, { keep: 2, keepRequested: 2 })).toBe('snap-3?');
+    expect(expired(ids, { keep: 2 })).toBe('snap-3?');
   });
 
   it('deletes a base together with the next scheduled one', () => {

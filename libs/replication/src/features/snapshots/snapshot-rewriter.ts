@@ -8,6 +8,7 @@ import {
   SnapshotErasure,
   StatePieces,
 } from '#state-machine';
+import type { DiskAccount, Reservation, RoomRequest } from '../../disk/disk-account';
 import type { Clock, StateStore, StateStores } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
@@ -32,6 +33,7 @@ export interface SnapshotRewriterOptions {
   readonly clusterId: string;
   readonly archive: SnapshotArchive;
   readonly scratch: StateStores;
+  readonly disk: Pick<DiskAccount, 'reserve'>;
   readonly clock: Clock;
   readonly digest: Digest;
   readonly observer: Pick<SnapshotObserver, 'changed'>;
@@ -43,8 +45,21 @@ interface Found extends Removal {
   readonly rows: NamespaceInSnapshot;
 }
 
+interface Need {
+  readonly part: SnapshotPart;
+  bytes: number;
+}
+
 /** One part is rewritten at a time, so one temporary state is enough. */
 const SCRATCH = META_GROUP;
+
+/** Room for the temporary state, which is compressed less than a part, and for the next revision. */
+const ROOM_PER_PART_BYTE = 2.5;
+
+/** A rewrite that has run out of room needs this multiple of the bytes that it had written. */
+const GROWTH_AFTER_OVERRUN = 1.25;
+
+const roomFor = ({ part, bytes }: Need): RoomRequest => ({ work: 'erasure', group: part.group, bytes });
 
 class UnreadablePart extends Error {}
 
@@ -56,10 +71,12 @@ class UnreadablePart extends Error {}
 export class SnapshotRewriter {
   private last: Promise<unknown> = Promise.resolve();
   private isStopped = false;
+  /** The part whose rewrite has not completed, and the room that it needs. */
+  private unmet: Need | undefined;
 
   constructor(private readonly options: SnapshotRewriterOptions) {}
 
-  /** Resolves once no file of a snapshot has the data. Corrupt parts can't be rewritten, and are deleted. */
+  /** Resolves once no file of a snapshot has the data. Corrupt parts can't be rewritten, and are deleted. Rejects with `noRoom`. */
   remove(removals: readonly Removal[]): Promise<readonly GivenUp[]> {
     const next = this.last.then(() => this.removeFromAll(removals));
     this.last = next.catch(() => undefined);
@@ -73,6 +90,7 @@ export class SnapshotRewriter {
 
   private async removeFromAll(removals: readonly Removal[]): Promise<readonly GivenUp[]> {
     const { archive, scratch, clusterId, settled } = this.options;
+    await this.expectRoom();
     await settled();
     // A crash or a failed deletion may have left files with the data.
     await scratch.destroy(SCRATCH);
@@ -92,14 +110,40 @@ export class SnapshotRewriter {
     return givenUp;
   }
 
+  /** A caller that waits for room repeats its removal often, and must not read the snapshots each time. */
+  private async expectRoom(): Promise<void> {
+    const { archive, disk } = this.options;
+    const { unmet } = this;
+    const isStillThere = archive.records().some(({ parts }) => parts.some((part) => part === unmet?.part));
+    if (unmet === undefined || !isStillThere) return;
+    (await disk.reserve(roomFor(unmet))).release();
+  }
+
   private async removeFrom(
     { snapshotId }: SnapshotRecord,
     part: SnapshotPart,
     removals: readonly Removal[],
   ): Promise<void> {
-    const { archive, scratch, observer } = this.options;
     const found = await this.find(snapshotId, part, removals);
     if (found.length === 0) return;
+    const need = this.unmet?.part === part ? this.unmet : { part, bytes: part.bytes * ROOM_PER_PART_BYTE };
+    this.unmet = need;
+    const room = await this.options.disk.reserve(roomFor(need));
+    const wrote = (bytes: number): void => {
+      need.bytes = Math.max(need.bytes, bytes * GROWTH_AFTER_OVERRUN);
+      room.wrote(bytes);
+    };
+    await this.rewrite(snapshotId, part, found, { wrote }).finally(() => room.release());
+    this.unmet = undefined;
+  }
+
+  private async rewrite(
+    snapshotId: string,
+    part: SnapshotPart,
+    found: readonly Found[],
+    room: Pick<Reservation, 'wrote'>,
+  ): Promise<void> {
+    const { archive, scratch, observer } = this.options;
     const dropped = found.filter(({ of, rows }) => of === 'namespace' || !rows.isServed);
     const store = await scratch.open(SCRATCH);
     try {
@@ -108,9 +152,10 @@ export class SnapshotRewriter {
           puts: piece.filter(([key]) => !dropped.some(({ rows }) => rows.has(key))),
           deletes: [],
         });
+        room.wrote(store.bytes());
       });
       for (const one of found) if (!dropped.includes(one)) await this.erase(store, one);
-      const next = await this.write(snapshotId, part, store);
+      const next = await this.write(snapshotId, part, store, room);
       if (next.digest === part.digest) return;
       await archive.replace(snapshotId, next);
       const fields = { snapshotId, group: part.group, namespaces: found.map(({ ns }) => ns) };
@@ -167,8 +212,13 @@ export class SnapshotRewriter {
     while (steps.next().done !== true) await this.pause();
   }
 
-  private async write(snapshotId: string, part: SnapshotPart, store: StateStore): Promise<SnapshotPart> {
-    const { group, index, term, commitSeq } = part;
+  private async write(
+    snapshotId: string,
+    part: SnapshotPart,
+    store: StateStore,
+    room: Pick<Reservation, 'wrote'>,
+  ): Promise<SnapshotPart> {
+    const { group, index, term, commitSeq, asOfMs } = part;
     const revision = (part.revision ?? 0) + 1;
     const writer = this.options.archive.begin(snapshotId, group, revision);
     const pieces = new StatePieces(store, this.options.digest);
@@ -177,6 +227,7 @@ export class SnapshotRewriter {
       for (let isLast = false; !isLast; await this.pause()) {
         const piece = pieces.next();
         await writer.write(piece);
+        room.wrote(store.bytes() + writer.writtenBytes);
         rows += piece.rows;
         isLast = piece.isLast;
       }
@@ -186,6 +237,7 @@ export class SnapshotRewriter {
     return {
       ...(await writer.finish({ group, index, term, commitSeq, rows, digest: pieces.digest })),
       revision,
+      ...(asOfMs !== undefined && { asOfMs }),
     };
   }
 
@@ -194,11 +246,10 @@ export class SnapshotRewriter {
     group: GroupId,
   ): Promise<readonly GivenUp[]> {
     const { archive, observer } = this.options;
-    const isKept = (record: SnapshotRecord, part: SnapshotPart): boolean =>
-      record.snapshotId !== snapshotId || part.group !== group;
+    const parts = archive.records().find((record) => record.snapshotId === snapshotId)?.parts ?? [];
     // The part is also unreadable if it was deleted in the meantime.
-    if (archive.records().every((record) => record.parts.every((part) => isKept(record, part)))) return [];
-    await archive.retain(isKept);
+    if (!parts.some((part) => part.group === group)) return [];
+    await archive.giveUp(snapshotId, group);
     observer.changed(`deleted a corrupt part of the snapshot ${snapshotId}: it may contain erased data`, {
       snapshotId,
       group,

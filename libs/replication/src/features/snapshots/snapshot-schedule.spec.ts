@@ -30,6 +30,8 @@ class Scheduled {
       hasChanged: () => this.hasChanged,
       logOutgrown: () => this.outgrown,
       wouldFreeDisk: () => false,
+      lacksRoom: () => false,
+      haveRecovered: () => Promise.resolve(false),
       isAwaited: () => Promise.resolve(this.isAwaited),
       isResponsible: () => this.isResponsible,
       take: () => this.take(),
@@ -42,7 +44,7 @@ class Scheduled {
       this.clock.advance(STEP_MS);
       this.schedule.tick();
       // The work of a step ends within it.
-      for (let turn = 0; turn < 5; turn++) await Promise.resolve();
+      for (let turn = 0; turn < 10; turn++) await Promise.resolve();
     }
   }
 

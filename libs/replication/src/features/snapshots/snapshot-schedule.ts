@@ -1,6 +1,8 @@
 import { StateError } from '#contracts';
+import { isNoRoom } from '../../disk/no-room';
 import type { Clock } from '../../ports';
 import type { SnapshotRecord } from './archive';
+import { type Gaps, gapsOf, isComplete } from './snapshot-gaps';
 import type { SnapshotKind } from './snapshot-operations';
 import { kindOf } from './snapshot-retention';
 
@@ -17,6 +19,10 @@ export interface SnapshotScheduleOptions {
   readonly logOutgrown: () => number;
   /** Whether a snapshot would free space on this node's nearly full disk. */
   readonly wouldFreeDisk: () => boolean;
+  /** Whether this node needs a snapshot that had no room. */
+  readonly lacksRoom: () => boolean;
+  /** Whether the groups that an incomplete snapshot lacks work again. */
+  readonly haveRecovered: (gaps: Gaps) => Promise<boolean>;
   /** Whether a node can't erase a namespace that has moved away until a newer snapshot has completed. */
   readonly isAwaited: () => Promise<boolean>;
   /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
@@ -30,6 +36,10 @@ const FIRST_AFTER_MS = 600_000;
 
 /** Delay after a failure, so that a full disk is not filled over and over. */
 const AGAIN_MS = 60_000;
+/** Delay after a refusal of the disk account, which has written nothing, and reports the wait only while it is asked. */
+const ROOM_AGAIN_MS = 2_000;
+/** Time between two checks whether the groups of an incomplete snapshot have recovered. */
+const RECOVERY_CHECK_MS = 10_000;
 
 /** Minimum time between two snapshots that release something: the log and old snapshots are removed after a delay. */
 const RELEASE_MS = 60_000;
@@ -40,8 +50,9 @@ const OTHERS_OUTGROWN = 1.5;
 
 /**
  * Takes a snapshot when the newest one, scheduled or requested, is older than the interval and something was written since.
- * Three things don't wait for the interval, because they need a newer snapshot: a log that exceeds its limit, a nearly
- * full disk, and the erasure of a namespace that has moved away.
+ * These don't wait for the interval, because they need a newer snapshot: a log that exceeds its limit, a nearly full
+ * disk, the erasure of a namespace that has moved away, a snapshot that had no room, and a group that has recovered since
+ * an incomplete snapshot.
  */
 export class SnapshotSchedule {
   private busy = false;
@@ -50,6 +61,9 @@ export class SnapshotSchedule {
   private nextErasureMs = 0;
   /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
   private erasurePauseMs = RELEASE_MS;
+  private nextRecoveryMs = 0;
+  /** Doubles while the snapshots after a recovery are incomplete again. */
+  private recoveryPauseMs = RELEASE_MS;
   /** The time since which the newest snapshot can't be rolled forward. */
   private rewrittenMs = Infinity;
   /** The newest snapshot, and the monotonic time since which it is the newest. */
@@ -69,7 +83,7 @@ export class SnapshotSchedule {
     this.busy = true;
     (isForDisk ? this.takeForDisk() : this.takeIfDue())
       .catch((error: unknown) => {
-        this.notBeforeMs = clock.monotonicMs() + AGAIN_MS;
+        this.notBeforeMs = clock.monotonicMs() + (isNoRoom(error) ? ROOM_AGAIN_MS : AGAIN_MS);
         if (!(error instanceof StateError)) onError(error as Error);
       })
       .finally(() => (this.busy = false));
@@ -85,12 +99,33 @@ export class SnapshotSchedule {
     const { clock, take } = this.options;
     const isForLog = this.isDueToLog();
     const isForErasure = !isForLog && (await this.isDueToErasure());
-    if (!isForLog && !isForErasure && !this.isDueByTime()) return;
+    if (!isForLog && !isForErasure && !this.isDueByTime()) return this.makeUp();
     await take(isForErasure ? 'base' : 'auto');
     if (isForLog) this.notBeforeMs = clock.monotonicMs() + RELEASE_MS;
     if (!isForErasure) return;
     this.nextErasureMs = clock.monotonicMs() + this.erasurePauseMs;
     this.erasurePauseMs *= 2;
+  }
+
+  /** Takes a snapshot in place of one that had no room here, or that is incomplete. */
+  private async makeUp(): Promise<void> {
+    const { clock, take, records, intervalMs, isResponsible, lacksRoom, haveRecovered } = this.options;
+    if (lacksRoom()) {
+      await take('base');
+      this.notBeforeMs = clock.monotonicMs() + RELEASE_MS;
+      return;
+    }
+    const newest = records().at(-1);
+    if (newest === undefined || isComplete(newest)) {
+      this.recoveryPauseMs = RELEASE_MS;
+      return;
+    }
+    if (intervalMs === 0 || !isResponsible() || clock.monotonicMs() < this.nextRecoveryMs) return;
+    this.nextRecoveryMs = clock.monotonicMs() + RECOVERY_CHECK_MS;
+    if (!(await haveRecovered(gapsOf(newest)))) return;
+    this.nextRecoveryMs = clock.monotonicMs() + this.recoveryPauseMs;
+    this.recoveryPauseMs *= 2;
+    await take('auto');
   }
 
   private async isDueToErasure(): Promise<boolean> {

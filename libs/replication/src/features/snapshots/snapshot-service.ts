@@ -9,15 +9,18 @@ import {
 import { type Digest, openDump } from '#state-machine';
 import type { Routing } from '../../cluster/routing';
 import { moved } from '../../errors';
+import type { DamagedGroups } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import { whileLeaderless } from '../../group/leader-patience';
 import type { Replica } from '../../group/replica';
+import { Unreadable } from '../../group/state-corruption';
 import type { Forwarding } from '../../peers/forwarding';
 import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogSegment, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
+import type { SnapshotNotices } from './snapshot-notices';
 import type {
   DumpStream,
   HeldGroup,
@@ -27,6 +30,7 @@ import type {
   SnapshotPrefix,
 } from './snapshot-operations';
 import { snapshotIdOf } from './snapshot-retention';
+import type { SnapshotRoom } from './snapshot-room';
 
 export interface SnapshotServiceOptions {
   readonly clusterId: string;
@@ -41,7 +45,9 @@ export interface SnapshotServiceOptions {
   readonly peerParts: PeerParts;
   /** Returns the groups that a snapshot contains. */
   readonly groups: () => Iterable<GroupId>;
-  readonly wouldFreeDisk: () => boolean;
+  readonly room: Pick<SnapshotRoom, 'prepare'>;
+  readonly notices: SnapshotNotices;
+  readonly damaged: DamagedGroups;
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
 }
@@ -58,12 +64,12 @@ export class SnapshotService implements SnapshotOperations {
   constructor(private readonly options: SnapshotServiceOptions) {}
 
   async take(kind: SnapshotKind = 'snap'): Promise<SnapshotRecord> {
-    const { log, clock, driver, snapshots, peerParts, newSnapshotId } = this.options;
-    if (log.space() === 'low' && !this.options.wouldFreeDisk()) {
-      throw new StateError('storage_full', 'The disk is nearly full: there is no room for a snapshot.');
-    }
-    const groups = this.allGroups();
+    const { driver, snapshots, peerParts, room, notices, newSnapshotId } = this.options;
     const snapshotId = snapshotIdOf(kind, newSnapshotId);
+    await room.prepare(snapshotId);
+    // Other kinds don't wait for a node without room: the logs of the other nodes need them.
+    if (kind === 'snap') await notices.reserveOnPeers(snapshotId);
+    const groups = this.allGroups();
     const newest = snapshots.records().findLast(({ clusterId }) => clusterId === this.options.clusterId);
     // Snapshots are ordered by this time, and the oldest are deleted first.
     const createdMs = Math.max(newestLogTimeMs(driver), (newest?.createdMs ?? 0) + 1);
@@ -71,16 +77,23 @@ export class SnapshotService implements SnapshotOperations {
     const published = snapshots.published(snapshotId, TAKING_TIMEOUT_MS);
     // Awaited below. If naming the snapshot fails before that, this rejection must not stay unhandled.
     published.catch(() => undefined);
-    await Promise.all(
-      groups.map((group) => whileLeaderless(clock, LEADER_PATIENCE_MS, () => this.name(group, command))),
-    );
-    const away = groups.filter((group) => driver.get(group) === undefined);
-    const others = await Promise.all(
-      away.map((group) => peerParts.fetch(snapshotId, group, TAKING_TIMEOUT_MS)),
-    );
-    if (away.length === groups.length) throw new StateError('not_ready', 'This node holds no group yet.');
+    const unnamed = await this.nameInAll(command);
+    notices.announce(command, unnamed);
+    if (groups.every((group) => driver.get(group) === undefined))
+      throw new StateError('not_ready', 'This node holds no group yet.');
     const own = await published;
-    return { ...own, parts: [...own.parts, ...others].sort((left, right) => left.group - right.group) };
+    const parts = [...own.parts];
+    const missing = [...(own.missing ?? [])];
+    const isAway = (group: GroupId): boolean =>
+      !missing.includes(group) && !own.parts.some((part) => part.group === group);
+    const fetchPart = async (group: GroupId): Promise<void> => {
+      const part = await peerParts.fetch(snapshotId, group, TAKING_TIMEOUT_MS);
+      if (part === undefined) missing.push(group);
+      else parts.push(part);
+    };
+    await Promise.all(groups.filter(isAway).map(fetchPart));
+    parts.sort((left, right) => left.group - right.group);
+    return { ...own, parts, ...(missing.length > 0 && { missing }) };
   }
 
   isTaking(snapshotId: string): boolean {
@@ -127,8 +140,11 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   async dump(ns?: string): Promise<DumpStream | undefined> {
-    const { driver, routing, clock } = this.options;
+    const { driver, routing, clock, damaged } = this.options;
     if (ns !== undefined) routing.refuseOutside(ns);
+    // The dump would lack a group whose replica is closed for its repair.
+    const isClosed = (group: GroupId): boolean => group !== META_GROUP && driver.get(group) === undefined;
+    if (ns === undefined && [...damaged.keys()].some(isClosed)) throw new Unreadable();
     const replicas =
       ns === undefined
         ? [...driver.all()].filter(({ group }) => group !== META_GROUP)
@@ -180,6 +196,19 @@ export class SnapshotService implements SnapshotOperations {
 
   private allGroups(): readonly GroupId[] {
     return [...new Set([META_GROUP, ...this.options.groups()])].sort((left, right) => left - right);
+  }
+
+  /** Returns the groups that have not confirmed the entry. Rejects if none has. */
+  private async nameInAll(command: SnapshotCommand): Promise<readonly GroupId[]> {
+    const { groups } = command;
+    const results = await Promise.allSettled(
+      groups.map((group) =>
+        whileLeaderless(this.options.clock, LEADER_PATIENCE_MS, () => this.name(group, command)),
+      ),
+    );
+    const failures = results.filter((result) => result.status === 'rejected');
+    if (failures.length === groups.length) throw failures[0]?.reason;
+    return groups.filter((_, at) => results[at]?.status === 'rejected');
   }
 
   private async name(group: GroupId, command: SnapshotCommand): Promise<void> {

@@ -1,4 +1,4 @@
-import type { GroupId, MemberId } from '#contracts';
+import { type GroupId, type MemberId, META_GROUP, NO_MEMBER } from '#contracts';
 import { isGivenUp } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
@@ -6,7 +6,9 @@ import type { NodeAddress } from '../../cluster/peer-book';
 import { shardFor, shardOf } from '../../cluster/shards';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { SnapshotArchive } from './archive';
+import type { BackupPort } from './backup-port';
 import { NodeSnapshots, type NodeSnapshotsOptions, type SnapshotPolicy } from './node-snapshots';
+import { type Gaps, groupsOfGaps } from './snapshot-gaps';
 import type { SnapshotOperations } from './snapshot-operations';
 
 export interface SnapshotEvents {
@@ -19,13 +21,14 @@ export interface SnapshotEvents {
   logHeld?(isHeld: boolean): void;
   /** Replicas that should be equal differ; operators must be alerted. */
   statesDiffer?(what: string): void;
-  /** A named snapshot was deleted or rewritten, or restore points were lost. */
+  /** A named snapshot is incomplete, or was deleted or rewritten, or restore points were lost. */
   restorePointsChanged?(what: string, fields: object): void;
 }
 
 export interface SnapshotSettings extends Pick<NodeSnapshotsOptions, 'scratch' | 'newSnapshotId'> {
   readonly snapshots: SnapshotArchive;
   readonly snapshotPolicy: SnapshotPolicy;
+  readonly backups?: BackupPort | undefined;
   readonly address: Pick<NodeAddress, 'shards'>;
   readonly observer: SnapshotEvents;
 }
@@ -42,7 +45,11 @@ export function snapshotsPart(context: NodeContext, settings: SnapshotSettings):
   return {
     operations: snapshots.operations,
     stored: snapshots,
-    requests: { [PeerKind.snapshotPart]: (_, body) => snapshots.answerPart(body) },
+    requests: {
+      [PeerKind.snapshotPart]: (_, body) => snapshots.answerPart(body),
+      [PeerKind.snapshotRoom]: (_, body) => snapshots.notices.answerRoom(body),
+      [PeerKind.snapshotNamed]: (_, body) => snapshots.notices.answerNamed(body),
+    },
     begin: () => snapshots.begin(),
     tick: () => snapshots.tick(),
     stop: () => snapshots.stop(),
@@ -56,7 +63,7 @@ export function snapshotsPart(context: NodeContext, settings: SnapshotSettings):
 }
 
 function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSnapshots {
-  const { identity, driver, directory, writer, gather } = context;
+  const { identity, driver, directory, gather } = context;
   const { snapshots: archive, snapshotPolicy: policy, scratch, newSnapshotId, observer, address } = settings;
   const plannedHere = (group: GroupId): readonly MemberId[] => {
     const { voters = [], learners = [] } = directory.groups.get(group) ?? {};
@@ -68,6 +75,7 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
     policy,
     scratch,
     newSnapshotId,
+    backups: settings.backups,
     groups: () =>
       [...directory.groups.keys(), ...[...driver.all()].map(({ group }) => group)].filter(
         (group) => !isGivenUp(group, directory),
@@ -79,7 +87,12 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
       context.damaged.has(group) ||
       (shardFor(group, address.shards ?? 1) === shardOf(identity.name) &&
         plannedHere(group).some((member) => member !== identity.member)),
-    leadsMeta: () => writer.leads,
+    peers: () => {
+      const members = [...identity.founders.map(({ member }) => member), ...directory.nodes.keys()];
+      return [...new Set(members)].filter((member) => member !== identity.member);
+    },
+    isResponsible: () => isResponsible(context),
+    haveRecovered: (gaps) => haveRecovered(context, gaps),
     isAwaited: async () => {
       const isErasing = [...directory.unsettled()].some(({ scrubbing }) => scrubbing.length > 0);
       if (!isErasing) return false;
@@ -94,4 +107,21 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
       warning: context.onWarning,
     },
   });
+}
+
+/** The leader of the meta group is responsible. While that group has none, the leader of the next group stands in. */
+function isResponsible({ driver, writer }: NodeContext): boolean {
+  if (driver.get(META_GROUP)?.isLeaderless === false) return writer.leads;
+  const led = [...driver.all()].filter(({ leader }) => leader !== NO_MEMBER);
+  return led.sort((left, right) => left.group - right.group)[0]?.isLeader === true;
+}
+
+/** Whether each of these groups has a healthy leader, and a healthy replica here if it has one. */
+async function haveRecovered({ gather, driver, damaged }: NodeContext, gaps: Gaps): Promise<boolean> {
+  const replicas = (await gather()).flatMap((status) => status.replicas);
+  const isLed = (group: GroupId): boolean =>
+    replicas.some((one) => one.group === group && one.role === 'leader' && (one.health ?? 'ok') === 'ok');
+  const isHealthyHere = (group: GroupId): boolean =>
+    !damaged.has(group) && (driver.get(group)?.health ?? 'ok') === 'ok';
+  return groupsOfGaps(gaps).every((group) => isLed(group) && isHealthyHere(group));
 }

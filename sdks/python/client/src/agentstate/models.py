@@ -121,6 +121,8 @@ class NamespaceTotals(WireModel):
     """The age at which history is removed."""
     history_retention_bytes: int = 0
     """The size above which the oldest history is removed."""
+    unreachable: bool = False
+    """Whether the group of the namespace is unavailable. The sizes may then be outdated."""
 
 
 class BatchResult(WireModel):

@@ -1,0 +1,41 @@
+import type { GroupId } from '#contracts';
+import type { SnapshotRecord } from './archive';
+
+/** A group that a snapshot or a restore has from an earlier moment than the others. */
+export interface EarlierGroup {
+  readonly group: GroupId;
+  /** The group's writes after this time may be absent. */
+  readonly asOfMs: number;
+}
+
+/** The groups that make a snapshot or a restore incomplete. */
+export interface Gaps {
+  readonly missing: readonly GroupId[];
+  readonly earlier: readonly EarlierGroup[];
+}
+
+/** An outvoted part counts as missing, because no restore accepts it. */
+export function gapsOf({ parts, missing = [] }: Pick<SnapshotRecord, 'parts' | 'missing'>): Gaps {
+  const outvoted = parts.filter(({ isOutvoted }) => isOutvoted).map(({ group }) => group);
+  return {
+    missing: [...missing, ...outvoted].sort((left, right) => left - right),
+    earlier: parts.flatMap(({ group, asOfMs }) => (asOfMs === undefined ? [] : [{ group, asOfMs }])),
+  };
+}
+
+export function groupsOfGaps({ missing, earlier }: Gaps): readonly GroupId[] {
+  return [...missing, ...earlier.map(({ group }) => group)];
+}
+
+export function isComplete(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
+  return groupsOfGaps(gapsOf(record)).length === 0;
+}
+
+/** For example: `it lacks group 3, and has group 4 as of 2026-11-23T09:00:00.000Z`. */
+export function describeGaps({ missing, earlier }: Gaps): string {
+  const gaps = [
+    ...missing.map((group) => `lacks group ${group}`),
+    ...earlier.map(({ group, asOfMs }) => `has group ${group} as of ${new Date(asOfMs).toISOString()}`),
+  ];
+  return `it ${gaps.join(', and ')}`;
+}
