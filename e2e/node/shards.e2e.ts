@@ -112,7 +112,7 @@ test('every shard serves all namespaces, and reports for the whole node', async 
 
   await rm(path.join(dataDir, 'shards'), { recursive: true });
   const { err } = await agentstate(['restore', '--data-dir', dataDir, '--snapshot-id', snapshotId]);
-  expect(err).toContain('the snapshot is incomplete: group 2 is missing');
+  expect(err).toMatch(/is incomplete: it lacks group 2.*include its folder shards/);
 });
 
 test('/health fails while one shard is frozen', async () => {

@@ -13,7 +13,7 @@ const LAST_MS = 8_640_000_000_000_000;
 
 /** Throws when the record has a value that no node writes. */
 export function expectRecord(record: SnapshotRecord): void {
-  const { snapshotId, createdMs, clusterId, node, parts, missing = [] } = record;
+  const { snapshotId, createdMs, clusterId, node, parts, missing = [], shardGroups = [] } = record;
   expectSnapshotId(snapshotId);
   expectNumber('createdMs', createdMs, LAST_MS);
   expectNumber('node.member', node.member);
@@ -27,7 +27,7 @@ export function expectRecord(record: SnapshotRecord): void {
     if (part.revision !== undefined) expectNumber('revision', part.revision);
     if (part.asOfMs !== undefined) expectNumber('asOfMs', part.asOfMs, LAST_MS);
   }
-  for (const group of missing) expectNumber('missing', group, LARGEST_GROUP);
+  for (const group of [...missing, ...shardGroups]) expectNumber('group', group, LARGEST_GROUP);
   expectDistinct([...parts.map(({ group }) => group), ...missing]);
 }
 

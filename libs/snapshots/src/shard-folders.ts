@@ -58,12 +58,12 @@ export function joinRecords([
   first = [],
   ...others
 ]: readonly (readonly SnapshotRecord[])[]): readonly SnapshotRecord[] {
-  return first.map((record) =>
-    withParts(
-      record,
-      others.flat().filter((one) => one.snapshotId === record.snapshotId),
-    ),
-  );
+  return first.map((record) => {
+    const missing = [...(record.missing ?? []), ...(record.shardGroups ?? [])];
+    const ofOthers = others.flat().filter((one) => one.snapshotId === record.snapshotId);
+    // Only the groups that no shard has a part of stay missing.
+    return withParts({ ...record, missing }, ofOthers);
+  });
 }
 
 /**

@@ -13,7 +13,9 @@ export async function expectComplete(record: SnapshotRecord): Promise<void> {
   if (record.parts.some(({ isOutvoted }) => isOutvoted)) return;
   const gaps = await gapsText(record);
   if (gaps === undefined) return;
+  const lacksShard = record.shardGroups?.some((group) => record.missing?.includes(group));
+  const advice = lacksShard ? ' If you copied the data folder, include its folder shards.' : '';
   throw new CommandFailure(
-    `the snapshot ${record.snapshotId} is incomplete: ${gaps}. Use a complete snapshot, or add --allow-incomplete.`,
+    `the snapshot ${record.snapshotId} is incomplete: ${gaps}. Use a complete snapshot, or add --allow-incomplete.${advice}`,
   );
 }

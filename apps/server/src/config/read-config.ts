@@ -72,8 +72,7 @@ export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN
     historyRetentionSeconds: read('HISTORY_RETENTION_SECONDS') ?? 604_800,
     historyRetentionCommits: read('HISTORY_RETENTION_COMMITS') ?? Number.MAX_SAFE_INTEGER,
     historyRetentionBytes: read('HISTORY_RETENTION_BYTES') ?? 1_073_741_824,
-    erasureRoundsPerDay: read('ERASURE_ROUNDS_PER_DAY') ?? 24,
-    erasureReaderWaitSeconds: read('ERASURE_READER_WAIT') ?? 900,
+    ...erasures(read),
     walSegmentBytes,
     walRetentionBytes,
     snapshotIntervalSeconds: read('SNAPSHOT_INTERVAL') ?? 86_400,
@@ -248,4 +247,11 @@ function checkTogether(config: ServerConfig): void {
       `ADMIN_PORT must differ from HTTP_PORT (${config.httpPort}). Example: ADMIN_PORT=9090`,
     );
   }
+}
+
+function erasures(read: Read): Pick<ServerConfig, 'erasureRoundsPerDay' | 'erasureReaderWaitSeconds'> {
+  return {
+    erasureRoundsPerDay: read('ERASURE_ROUNDS_PER_DAY') ?? 24,
+    erasureReaderWaitSeconds: read('ERASURE_READER_WAIT') ?? 900,
+  };
 }

@@ -110,7 +110,7 @@ export class WholeNode {
         await setTimeout(LOOK_AGAIN_MS);
       }
     });
-    // Other nodes may have the part of a group that another shard of this one has given up.
+    // Other nodes may have the part of a group that another shard of this one lacks.
     const own = (await this.manifest()).snapshots.find((one) => one.snapshotId === record.snapshotId);
     return own === undefined || isComplete(own) ? record : own;
   }

@@ -11,7 +11,7 @@ const WAIT_MS = LIMITS_OF_A_RUN.node.erasureReaderWaitMs;
 
 interface Erasing {
   readonly dump: DumpStream;
-  stateAfter(ms: number): Promise<ErasureStatus['state'] | undefined>;
+  readonly stateAfter: (ms: number) => Promise<ErasureStatus['state'] | undefined>;
 }
 
 async function erasingDuringDump(): Promise<Erasing> {

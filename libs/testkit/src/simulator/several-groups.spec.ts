@@ -1,5 +1,6 @@
 import { groupId, type StateError } from '#contracts';
-import { SCALING_LEVEL } from '#replication';
+import { SCALING_LEVEL, type SnapshotRecord } from '#replication';
+import { joinRecords } from '#snapshots';
 import { QuietCluster } from './quiet-cluster';
 import type { SimHost } from './sim-host';
 
@@ -81,4 +82,32 @@ test('a shard keeps its snapshots if it hands over a group that will return to i
     { group: 0 },
     { group: 2 },
   ]);
+}, 120_000);
+
+test('a shard keeps its part of the last snapshot that is complete in all shards', async () => {
+  const cluster = await twoGroups(2);
+  const leads = (host: SimHost): boolean =>
+    host.statuses().some((one) => one.group === 2 && one.role === 'leader');
+  const holds = (host: SimHost): boolean => host.statuses().some(({ group }) => group === 2);
+  const pass = (): Promise<void> =>
+    cluster.response(new Promise((resolve) => cluster.run.scheduler.after(3_000, 'test', resolve)));
+  await pass();
+  const sick = cluster.up.find((host) => holds(host) && !leads(host))!;
+  const first = cluster.up.find(({ name }) => `${name}/1` === sick.name)!;
+  const take = (): Promise<SnapshotRecord> => cluster.response(first.node!.engine.snapshots.take());
+  const { snapshotId } = await take();
+  await pass();
+
+  const { damaged, building } = sick.node!['context'];
+  // Keeps the repair from starting.
+  building.add(groupId(2));
+  damaged.set(groupId(2), new Error('corrupt'));
+  for (let count = 0; count < 3; count++) await take();
+  await pass();
+
+  const manifests = await Promise.all([first, sick].map(({ node }) => node!.engine.snapshots.manifest()));
+  const joined = joinRecords(manifests.map(({ snapshots }) => snapshots));
+  expect(joined.map(({ missing }) => missing)).toEqual([undefined, [2], [2]]);
+  expect(joined[0]?.snapshotId).toBe(snapshotId);
+  expect(joinRecords([manifests[0]!.snapshots])[0]?.missing).toEqual([2]);
 }, 120_000);

@@ -35,6 +35,8 @@ export interface SnapshotRecord {
   readonly parts: readonly SnapshotPart[];
   /** The groups that should have a part, here or on other nodes, and have none. Absent if there are none. */
   readonly missing?: readonly GroupId[] | undefined;
+  /** The groups whose parts the other shards of the node store. Without them, the node's snapshot is incomplete. */
+  readonly shardGroups?: readonly GroupId[];
 }
 
 /** Writes one part into files of its own, which belong to no published snapshot yet. */

@@ -25,7 +25,7 @@ export class Gathering {
     this.awaitsOutcome = held.size < command.groups.length;
   }
 
-  /** Whether a group has neither passed its state, nor was given up. */
+  /** Whether a group has neither passed its state, nor counts as missing. */
   awaits(group: GroupId): boolean {
     return !this.taken.has(group) && !this.missing.has(group);
   }

@@ -1,4 +1,11 @@
-import { StateError, type GivenUp, type GroupId, type LogIndex, type SnapshotCommand } from '#contracts';
+import {
+  StateError,
+  type GivenUp,
+  type GroupId,
+  type LogIndex,
+  type MemberId,
+  type SnapshotCommand,
+} from '#contracts';
 import { readApplied, StatePieces, type Digest } from '#state-machine';
 import type { NodeIdentity } from '../../cluster/identity';
 import { isNoRoom } from '../../disk/no-room';
@@ -36,6 +43,8 @@ export interface NamedSnapshotsOptions {
   readonly replica: (group: GroupId) => Replica | undefined;
   /** Whether this node's state of the group is corrupt. Its replica may be closed. */
   readonly isDamaged: (group: GroupId) => boolean;
+  /** Returns the other shard of this node that should hold the group, if there is one. */
+  readonly shardWith: (group: GroupId) => MemberId | undefined;
   readonly room: Pick<SnapshotRoom, 'claim' | 'noteFailure'>;
   readonly observer: SnapshotObserver;
   readonly onPublished: (record: SnapshotRecord) => void;
@@ -310,7 +319,10 @@ export class NamedSnapshots {
       return;
     if (parts.length === 0) return this.fail(gathering, new Error('this node has no usable state'));
     gathering.isPublishing = true;
-    const { identity, region, archive, observer, onPublished } = this.options;
+    const { identity, region, archive, observer, shardWith, onPublished } = this.options;
+    const shardGroups = command.groups.filter(
+      (group) => !gathering.held.has(group) && shardWith(group) !== undefined,
+    );
     const { clusterId, member, name } = identity;
     const record: SnapshotRecord = {
       snapshotId,
@@ -319,6 +331,7 @@ export class NamedSnapshots {
       node: { member, name, region },
       parts: [...parts].sort((left, right) => left.group - right.group),
       ...(missing.size > 0 && { missing: [...missing].sort((left, right) => left - right) }),
+      ...(shardGroups.length > 0 && { shardGroups }),
     };
     try {
       await archive.publish(record);

@@ -15,7 +15,7 @@ import { LogHold } from './log-hold';
 import { LogRelease } from './log-release';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
-import type { Gaps } from './snapshot-gaps';
+import { type Gaps, isComplete } from './snapshot-gaps';
 import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
 import {
@@ -56,6 +56,8 @@ export interface NodeSnapshotsOptions {
   readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly groups: () => Iterable<GroupId>;
   readonly holders: (group: GroupId) => readonly MemberId[];
+  /** Returns the other shard of this node that should hold the group, if there is one. */
+  readonly shardWith: (group: GroupId) => MemberId | undefined;
   readonly nameOf: (member: MemberId) => string;
   /** Returns the other members of the cluster. */
   readonly peers: () => readonly MemberId[];
@@ -90,6 +92,8 @@ export class NodeSnapshots {
   private readonly schedule: SnapshotSchedule;
   private readonly rewriter: SnapshotRewriter;
   private isLogHeld = false;
+  /** Set while an expired snapshot stays, because another shard lacks its part of a newer one. */
+  private awaitsShards = false;
   private filledSinceMs = Infinity;
 
   constructor(private readonly options: NodeSnapshotsOptions) {
@@ -106,7 +110,7 @@ export class NodeSnapshots {
       sizeBytes: () => this.stateBytes,
       wouldFreeDisk: () => this.wouldFreeDisk(),
       makeRoom: (bytes) =>
-        this.delete(snapshotsToFree(this.named.records(), policy, bytes), 'a new one needs its room'),
+        this.delete((records) => snapshotsToFree(records, policy, bytes), 'a new one needs its room'),
     });
     this.named = new NamedSnapshots({
       ...options,
@@ -222,7 +226,7 @@ export class NodeSnapshots {
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
     void this.peerParts.tick();
-    if (this.options.log.space() === 'low') void this.removeOld();
+    if (this.options.log.space() === 'low' || this.awaitsShards) void this.removeOld();
   }
 
   async stop(): Promise<void> {
@@ -287,13 +291,19 @@ export class NodeSnapshots {
     const { policy, log } = this.options;
     const isDiskFull = log.space() === 'low';
     const reason = isDiskFull ? 'the disk is nearly full' : 'newer ones have reached SNAPSHOT_KEEP';
-    await this.delete(expiredSnapshots(this.named.records(), policy, isDiskFull), reason);
+    await this.delete((records) => expiredSnapshots(records, policy, isDiskFull), reason);
   }
 
-  /** Resolves with whether any snapshot was deleted. */
-  private async delete(records: readonly SnapshotRecord[], reason: string): Promise<boolean> {
+  /** Deletes the selected snapshots, except the last one that is complete in all shards. Resolves with whether there were any. */
+  private async delete(
+    select: (records: readonly SnapshotRecord[]) => readonly SnapshotRecord[],
+    reason: string,
+  ): Promise<boolean> {
     const { archive, observer } = this.options;
-    const unwanted = new Set(records.map(({ snapshotId }) => snapshotId));
+    const records = this.named.records();
+    const unwanted = new Set(select(records).map(({ snapshotId }) => snapshotId));
+    const joined = unwanted.size > 0 ? await this.peerParts.withShards(records) : [];
+    this.awaitsShards = unwanted.delete(joined.findLast(isComplete)?.snapshotId ?? '');
     if (unwanted.size === 0) return false;
     const deleted = new Set<string>();
     try {

@@ -6,6 +6,7 @@ import { PeerKind } from '../../protocol/peer-kinds';
 import type { SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots, SnapshotObserver } from './named-snapshots';
 import type { PartRequest, PartResponse } from './part-messages';
+import { isComplete } from './snapshot-gaps';
 
 export interface PeerPartsOptions {
   readonly member: MemberId;
@@ -15,6 +16,7 @@ export interface PeerPartsOptions {
   readonly replica: (group: GroupId) => Replica | undefined;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
+  readonly shardWith: (group: GroupId) => MemberId | undefined;
   readonly nameOf: (member: MemberId) => string;
   readonly observer: Pick<SnapshotObserver, 'mismatch'>;
   /** A majority of the members has the same part, and this node has another one. */
@@ -93,6 +95,26 @@ export class PeerParts {
       await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
     }
     throw new StateError('timeout', `No node has its part of group ${group} yet; it may still complete.`);
+  }
+
+  /**
+   * Returns the records as the whole node has them, back to its last complete one: a part that another shard lacks, or
+   * has not finished, counts as missing.
+   */
+  async withShards(records: readonly SnapshotRecord[]): Promise<readonly SnapshotRecord[]> {
+    const joined = [...records];
+    for (const record of records.filter(isComplete).reverse()) {
+      const missing: GroupId[] = [];
+      for (const group of record.shardGroups ?? []) {
+        const shard = this.options.shardWith(group);
+        if (shard === undefined) continue;
+        const { part } = (await this.ask(shard, record.snapshotId, group)) ?? {};
+        if (!part || part.isOutvoted) missing.push(group);
+      }
+      if (missing.length === 0) break;
+      joined[records.indexOf(record)] = { ...record, missing };
+    }
+    return joined;
   }
 
   /** Schedules the comparison of a snapshot that was published here. */

@@ -38,6 +38,7 @@ beforeEach(() => {
     },
     digest: () => 'digest',
     replica: () => ({}),
+    shardWith: () => undefined,
     isDamaged: () => false,
     room: { claim: () => Promise.resolve({ wrote: ignore, release: ignore }), noteFailure: ignore },
     observer: { taken: ignore, warning: ignore },

@@ -81,6 +81,11 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
         (group) => !isGivenUp(group, directory),
       ),
     holders: (group) => directory.holdersOf(group, identity.founders),
+    shardWith: (group) => {
+      const { voters = [], forming = true } = directory.groups.get(group) ?? {};
+      if (forming || group === META_GROUP) return undefined;
+      return voters.find((member) => member !== identity.member && directory.isOnThisNode(member));
+    },
     nameOf: (member) => directory.nodes.get(member)?.name ?? `member ${member}`,
     isPlannedHere: (group) => plannedHere(group).length > 0 || context.damaged.has(group),
     willReturn: (group) =>
