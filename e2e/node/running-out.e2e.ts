@@ -41,6 +41,41 @@ testWithMount('deletions free a disk that was full to its last byte at the start
   expect((await new Client(node.url, 'other').get('kept')).status).toBe(200);
 });
 
+testWithMount(
+  'a move and a fork without room leave other writes alone, and the move continues once there is room',
+  async () => {
+    const dataDir = await scratch.folder();
+    disk = await SmallDisk.mount(dataDir, 160);
+    const node = await scratch.start({ dataDir, environment: { WAL_SEGMENT_BYTES: '1MiB' } });
+    const send = async (method: string, path: string, body?: object): Promise<Record<string, unknown>> => {
+      const request = {
+        method,
+        headers: body && { 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      };
+      return (await fetch(`${node.url}${path}`, request)).json() as Promise<Record<string, unknown>>;
+    };
+    for (let at = 0; at < 20; at++) await new Client(node.url, NS).put(`o${at}`, random(800_000));
+    await disk.fill(45);
+
+    const shortage = { node_id: expect.any(String) as string, missing_bytes: expect.any(Number) as number };
+    expect(await send('POST', `/v1/${NS}/fork`, { to: 'copy' })).toMatchObject({ status: 507, ...shortage });
+    const changed = send('PUT', `/admin/namespaces/${NS}`, { history_retention_seconds: 3_600 });
+    const status = (): Promise<Record<string, unknown>> => send('GET', `/admin/namespaces/${NS}`);
+    await until('a wait', async () => (await status()).waiting_for_disk !== undefined);
+    expect(await status()).toMatchObject({
+      state: 'moving',
+      waiting_for_disk: [{ work: 'move', ...shortage }],
+    });
+    expect((await new Client(node.url, 'other').put('kept', {})).status).toBe(200);
+
+    await disk.free();
+    await changed;
+    await until('the move', async () => (await status()).state === 'active');
+    expect((await new Client(node.url, NS).get('o19')).status).toBe(200);
+  },
+);
+
 testWithMount('a state resumes with all writes after a compaction has found the disk full', async () => {
   const dataDir = await scratch.folder();
   disk = await SmallDisk.mount(dataDir, 128);

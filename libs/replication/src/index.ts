@@ -64,6 +64,7 @@ export type { RunsReport } from './features/runs/run-metrics-part';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';
 export { OUTVOTED_KEY, readConfiguration } from './group/replica-rows';
+export { StateDeleted } from './group/damaged-groups';
 export { StateCorruption, Unreadable } from './group/state-corruption';
 export { UncertainInstall } from './group/uncertain-install';
 export { readRaftFrame } from './peers/raft-frame';

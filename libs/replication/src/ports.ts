@@ -159,6 +159,20 @@ export interface NextGeneration {
   abandon(): Promise<void>;
 }
 
+/** The room that rows take in a state. */
+export interface StoredSize {
+  readonly bytes: number;
+  /** The free space that compacting them needs. It becomes part of {@link LogStats.marginBytes}. */
+  readonly compactionBytes: number;
+}
+
+/** Estimates the room for rows without storing them. They are added in the order of their keys. */
+export interface RowMeter {
+  add(key: Uint8Array, value: Uint8Array): void;
+  /** Returns the room for `factor` times the rows that were added. */
+  size(factor: number): StoredSize;
+}
+
 /** Opens and deletes the states of replicas. */
 export interface StateStores {
   /** Set by the node. Receives the `StateCorruption` that any use of an open state detects; the user gets it, too. */
@@ -170,6 +184,10 @@ export interface StateStores {
   verify?(stepBytes: number): Generator<void, void, void>;
   /** Groups whose state throws `StateDiskFull` until it is closed and opened again, even if the disk has room. */
   stuckGroups?(): readonly GroupId[];
+  /** Without it, a row takes the bytes of its key and its value. */
+  meter?(): RowMeter;
+  /** The room that an open state takes without any row. */
+  readonly emptyStateBytes?: number;
   /** Starts a new state beside the current one; one at a time for each group. */
   begin(group: GroupId): Promise<NextGeneration>;
   /** Groups that have data on the disk. */

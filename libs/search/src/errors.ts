@@ -23,12 +23,15 @@ export function isIndexLost(error: unknown): boolean {
   return error instanceof StateError && error.message === indexLost().message;
 }
 
-export function indexTooLarge(limitBytes: number): StateError {
+/** `diskRefusal` names the node and the free space that it lacks. */
+export function indexTooLarge(limitBytes: number, diskRefusal: StateError | undefined): StateError {
   return new StateError(
     'storage_full',
     `The search index of this namespace fits neither the disk nor memory (SEARCH_MEMORY_BYTES=${limitBytes}). ` +
-      'Free disk space, or raise the limit.',
-    { limit_bytes: limitBytes },
+      (diskRefusal === undefined
+        ? 'Free disk space, or raise the limit.'
+        : `${diskRefusal.message} Or raise the limit.`),
+    { limit_bytes: limitBytes, ...diskRefusal?.extras },
   );
 }
 

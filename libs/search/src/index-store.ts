@@ -3,13 +3,15 @@ import { basename, dirname, join } from 'node:path';
 import { indexLost } from './errors';
 import { type IndexSpec, type IndexState, newState, SearchIndex } from './search-index';
 import { ColumnCache } from './segments/column-cache';
-import { IndexFolder, syncFolder } from './segments/index-folder';
+import { IndexFolder, NoRoomForSegment, syncFolder } from './segments/index-folder';
 import { CorruptSegment } from './segments/segment';
 
 export interface IndexStoreOptions {
   /** Has a folder for each saved index. */
   readonly folder: string;
   readonly memoryBytes: number;
+  /** Returns the free space that indexes must leave on the disk. */
+  readonly keptBytes: () => number;
 }
 
 /** `unsaved` leaves the index in memory. The other kinds have dropped it. */
@@ -17,6 +19,8 @@ export interface Problem {
   readonly index: string;
   readonly kind: 'corrupt' | 'full' | 'unpurged' | 'unsaved';
   readonly error: unknown;
+  /** The size of the file for which the disk had no room. */
+  readonly neededBytes?: number | undefined;
 }
 
 /** Estimated memory of an index without rows, and the bounds of the weight of a full segment. */
@@ -98,8 +102,9 @@ export class IndexStore {
       this.indexes.get(name)?.index.save();
     } catch (error) {
       if (error instanceof CorruptSegment) throw error;
+      const neededBytes = error instanceof NoRoomForSegment ? error.bytes : undefined;
       this.nextSaveMs = performance.now() + SAVE_AGAIN_MS;
-      this.onProblem({ index: name, kind: 'unsaved', error });
+      this.onProblem({ index: name, kind: 'unsaved', error, neededBytes });
     }
   }
 
@@ -168,6 +173,6 @@ export class IndexStore {
   }
 
   private folderOf(name: string, isDurable: boolean): IndexFolder<IndexState> {
-    return new IndexFolder(join(this.options.folder, name), isDurable, this.cache);
+    return new IndexFolder(join(this.options.folder, name), isDurable, this.cache, this.options.keptBytes);
   }
 }

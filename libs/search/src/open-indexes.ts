@@ -11,8 +11,8 @@ import { configuredSpecs, isCurrent, isSame } from './query-settings';
 import { type IndexSpec, type IndexStatus, newState } from './search-index';
 import { SearchThread, type ThreadCall } from './search-thread';
 
-export interface OpenIndexesOptions extends IndexStoreOptions {
-  readonly engine: Pick<Engine, 'read' | 'readiness'> & {
+export interface OpenIndexesOptions extends Omit<IndexStoreOptions, 'keptBytes'> {
+  readonly engine: Pick<Engine, 'read' | 'readiness' | 'disk'> & {
     readonly namespaces: Pick<NamespaceOperations, 'settings' | 'searchable' | 'hasReplica'>;
   };
   readonly onWarning: (what: string, error: unknown) => void;
@@ -50,17 +50,23 @@ export class OpenIndexes implements DerivedData {
   private readonly refused = new Map<string, number>();
   private readonly follower: FollowerOptions;
   private readonly maxIndexes: number;
+  /** The last file of an index for which the disk had no room, until it has. */
+  private unsaved: { readonly ns: string | undefined; readonly bytes: number } | undefined;
   private hasBeenReady = false;
   private isStopped = false;
 
   constructor(private readonly options: OpenIndexesOptions) {
-    this.thread = new SearchThread(options, {
-      onProblem: ({ index, kind, error }) => {
-        options.onWarning(WARNINGS[kind], error);
-        if (kind !== 'unsaved') this.forget([index], kind === 'full');
+    this.thread = new SearchThread(
+      { ...options, keptBytes: () => options.engine.disk.keptBytes() },
+      {
+        onProblem: ({ index, kind, error, neededBytes }) => {
+          if (neededBytes !== undefined) this.noteUnsaved(index, neededBytes);
+          options.onWarning(WARNINGS[kind], error);
+          if (kind !== 'unsaved') this.forget([index], kind === 'full');
+        },
+        onLost: (error, call) => this.restart(error, call),
       },
-      onLost: (error, call) => this.restart(error, call),
-    });
+    );
     this.follower = { engine: options.engine, thread: this.thread, pages: new Lanes(PAGES_IN_FLIGHT) };
     this.maxIndexes = Math.max(LEAST_INDEXES, options.memoryBytes / BYTES_PER_INDEX);
     this.ready = this.openSaved([]);
@@ -78,7 +84,7 @@ export class OpenIndexes implements DerivedData {
     const known = this.find(spec);
     if (known !== undefined) return known;
     if (performance.now() < (this.refused.get(kindOf(spec)) ?? 0))
-      throw indexTooLarge(this.options.memoryBytes);
+      throw indexTooLarge(this.options.memoryBytes, this.diskRefusal());
     let key = this.vacate(spec);
     const isFurtherField = keysOf(spec).some((one) => this.indexes.has(one));
     while (this.indexes.size >= this.maxIndexes) {
@@ -103,6 +109,7 @@ export class OpenIndexes implements DerivedData {
     // Until a started node has applied its log, it may lack the settings and the replicas of its saved indexes.
     this.hasBeenReady ||= this.options.engine.readiness().every(({ ok }) => ok);
     if (!this.hasBeenReady || this.isStopped) return;
+    if (this.diskRefusal() === undefined) this.unsaved = undefined;
     const nowMs = performance.now();
     for (const [key, untilMs] of this.refused) if (untilMs < nowMs) this.refused.delete(key);
     const required = new Set<string>();
@@ -172,6 +179,18 @@ export class OpenIndexes implements DerivedData {
     this.isStopped = true;
     this.forget([...this.indexes.values()].map(({ name }) => name));
     await this.thread.stop();
+  }
+
+  private noteUnsaved(name: string, bytes: number): void {
+    const ns = [...this.indexes.values()].find((index) => index.name === name)?.status.spec.ns;
+    // The wait is reported to all nodes, which only have the names of namespaces with settings.
+    const hasSettings = ns !== undefined && this.options.engine.namespaces.settings(ns) !== undefined;
+    this.unsaved = { ns: hasSettings ? ns : undefined, bytes };
+  }
+
+  /** Also renews the wait in the node's status. */
+  private diskRefusal(): StateError | undefined {
+    return this.unsaved && this.options.engine.disk.refusalOfFile({ work: 'index', ...this.unsaved });
   }
 
   private async openSaved(suspects: readonly string[]): Promise<void> {

@@ -59,7 +59,7 @@ export class SearchThread {
     if (this.isStopped) throw new StateError('draining', 'This node is shutting down; use another one.');
     const call = { method, args } as ThreadCall;
     this.worker ??= this.start();
-    this.worker.postMessage(call);
+    this.worker.postMessage({ keptBytes: this.options.keptBytes(), ...call });
     const { result, rejection } = await new Promise<ThreadResponse>((resolve) =>
       this.waiting.push({ call, resolve }),
     );

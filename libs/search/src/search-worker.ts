@@ -5,7 +5,10 @@ import { Indexes } from './indexes';
 import type { ThreadCall, ThreadResponse } from './search-thread';
 
 const problems: Problem[] = [];
-const indexes = new Indexes(workerData as IndexStoreOptions, (problem) => problems.push(problem));
+/** Arrives with each call. */
+let keptBytes = 0;
+const options = { ...(workerData as IndexStoreOptions), keptBytes: () => keptBytes };
+const indexes = new Indexes(options, (problem) => problems.push(problem));
 
 function respond({ method, args }: ThreadCall): Pick<ThreadResponse, 'result' | 'rejection'> {
   try {
@@ -17,7 +20,8 @@ function respond({ method, args }: ThreadCall): Pick<ThreadResponse, 'result' | 
   }
 }
 
-parentPort?.on('message', (call: ThreadCall) => {
+parentPort?.on('message', (call: ThreadCall & { readonly keptBytes: number }) => {
+  keptBytes = call.keptBytes;
   const response: ThreadResponse = {
     ...respond(call),
     problems: problems.splice(0),

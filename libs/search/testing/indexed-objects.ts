@@ -95,6 +95,6 @@ export class IndexedObjects {
 
   private start(): Indexes {
     const { folder, memoryBytes, problems } = this;
-    return new Indexes({ folder, memoryBytes }, (problem) => problems.push(problem));
+    return new Indexes({ folder, memoryBytes, keptBytes: () => 0 }, (problem) => problems.push(problem));
   }
 }

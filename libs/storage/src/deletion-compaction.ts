@@ -37,6 +37,15 @@ export interface DeletionCompactionOptions {
   readonly readRows: (stepBytes: number) => Iterable<number>;
 }
 
+/** Free space that a compaction may need: RocksDB removes old files only after it has written new ones. */
+export function compactionBytesOf({
+  tableBytes,
+  blobBytes,
+}: Record<'tableBytes' | 'blobBytes', number>): number {
+  const ofBlobs = Math.max(Math.min(blobBytes, BLOB_FILE_BYTES) / 2, blobBytes / BLOB_PASSES);
+  return Math.min(tableBytes, MOST_WRITTEN.tableBytes) + Math.min(ofBlobs, MOST_WRITTEN.blobBytes);
+}
+
 /**
  * Frees the disk space of deleted rows: when they are half of a state, or when the disk is nearly full. RocksDB
  * compacts only after further writes, so a node that is idle or refuses writes would keep these rows indefinitely.
@@ -58,11 +67,8 @@ export class DeletionCompaction {
     this.timer = setInterval(() => void this.check().catch(() => undefined), CHECK_MS).unref();
   }
 
-  /** Free space that a compaction may need: RocksDB removes old files only after it has written new ones. */
   get workingBytes(): number {
-    const { tableBytes, blobBytes } = this.sizes();
-    const ofBlobs = Math.max(Math.min(blobBytes, BLOB_FILE_BYTES) / 2, blobBytes / BLOB_PASSES);
-    return Math.min(tableBytes, MOST_WRITTEN.tableBytes) + Math.min(ofBlobs, MOST_WRITTEN.blobBytes);
+    return compactionBytesOf(this.sizes());
   }
 
   /** Waits for the range of keys that is being compacted, which can't be cancelled. */

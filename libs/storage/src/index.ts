@@ -1,3 +1,4 @@
+export { deleteDiagnosticLogs } from './diagnostic-logs';
 export { FolderInUse, type FolderLock, isKnownInUse, lockFolder, lockUntouched } from './folder-lock';
 export { ForeignFolder, IDENTITY_FILES, IdentityFile, UnknownFolderFormat } from './identity-file';
 export { syncFolder } from './generation-pointer';

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
@@ -43,6 +43,7 @@ async function lowerCompaction(): Promise<void> {
 const TABLE_BYTES = 'rocksdb.total-sst-files-size';
 const MEMORY_TABLE_BYTES = 'rocksdb.cur-size-all-mem-tables';
 const BLOB_BYTES = 'rocksdb.total-blob-file-size';
+const STAT_BLOCK_BYTES = 512;
 
 /** The binding would register an exit handler that writes all tables to disk. After a crash, the log replays them. */
 RocksDatabase.config({ shutdownOnExit: false });
@@ -263,8 +264,21 @@ export class RocksStateStore implements StateStore {
   }
 
   /** Free disk space that RocksDB may need temporarily. Without that space it rejects all writes. */
-  workingBytes(): number {
-    return this.property(MEMORY_TABLE_BYTES) + this.compaction.workingBytes;
+  workingBytes(): Record<'flushBytes' | 'compactionBytes', number> {
+    return { flushBytes: this.property(MEMORY_TABLE_BYTES), compactionBytes: this.compaction.workingBytes };
+  }
+
+  /** The part of that space which a running compaction has taken. It reads the sizes of all files. */
+  compactingBytes(): number {
+    if (this.property('rocksdb.num-running-compactions') === 0) return 0;
+    let bytes = 0;
+    for (const name of readdirSync(this.folder)) {
+      if (!/\.(sst|blob)$/.test(name)) continue;
+      bytes += (statSync(join(this.folder, name), { throwIfNoEntry: false })?.blocks ?? 0) * STAT_BLOCK_BYTES;
+    }
+    const liveBytes =
+      this.property('rocksdb.live-sst-files-size') + this.property('rocksdb.live-blob-file-size');
+    return Math.max(0, bytes - liveBytes);
   }
 
   get isClosed(): boolean {

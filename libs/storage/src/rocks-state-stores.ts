@@ -1,7 +1,14 @@
+import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { GroupId } from '#contracts';
-import { type NextGeneration, StateCorruption, type StateStore, type StateStores } from '#replication';
+import {
+  type NextGeneration,
+  type RowMeter,
+  StateCorruption,
+  type StateStore,
+  type StateStores,
+} from '#replication';
 import type { StateReader } from '#state-machine';
 import { BufferedStateStore } from './buffered-state-store';
 import type { DiskSpace } from './deletion-compaction';
@@ -9,6 +16,7 @@ import { readPointer, removePointer, syncFolder, writePointer } from './generati
 import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
+import { RocksRowMeter } from './row-meter';
 import { isUnclosedByFullDisk, linkUnclosed, releaseUnclosed } from './unclosed-databases';
 import { backgroundWriter, type WriteHung } from './write-thread';
 
@@ -29,6 +37,8 @@ const NO_ROWS: StateReader = {
 
 /** The states of a node's replicas, each in its own RocksDB database. */
 export class RocksStateStores implements StateStores {
+  /** RocksDB allocates the first 4 MiB of its manifest in advance. */
+  readonly emptyStateBytes = 4.25 * 1_048_576;
   private readonly folder: string;
   private readonly memory: StateMemory;
   onCorruption: StateStores['onCorruption'];
@@ -40,9 +50,29 @@ export class RocksStateStores implements StateStores {
     limitCache(this.memory.cacheBytes);
   }
 
-  /** Returns the sum of {@link RocksStateStore.workingBytes} over all open states. */
-  workingBytes(): number {
-    return this.openStores().reduce((sum, [store]) => sum + store.workingBytes(), 0);
+  /**
+   * Returns the free space that the open states need for flushes and compactions. If that is more than `spareBytes`, it
+   * leaves out the space that running compactions have already taken.
+   */
+  workingBytes(spareBytes = Infinity): number {
+    const stores = this.openStores();
+    const compactions = new Map<GroupId, number>();
+    let flushes = 0;
+    for (const [store, group] of stores) {
+      const { flushBytes, compactionBytes } = store.workingBytes();
+      flushes += flushBytes;
+      // A group's next state replaces its current one, so they share that space.
+      compactions.set(group, Math.max(compactionBytes, compactions.get(group) ?? 0));
+    }
+    const total = (): number => [...compactions.values()].reduce((sum, bytes) => sum + bytes, flushes);
+    if (total() <= spareBytes) return total();
+    for (const [store, group] of stores)
+      compactions.set(group, Math.max(0, (compactions.get(group) ?? 0) - store.compactingBytes()));
+    return total();
+  }
+
+  meter(): RowMeter {
+    return new RocksRowMeter();
   }
 
   bytes(): number {
@@ -119,6 +149,8 @@ export class RocksStateStores implements StateStores {
     const groupFolder = join(this.folder, String(group));
     await mkdir(this.folder, { recursive: true });
     await removePointer(groupFolder);
+    // A database that a full disk has kept from closing would keep its deleted files.
+    if (existsSync(groupFolder)) await removeGenerationsBut(groupFolder, undefined);
     await rm(groupFolder, { recursive: true, force: true });
     await syncFolder(this.folder);
   }

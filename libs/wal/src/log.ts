@@ -526,10 +526,12 @@ export class SpaceWatch {
     this.appendedBytes = 0;
     const { activity, disk, folder, marginBytes, onRefreshed } = this.options;
     activity.begin();
+    // A compaction that ends during the check frees space and raises the margin. Both must be from the same side of it.
+    const marginBefore = marginBytes();
     disk.freeBytes(folder, (error, bytes) => {
       this.checking = undefined;
       this.freeBytes = bytes;
-      this.marginBytes = marginBytes();
+      this.marginBytes = Math.ceil(Math.min(marginBefore, marginBytes()));
       // If the free space cannot be read, the disk counts as nearly full.
       this.low = error !== null || bytes < this.marginBytes;
       if (error === null) onRefreshed(bytes);

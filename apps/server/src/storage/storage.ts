@@ -23,6 +23,7 @@ import {
 import { UnknownStateFormat } from '#state-machine';
 import {
   DEFAULT_STATE_MEMORY,
+  deleteDiagnosticLogs,
   FolderInUse,
   ForeignFolder,
   type FolderLock,
@@ -149,7 +150,7 @@ export class Storage {
     const log = (this.log = await openLog({
       dir: join(config.dataDir, 'wal'),
       segmentBytes: config.walSegmentBytes,
-      reservedBytes: () => stores.workingBytes() - this.ballast.bytes,
+      reservedBytes: () => stores.workingBytes(this.spareBytes()) - this.ballast.bytes,
       onFatal: this.fail,
       observer: { synced: (seconds, bytes) => metrics.walSynced(seconds, bytes) },
     }));
@@ -173,6 +174,12 @@ export class Storage {
       deleteSnapshots: (ids) => snapshots.retain(({ snapshotId }) => !ids.includes(snapshotId)),
     });
     return { log, stores, scratch, snapshots };
+  }
+
+  /** While the states need less than this, an upper bound of their needs is good enough. */
+  private spareBytes(): number {
+    const { freeBytes = 0, lowWaterBytes = 0 } = this.log?.stats() ?? {};
+    return freeBytes / 2 - lowWaterBytes;
   }
 
   /**
@@ -270,7 +277,7 @@ const FULL_DISK_RETRY_MS = 5_000;
 
 /** Repeats a step of the start until the disk has space for it. */
 export async function whenDiskHasSpace<Result>(
-  { logger, lifecycle }: Pick<StorageContext, 'logger' | 'lifecycle'>,
+  { config, logger, lifecycle }: Pick<StorageContext, 'config' | 'logger' | 'lifecycle'>,
   step: () => Promise<Result>,
 ): Promise<Result> {
   for (;;) {
@@ -281,6 +288,7 @@ export async function whenDiskHasSpace<Result>(
       if (!(error instanceof StateDiskFull || code === 'ENOSPC' || code === 'EDQUOT')) throw error;
       logger.error({ err: error }, 'disk full; the node will start once space is available');
       lifecycle.startingOn = 'waiting for disk space';
+      for (const folder of ['groups', 'lock']) await deleteDiagnosticLogs(join(config.dataDir, folder));
     }
     await setTimeout(FULL_DISK_RETRY_MS);
   }

@@ -1,7 +1,14 @@
 import { setTimeout } from 'node:timers/promises';
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { META_GROUP } from '#contracts';
-import { SCALING_LEVEL, shardFor, type Engine, type ReadinessCheck } from '#replication';
+import {
+  describeShortage,
+  nodeOf,
+  SCALING_LEVEL,
+  shardFor,
+  type Engine,
+  type ReadinessCheck,
+} from '#replication';
 import { SERVER_CONFIG, type ServerConfig } from '../config';
 import { LOGGER, type Logger } from '../logging';
 import { Lifecycle } from '../process/lifecycle';
@@ -65,11 +72,22 @@ export class Resharding implements OnApplicationBootstrap {
     const left = misplaced.flat().length;
     this.hasMovedGroups ||= left > 0;
     if (left === 0 && misplaced.length === config.shards) return true;
+    const shortage = left > 0 ? await this.shortage() : undefined;
+    // The groups are still served by their old shards, and the wait may be long.
+    if (shortage !== undefined) this.show(true, shortage);
     // An unready node would block a rolling upgrade.
-    if (misplaced.length === 1 && (await this.isUpgrading()))
+    else if (misplaced.length === 1 && (await this.isUpgrading()))
       this.show(true, 'waiting until all nodes are upgraded');
     else this.show(false, `${misplaced.length} of ${config.shards} running; groups to move: ${left}`);
     return false;
+  }
+
+  private async shortage(): Promise<string | undefined> {
+    const node = this.config.nodeId;
+    const { nodes } = await this.engine.cluster.view();
+    const waits = nodes.flatMap(({ name, disk }) => (nodeOf(name) === node ? (disk?.waits ?? []) : []));
+    const wait = waits.find(({ work }) => work === 'shards');
+    return wait && describeShortage({ node, ...wait });
   }
 
   private async isUpgrading(): Promise<boolean> {
@@ -81,7 +99,9 @@ export class Resharding implements OnApplicationBootstrap {
   }
 
   private show(ok: boolean, detail: string): void {
-    if (detail !== this.checks[0]?.detail) this.logger.info(`shards: ${detail}`);
+    // The missing bytes of a wait change all the time.
+    const staysReady = ok && this.checks[0]?.ok === true;
+    if (detail !== this.checks[0]?.detail && !staysReady) this.logger.info(`shards: ${detail}`);
     this.checks = [{ name: 'shards', ok, detail }];
   }
 }

@@ -12,6 +12,17 @@ export function isServing(group: GroupId, { namespaces, homeGroups = 1 }: Omit<D
   return false;
 }
 
+/** Whether a group serves no namespace, and may have rows of a move that is under way or was cancelled. */
+export function isOnlyTarget(
+  group: GroupId,
+  { namespaces, homeGroups = 1 }: Omit<Documents, 'nodes'>,
+): boolean {
+  if (group === META_GROUP || group <= homeGroups) return false;
+  const documents = [...namespaces.values()];
+  if (documents.some((document) => document.group === group)) return false;
+  return documents.some(({ movingTo, erasing }) => movingTo === group || erasing.includes(group));
+}
+
 /** Whether a group still has to erase rows or bytes of a namespace that has left it. */
 function hasLeftovers(group: GroupId, { namespaces }: Pick<Documents, 'namespaces'>): boolean {
   for (const { erasing, scrubbing } of namespaces.values()) {

@@ -2,12 +2,14 @@ import type { GroupId, MemberId } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Admission } from '../admission/admission';
 import type { DiskAccount } from '../disk/disk-account';
+import type { CopySizes } from '../group/copies/copy-sizes';
+import type { StateCopies, StateCopy } from '../group/copies/state-copies';
 import type { DamagedGroups } from '../group/damaged-groups';
 import type { Driver } from '../group/driver';
 import type { Replica } from '../group/replica';
 import type { ReplicaHost } from '../group/replica-host';
 import type { PeerService } from '../peers/peer-service';
-import type { Clock, LogStore, Network, Random, StateStore, StateStores } from '../ports';
+import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { NodeStatus } from '../protocol/node-status';
 import type { ClusterAdmin } from './cluster-admin';
 import type { Directory } from './directory';
@@ -28,10 +30,13 @@ export interface NodeContext {
   readonly random: Random;
   readonly digest: Digest;
   readonly log: LogStore;
-  readonly stores: StateStores;
+  /** A next state needs room on the disk, so only {@link stateCopies} begins one. */
+  readonly stores: Omit<StateStores, 'begin'>;
   readonly network: Network;
 
   readonly disk: DiskAccount;
+  readonly copySizes: CopySizes;
+  readonly stateCopies: StateCopies;
   readonly admission: Admission;
   readonly driver: Driver;
   readonly host: ReplicaHost;
@@ -39,7 +44,7 @@ export interface NodeContext {
   readonly building: Set<GroupId>;
   readonly damaged: DamagedGroups;
   /** Copies another member's state of a group into an empty store. */
-  readonly copyState: (group: GroupId, from: MemberId, into: StateStore) => Promise<void>;
+  readonly copyState: (group: GroupId, from: MemberId, into: StateCopy) => Promise<void>;
   readonly forwarding: PeerService;
   readonly directory: Directory;
   readonly writer: MetaWriter;

@@ -1,3 +1,4 @@
+import type { StateError } from '#contracts';
 import type { Clock, LogStore } from '../ports';
 import type { CopyName, DiskStatus, DiskWait } from '../protocol/disk-reports';
 import { noRoom } from './no-room';
@@ -11,7 +12,9 @@ export interface CopySize {
 
 export interface RoomRequest extends CopyName, CopySize {
   /** Lets the copy use the margin of ordinary writes. Only for a copy that frees room, or that a quorum depends on. */
-  readonly mayUseMargin?: boolean;
+  readonly mayUseMargin?: boolean | undefined;
+  /** Set if the caller will ask again with a better estimate. A refusal is then not reported as a wait. */
+  readonly isUpperBound?: boolean | undefined;
 }
 
 /** Room on this node's disk. The holder must release it, also after a failure. */
@@ -39,7 +42,9 @@ export interface DiskAccountOptions {
 }
 
 interface Entry {
-  readonly request: RoomRequest;
+  request: RoomRequest;
+  /** The size of the whole copy, as far as it is known. */
+  totalBytes: number;
   remaining: CopySize;
 }
 
@@ -71,7 +76,8 @@ export class DiskAccount {
     const { log, otherShards } = this.options;
     const key = keyOf(request);
     const bytes = Math.max(request.bytes, this.provenBytes.get(key) ?? 0);
-    const entry: Entry = { request, remaining: { bytes, logBytes: request.logBytes ?? 0 } };
+    const { logBytes = 0 } = request;
+    const entry: Entry = { request, totalBytes: bytes + logBytes, remaining: { bytes, logBytes } };
     const [others] = await Promise.all([otherShards(), log.checkSpace()]);
     this.admit(entry, others);
     // Of two shards that reserve at the same time, at least one now finds the reservation of the other.
@@ -79,6 +85,21 @@ export class DiskAccount {
     this.waits.delete(key);
     this.provenBytes.delete(key);
     return this.reservationOf(entry);
+  }
+
+  /**
+   * The free space that other threads must leave, because they can't wait for {@link reserve}. They write each file
+   * right after they have compared it with this.
+   */
+  keptBytes(): number {
+    const { marginBytes, lowWaterBytes } = this.options.log.stats();
+    return marginBytes + lowWaterBytes + this.roomOf([...this.entries]);
+  }
+
+  /** Returns `noRoom`, and reports a wait, while a file of such a thread doesn't fit. */
+  refusalOfFile(request: RoomRequest): StateError | undefined {
+    const missingBytes = this.keptBytes() + request.bytes - this.options.log.stats().freeBytes;
+    return missingBytes > 0 ? this.refusal({ request }, missingBytes) : undefined;
   }
 
   status(): DiskStatus {
@@ -107,11 +128,13 @@ export class DiskAccount {
 
   private reservationOf(entry: Entry): Reservation {
     const { bytes } = entry.remaining;
+    entry.request = { ...entry.request, isUpperBound: false };
     const shrinkTo = (remaining: CopySize): void => {
       entry.remaining = remaining;
       this.refuseOverrun(entry);
     };
     const wrote = (totalBytes: number): void => {
+      entry.totalBytes = Math.max(entry.totalBytes, totalBytes);
       try {
         shrinkTo({ bytes: Math.max(0, bytes - totalBytes) });
       } catch (error) {
@@ -134,8 +157,8 @@ export class DiskAccount {
   }
 
   /** A small copy is no more of a risk than an ordinary write, so it needs less headroom. */
-  private headroomOf({ request }: Entry): number {
-    return Math.min(request.bytes + (request.logBytes ?? 0), this.options.log.stats().lowWaterBytes);
+  private headroomOf({ totalBytes }: Entry): number {
+    return Math.min(totalBytes, this.options.log.stats().lowWaterBytes);
   }
 
   /** All copies share one log, which only grows to its limit. */
@@ -146,11 +169,12 @@ export class DiskAccount {
     return Math.ceil(bytes + Math.min(logBytes, Math.max(0, logLimitBytes - log.stats().bytes)));
   }
 
-  private refusal({ request }: Entry, missingBytes: number): Error {
+  private refusal({ request }: Pick<Entry, 'request'>, missingBytes: number): StateError {
     const { node, clock } = this.options;
     const { work, group, ns } = request;
     const wait = { work, group, ns, missingBytes: Math.ceil(missingBytes) };
-    this.waits.set(keyOf(request), { wait, untilMs: clock.monotonicMs() + REPORTED_MS });
+    const untilMs = clock.monotonicMs() + REPORTED_MS;
+    if (!request.isUpperBound) this.waits.set(keyOf(request), { wait, untilMs });
     return noRoom({ node, ...wait });
   }
 }

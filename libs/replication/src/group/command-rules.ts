@@ -1,5 +1,6 @@
 import { encodeCommand } from '#codec';
 import {
+  type BuildCommand,
   CALLS_LEVEL,
   type CallsCommand,
   type ClientCommand,
@@ -10,6 +11,7 @@ import {
   type ExpireCommand,
   FENCED_APPENDS_LEVEL,
   type ForkCommand,
+  type ImportCommand,
   LIMITS,
   RUNS_LEVEL,
   type RunsCommand,
@@ -17,6 +19,7 @@ import {
   type WriteCommand,
 } from '#contracts';
 import { tooLarge, upgradePending } from '../errors';
+import type { CopyWork } from '../protocol/disk-reports';
 import {
   BUDGET_LEVEL,
   BULK_LEVEL,
@@ -39,6 +42,8 @@ export interface CommandRule<Kind extends Command = Command> {
   readonly level: number | ((command: Kind) => number);
   /** Whether it can add data. Such commands are refused while the leader's disk is nearly full. */
   readonly grows: boolean | ((command: Kind) => boolean);
+  /** Set if it can be a step of a copy. Such a step needs room on the disks of all members; see {@link copyStepOf}. */
+  readonly copies?: (command: Kind) => CopyStep | undefined;
   /**
    * - `ownership`: the group accepts writes of the command's namespace.
    * - `servedRows`: the command changes the rows of many namespaces, and skips those that the group doesn't serve.
@@ -60,6 +65,13 @@ export interface CommandRule<Kind extends Command = Command> {
   readonly fit?: (command: Kind, level: number) => Kind;
 }
 
+/** A command that adds copied data to a namespace, with about the bytes that it adds. */
+export interface CopyStep {
+  readonly work: CopyWork;
+  readonly ns: string;
+  readonly bytes: number;
+}
+
 type CommandRules = {
   readonly [Kind in Command['kind']]: CommandRule<Extract<Command, { readonly kind: Kind }>>;
 };
@@ -72,6 +84,7 @@ const COMMAND_RULES: CommandRules = {
     needs: 'ownership',
     sender: 'client',
     fit: fitWrite,
+    copies: mergeStep,
   },
   calls: {
     level: levelOfCalls,
@@ -93,7 +106,14 @@ const COMMAND_RULES: CommandRules = {
     sender: 'client',
   },
   runs: { level: RUNS_LEVEL, grows: growsRuns, needs: 'ownership', sender: 'client' },
-  fork: { level: FORKS_LEVEL, grows: true, needs: 'ownership', sender: 'client', fit: fitFork },
+  fork: {
+    level: FORKS_LEVEL,
+    grows: true,
+    needs: 'ownership',
+    sender: 'client',
+    fit: fitFork,
+    copies: forkStep,
+  },
   remove: { level: BULK_LEVEL, grows: false, needs: 'ownership', sender: 'client' },
   erasure: { level: levelOfErasure, grows: false, needs: 'ownership', sender: 'client' },
   claim: { level: CLAIM_LEVEL, grows: true, needs: 'ownership', sender: 'leader' },
@@ -101,11 +121,11 @@ const COMMAND_RULES: CommandRules = {
   erasureStep: { level: HISTORY_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
   erasureRound: { level: HISTORY_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
   indexes: { level: FIRST_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
-  build: { level: FIRST_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
+  build: { level: FIRST_LEVEL, grows: false, needs: 'ownership', sender: 'leader', copies: buildStep },
   expire: { level: levelOfRemoval, grows: false, needs: 'servedRows', sender: 'leader' },
   compact: { level: levelOfRemoval, grows: false, needs: 'servedRows', sender: 'leader' },
   ownership: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'node' },
-  import: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
+  import: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader', copies: moveStep },
   dropNamespace: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
   snapshot: { level: FIRST_LEVEL, grows: false, needs: 'leader', sender: 'node' },
 };
@@ -119,6 +139,20 @@ type Need = CommandRules[Command['kind']]['needs'];
 export function growsData(command: Command): boolean {
   const { grows } = ruleOf(command);
   return typeof grows === 'function' ? grows(command) : grows;
+}
+
+/** Returns the step of a copy that a command is. `copiedBytes` replaces the estimate of the rule. */
+export function copyStepOf({
+  command,
+  copiedBytes,
+}: {
+  readonly command: Command;
+  readonly copiedBytes?: number | undefined;
+}): CopyStep | undefined {
+  const step = ruleOf(command).copies?.(command);
+  if (step === undefined) return undefined;
+  const bytes = copiedBytes ?? step.bytes;
+  return bytes === 0 ? undefined : { ...step, bytes };
 }
 
 /** Whether a command gives an object or a stream a time to live. */
@@ -150,6 +184,23 @@ export function encodeWithinLimit(command: Command, timeMs: number): Uint8Array 
   if (bytes.length > LIMITS.writeBytes && ruleOf(command).sender === 'client')
     throw tooLarge(bytes.length, LIMITS.writeBytes);
   return bytes;
+}
+
+function mergeStep(command: WriteCommand): CopyStep | undefined {
+  if (command.merge === undefined || !growsData(command)) return undefined;
+  return { work: 'merge', ns: command.ns, bytes: encodeCommand(command, 0).length };
+}
+
+function forkStep({ ns, entries }: ForkCommand): CopyStep {
+  return { work: 'fork', ns, bytes: entries.reduce((sum, { length }) => sum + length, 0) };
+}
+
+function buildStep({ ns, limitBytes }: BuildCommand): CopyStep {
+  return { work: 'index', ns, bytes: limitBytes };
+}
+
+function moveStep({ ns, rows }: ImportCommand): CopyStep {
+  return { work: 'move', ns, bytes: rows.length };
 }
 
 function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolean {

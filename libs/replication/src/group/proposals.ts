@@ -29,6 +29,8 @@ export interface Proposal<Kind extends Command = Command> {
   readonly bytes?: Uint8Array | undefined;
   /** The command carries at least this time, even if the leader's clock is behind. */
   readonly minTimeMs?: number | undefined;
+  /** The bytes that a step of a copy adds, if the command doesn't contain them. */
+  readonly copiedBytes?: number | undefined;
 }
 
 /** Passes a proposal to the following stages and then into the log. Never throws; rejects like `submit`. */

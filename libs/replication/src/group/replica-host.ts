@@ -11,7 +11,7 @@ import { LostEntries } from '#raft';
 import { readApplied } from '#state-machine';
 import { moved } from '../errors';
 import { alignLog, bootstrapReplica } from './bootstrap';
-import type { DamagedGroups } from './damaged-groups';
+import type { DamagedGroups, StateDeleted } from './damaged-groups';
 import type { Driver } from './driver';
 import type { LostEntriesGuard } from './lost-entries';
 import type { LogStore, NextGeneration, StateStore, StateStores } from '../ports';
@@ -27,6 +27,8 @@ export interface ReplicaHostOptions {
   readonly log: LogStore;
   readonly stores: StateStores;
   readonly damaged: DamagedGroups;
+  /** Groups whose state is being replaced or deleted on this node. */
+  readonly building: Set<GroupId>;
   /** The groups that have not caught up since the log was corrupt. */
   readonly guards: ReadonlyMap<GroupId, LostEntriesGuard>;
   readonly replica: ReplicaSettings & Pick<ReplicaOptions, 'stagesOf'>;
@@ -104,15 +106,27 @@ export class ReplicaHost {
 
   /** Closes the replica of a damaged group. Its log, and so its votes, stay. An outvoted state never opens again. */
   async close(group: GroupId, isOutvoted = false): Promise<void> {
-    const { driver, log, onGone } = this.options;
-    const replica = driver.get(group);
+    const replica = this.options.driver.get(group);
     if (replica === undefined) return;
-    driver.remove(group);
-    const gone = onGone(group);
-    replica.rejectWaiting(moved);
+    const detached = this.detach(replica);
     if (isOutvoted) replica.store.write({ puts: [[OUTVOTED_KEY, Uint8Array.of(1)]], deletes: [] });
-    // The next replica takes all of the log for durable.
-    await Promise.all([gone, replica.store.close(), new Promise<void>((resolve) => log.append([], resolve))]);
+    await Promise.all([detached, replica.store.close()]);
+  }
+
+  /** Deletes the state of a group to make room, also if the disk is too full for the log. The group is then damaged. */
+  async deleteState(group: GroupId, reason: StateDeleted): Promise<void> {
+    const { driver, stores, damaged, building } = this.options;
+    damaged.set(group, reason);
+    building.add(group);
+    try {
+      const replica = driver.get(group);
+      const detached = replica && this.detach(replica);
+      await replica?.store.close();
+      await stores.destroy(group);
+      await detached;
+    } finally {
+      building.delete(group);
+    }
   }
 
   /** Continues the log of a damaged group with an intact state, as after a restart. */
@@ -136,6 +150,15 @@ export class ReplicaHost {
     log.forget(group);
     damaged.delete(group);
     await onGone(group);
+  }
+
+  private detach(replica: Replica): Promise<unknown> {
+    const { driver, log, onGone } = this.options;
+    driver.remove(replica.group);
+    const gone = onGone(replica.group);
+    replica.rejectWaiting(moved);
+    // The next replica takes all of the log for durable.
+    return Promise.all([gone, new Promise<void>((resolve) => log.append([], resolve))]);
   }
 
   private async remove(replica: Replica): Promise<void> {

@@ -30,6 +30,7 @@ import { appliesNothing, describeHealth, type Health } from '../protocol/health'
 import type { EntryId } from '../protocol/node-status';
 import { type AppliedRun, AppliedState, type StateFollower } from './applied-state';
 import { Applier } from './applier';
+import { lacksRoomForBacklog } from './catch-up/backlog-room';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { LeaderLease } from './leader-lease';
 import { LogTime } from './log-time';
@@ -413,6 +414,8 @@ export class Replica {
 
   step(message: Message): void {
     if (this.guard?.admits(message) === false || !this.lease.admit(message)) return;
+    if (lacksRoomForBacklog(this.options.log, message, () => this.raft.status().commit > this.applied))
+      return;
     this.raft.step(message);
     this.options.onWork(this);
   }

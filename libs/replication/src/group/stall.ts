@@ -19,7 +19,7 @@ export class EntryFailure extends Error {
 
 const READ_BYTES = 1_048_576;
 
-function* entriesFrom(log: LogStore, group: GroupId, first: number): Generator<LogEntry, void> {
+export function* entriesFrom(log: LogStore, group: GroupId, first: number): Generator<LogEntry, void> {
   const end = ((log.state(group)?.lastIndex ?? 0) + 1) as LogIndex;
   for (let low = first; low < end;) {
     const entries = log.entries(group, low as LogIndex, end, READ_BYTES);

@@ -12,12 +12,14 @@ import type { StreamReader, WatchHandle, WatchRequest, WatchSink } from '#watch'
 import type { QueueOptions } from '../admission/waiting-room';
 import type { ClusterOperations } from '../cluster/cluster-operations';
 import type { ReadinessCheck } from '../cluster/node-part';
+import type { DiskAccount } from '../disk/disk-account';
 import type { AccessDocuments } from '../features/access/access-operations';
 import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { TimeOperations } from '../features/time/time-part';
+import type { Shortage } from '../protocol/disk-reports';
 import type { ReadOptions, ReadResponse, RequestOptions } from '../protocol/reads';
 
 /** Selects namespaces that match any of the patterns, behind the name `after`. */
@@ -97,10 +99,13 @@ export interface Engine {
   /** For queues in front of the engine, so that the node reports their waits with its own. */
   readonly queues: QueueOptions;
   readonly access: AccessDocuments;
+  readonly disk: Pick<DiskAccount, 'keptBytes' | 'refusalOfFile'>;
   readonly cluster: ClusterOperations;
   readonly forks: ForkOperations;
   readonly namespaces: NamespaceOperations;
   readonly snapshots: SnapshotOperations;
+  /** Returns the disks for which the move, the indexes and the erasures of a namespace wait. It asks every node. */
+  shortagesOf(ns: string): Promise<readonly Shortage[]>;
   readiness(): readonly ReadinessCheck[];
   /** Hands leadership over to other nodes and continues to serve requests; called shortly before the node stops. */
   handOver(): Promise<void>;

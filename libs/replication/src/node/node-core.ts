@@ -20,6 +20,7 @@ import type { NodeContext } from '../cluster/node-context';
 import type { NodePart, PeerRequests } from '../cluster/node-part';
 import { PeerBook } from '../cluster/peer-book';
 import { RegionPolicy } from '../cluster/region-policy';
+import { needsReplica } from '../cluster/replica-needs';
 import { Router } from '../cluster/router';
 import { RouteTable } from '../cluster/routing';
 import { nodeOf } from '../cluster/shards';
@@ -27,6 +28,8 @@ import { TrustedClock } from '../cluster/trusted-clock';
 import { DiskAccount } from '../disk/disk-account';
 import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
 import { SnapshotSender } from '../group/catch-up/snapshot-sender';
+import { CopySizes } from '../group/copies/copy-sizes';
+import { StateCopies } from '../group/copies/state-copies';
 import { DamagedGroups } from '../group/damaged-groups';
 import { Driver } from '../group/driver';
 import { entryName } from '../group/entry-name';
@@ -62,6 +65,7 @@ export class NodeCore implements NodePart {
   readonly requests: PeerRequests;
   readonly book: PeerBook;
   readonly joins: Joins;
+  private readonly building = new Set<GroupId>();
   private readonly founder: GroupFounder;
   private readonly sender: SnapshotSender;
   private readonly receiver: SnapshotReceiver;
@@ -94,6 +98,7 @@ export class NodeCore implements NodePart {
       [PeerKind.nodes]: () => this.book.answer(),
       [PeerKind.join]: (_, body) => this.joins.admit(body),
       [PeerKind.snapshotChunk]: (from, body) => this.sender.serve(from, body),
+      [PeerKind.copySize]: (_, body) => context.copySizes.serve(body),
       [PeerKind.transfer]: (_, body) => {
         admin.handOver(body);
         return NOTHING;
@@ -105,6 +110,7 @@ export class NodeCore implements NodePart {
     const { driver, writer, forwarding } = this.context;
     forwarding.pending.tick();
     this.founder.tick();
+    this.receiver.tick();
     void this.book.announce(writer).catch(() => undefined);
     if (driver.get(META_GROUP)?.leader === NO_MEMBER) void this.book.askAround();
   }
@@ -112,6 +118,7 @@ export class NodeCore implements NodePart {
   stop(): void {
     this.sender.stop();
     this.receiver.stop();
+    this.context.copySizes.stop();
   }
 
   directoryChanged(): void {
@@ -181,11 +188,11 @@ export class NodeCore implements NodePart {
       holders(group).every((holder) => holder === member);
     return {
       ...base,
-      disk: this.newDiskAccount(),
+      ...this.newDiskAccount(driver),
       admission,
       time,
       host: this.newHost(driver, directory, damaged, time),
-      building: new Set(),
+      building: this.building,
       damaged,
       copyState: (group, from, into) => this.receiver.copy(group, from, into),
       forwarding,
@@ -209,9 +216,10 @@ export class NodeCore implements NodePart {
     };
   }
 
-  private newDiskAccount(): DiskAccount {
-    const { identity, log, clock, logBytes, snapshotPolicy } = this.settings;
-    return new DiskAccount({
+  private newDiskAccount(driver: Driver): Pick<NodeContext, 'disk' | 'copySizes' | 'stateCopies'> {
+    const { identity, log, stores, network, clock, logBytes, snapshotPolicy } = this.settings;
+    const { member } = identity;
+    const disk = new DiskAccount({
       node: nodeOf(identity.name),
       log,
       clock,
@@ -219,6 +227,15 @@ export class NodeCore implements NodePart {
       logLimitBytes: snapshotPolicy.intervalMs > 0 ? Math.max(logBytes, snapshotPolicy.logBytes) : logBytes,
       otherShards: async () => (await this.context.admin.askOtherShards()).flatMap(({ disk }) => disk ?? []),
     });
+    const copySizes = new CopySizes({ member, driver, stores, network, clock });
+    const stateCopies = new StateCopies({
+      disk,
+      sizes: copySizes,
+      stores,
+      driver,
+      needsReplica: async (group) => needsReplica(group, member, await this.context.gather()),
+    });
+    return { disk, copySizes, stateCopies };
   }
 
   private newDriver(queues: Admission): Driver {
@@ -259,6 +276,7 @@ export class NodeCore implements NodePart {
       log,
       stores,
       damaged,
+      building: this.building,
       guards: new Map(identity.lostEntries?.map(({ group, ...last }) => [group, new LostEntriesGuard(last)])),
       replica: {
         tracer,

@@ -8,6 +8,7 @@ import type { NodeContext } from '../cluster/node-context';
 import type { NodePart } from '../cluster/node-part';
 import type { PeerStanding } from '../cluster/peer-book';
 import { refuseOutsideRegions } from '../cluster/region-change';
+import { StateDeleted } from '../group/damaged-groups';
 import { homeGroupIds } from '../group/default-group';
 import type { Replica } from '../group/replica';
 import { StateCorruption } from '../group/state-corruption';
@@ -131,6 +132,7 @@ export class Node {
       const voters = identity.founders.map(({ member }) => member);
       for (const group of [META_GROUP, ...homeGroupIds(directory.homeGroups)]) await host.open(group, voters);
     } else {
+      await this.operations.partialCopies.deleteAtStart();
       await host.removeLeftovers();
       directory.refresh((await this.openMeta()).store);
       refuseOutsideRegions(region, held, directory);
@@ -148,7 +150,9 @@ export class Node {
 
   /** A node of a cluster starts without a corrupt state, and gets another node's copy. */
   private async openStored(group: GroupId): Promise<void> {
-    const { host, identity } = this.context;
+    const { host, identity, damaged } = this.context;
+    await this.operations.partialCopies.recognizeDeleted(group);
+    if (damaged.get(group) instanceof StateDeleted) return;
     await (hasOtherNodes(identity) ? host.openUnlessCorrupt(group) : host.open(group));
   }
 

@@ -4,7 +4,7 @@ import { accessPart, type AccessPart } from '../features/access/access-part';
 import { balancePart } from '../features/balance/balance-part';
 import { type ChangesPart, changesPart } from '../features/changes/changes-part';
 import { claimsPart, type ClaimsPart } from '../features/claims/claims-part';
-import { diskReliefPart } from '../features/disk-relief/disk-relief-part';
+import { type DiskReliefPart, diskReliefPart } from '../features/disk-relief/disk-relief-part';
 import { erasurePart } from '../features/erasure/erasure-part';
 import { fairnessPart } from '../features/fairness/fairness-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
@@ -17,6 +17,7 @@ import { type NamespacesPart, namespacesPart } from '../features/namespaces/name
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
+import { type ReservationsPart, reservationsPart } from '../features/reservations/reservations-part';
 import { retentionPart } from '../features/retention/retention-part';
 import { runMetricsPart, type RunMetricsPart } from '../features/runs/run-metrics-part';
 import { runsPart } from '../features/runs/runs-part';
@@ -39,6 +40,8 @@ export interface Features {
     readonly watches: ChangesPart['operations'];
     readonly quotas: QuotasPart['operations'];
     readonly runs: RunMetricsPart['operations'];
+    readonly shortagesOf: ReservationsPart['shortagesOf'];
+    readonly partialCopies: DiskReliefPart['partialCopies'];
     readonly damage: RepairPart['damage'];
   };
 }
@@ -52,10 +55,12 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const claims = claimsPart(context);
   const quotas = quotasPart(context, settings);
   const runMetrics = runMetricsPart(context);
-  const moves = movesPart(context);
+  const reservations = reservationsPart(context);
+  const moves = movesPart(context, reservations.copies);
   const namespaces = namespacesPart(context, moves);
-  const forks = forksPart(context, settings, namespaces.operations);
+  const forks = forksPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
+  const diskRelief = diskReliefPart(context);
   const repair = repairPart(context, settings, snapshots.operations);
   return {
     parts: [
@@ -69,14 +74,15 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       // Quotas refuse single operations, so they come before the stages that combine them.
       quotas,
       streamsPart(),
+      forks,
+      reservations,
       // The last stage, so that it sees the commands as they enter the log.
       fairnessPart(context, settings.observer),
       retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group)),
-      indexesPart(context, settings),
+      indexesPart(context, settings, reservations.copies),
       moves,
       namespaces,
-      forks,
-      membershipPart(context, settings, namespaces.operations),
+      membershipPart(context, settings, namespaces.operations, reservations.members),
       removalDrainPart(context, settings.removalDrain),
       regions,
       balancePart(context, settings, {
@@ -86,7 +92,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       }),
       erasurePart(context, settings, snapshots),
       healthPart(context, { ...settings, electionTimeoutMs: electionTimeoutMs(settings) }),
-      diskReliefPart(context),
+      diskRelief,
       repair,
     ],
     operations: {
@@ -99,6 +105,8 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       watches: changes.operations,
       quotas: quotas.operations,
       runs: runMetrics.operations,
+      shortagesOf: reservations.shortagesOf,
+      partialCopies: diskRelief.partialCopies,
       damage: repair.damage,
     },
   };

@@ -17,6 +17,8 @@ export interface GroupDamage {
   readonly what: string;
   /** Whether the state is intact, and only the log was corrupt. */
   readonly hasIntactState: boolean;
+  /** Set if the node has deleted the state to make room. */
+  readonly isDeleted?: true | undefined;
 }
 
 export interface ReplicaStatus {

@@ -35,6 +35,9 @@ export const PeerKind = {
   erasureFilter: 36,
   /** From a member that doesn't reach its leader, to a voter that does. */
   takeOver: 37,
+  /** The size of a copy, from a node that holds its data; and room for it on the receiver's disk. */
+  copySize: 40,
+  room: 41,
   /** Before a named snapshot, the receiver reserves its room; afterwards it learns which groups have not named it. */
   snapshotRoom: 44,
   snapshotNamed: 45,

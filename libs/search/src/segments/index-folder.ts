@@ -10,13 +10,18 @@ import { type Layout, Segment } from './segment';
 /** Raise it with any change of the files, of the splitting into words or of the vectors' codes. */
 const FORMAT = 2;
 const MANIFEST = 'manifest';
-/** An index leaves this much of the disk to the log and the state. */
-const FREE_BYTES = 512 * 1_048_576;
 
 interface Manifest<State> {
   readonly format: number;
   readonly state: State;
   readonly segments: readonly { file: string; live: Uint8Array; weight: number; layout: Layout }[];
+}
+
+/** A segment would take the room that the node keeps for writes and for other copies. */
+export class NoRoomForSegment extends Error {
+  constructor(readonly bytes: number) {
+    super('the disk is nearly full');
+  }
 }
 
 export class IndexFolder<State> {
@@ -28,6 +33,7 @@ export class IndexFolder<State> {
     readonly path: string,
     private readonly isDurable: boolean,
     private readonly cache: ColumnCache,
+    private readonly keptBytes: () => number,
   ) {}
 
   /** Returns `undefined` for another format. Throws if a file is missing, or if the manifest is corrupt. */
@@ -79,7 +85,8 @@ export class IndexFolder<State> {
 
   private write(segment: Segment): void {
     const { bavail, bsize } = fs.statfsSync(this.path);
-    if (bavail * bsize < FREE_BYTES + segment.unwrittenBytes) throw new Error('the disk is nearly full');
+    if (bavail * bsize < this.keptBytes() + segment.unwrittenBytes)
+      throw new NoRoomForSegment(segment.unwrittenBytes);
     segment.write(join(this.path, `${randomUUID()}.segment`), this.cache);
   }
 

@@ -6,7 +6,7 @@ import { BODY_OFFSET_AT, ChangeRow, writePutFields } from '../rows/change-row';
 import { NO_VALUE, Table } from '../store/format';
 import { readLabelBytes } from '../rows/head-row';
 import { members } from '../json/json-spans';
-import { headKey, keyAfter, namespacePrefix, prefixRange } from '../store/keys';
+import { headKey, keyAfter, namespacePrefix, prefixRange, tagKey } from '../store/keys';
 import { type NamespaceRow, readNamespace } from '../rows/namespaces';
 import { refuseCompacted } from '../history/moments';
 import { FEW_CHANGES } from '../history/past-objects';
@@ -159,6 +159,18 @@ export function entryExpires(entry: Uint8Array): boolean {
   if (kind === EntryKind.object) return new ChangeRow(entry.subarray(OBJECT_HEAD_BYTES)).expiresAtMs !== 0;
   reader.string();
   return kind === EntryKind.append && decodeStream(reader.sized()).expiresAtMs !== 0;
+}
+
+/** Returns rows of about the size that an entry takes in a draft. */
+export function rowsOfEntry(entry: Uint8Array): readonly (readonly [key: Uint8Array, value: Uint8Array])[] {
+  const position = entry.subarray(0, OBJECT_HEAD_BYTES);
+  if (entry[0] !== EntryKind.object) return [[position, entry]];
+  const { id, labels, row } = new ChangeRow(entry.subarray(OBJECT_HEAD_BYTES));
+  const tags = readLabelBytes(labels).tags.map(
+    ([key, value]) => [tagKey(0, key, value, id), NO_VALUE] as const,
+  );
+  // The version, the head, and the row of the type.
+  return [[position, row], [id, labels], [id, position], ...tags];
 }
 
 /** A draft while a command adds entries to it. `ns` counts the objects. */

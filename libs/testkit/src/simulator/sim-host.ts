@@ -1,8 +1,9 @@
 import { deflateRawSync } from 'node:zlib';
-import type { GroupId, MemberId, NodeName } from '#contracts';
+import { type GroupId, type MemberId, type NodeName, StateError } from '#contracts';
 import type { ConfState } from '#raft';
 import {
   Node,
+  StateDeleted,
   StateDiskFull,
   cannotBegin,
   hasEnded,
@@ -349,7 +350,7 @@ export class SimHost {
         },
         corruptionFound: onBroken,
         warning: (what, error) => {
-          const isExpected = error.name === 'StateError' || error instanceof StateDiskFull;
+          const isExpected = [StateError, StateDiskFull, StateDeleted].some((kind) => error instanceof kind);
           if (!isExpected && life.alive) onBroken(error);
           this.options.note(`node ${member} reports: ${what}: ${error.message}`);
         },
@@ -362,7 +363,7 @@ export class SimHost {
     this.node = node;
   }
 
-  /** Opens the log as the server does: it repairs a corrupt one, and records the end periodically. */
+  /** Opens the log as the server does: it repairs a corrupt one, and periodically records the end and reads the free space. */
   private async openLog(life: Life, clock: HostClock, onFatal: (error: Error) => void): Promise<Log> {
     const disk = processDisk(this.disk, life);
     const options = {
@@ -385,6 +386,7 @@ export class SimHost {
       const log = await openLog(options);
       const recordEnd = (): void => {
         log.recordEnd().catch(() => undefined);
+        if (this.disk.capacityBytes < Number.MAX_SAFE_INTEGER) void log.checkSpace();
         clock.after(RECORD_END_MS, recordEnd);
       };
       clock.after(RECORD_END_MS, recordEnd);

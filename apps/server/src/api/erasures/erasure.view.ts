@@ -3,6 +3,7 @@ import type { ErasureStatus, NodeConfirmation } from '#contracts';
 import { formatTime } from '#state-machine';
 import { nodeOf } from '#replication';
 import { GivenUpView, givenUpViews } from '../snapshots/snapshots-given-up.view';
+import { DiskShortageView } from './disk-shortage.view';
 
 /** Places that an erasure doesn't reach; docs/how-to/erase-data.md has the remedy for each. */
 const NOT_COVERED = [
@@ -80,6 +81,12 @@ export class ErasureView {
 
   @ApiProperty({ type: [String], description: 'While rewriting: the nodes that have not confirmed yet' })
   waiting_for!: readonly string[];
+
+  @ApiPropertyOptional({
+    type: [DiskShortageView],
+    description: 'Present while nodes lack the disk space to rewrite their files',
+  })
+  waiting_for_disk?: readonly DiskShortageView[];
 
   @ApiPropertyOptional({ type: ReceiptView, description: 'Present once the erasure is done' })
   receipt?: ReceiptView;

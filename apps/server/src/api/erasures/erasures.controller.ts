@@ -29,6 +29,7 @@ import { IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/para
 import { provenanceOf } from '../requests/provenance';
 import { RUN_NAME } from '../runs/runs.dto';
 import { EngineWrites } from '../writes/engine-writes';
+import { shortageViews } from './disk-shortage.view';
 import { ErasureView, viewOf } from './erasure.view';
 
 /** A request waits this long for the removal of the rows, so that the client's next read usually finds none. */
@@ -110,7 +111,13 @@ export class ErasuresController {
     const id = pathParameter(request.params, 'id');
     const position = /^\d+$/.test(id) ? Number(id) : NaN;
     if (!Number.isSafeInteger(position)) throw unknownErasure();
-    reply.send(await this.read(request.access.ns, position, reply));
+    const { ns } = request.access;
+    const erasure = await this.read(ns, position, reply);
+    const shortages = erasure.state === 'done' ? [] : await this.engine.shortagesOf(ns);
+    reply.send({
+      ...erasure,
+      waiting_for_disk: shortageViews(shortages.filter(({ work }) => work === 'erasure')),
+    });
   }
 
   /** Starts an erasure, and returns its id. */

@@ -1,4 +1,5 @@
 import { ApiProperty } from '@nestjs/swagger';
+import { DiskShortageView } from '../erasures/disk-shortage.view';
 import { SearchSettingsDto } from '../search/search-settings.dto';
 import { GivenUpView } from '../snapshots/snapshots-given-up.view';
 import { QuotaDto } from './namespace-settings.dto';
@@ -123,6 +124,13 @@ export class NamespaceView {
       'Only in the list: true if this node reaches no working leader of its group; otherwise absent',
   })
   unreachable?: boolean;
+
+  @ApiProperty({
+    required: false,
+    type: [DiskShortageView],
+    description: 'Present while its move, its indexes or the erasure of its old copies wait for disk space',
+  })
+  waiting_for_disk?: readonly DiskShortageView[];
 
   @ApiProperty({
     required: false,

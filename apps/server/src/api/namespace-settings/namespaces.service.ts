@@ -6,6 +6,7 @@ import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, invalidFields } from '../../http/errors';
 import { checkNamespace } from '../../http/identifiers';
 import { ENGINE } from '../../replication';
+import { shortageViews } from '../erasures/disk-shortage.view';
 import { type SearchSettingsDto, searchSettingsOf } from '../search/search-settings.dto';
 import { givenUpViews } from '../snapshots/snapshots-given-up.view';
 import type { NamespaceSettingsDto } from './namespace-settings.dto';
@@ -61,7 +62,13 @@ export class NamespacesService {
   }
 
   private async responseOf(view: EngineView): Promise<NamespaceView> {
-    return viewOf(view, await this.building(view));
+    const building = await this.building(view);
+    const response = viewOf(view, building);
+    const mayWait = response.state !== 'active' || (building ?? []).length > 0;
+    if (!mayWait) return response;
+    const shortages = await this.engine.shortagesOf(view.ns);
+    const own = shortages.filter(({ work }) => work !== 'erasure' || view.isErasing);
+    return { ...response, waiting_for_disk: shortageViews(own) };
   }
 
   /** Returns the configured indexes that the serving group has not finished building; `null` if unknown. */

@@ -1,9 +1,24 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import { PartialCopies } from './partial-copies';
 import { StateReopening } from './state-reopening';
 
-/** Reopens the states that a full disk has stopped. */
-export function diskReliefPart(context: NodeContext): NodePart {
+export interface DiskReliefPart extends NodePart {
+  readonly partialCopies: Pick<PartialCopies, 'deleteAtStart' | 'recognizeDeleted'>;
+}
+
+/** Deletes incomplete copies from a full disk, and reopens the states that it has stopped. */
+export function diskReliefPart(context: NodeContext): DiskReliefPart {
+  const partialCopies = new PartialCopies(context);
   const reopening = new StateReopening(context);
-  return { tick: () => reopening.tick(), stop: () => reopening.stop() };
+  return {
+    partialCopies,
+    tick: () => {
+      partialCopies.tick();
+      reopening.tick();
+    },
+    stop: async () => {
+      await Promise.all([partialCopies.stop(), reopening.stop()]);
+    },
+  };
 }

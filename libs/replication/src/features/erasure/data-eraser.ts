@@ -12,6 +12,7 @@ import type { Removal } from '../snapshots/snapshot-rewriter';
 import type { Directory } from '../../cluster/directory';
 import type { Scrubbing } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
+import { isNoRoom } from '../../disk/no-room';
 import type { LogStore } from '../../ports';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
@@ -112,7 +113,8 @@ export class DataEraser {
     for (const work of works) {
       if (this.stopped) return;
       await work().catch((error: unknown) => {
-        if (!this.stopped)
+        // The node's status reports a wait for room.
+        if (!this.stopped && !isNoRoom(error))
           this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
       });
     }

@@ -1,5 +1,6 @@
-import type { GroupId, LogIndex } from '#contracts';
-import type { Clock, NextGeneration, StateStore, StateStores } from '../../ports';
+import type { GroupId, LogIndex, MemberId } from '#contracts';
+import type { Clock, StateStore } from '../../ports';
+import type { StateCopies, StateCopy } from '../../group/copies/state-copies';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import { UncertainInstall } from '../../group/uncertain-install';
@@ -8,7 +9,8 @@ import { ReplacedStates, type ReplacedStatesOptions } from './replaced-states';
 
 export interface StateRewriterOptions extends ReplacedStatesOptions {
   readonly driver: Driver;
-  readonly stores: StateStores;
+  readonly member: MemberId;
+  readonly stateCopies: StateCopies;
   readonly clock: Clock;
   /** Groups whose next state is being built on this node; one at a time for each group. */
   readonly building: Set<GroupId>;
@@ -36,7 +38,10 @@ export class StateRewriter {
     this.replaced = new ReplacedStates(options);
   }
 
-  /** Returns whether the replica is still here, and its files contain no row that was removed by this entry. */
+  /**
+   * Returns whether the replica is still here, and its files contain no row that was removed by this entry. Rejects
+   * with `noRoom` if a copy of its state doesn't fit.
+   */
   async rewriteThrough(replica: Replica, index: LogIndex): Promise<boolean> {
     const isRewritten = (): boolean => (this.rewritten.get(replica) ?? 0) >= index;
     if (!isRewritten()) await this.rewrite(replica);
@@ -50,13 +55,13 @@ export class StateRewriter {
 
   /** Copies a state into a new folder and installs the copy. */
   private async rewrite(replica: Replica): Promise<void> {
-    const { stores, building, onWarning } = this.options;
+    const { member, stateCopies, building, onWarning } = this.options;
     const { group, applied } = replica;
     // A snapshot from the leader may have arrived while named snapshots were rewritten.
     if (building.has(group) || !this.isHeld(replica)) return;
     building.add(group);
     try {
-      const next = await stores.begin(group);
+      const next = await stateCopies.begin('erasure', group, member);
       if (!this.isHeld(replica)) return await next.abandon();
       const before = await this.copyAndInstall(replica, next);
       const deletion = this.replaced
@@ -71,7 +76,7 @@ export class StateRewriter {
     }
   }
 
-  private async copyAndInstall(replica: Replica, next: NextGeneration): Promise<StateStore> {
+  private async copyAndInstall(replica: Replica, next: StateCopy): Promise<StateStore> {
     const before = replica.store;
     const doubled = new DoubledStore(before, next.store);
     const rows = before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY })[Symbol.iterator]();
@@ -80,6 +85,7 @@ export class StateRewriter {
       while (this.copyPiece(rows, doubled)) {
         await new Promise<void>((resolve) => this.options.clock.soon(resolve));
         if (!this.isHeld(replica)) throw new Error('the replica is being removed');
+        next.checkRoom();
       }
       replica.applier.hold();
       await next.install();

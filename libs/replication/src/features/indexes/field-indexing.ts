@@ -30,8 +30,14 @@ export interface FieldIndexingOptions {
 export class FieldIndexing {
   constructor(private readonly options: FieldIndexingOptions) {}
 
-  /** Returns the command that a leader should propose next, if any. Rejects if the settings can't be read. */
-  async due(replica: IndexedReplica): Promise<IndexesCommand | BuildCommand | undefined> {
+  /**
+   * Returns the command that a leader should propose next, if any. The builds of the `waiting` namespaces are left out.
+   * Rejects if the settings can't be read.
+   */
+  async due(
+    replica: IndexedReplica,
+    waiting?: ReadonlySet<string>,
+  ): Promise<IndexesCommand | BuildCommand | undefined> {
     if (replica.group === META_GROUP || !replica.isReadyLeader) return undefined;
     if (this.difference(replica) !== undefined) {
       // Don't undo settings that this node has not read yet: an index takes long to build again.
@@ -41,7 +47,7 @@ export class FieldIndexing {
     }
     for (const [ns, indexes] of allFieldIndexes(replica.store)) {
       const isDone = indexes.every(({ state }) => state === 'ready');
-      if (!isDone && this.mayChange(replica, ns))
+      if (!isDone && !waiting?.has(ns) && this.mayChange(replica, ns))
         return { kind: 'build', ns, limit: this.options.rowsPerStep, limitBytes: BYTES_PER_STEP };
     }
     return undefined;

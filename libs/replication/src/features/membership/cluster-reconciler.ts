@@ -1,7 +1,7 @@
 import { type MemberId, META_GROUP, StateError } from '#contracts';
 import type { Directory } from '../../cluster/directory';
 import { foundingNode, type GroupDocument, NO_SETTINGS } from '../../cluster/documents';
-import { cannotBegin, ENDED, hasEnded, isServing, wasEnded } from '../../cluster/groups-in-use';
+import { cannotBegin, ENDED, hasEnded, isOnlyTarget, isServing, wasEnded } from '../../cluster/groups-in-use';
 import type { FoundingMember } from '../../cluster/identity';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { placementOf } from '../../cluster/namespace-placement';
@@ -9,6 +9,7 @@ import { allowedNodes, planAround, planMeta, planReadReplicas, planVoters } from
 import { isSurplus, onePerNode, shardOf } from '../../cluster/shards';
 import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
 import type { Driver } from '../../group/driver';
+import type { Replica } from '../../group/replica';
 import type { NodeStatus } from '../../protocol/node-status';
 import { JoinGuard } from './join-guard';
 import type { LostNodes } from './lost-nodes';
@@ -25,6 +26,8 @@ export interface ClusterReconcilerOptions {
   readonly gather: () => Promise<readonly NodeStatus[]>;
   /** Returns the status of one node, if it responds. */
   readonly ask: (member: MemberId) => Promise<NodeStatus | undefined>;
+  /** Whether a node has room on its disk for the state of a replica. */
+  readonly hasRoom: (replica: Replica, member: MemberId) => Promise<boolean>;
   readonly lost: LostNodes;
   /** Assigns another group to a namespace whose target group will never start. */
   readonly placeAgain: (ns: string) => Promise<void>;
@@ -46,6 +49,7 @@ export class ClusterReconciler {
       options.ask,
       () => this.tick(),
       (group, region) => options.directory.groups.get(group)?.regions?.includes(region) ?? true,
+      options.hasRoom,
     );
   }
 
@@ -107,6 +111,8 @@ export class ClusterReconciler {
       // A group may have ended while the namespace was being placed there.
       if (cannotBegin(target, directory.nodes) || wasEnded(target)) return this.options.placeAgain(ns);
     }
+    const emptied = await this.emptiedTarget();
+    if (emptied !== undefined) return writer.writeGroup({ ...emptied, ...ENDED });
     // The first shard of a node leaves last: its process runs the others.
     const [leaving] = nodes
       .filter(({ state }) => state === 'leaving')
@@ -117,6 +123,28 @@ export class ClusterReconciler {
       if (await this.holdsNothing(leaving.member))
         await writer.writeNodes([{ ...leaving, state: 'removed' }]);
     }
+  }
+
+  /** Returns the target of a move that can't continue, because full disks have made too many voters delete their state. */
+  private async emptiedTarget(): Promise<GroupDocument | undefined> {
+    const { directory, gather } = this.options;
+    const targets = (): readonly GroupDocument[] => {
+      const moves = [...directory.unsettled()].flatMap(({ movingTo, erasing }) =>
+        [movingTo ?? [], erasing].flat(),
+      );
+      return [...new Set(moves)]
+        .flatMap((group) => directory.groups.get(group) ?? [])
+        .filter((target) => !wasEnded(target) && isOnlyTarget(target.group, directory));
+    };
+    if (targets().length === 0) return undefined;
+    const statuses = await gather();
+    return targets().find(({ group, voters }) => {
+      const emptied = statuses.filter(
+        ({ member, damaged = [] }) =>
+          voters.includes(member) && damaged.some((one) => one.group === group && one.isDeleted),
+      );
+      return emptied.length > 0 && emptied.length * 2 >= voters.length;
+    });
   }
 
   /** Plans the groups that all initial members have started. Several of them are spread over these nodes. */

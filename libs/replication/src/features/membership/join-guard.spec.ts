@@ -26,11 +26,12 @@ const holding = (group: number, voters: readonly number[], region = 'eu'): NodeS
   }) as unknown as NodeStatus;
 
 /** Requests a node's status, and returns after the response has arrived. */
-async function afterResponse(answer: NodeStatus | undefined): Promise<JoinGuard> {
+async function afterResponse(answer: NodeStatus | undefined, hasRoom = true): Promise<JoinGuard> {
   const joinGuard = new JoinGuard(
     () => Promise.resolve(answer),
     () => undefined,
     (_, region) => region === 'eu',
+    () => Promise.resolve(hasRoom),
   );
   expect(joinGuard.mayJoin(leading(2, 5), NODE)).toBe(false);
   await new Promise((resolve) => setImmediate(resolve));
@@ -47,6 +48,10 @@ test('a node that still holds a replica, or does not respond, may not join', asy
   for (const answer of [holding(GROUP, [1, 2]), undefined]) {
     expect((await afterResponse(answer)).mayJoin(leading(2, 5), NODE)).toBe(false);
   }
+});
+
+test('a node without room for the group may not join', async () => {
+  expect((await afterResponse(holding(META_GROUP, []), false)).mayJoin(leading(2, 5), NODE)).toBe(false);
 });
 
 test('a response is only valid for its term, its configuration and its node', async () => {

@@ -5,14 +5,14 @@ import type { Replica } from '../../group/replica';
 interface Check {
   readonly term: Term;
   readonly configuredAt: LogIndex;
-  /** Also false if its region may not hold the group. */
-  readonly holdsNothing: boolean;
+  /** Whether the node holds nothing of the group, may hold it in its region, and has room for it. */
+  readonly isPrepared: boolean;
 }
 
 /**
  * Admits a node to a group only after its old replica is deleted. A former member may still have one and be about to
  * delete it, together with everything that it would acknowledge as a new member. So it deletes the replica first, and
- * then joins.
+ * then joins. It also waits until its disk has room for the group, because an empty replica would make it unready.
  */
 export class JoinGuard {
   private readonly checks = new Map<string, Check>();
@@ -25,6 +25,7 @@ export class JoinGuard {
     private readonly onAnswer: () => void,
     /** Whether nodes in a region may hold the group. A node may be in another region than its document says. */
     private readonly mayBeIn: (group: GroupId, region: string) => boolean,
+    private readonly hasRoom: (replica: Replica, member: MemberId) => Promise<boolean>,
   ) {}
 
   /**
@@ -37,21 +38,22 @@ export class JoinGuard {
     const { term } = replica.status();
     const configuredAt = replica.configured.at;
     const check = this.checks.get(key);
-    if (check?.holdsNothing === true && check.term === term && check.configuredAt === configuredAt)
-      return true;
+    if (check?.isPrepared === true && check.term === term && check.configuredAt === configuredAt) return true;
     if (this.asking.has(key)) return false;
     this.asking.add(key);
-    void this.ask(member)
+    void this.isPrepared(replica, member)
       .finally(() => this.asking.delete(key))
-      .then((status) => {
-        const held = status?.replicas.find(({ group }) => group === replica.group);
-        const holdsNothing =
-          status !== undefined &&
-          this.mayBeIn(replica.group, status.region) &&
-          (held?.configuration.voters.length ?? 0) === 0;
-        this.checks.set(key, { term, configuredAt, holdsNothing });
-        if (holdsNothing) this.onAnswer();
+      .then((isPrepared) => {
+        this.checks.set(key, { term, configuredAt, isPrepared });
+        if (isPrepared) this.onAnswer();
       });
     return false;
+  }
+
+  private async isPrepared(replica: Replica, member: MemberId): Promise<boolean> {
+    const status = await this.ask(member);
+    if (status === undefined || !this.mayBeIn(replica.group, status.region)) return false;
+    const held = status.replicas.find(({ group }) => group === replica.group);
+    return (held?.configuration.voters.length ?? 0) === 0 && this.hasRoom(replica, member);
   }
 }

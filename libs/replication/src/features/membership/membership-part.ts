@@ -3,6 +3,7 @@ import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
 import type { NamespaceAdmin } from '../namespaces/namespace-admin';
+import type { MemberRooms } from '../reservations/member-rooms';
 import type { BackupPort } from '../snapshots/backup-port';
 import { ClusterReconciler } from './cluster-reconciler';
 import { LostNodes } from './lost-nodes';
@@ -19,6 +20,7 @@ export function membershipPart(
   context: NodeContext,
   { defaultReplicas, nodeLostMs, backups }: MembershipSettings,
   namespaces: Pick<NamespaceAdmin, 'placeAgain'>,
+  rooms: MemberRooms,
 ): NodePart {
   const { identity, driver, host, building, admin, onFatal } = context;
   let isStopped = false;
@@ -27,6 +29,7 @@ export function membershipPart(
     founders: identity.founders,
     defaultReplicas,
     ask: (member) => admin.ask(member),
+    hasRoom: (replica, member) => rooms.mayJoin(replica, member),
     lost: new LostNodes({ ...context, graceMs: nodeLostMs }),
     placeAgain: (ns) => namespaces.placeAgain(ns),
     onError: (error) => context.onWarning('cluster maintenance failed; retrying', error),

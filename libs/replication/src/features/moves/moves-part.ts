@@ -1,6 +1,8 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { PeerKind } from '../../protocol/peer-kinds';
+import type { LogCopies } from '../reservations/log-copies';
+import { MoveRoom } from './move-room';
 import { NamespaceMover } from './namespace-mover';
 import { RowServer } from './row-server';
 
@@ -9,9 +11,9 @@ export interface MovesPart extends NodePart {
 }
 
 /** Moves namespaces between groups, and serves the rows of those that leave a group of this node. */
-export function movesPart(context: NodeContext): MovesPart {
+export function movesPart(context: NodeContext, copies: LogCopies): MovesPart {
   const rows = new RowServer({ ...context, replica: (group) => context.driver.get(group) });
-  const mover = new NamespaceMover({ ...context, rows });
+  const mover = new NamespaceMover({ ...context, rows, room: new MoveRoom(context, copies) });
   return {
     cancelMove: (document) => mover.cancel(document),
     requests: { [PeerKind.namespaceRows]: (from, body) => rows.serve(from, body) },

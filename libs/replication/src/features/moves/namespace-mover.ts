@@ -6,6 +6,7 @@ import {
   type GroupId,
   logIndex,
   type MemberId,
+  NO_MEMBER,
   type OwnershipState,
   type RowPlace,
   StateError,
@@ -25,12 +26,14 @@ import {
 import { expectedMembers } from '../../cluster/expected-members';
 import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
+import { isNoRoom } from '../../disk/no-room';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import type { Forwarding } from '../../peers/forwarding';
 import type { Clock, Network } from '../../ports';
 import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
+import type { MoveRoom } from './move-room';
 import { NamespaceCopy } from './namespace-copy';
 import type { RowServer } from './row-server';
 
@@ -42,6 +45,7 @@ export interface NamespaceMoverOptions {
   readonly network: Network;
   readonly forwarding: Pick<Forwarding, 'submit'>;
   readonly rows: RowServer;
+  readonly room: MoveRoom;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
   readonly clock: Clock;
@@ -56,7 +60,8 @@ const ROWS_PER_DROP = 512;
 /**
  * Moves namespaces to the groups in their documents. The leader of the new group carries out the move:
  *
- * 1. the namespace becomes `loading` in the new group, after rows that an earlier stay left there were erased;
+ * 1. the namespace becomes `loading` in the new group, after rows that an earlier stay left there were erased, and
+ *    room for it was reserved on the disks of all members;
  * 2. its rows are copied into the new group's log while clients write, then the rows written in the meantime;
  * 3. it becomes `frozen` in the old group: reads continue, writes wait, and its history has a last position;
  * 4. the few remaining rows are copied; every page was read back and had the same digest;
@@ -74,6 +79,7 @@ export class NamespaceMover {
 
   /** Starts the work that the current documents require of this node. */
   tick(): void {
+    this.options.room.tick();
     for (const document of this.options.directory.unsettled()) {
       if (this.busy.has(document.ns)) continue;
       const work = this.workOn(document);
@@ -169,10 +175,11 @@ export class NamespaceMover {
       const sources = (await this.options.gather()).flatMap(({ replicas }) =>
         replicas.filter((one) => one.group === group),
       );
+      // Without a leader, the old group couldn't freeze the namespace, and the copy would be in vain.
+      if (sources.every(({ leader }) => leader === NO_MEMBER)) return;
       const timeMs = Math.max(0, ...sources.map((one) => one.timeMs ?? 0));
       const copy = new NamespaceCopy(this.options, { ns, group, generation, target, term, timeMs, isWanted });
-      await this.prepare(ns, copy, { generation, known: known !== undefined });
-      await this.copyAll(document, copy, generation);
+      await this.copyWithinRoom(document, target, copy);
       // Watchers have been sent positions of the old group for as long as it served the namespace.
       const last = await this.decide(group, { ns, generation, state: 'released', seqFloor: NO_FLOOR });
       await copy.propose({ kind: 'ownership', ns, generation, state: 'owned', seqFloor: last.commitSeq });
@@ -187,6 +194,45 @@ export class NamespaceMover {
       erasing: [...new Set([...document.erasing.filter((one) => one !== target.group), ...left])],
       scrubbing: document.scrubbing.filter((one) => one.group !== target.group),
     });
+  }
+
+  /** A move that waits for room has no rows in the new group, and doesn't keep the namespace frozen. */
+  private async copyWithinRoom(
+    document: Versioned<NamespaceDocument>,
+    target: Replica,
+    copy: NamespaceCopy,
+  ): Promise<void> {
+    const { room } = this.options;
+    const { ns } = document;
+    const generation = document.generation + 1;
+    let hasRoom = false;
+    try {
+      if (target.ownership.get(ns) !== undefined && readNamespace(target.store, ns) !== undefined)
+        await dropRows(copy, ns);
+      await room.reserve(document, target);
+      hasRoom = true;
+      await this.prepare(ns, copy, { generation, known: target.ownership.get(ns) !== undefined });
+      await this.copyAll(document, copy, generation);
+    } catch (error) {
+      if (isNoRoom(error) && hasRoom) room.ranOut(ns);
+      if (isNoRoom(error) && target.ownership.get(ns)?.generation === generation)
+        await this.startOver(document);
+      throw error;
+    } finally {
+      room.release(ns, target);
+    }
+  }
+
+  /** Cancels an attempt that may have frozen the namespace. The move stays in the document, at a new generation. */
+  private async startOver(document: Versioned<NamespaceDocument>): Promise<void> {
+    const { writer, room } = this.options;
+    try {
+      const { generation } = await this.cancel(document);
+      await writer.writeNamespace({ ...document, generation });
+    } catch (error) {
+      if (!(error instanceof StateError) || error.code !== 'conflict') throw error;
+      room.handedOver(document.ns);
+    }
   }
 
   /** Prepares the new group: erases rows that an earlier stay or an earlier attempt left there. */
@@ -344,13 +390,13 @@ async function dropRows(group: Pick<NamespaceCopy, 'propose' | 'store'>, ns: str
   }
 }
 
-/** Returns whether the work succeeded; false if a node did not respond or leadership changed. */
+/** Returns whether the work succeeded; false if a node did not respond or leadership changed. Rejects with `noRoom`. */
 async function succeeds(work: () => Promise<unknown>): Promise<boolean> {
   try {
     await work();
     return true;
   } catch (error) {
-    if (error instanceof StateError) return false;
+    if (error instanceof StateError && !isNoRoom(error)) return false;
     throw error;
   }
 }

@@ -20,7 +20,7 @@ import {
 } from '../../cluster/documents';
 import { withScrubbing } from '../../cluster/earlier-groups';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
-import { cannotBegin, isGivenUp, isServing } from '../../cluster/groups-in-use';
+import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
 import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
@@ -236,9 +236,21 @@ export class NamespaceAdmin implements NamespaceOperations {
       throw timeGap(aheadMs, group, document.group);
     const target = document.movingTo === undefined ? undefined : groups.get(document.movingTo);
     const isOnItsWay = target !== undefined && target.group !== group && !cannotBegin(target, nodes);
-    if (known !== undefined && isOnItsWay) document = await this.options.cancelMove(known);
+    if (known !== undefined && isOnItsWay) document = await this.leaveTarget(known, target);
     const movingTo = document.group === group ? undefined : group;
     return withScrubbing({ ...document, settings, dropped, movingTo }, this.options.directory);
+  }
+
+  /** A namespace that was handed over to a group that has ended since continues to another one, from its old rows. */
+  private leaveTarget(
+    known: Versioned<NamespaceDocument>,
+    target: GroupDocument,
+  ): Promise<NamespaceDocument> {
+    return this.options.cancelMove(known).catch((error: unknown) => {
+      const isHandedOver = error instanceof StateError && error.code === 'conflict';
+      if (!isHandedOver || !wasEnded(target)) throw error;
+      return { ...known, erasing: [...known.erasing, target.group] };
+    });
   }
 
   /** Chooses a group of the requested placement; `undefined` if the first one has only just been created. */

@@ -2,16 +2,19 @@ import type { GroupId } from '#contracts';
 import type { IdentityStore } from '../../cluster/identity';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
-import { StateOutvoted } from '../../group/damaged-groups';
+import { nodeOf } from '../../cluster/shards';
+import { StateDeleted, StateOutvoted } from '../../group/damaged-groups';
 import { type EntryName, entryName } from '../../group/entry-name';
 import type { Replica } from '../../group/replica';
 import { EntryFailure } from '../../group/stall';
 import { StateDiskFull } from '../../ports';
+import { describeShortage } from '../../protocol/disk-reports';
 import type { GroupDamage } from '../../protocol/node-status';
 import type { SnapshotArchive } from '../snapshots/archive';
 import type { SnapshotOperations } from '../snapshots/snapshot-operations';
 import { IdentityUpdates } from './identity-updates';
 import { LogRecovery } from './log-recovery';
+import { OutdatedStates } from './outdated-states';
 import { Scrubber } from './scrubber';
 import { StateRepair } from './state-repair';
 
@@ -44,6 +47,7 @@ export function repairPart(
   const { damaged, driver, directory } = context;
   const onRepaired = (group: GroupId): void => observer.repaired?.(group);
   const states = new StateRepair(context, onRepaired);
+  const outdated = new OutdatedStates(context);
   const logs = new LogRecovery(context, skippedEntries, onRepaired);
   const identity = new IdentityUpdates(context, identities);
   const onCorruption = (error: Error): void => observer.corruptionFound?.(error);
@@ -52,21 +56,30 @@ export function repairPart(
     if (error instanceof StateDiskFull)
       return { group, what: 'disk full: opening the state again', hasIntactState: false };
     const source = states.sources.get(group);
+    const shortage = shortagesOf(context).find((one) => one.group === group)?.what;
     const next =
       source === undefined
         ? `no intact copy is reachable. Start the other members of the group, or restore it; ${MANUAL}`
         : `copying it from ${directory.nodes.get(source)?.name ?? 'another node'}. Check the disk of this node`;
-    return { group, what: `damaged: ${problemOf(group, error)}; ${next}`, hasIntactState: false };
+    return {
+      group,
+      what: `damaged: ${problemOf(group, error)}; ${shortage ?? next}`,
+      hasIntactState: false,
+      isDeleted: error instanceof StateDeleted || undefined,
+    };
   };
   const damage = (): readonly GroupDamage[] => [
     ...[...damaged].map(stateDamage),
     ...[...driver.all()].filter(({ group }) => !damaged.has(group)).flatMap(logDamage),
   ];
+  const waitingReplicas = (): readonly Pick<GroupDamage, 'group' | 'what'>[] =>
+    shortagesOf(context).filter(({ group }) => driver.get(group) !== undefined && !damaged.has(group));
   const hasOtherHolders = (group: GroupId): boolean =>
     context.holders(group).some((one) => one !== context.member);
   return {
     damage,
     tick: () => {
+      outdated.tick();
       states.tick();
       logs.tick();
       identity.tick();
@@ -74,12 +87,12 @@ export function repairPart(
     },
     stop: async () => {
       scrubber.stop();
-      await Promise.all([states.stop(), identity.stop()]);
+      await Promise.all([outdated.stop(), states.stop(), identity.stop()]);
     },
     status: () => (damage().length > 0 ? { damaged: damage() } : {}),
     // A node with the last copy stays ready: no other node could serve its intact data instead.
     readiness: () =>
-      damage().map(({ group, what }) => ({
+      [...damage(), ...waitingReplicas()].map(({ group, what }) => ({
         name: `group_${group}`,
         ok: !hasOtherHolders(group) && !(damaged.get(group) instanceof StateDiskFull),
         detail: what,
@@ -87,9 +100,22 @@ export function repairPart(
   };
 }
 
+/** Returns the groups whose copy from another node waits for room on this one. */
+function shortagesOf({ disk, identity }: NodeContext): readonly Pick<GroupDamage, 'group' | 'what'>[] {
+  const node = nodeOf(identity.name);
+  return disk
+    .status()
+    .waits.flatMap(({ group, ...wait }) =>
+      wait.work === 'catch_up' && group !== undefined
+        ? [{ group, what: describeShortage({ node, ...wait }) }]
+        : [],
+    );
+}
+
 /** Omits the names of files, because `/ready` needs no token. */
 function problemOf(group: GroupId, error: Error): string {
   if (error instanceof EntryFailure) return `entry ${entryName(group, error.entry)} cannot be applied`;
+  if (error instanceof StateDeleted) return 'the state was deleted to make room on the disk';
   return error instanceof StateOutvoted
     ? 'the state differs from that of a majority'
     : 'the state is corrupt';

@@ -1,7 +1,8 @@
 import { type GroupId, type MemberId, META_GROUP, StateError } from '#contracts';
 import { cannotBegin, isAbandoned } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
-import { StateOutvoted } from '../../group/damaged-groups';
+import { isNoRoom } from '../../disk/no-room';
+import { StateDeleted, StateOutvoted } from '../../group/damaged-groups';
 import { handLeadershipOver } from '../../group/hand-over';
 import { UncertainInstall } from '../../group/uncertain-install';
 import type { NodeStatus } from '../../protocol/node-status';
@@ -35,6 +36,8 @@ export class StateRepair {
         continue;
       building.add(group);
       const run = this.repair(group).catch((error: unknown) => {
+        // The next tick asks for room again, and the node's status reports the wait.
+        if (isNoRoom(error)) return;
         this.retryAtMs.set(group, clock.monotonicMs() + RETRY_MS);
         if (error instanceof UncertainInstall) onFatal(error);
         else if (!this.isStopped) onWarning(`the repair of group ${group} failed; retrying`, error as Error);
@@ -55,7 +58,7 @@ export class StateRepair {
   }
 
   private async repair(group: GroupId): Promise<void> {
-    const { damaged, host, stores, driver, gather, copyState, isOpened, onStateReplaced } = this.context;
+    const { damaged, host, stateCopies, driver, gather, copyState, isOpened, onStateReplaced } = this.context;
     // Wrong data must not reach watches and stale reads either.
     if (damaged.get(group) instanceof StateOutvoted) await host.close(group, true);
     const statuses = await gather();
@@ -65,9 +68,9 @@ export class StateRepair {
     this.sources.set(group, source);
     const replica = driver.get(group);
     if (replica !== undefined) handLeadershipOver(replica, (voter) => voter === source);
-    const next = await stores.begin(group);
+    const next = await stateCopies.begin('catch_up', group, source);
     try {
-      await copyState(group, source, next.store);
+      await copyState(group, source, next);
       await next.store.flush();
       if (this.isStopped) throw new StateError('draining', 'The node is stopping.');
     } catch (error) {
@@ -90,7 +93,10 @@ export class StateRepair {
       .filter(({ damaged = [] }) => damaged.every((one) => one.group !== group || one.hasIntactState))
       .flatMap(({ member, replicas }) => replicas.map((replica) => ({ member, ...replica })))
       .filter((replica) => replica.group === group && replica.applied >= floorIndex);
-    return intact.sort((left, right) => right.applied - left.applied)[0]?.member;
+    // A leader keeps its log for a member that copies its state.
+    const leader = intact.find(({ role }) => role === 'leader');
+    const preferred = this.context.damaged.get(group) instanceof StateDeleted ? leader : undefined;
+    return (preferred ?? intact.sort((left, right) => right.applied - left.applied)[0])?.member;
   }
 
   private isUnneeded(group: GroupId, statuses: readonly NodeStatus[]): boolean {

@@ -1,8 +1,11 @@
 import { StateError, type GroupId, type MemberId } from '#contracts';
 import type { Message } from '#raft';
 import { readApplied, type Digest } from '#state-machine';
+import { isNoRoom } from '../../disk/no-room';
 import { PeerKind } from '../../protocol/peer-kinds';
-import type { Clock, Network, StateStore, StateStores } from '../../ports';
+import type { Clock, Network } from '../../ports';
+import type { StateCopies, StateCopy } from '../copies/state-copies';
+import type { Driver } from '../driver';
 import { INSTALLED_KEY, encodeInstalled } from '../replica-rows';
 import type { Replica } from '../replica';
 import { UncertainInstall } from '../uncertain-install';
@@ -10,7 +13,8 @@ import { RowJoiner, decodeChunk, encodeChunkRequest, unseal, type Chunk } from '
 
 export interface SnapshotReceiverOptions {
   readonly network: Network;
-  readonly stores: StateStores;
+  readonly driver: Pick<Driver, 'get'>;
+  readonly stateCopies: StateCopies;
   /** Groups whose next state is being built on this node; one at a time for each group. */
   readonly building: Set<GroupId>;
   readonly clock: Clock;
@@ -35,6 +39,8 @@ const RETRY_MS = 200;
  */
 export class SnapshotReceiver {
   private readonly receiving: Set<GroupId>;
+  /** The offers that wait for room on the disk. The leader would only repeat them after many seconds. */
+  private readonly waiting = new Map<Replica, Message>();
   private running = true;
 
   constructor(private readonly options: SnapshotReceiverOptions) {
@@ -43,6 +49,14 @@ export class SnapshotReceiver {
 
   stop(): void {
     this.running = false;
+  }
+
+  tick(): void {
+    for (const [replica, message] of [...this.waiting]) {
+      this.waiting.delete(replica);
+      const isHeld = this.options.driver.get(replica.group) === replica;
+      if (isHeld && this.running && replica.leader === message.from) this.offer(replica, message);
+    }
   }
 
   /** Starts to fetch an offered snapshot, unless a transfer is under way. */
@@ -62,7 +76,8 @@ export class SnapshotReceiver {
     this.receiving.add(replica.group);
     void this.fetch(replica, message)
       .catch((error: unknown) => {
-        if (this.running)
+        if (isNoRoom(error)) this.waiting.set(replica, message);
+        else if (this.running)
           this.options.onWarning(
             'a snapshot could not be installed; waiting for another one',
             asError(error),
@@ -72,9 +87,9 @@ export class SnapshotReceiver {
   }
 
   private async fetch(replica: Replica, message: Message): Promise<void> {
-    const next = await this.options.stores.begin(replica.group);
+    const next = await this.options.stateCopies.begin('catch_up', replica.group, message.from);
     try {
-      await this.copy(replica.group, message.from, next.store);
+      await this.copy(replica.group, message.from, next);
       const { appliedIndex } = readApplied(next.store);
       if (!this.running || replica.status().commit >= appliedIndex) {
         await next.abandon();
@@ -100,7 +115,8 @@ export class SnapshotReceiver {
   }
 
   /** Copies a member's state into an empty store, and marks it as installed. That member need not be the leader. */
-  async copy(group: GroupId, from: MemberId, into: StateStore): Promise<void> {
+  async copy(group: GroupId, from: MemberId, copy: StateCopy): Promise<void> {
+    const into = copy.store;
     const joiner = new RowJoiner();
     let chunk = await this.chunk(group, from, 0, 0);
     for (;;) {
@@ -111,6 +127,7 @@ export class SnapshotReceiver {
       this.options.network.flush?.();
       into.write({ puts: joiner.join(rows), deletes: [] });
       if (next === undefined) break;
+      copy.checkRoom();
       chunk = await next;
     }
     if (chunk.totalRows !== joiner.count) {
