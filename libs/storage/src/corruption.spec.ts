@@ -1,7 +1,7 @@
 // Goal: whichever file of a state is damaged, it has the rows of a flush, or reports corruption and keeps its files.
 // Method: a copy of the open folder has the same files as the folder of a killed process.
 import { createHash } from 'node:crypto';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RocksDatabase } from '@harperfast/rocksdb-js';
@@ -142,4 +142,11 @@ it('locks a folder whose lock has a corrupt file', async () => {
   await (await lockFolder(root)).release();
   for (const name of readdirSync(join(root, 'lock'))) writeFileSync(join(root, 'lock', name), 'corrupt');
   await expect(lockFolder(root).then((lock) => lock.release())).resolves.toBeUndefined();
+});
+
+it('reports the cause of a failure that is not a lock of another process', async () => {
+  await (await lockFolder(root)).release();
+  rmSync(join(root, 'lock', 'LOCK'));
+  mkdirSync(join(root, 'lock', 'LOCK'));
+  await expect(lockFolder(root)).rejects.toThrow('Is a directory');
 });
