@@ -1,5 +1,5 @@
 import { Inject, Module, type OnApplicationBootstrap, type OnApplicationShutdown } from '@nestjs/common';
-import type { Engine } from '#replication';
+import type { Engine, NamespaceSettings } from '#replication';
 import {
   type CapabilityKey,
   ENVIRONMENT,
@@ -33,7 +33,12 @@ import { Authorizer } from './authorizer';
         metrics: ServerMetrics,
         engine: Engine,
         authenticator: Authenticator,
-      ) => new Authorizer(config, metrics, (ns) => engine.namespaces.settings(ns), authenticator),
+      ) => {
+        const settingsOf = (ns: string): NamespaceSettings | undefined => engine.namespaces.settings(ns);
+        const authorizer = new Authorizer(config, metrics, settingsOf, authenticator);
+        engine.access.onSettingsChange(() => authorizer.settingsChanged());
+        return authorizer;
+      },
     },
   ],
   exports: [AccessStore, Authorizer],

@@ -23,6 +23,8 @@ const MCP_NAMESPACE = 'mcp';
 interface Needs {
   readonly operations?: readonly CapabilityOperation[];
   readonly namespaces?: readonly string[];
+  /** Whether it may change the objects of runs directly; see {@link Authorizer.authorizeRunsWrite}. */
+  readonly writesRuns?: boolean;
 }
 
 /** The checks of tokens, region pins and rate limits. The stages of the pipeline call them in that order. */
@@ -30,6 +32,8 @@ export class Authorizer {
   private readonly limiter = new RateLimiter();
   /** For each open response, a function that authorizes it again. */
   private readonly rechecks = new Set<() => void>();
+  /** Those of them that also depend on the settings of a namespace. */
+  private readonly settingsRechecks = new Set<() => void>();
   private nextRecheck: NodeJS.Immediate | undefined;
 
   constructor(
@@ -46,6 +50,14 @@ export class Authorizer {
         for (const recheck of this.rechecks) recheck();
       });
     };
+  }
+
+  /** Called while the log is applied, so the responses end afterwards. */
+  settingsChanged(): void {
+    if (this.settingsRechecks.size === 0) return;
+    setImmediate(() => {
+      for (const recheck of this.settingsRechecks) recheck();
+    });
   }
 
   /** Can throw `Pending`; see {@link Authenticator.authenticate}. */
@@ -113,7 +125,7 @@ export class Authorizer {
   }
 
   /** Throws if a request may not change the objects and streams of runs directly. */
-  authorizeRunsWrite({ ns, capability }: Access): void {
+  authorizeRunsWrite({ ns, capability }: Pick<Access, 'ns' | 'capability'>): void {
     if (!capability || this.settingsOf(ns)?.runs === undefined) return;
     const isAdmin = (grant: Grant): boolean =>
       grant.operations.has('ADMIN') && reaches(grant, ADMIN_NAMESPACE) && this.isLocal(grant);
@@ -146,17 +158,23 @@ export class Authorizer {
     const { operations = [operation], namespaces = [operation === 'ADMIN' ? ADMIN_NAMESPACE : ns] } = needs;
     const lost = new AbortController();
     if (!capability || writableOf(raw).destroyed) return lost.signal;
+    const forget = (): void => {
+      this.rechecks.delete(recheck);
+      this.settingsRechecks.delete(recheck);
+    };
     const recheck = (): void => {
       try {
         const current = this.authenticator.capabilityOf(capability.token);
         for (const name of namespaces) for (const one of operations) this.checkCapability(current, one, name);
+        if (needs.writesRuns) this.authorizeRunsWrite({ ns, capability: current });
       } catch (error) {
-        this.rechecks.delete(recheck);
+        forget();
         lost.abort(error);
       }
     };
     this.rechecks.add(recheck);
-    raw.once('close', () => this.rechecks.delete(recheck));
+    if (needs.writesRuns) this.settingsRechecks.add(recheck);
+    raw.once('close', forget);
     recheck();
     lost.signal.throwIfAborted();
     return lost.signal;

@@ -22,6 +22,9 @@ import type { ClaimDto } from './claim.dto';
 /** After a longer delay, for example of a frozen node, the client may have got the leases through a retry elsewhere. */
 const RELEASE_WITHIN_MS = 1_000;
 
+const CLAIM_OPERATIONS = ['LEASE', 'GET'] as const;
+const WORKER_NEEDS = { operations: [...CLAIM_OPERATIONS, 'PUT'] } as const;
+
 /** Converts claims for the engine, and limits how many of them wait. */
 @Injectable()
 export class ClaimsService {
@@ -70,8 +73,8 @@ export class ClaimsService {
       isFair,
       runs,
     };
-    const revoked =
-      waitMs > 0 ? this.authorizer.whileAuthorized(reply, { operations: ['LEASE', 'GET'] }) : undefined;
+    const needs = runs ? WORKER_NEEDS : { operations: CLAIM_OPERATIONS, writesRuns: mayMatchRuns(filter) };
+    const revoked = waitMs > 0 ? this.authorizer.whileAuthorized(reply, needs) : undefined;
     const leave = waitMs > 0 ? this.waiting.enter(capability?.owner) : undefined;
     const ended = new AbortController();
     reply.raw.on('close', () => ended.abort());

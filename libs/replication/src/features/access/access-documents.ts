@@ -19,6 +19,7 @@ const putOf = (id: string, body: object) =>
 /** Stores access documents in the meta group, which has a replica on every node. */
 export class ReplicatedAccessDocuments implements AccessDocuments {
   readonly all = new Map<string, object>();
+  private readonly settingsListeners: (() => void)[] = [];
   private readonly listeners: (() => void)[] = [];
   private readonly ending = new Map<string, { endMs: number; ifMatch: CommitSeq; hasTtl: boolean }>();
   private isRemoving = false;
@@ -52,8 +53,14 @@ export class ReplicatedAccessDocuments implements AccessDocuments {
     this.listeners.push(listener);
   }
 
+  onSettingsChange(listener: () => void): void {
+    this.settingsListeners.push(listener);
+  }
+
   /** Applies changes of the meta group. Without them, reads all documents again. */
   follow(reader: StateReader, changes?: readonly ChangeBatch[]): void {
+    if (changes?.some(({ ns }) => ns === META_NAMESPACES.namespaces) ?? true)
+      for (const listener of this.settingsListeners) listener();
     const events = changes?.flatMap((batch) => (batch.ns === META_NAMESPACES.access ? batch.events : []));
     if (events?.length === 0) return;
     if (events === undefined) {

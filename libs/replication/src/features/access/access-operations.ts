@@ -18,4 +18,6 @@ export interface AccessDocuments {
   delete(id: string): Promise<void>;
   /** Calls the listener after each change, while the log is applied. It must be quick and must not throw. */
   onChange(listener: () => void): void;
+  /** The same for the settings of namespaces, which can withdraw a permission, too. */
+  onSettingsChange(listener: () => void): void;
 }
