@@ -7,87 +7,12 @@ import {
   type StateStores,
 } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
-
-type Row = readonly [key: Uint8Array, value: Uint8Array];
+import { sizeOf, SortedRows } from './sorted-rows';
 
 /** Returns whether the disk has room for a write of this size. */
 type Admit = (bytes: number) => boolean;
 
 const UNLIMITED: Admit = () => true;
-
-const sizeOf = ([key, value]: Row): number => key.length + value.length;
-
-/** Rows in bytewise order of their keys. Strings with one character per byte sort in the same order. */
-class SortedRows {
-  bytes = 0;
-  private readonly keys: string[] = [];
-  private readonly rows: Row[] = [];
-
-  get(key: Uint8Array): Uint8Array | undefined {
-    const text = keyText(key);
-    const at = this.lowerBound(text);
-    return this.keys[at] === text ? this.rows[at]?.[1] : undefined;
-  }
-
-  apply({ puts, deletes }: WriteSet): void {
-    for (const [key, value] of puts) {
-      const text = keyText(key);
-      const at = this.lowerBound(text);
-      // A view would keep its whole buffer in memory.
-      const row = [key.slice(), value.slice()] as const;
-      this.bytes += sizeOf(row);
-      if (this.keys[at] === text) {
-        this.bytes -= sizeOf(this.rows[at] as Row);
-        this.rows[at] = row;
-        continue;
-      }
-      this.keys.splice(at, 0, text);
-      this.rows.splice(at, 0, row);
-    }
-    for (const key of deletes) {
-      const text = keyText(key);
-      const at = this.lowerBound(text);
-      if (this.keys[at] !== text) continue;
-      this.bytes -= sizeOf(this.rows[at] as Row);
-      this.keys.splice(at, 1);
-      this.rows.splice(at, 1);
-    }
-  }
-
-  /** Returns a copy: later writes don't change it. */
-  range({ gte, lt, reverse, limit }: KeyRange): Row[] {
-    let from = this.lowerBound(keyText(gte));
-    let to = this.lowerBound(keyText(lt));
-    if (limit !== undefined && reverse) from = Math.max(from, to - limit);
-    else if (limit !== undefined) to = Math.min(to, from + limit);
-    const rows = this.rows.slice(from, Math.max(from, to));
-    return reverse ? rows.reverse() : rows;
-  }
-
-  /** Appends rows whose keys follow all existing keys. */
-  append(rows: readonly Row[]): void {
-    for (const row of rows) {
-      this.keys.push(keyText(row[0]));
-      this.rows.push(row);
-      this.bytes += sizeOf(row);
-    }
-  }
-
-  all(): readonly Row[] {
-    return this.rows;
-  }
-
-  private lowerBound(text: string): number {
-    let low = 0;
-    let high = this.keys.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.keys[middle] as string) < text) low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-}
 
 /**
  * The part of a replica's state that survives a crash: the synced rows, and the unsynced batches, the last of which
@@ -117,7 +42,7 @@ class SimulatedStateDisk {
  * crash keeps a prefix of the unsynced batches.
  */
 export class MemoryStateStore implements StateStore {
-  private readonly rows = new SortedRows();
+  private rows = new SortedRows();
   isOpen = true;
   /** Simulates a full disk: writes fail, reads work. */
   isFull = false;
@@ -129,6 +54,13 @@ export class MemoryStateStore implements StateStore {
   ) {
     this.rows.apply({ puts: disk.synced.all(), deletes: [] });
     for (const writes of disk.unsynced) this.rows.apply(writes);
+  }
+
+  /** Returns a store with the same rows, on a disk that has none of them yet. */
+  copy(): MemoryStateStore {
+    const copy = new MemoryStateStore();
+    copy.rows = this.rows.copy();
+    return copy;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -286,9 +218,4 @@ export class MemoryStateStores implements StateStores {
     this.opened.clear();
     for (const disk of this.disks.values()) disk.crash(random);
   }
-}
-
-function keyText(key: Uint8Array): string {
-  // A spread would iterate over the bytes, which takes several times as long.
-  return Reflect.apply(String.fromCharCode, undefined, key) as string;
 }
