@@ -4,6 +4,13 @@ const TWO_32 = 0x1_0000_0000;
 /** Up to this length, a loop copies bytes faster than a call of `set`. */
 const SHORT_BYTES = 16;
 
+/** A number doesn't fit its field. No encoder writes a part of a number. */
+export class NumberOutOfRange extends RangeError {
+  constructor(value: number) {
+    super(`number out of range: ${value}`);
+  }
+}
+
 /** Length of `value` as a {@link ByteWriter.varint}. */
 export function varintLength(value: number): number {
   let length = 1;
@@ -18,7 +25,7 @@ export function sizedLength(byteLength: number): number {
 
 /**
  * Writes numbers and strings one after another. Numbers of fixed width are big-endian, so that their bytes sort like
- * the numbers. With the exact capacity, {@link finish} copies nothing.
+ * the numbers. With the exact capacity, {@link finish} copies nothing. Throws {@link NumberOutOfRange}.
  */
 export class ByteWriter {
   private buffer: Uint8Array;
@@ -33,17 +40,20 @@ export class ByteWriter {
   }
 
   u8(value: number): void {
+    if ((value & 0xff) !== value) throw new NumberOutOfRange(value);
     this.reserve(1);
     this.buffer[this.end++] = value;
   }
 
   u16(value: number): void {
+    if ((value & 0xffff) !== value) throw new NumberOutOfRange(value);
     this.reserve(2);
     this.buffer[this.end++] = value >>> 8;
     this.buffer[this.end++] = value;
   }
 
   u32(value: number): void {
+    if (value >>> 0 !== value) throw new NumberOutOfRange(value);
     this.reserve(4);
     this.putU32(value);
   }
@@ -145,6 +155,7 @@ export class ByteWriter {
   /** Overwrites four bytes that are already written, with a number that was not known before. */
   patchU32(offset: number, value: number): void {
     const { end } = this;
+    if (value >>> 0 !== value) throw new NumberOutOfRange(value);
     this.end = offset;
     this.putU32(value);
     this.end = end;
@@ -186,8 +197,7 @@ export class ByteWriter {
 }
 
 function checkRange(value: number, maximum: number): void {
-  if (!Number.isInteger(value) || value < 0 || value > maximum)
-    throw new RangeError(`number out of range: ${value}`);
+  if (!Number.isInteger(value) || value < 0 || value > maximum) throw new NumberOutOfRange(value);
 }
 
 const SLAB_BYTES = 65_536;

@@ -195,6 +195,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
     },
     { requiredKeys: ['kind', 'retentionMs', 'retentionCommits', 'limit'] },
   ),
+  fc.record({ kind: fc.constant('rules' as const), version: fc.maxSafeNat() }),
   fc.record({
     kind: fc.constant('snapshot' as const),
     snapshotId: wellFormed,
@@ -254,6 +255,10 @@ describe('numbers and strings', () => {
 
   it('rejects numbers that would be rounded, and truncated bytes', () => {
     const writer = new codec.ByteWriter(16);
+    expect(() => writer.u8(256)).toThrow(RangeError);
+    expect(() => writer.u16(65_536)).toThrow(RangeError);
+    expect(() => writer.u32(2 ** 32)).toThrow(RangeError);
+    expect(() => writer.u32(-1)).toThrow(RangeError);
     expect(() => writer.u64(2 ** 53)).toThrow(RangeError);
     expect(() => writer.u48(2 ** 48)).toThrow(RangeError);
     expect(() => writer.varint(1.5)).toThrow(RangeError);

@@ -13,6 +13,7 @@ import {
   type IndexesCommand,
   type LeaseCommand,
   type RemoveCommand,
+  type RulesCommand,
   type RunsCommand,
   type SnapshotCommand,
   type StreamsCommand,
@@ -67,6 +68,7 @@ export type CommandView =
     }
   | (DropNamespaceCommand & { readonly tsMs: number })
   | { readonly kind: 'snapshot'; readonly tsMs: number; readonly command: SnapshotCommand }
+  | (RulesCommand & { readonly tsMs: number })
   | (IndexesCommand & { readonly tsMs: number })
   | (BuildCommand & { readonly tsMs: number });
 
@@ -153,6 +155,8 @@ export function viewCommand(bytes: Uint8Array): CommandView {
     view = { kind: 'dropNamespace', tsMs, ns, limit, from: { table: reader.u8(), rest: reader.sized() } };
   } else if (kind === CommandKind.snapshot) {
     view = { kind: 'snapshot', tsMs, command: readSnapshot(reader) };
+  } else if (kind === CommandKind.rules) {
+    view = { kind: 'rules', tsMs, version: reader.varint() };
   } else if (kind === CommandKind.indexes) {
     view = { ...readIndexes(reader), tsMs };
   } else if (kind === CommandKind.build) {
@@ -200,6 +204,7 @@ const GROUP_WIDE: ReadonlySet<number | undefined> = new Set([
   CommandKind.compactServed,
   CommandKind.erasureRound,
   CommandKind.snapshot,
+  CommandKind.rules,
 ]);
 
 /**
@@ -285,7 +290,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
     case 'trim':
     case 'erasure':
     case 'erasureStep':
-    case 'erasureRound': {
+    case 'erasureRound':
+    case 'rules': {
       const { tsMs: time, ...command } = view;
       return { command, tsMs: time };
     }

@@ -7,6 +7,7 @@ import {
   type LeaseCommand,
   OWNERSHIP_STATES,
   type RemoveCommand,
+  type RulesCommand,
   type RunsCommand,
   type SnapshotCommand,
   type WriteCommand,
@@ -102,6 +103,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       return encodeFork(command, tsMs);
     case 'snapshot':
       return encodeSnapshot(command, tsMs);
+    case 'rules':
+      return encodeRules(command, tsMs);
     case 'indexes':
       return encodeIndexes(command, tsMs);
     case 'build': {
@@ -114,6 +117,12 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       return writer.finish();
     }
   }
+}
+
+function encodeRules({ version }: RulesCommand, tsMs: number): Uint8Array {
+  const writer = begin(CommandKind.rules, tsMs, 1 + varintLength(version));
+  writer.varint(version);
+  return writer.finish();
 }
 
 function encodeRuns(command: RunsCommand, tsMs: number): Uint8Array {

@@ -29,6 +29,7 @@ export const CommandKind = {
   runs: 15,
   fork: 48,
   snapshot: 16,
+  rules: 17,
   ownership: 24,
   import: 25,
   dropNamespace: 26,

@@ -1,7 +1,7 @@
 export { ByteReader } from './byte-reader';
 export { CodecError } from './codec-error';
 export { compareUtf8, decodeUtf8, encodeUtf8, utf8Length } from './utf8';
-export { allocate, ByteWriter, sizedLength, varintLength } from './byte-writer';
+export { allocate, ByteWriter, NumberOutOfRange, sizedLength, varintLength } from './byte-writer';
 export { compareBytes, prefixEnd, readOrdered, writeOrdered } from './ordered';
 export { decodeBase64url, encodeBase64url } from './base64url';
 export { encodeCommand, stampCommand } from './command-encoder';

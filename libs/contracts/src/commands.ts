@@ -26,6 +26,7 @@ export type Command =
   | ErasureStepCommand
   | ErasureRoundCommand
   | SnapshotCommand
+  | RulesCommand
   | OwnershipCommand
   | ImportCommand
   | DropNamespaceCommand
@@ -357,6 +358,12 @@ export interface SnapshotCommand {
   readonly createdMs: number;
   /** All groups of the snapshot. A node uses them to tell when all replicas that it holds are saved. */
   readonly groups: readonly GroupId[];
+}
+
+/** The following entries of the group's log are applied by the rules of this version. A lower version changes nothing. */
+export interface RulesCommand {
+  readonly kind: 'rules';
+  readonly version: number;
 }
 
 /**

@@ -1,4 +1,4 @@
-import { CodecError, type CommandView, viewCommand, type WriteView } from '#codec';
+import { CodecError, type CommandView, NumberOutOfRange, viewCommand, type WriteView } from '#codec';
 import type { Applied, CommitSeq, LogIndex, Term } from '#contracts';
 import { applyCompact, applyTrim } from './retention/apply-compact';
 import { applyDropNamespace } from './moves/apply-drop-namespace';
@@ -13,6 +13,8 @@ import { BatchState } from './batch/batch-state';
 import { applyClaim } from './leases/apply-claim';
 import { applyCalls } from './calls/apply-calls';
 import { encodeCounters } from './rows/counters';
+import { rejected, unchanged } from './rows/rejection';
+import { OverBudget } from './store/budget';
 import { applyBuild, applyIndexes } from './fields/apply-indexes';
 import { applyFork } from './forks/apply-fork';
 import { applyMerge } from './forks/apply-merge';
@@ -26,7 +28,16 @@ import { applyStreams, removeStreams } from './streams/apply-streams';
 import { withTrueAuthors } from './runs/answer-authors';
 import { applyRuns } from './runs/apply-runs';
 import { repairRuns } from './runs/repair';
+import { repairWithoutBudget } from './runs/unbudgeted-repair';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
+
+/** An entry of a batch. It has no command if it was skipped, and only a time if it has exceeded its budget. */
+interface BatchEntry {
+  readonly index: LogIndex;
+  readonly term: Term;
+  tsMs?: number;
+  view?: CommandView | undefined;
+}
 
 /**
  * Applies a batch of log entries to a state. Each entry sees the changes of the entries before it. All changes, and
@@ -39,7 +50,8 @@ import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/app
 export class ApplyBatch {
   /** For a restore to a position: the calls of a shared request that would take a later position are skipped. */
   lastSeq = Infinity;
-  private readonly state: BatchState;
+  private state: BatchState;
+  private entries: BatchEntry[] = [];
   private readonly builder: ObjectRowBuilder;
   private deferredLabels: readonly LabelChange[] | undefined;
 
@@ -48,7 +60,7 @@ export class ApplyBatch {
    * {@link WriteSet.labels}, and the host must end the batch once {@link workBytes} has reached `stepBytes`.
    */
   constructor(
-    reader: StateReader,
+    private readonly reader: StateReader,
     digest: Digest,
     private readonly defersLabels = false,
     stepBytes = STEP_BYTES,
@@ -93,39 +105,89 @@ export class ApplyBatch {
   /** Like {@link apply}, but pauses within a large entry. The rows that the batch has not written must stay the same. */
   *applyInSteps(index: LogIndex, term: Term, data: Uint8Array): Steps<Applied> {
     if (this.deferredLabels) throw new Error('an entry follows deferred index rows in one batch');
-    this.skip(index, term);
-    const { state } = this;
-    const { counters } = state;
-    if (data.length === 0) {
-      return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
-    }
+    const entry: BatchEntry = { index, term };
+    this.begin(entry);
+    if (data.length === 0) return this.withoutEffect();
     const view = readCommand(data);
-    const tsMs = Math.max(view.tsMs, counters.lastTsMs);
-    counters.lastTsMs = tsMs;
-    if (data.length >= state.stepBytes) yield;
+    entry.view = view;
+    entry.tsMs = view.tsMs;
+    this.advanceTime(view.tsMs);
+    if (data.length >= this.state.stepBytes) yield;
+    try {
+      return yield* this.perform(view, this.defersLabels);
+    } catch (error) {
+      if (!(error instanceof OverBudget || error instanceof NumberOutOfRange)) throw error;
+      entry.view = undefined;
+      this.applyAgain();
+      return rejected(
+        'payload_too_large',
+        `the request is too large for one commit (${error.message}); change fewer or smaller objects at a time`,
+      );
+    }
+  }
+
+  private *perform(view: CommandView, mayDeferLabels: boolean): Steps<Applied> {
+    const { state } = this;
+    const tsMs = state.counters.lastTsMs;
+    state.beginCommand();
     const started = this.start(view, tsMs);
     let applied = 'outcome' in started ? started : yield* started;
     const isMerge = view.kind === 'write' && view.merge !== undefined && applied.changes.length > 0;
     if (isMerge || state.touchedRuns.length > 0) applied = yield* this.withRepairedRuns(view, tsMs, applied);
-    this.deferredLabels = yield* state.updateIndexes(this.defersLabels);
+    this.deferredLabels = yield* state.updateIndexes(mayDeferLabels);
+    state.budget.end();
     return applied;
   }
 
-  /** The commands of runs keep their invariant themselves, and the objects of an unfinished fork have no namespace yet. */
+  /**
+   * Undoes a command that was given up halfway: starts over from the stored state, and applies the other entries again.
+   * That is rare, and saves every other command a record of its previous rows. The host may have installed a snapshot with
+   * some of these entries during a pause.
+   */
+  private applyAgain(): void {
+    const { entries } = this;
+    this.entries = [];
+    this.state = new BatchState(this.reader, this.state.digest, this.state.stepBytes);
+    for (const entry of entries) {
+      if (entry.index <= this.appliedIndex) continue;
+      this.begin(entry);
+      this.advanceTime(entry.tsMs ?? 0);
+      if (entry.view) withoutPauses(this.perform(entry.view, false));
+    }
+  }
+
+  private begin(entry: BatchEntry): void {
+    const { counters } = this.state;
+    if (entry.index !== counters.appliedIndex + 1)
+      throw new Error(`log entry ${entry.index} does not follow ${counters.appliedIndex}`);
+    counters.appliedIndex = entry.index;
+    counters.appliedTerm = entry.term;
+    this.entries.push(entry);
+  }
+
+  private advanceTime(tsMs: number): void {
+    const { counters } = this.state;
+    counters.lastTsMs = Math.max(tsMs, counters.lastTsMs);
+  }
+
+  private withoutEffect(): Applied {
+    return unchanged({ kind: 'done', commitSeq: this.commitSeq, results: [] });
+  }
+
+  /** A claim changes nothing that runs depend on, and the objects of an unfinished fork have no namespace yet. */
   private *withRepairedRuns(view: CommandView, tsMs: number, applied: Applied): Steps<Applied> {
     const { state, builder } = this;
     const touched = state.touchedRuns.splice(0);
-    if (view.kind === 'runs' || view.kind === 'fork' || view.kind === 'claim') return applied;
+    if (view.kind === 'fork' || view.kind === 'claim') return applied;
     const cause = view.kind === 'write' ? view : { provenance: applied.changes[0]?.provenance };
-    const repairs = yield* repairRuns(touched, cause, { state, builder, tsMs });
-    state.touchedRuns.length = 0;
+    const repair = state.budget.isOn ? repairRuns : repairWithoutBudget;
+    const repairs = yield* repair(touched, cause, { state, builder, tsMs });
     return { ...applied, changes: [...applied.changes, ...repairs] };
   }
 
   /** Returns the result of a command that is always small, and the steps of any other. */
   private start(view: CommandView, tsMs: number): Applied | Steps<Applied> {
     const { state, builder, lastSeq } = this;
-    const { counters } = state;
     switch (view.kind) {
       case 'write': {
         const write = applyWrite(view, { state, builder, tsMs, amendRun: withTrueAuthors });
@@ -138,7 +200,7 @@ export class ApplyBatch {
         if (view.streams) return applyOnce(state, view, tsMs, () => removeStreams(state, view, tsMs));
         return onceInSteps(state, view, tsMs, applyRemove(state, view, tsMs));
       case 'expire':
-        return applyExpire(state, view, tsMs);
+        return applyExpire(view, { state, builder, tsMs });
       case 'compact':
         return applyCompact(state, view, tsMs);
       case 'trim':
@@ -169,12 +231,11 @@ export class ApplyBatch {
         return applyIndexes(state, view);
       case 'build':
         return applyBuild(state, view);
+      case 'rules':
+        state.beginRules(view.version);
+        return this.withoutEffect();
       case 'snapshot':
-        return {
-          outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] },
-          changes: [],
-          snapshot: view.command,
-        };
+        return { ...this.withoutEffect(), snapshot: view.command };
     }
   }
 
@@ -193,11 +254,7 @@ export class ApplyBatch {
 
   /** Skips an entry that doesn't concern the state, such as a configuration change. */
   skip(index: LogIndex, term: Term): void {
-    const { counters } = this.state;
-    if (index !== counters.appliedIndex + 1)
-      throw new Error(`log entry ${index} does not follow ${counters.appliedIndex}`);
-    counters.appliedIndex = index;
-    counters.appliedTerm = term;
+    this.begin({ index, term });
   }
 
   finish(): WriteSet {

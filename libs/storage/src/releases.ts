@@ -19,5 +19,6 @@ export const RELEASES: ReadonlyMap<number, Release> = new Map([
   [4, { name: '0.1.0 (a build such as commit 8f3bd105)', section: 'From 8f3bd105 (format 3)' }],
   [5, { name: '0.1.0 (commit 902c2d48)', section: 'From 902c2d48 (format 4)' }],
   [6, { name: '0.2.0', section: 'From 0.2.0 (format 5)' }],
-  [7, { name: '0.3.0' }],
+  [7, { name: '0.3.0', section: 'From 0.3.0 (format 6)' }],
+  [8, { name: '0.4.0' }],
 ]);

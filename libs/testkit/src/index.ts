@@ -16,6 +16,7 @@ export {
   type SimRandom,
 } from './sim-disk';
 export { LogModel, logStateText, randomLogCall, seededRandom, type LogCall } from './log-model';
+export * from './budget';
 export * from './linearizability';
 export {
   STATE_IDS,

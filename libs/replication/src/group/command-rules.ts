@@ -32,6 +32,7 @@ import {
   HISTORY_LEVEL,
   LIVE_MOVES_LEVEL,
   PROVENANCE_LEVEL,
+  RULES_LEVEL,
   STREAMS_LEVEL,
 } from '../protocol/levels';
 import { withDoubleNumbers } from './double-numbers';
@@ -127,6 +128,7 @@ const COMMAND_RULES: CommandRules = {
   ownership: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'node' },
   import: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader', copies: moveStep },
   dropNamespace: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
+  rules: { level: RULES_LEVEL, grows: false, needs: 'leader', sender: 'leader' },
   snapshot: { level: FIRST_LEVEL, grows: false, needs: 'leader', sender: 'node' },
 };
 

@@ -19,8 +19,8 @@ import { regionsPart } from '../features/regions/regions-part';
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { type ReservationsPart, reservationsPart } from '../features/reservations/reservations-part';
 import { retentionPart } from '../features/retention/retention-part';
+import { rulesPart } from '../features/rules/rules-part';
 import { runMetricsPart, type RunMetricsPart } from '../features/runs/run-metrics-part';
-import { runsPart } from '../features/runs/runs-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
 import { type TimeOperations, timePart } from '../features/time/time-part';
@@ -70,7 +70,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       changes,
       claims,
       runMetrics,
-      runsPart(context),
+      rulesPart(context),
       // Quotas refuse single operations, so they come before the stages that combine them.
       quotas,
       streamsPart(),

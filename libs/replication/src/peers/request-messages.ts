@@ -30,6 +30,13 @@ const flagOf = (subject: string | undefined): number => (subject === undefined ?
 /** An upper limit. */
 const bytesOf = (subject: string | undefined): number => (subject === undefined ? 0 : 2 + 3 * subject.length);
 
+const LONGEST_TIMEOUT_MS = 0xffff_ffff;
+
+/** The time until a deadline can have a fraction, be over, or have no limit. */
+function writeTimeout(writer: ByteWriter, timeoutMs: number): void {
+  writer.u32(Math.min(Math.max(0, Math.floor(timeoutMs)), LONGEST_TIMEOUT_MS));
+}
+
 export function encodeForwardedWrite({
   group,
   hops,
@@ -40,7 +47,7 @@ export function encodeForwardedWrite({
   const writer = new ByteWriter(9 + bytesOf(subject) + command.length);
   writer.u32(group);
   writer.u8(hops | flagOf(subject));
-  writer.u32(timeoutMs);
+  writeTimeout(writer, timeoutMs);
   if (subject !== undefined) writer.string(subject);
   writer.raw(command);
   return writer.finish();
@@ -73,7 +80,7 @@ export function encodeForwardedClaim(forwarded: ForwardedClaim): Uint8Array {
   writer.u32(forwarded.group);
   writer.u8(forwarded.hops);
   writer.u32(forwarded.number);
-  writer.u32(forwarded.timeoutMs);
+  writeTimeout(writer, forwarded.timeoutMs);
   writer.raw(claim);
   return writer.finish();
 }
@@ -105,7 +112,7 @@ export function encodeForwardedRead(read: ForwardedRead): Uint8Array {
   const asked = encodeReadRequest(request);
   const writer = new ByteWriter(17 + bytesOf(subject) + asked.length);
   writer.u32(group);
-  writer.u32(timeoutMs);
+  writeTimeout(writer, timeoutMs);
   if (consistency.kind === 'linearizable') writer.u8(LINEARIZABLE | flagOf(subject));
   else writer.u8((consistency.minSeq === undefined ? STALE : STALE_FROM_POSITION) | flagOf(subject));
   writer.u64(consistency.kind === 'stale' ? (consistency.minSeq ?? 0) : 0);

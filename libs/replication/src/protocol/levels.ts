@@ -2,7 +2,7 @@
  * The highest level of commands that this release can apply; 1 if a node's document has none. A replica stops at an
  * entry that it can't read, so a node uses a feature only once the document of every node has the feature's level.
  */
-export const COMMAND_LEVEL = 9;
+export const COMMAND_LEVEL = 10;
 
 /** Supported by every release. */
 export const FIRST_LEVEL = 1;
@@ -47,3 +47,6 @@ export const REGIONS_LEVEL = 7;
 export const SUBJECTS_LEVEL = 8;
 /** Searches find vectors that are stored as base64. */
 export const ENCODED_VECTORS_LEVEL = 8;
+
+/** The log names the version of its rules, and each entry has a budget. */
+export const RULES_LEVEL = 10;

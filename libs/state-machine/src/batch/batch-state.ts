@@ -9,6 +9,7 @@ import { encodeHead, type HeadRow } from '../rows/head-row';
 import {
   changeKey,
   commitKey,
+  type ExpiryKey,
   expiryKey,
   fieldIndexesKey,
   namespaceKey,
@@ -17,6 +18,8 @@ import {
 } from '../store/keys';
 import { countLabelRows, type LabelChange, labelKeys } from '../rows/label-rows';
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from '../rows/namespaces';
+import { readRules, Rules, writeRules } from '../rows/rules-row';
+import { Budget } from '../store/budget';
 import { equalBytes } from '../store/key-map';
 import { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
@@ -64,7 +67,7 @@ interface UnindexedChange {
 }
 
 /** An object of runs that a command has changed, with its head before that. */
-export interface TouchedObject {
+export interface TouchedObject extends Pick<ChangePlace, 'seq' | 'operation'> {
   readonly ns: string;
   readonly id: Uint8Array;
   readonly previous: HeadRow | undefined;
@@ -78,6 +81,7 @@ export function isIdOfRuns(id: Uint8Array): boolean {
 
 /** The state that the commands of a batch read and change. Its methods keep the tables consistent. */
 export class BatchState {
+  readonly budget = new Budget();
   readonly rows: Overlay;
   readonly counters: Mutable<Counters>;
   /** Whether a command changed the state of a namespace in this group. */
@@ -86,6 +90,7 @@ export class BatchState {
   workBytes = 0;
   /** Emptied after each command. */
   readonly touchedRuns: TouchedObject[] = [];
+  private rules: number;
   private pausedAtBytes = 0;
   private unindexed: UnindexedChange[] = [];
   private readonly namespaces = new Map<string, OpenNamespace>();
@@ -95,8 +100,31 @@ export class BatchState {
     readonly digest: Digest,
     readonly stepBytes = STEP_BYTES,
   ) {
-    this.rows = new Overlay(reader);
+    this.rows = new Overlay(reader, this.budget);
     this.counters = { ...readApplied(reader) };
+    this.rules = readRules(reader);
+  }
+
+  /** Gives the next command its budget, if the group has those rules. */
+  beginCommand(): void {
+    this.budget.begin(this.rules >= Rules.budget);
+  }
+
+  beginRules(version: number): void {
+    if (version <= this.rules) return;
+    writeRules(this.rows, version);
+    this.rules = version;
+  }
+
+  /** Counts work other than reading and writing rows, such as parsing. It must be the same on every replica. */
+  spend(bytes: number): void {
+    this.workBytes += bytes;
+    this.budget.spend(bytes);
+  }
+
+  /** Leaves a row that is due to the next expire command. */
+  leaveDue({ expiresAtMs }: Pick<ExpiryKey, 'expiresAtMs'>): void {
+    this.counters.expiryFromMs = Math.min(this.counters.expiryFromMs, expiresAtMs);
   }
 
   /** Whether a step's work was done since the last pause. If so, the caller must pause. */
@@ -169,7 +197,7 @@ export class BatchState {
   ): ChangeEvent {
     const { ns, seq, operation, tsMs } = place;
     if (previous) this.endVersion(ns, id, previous);
-    if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, id, previous });
+    this.noteChange(place, id, previous, version);
     const { labels, json, createdSeq, expiresAtMs } = version;
     const jsonBytes = json.length;
     const head = {
@@ -187,15 +215,10 @@ export class BatchState {
     if (expiresAtMs !== 0) this.rows.put(expiryKey(expiresAtMs, ExpiryKind.object, ns.number, id), NO_VALUE);
     if (notBeforeMs > tsMs)
       this.rows.put(expiryKey(notBeforeMs, ExpiryKind.notBefore, ns.number, id), NO_VALUE);
-    const indexes = this.fieldIndexes(ns);
-    const previousLabels = previous?.labels;
-    const keepsLabels = previousLabels !== undefined && equalBytes(previousLabels, labels);
-    if (!keepsLabels || indexes.length > 0)
-      this.unindexed.push({ ns: ns.number, id, indexes, previous, version });
     ns.objects += 1;
     ns.bytes += jsonBytes;
     this.workBytes += jsonBytes;
-    return new CommittedChange(id, labels, json, previousLabels ?? null);
+    return new CommittedChange(id, labels, json, previous?.labels ?? null);
   }
 
   deleteObject(
@@ -208,7 +231,7 @@ export class BatchState {
     const { ns, seq, operation, tsMs, prevCommitSeq } = place;
     const { labels } = previous;
     this.endVersion(ns, id, previous);
-    if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, id, previous });
+    this.noteChange(place, id, previous, undefined);
     this.rows.delete(key);
     const kind = reason === 'expired' ? ChangeKind.expired : ChangeKind.deleted;
     this.rows.put(versionKey(ns.number, id, seq), encodeVersionEntry({ kind, operation }));
@@ -222,7 +245,6 @@ export class BatchState {
       labelBytes: labels.length,
     };
     this.rows.put(changeKey(ns.number, seq, operation), encodeDeletion(change, id, labels, place.provenance));
-    this.unindexed.push({ ns: ns.number, id, indexes: this.fieldIndexes(ns), previous, version: undefined });
     return new CommittedChange(id, labels, reason, labels);
   }
 
@@ -274,6 +296,25 @@ export class BatchState {
     for (const namespace of this.namespaces.values()) {
       this.rows.put(namespaceKey(namespace.name), encodeNamespace(namespace));
     }
+  }
+
+  /** Every change of an object passes here. The budget pays for its index rows now, although they are written later. */
+  private noteChange(
+    { ns, seq, operation }: ChangePlace,
+    id: Uint8Array,
+    previous: HeadRow | undefined,
+    version: ChangeRow | undefined,
+  ): void {
+    const { budget } = this;
+    budget.countChange();
+    if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, seq, operation, id, previous });
+    const indexes = this.fieldIndexes(ns);
+    const keepsLabels = previous && version && equalBytes(previous.labels, version.labels);
+    if (keepsLabels && indexes.length === 0) return;
+    this.unindexed.push({ ns: ns.number, id, indexes, previous, version });
+    if (previous && !keepsLabels) budget.spend(ROW_BYTES * countLabelRows(previous));
+    if (version && !keepsLabels) budget.spend(ROW_BYTES * countLabelRows(version));
+    if (indexes.length > 0) budget.spend((previous?.jsonBytes ?? 0) + (version?.jsonBytes ?? 0));
   }
 
   /** Removes a version from the live data. Its row stays as part of the history. */

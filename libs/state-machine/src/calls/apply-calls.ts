@@ -56,7 +56,8 @@ export function* applyCalls(view: CallsView, context: CallsContext): Steps<Appli
     } else {
       // A short patch can return a large object.
       const patches = call.operations.some(({ op }) => op === 'patch');
-      if (operationCount >= MOST_OPERATIONS || (patches && patchedBytes >= MOST_PATCHED_BYTES)) {
+      const isFull = operationCount >= MOST_OPERATIONS || state.budget.isSpent;
+      if (isFull || (patches && patchedBytes >= MOST_PATCHED_BYTES)) {
         outcomes.push(SKIPPED);
         continue;
       }

@@ -1,4 +1,4 @@
-import { encodeUtf8 } from '#codec';
+import { ByteWriter, encodeUtf8 } from '#codec';
 import {
   type Applied,
   type ChangeBatch,
@@ -29,6 +29,7 @@ import {
   ROUND_KEY,
   statusOf,
 } from '../rows/erasure-rows';
+import { owesAnyRepair } from '../rows/repair-rows';
 import { RemovalStep } from './removal-step';
 
 /** Stores a new erasure. The leader carries it out in steps, so it survives crashes and changes of the leader. */
@@ -129,6 +130,8 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
     addPending(state, ns, -1);
     return done(state);
   }
+  // A repair reads the versions that this step may erase, and may write further ones. Expire commands complete it.
+  if (state.budget.isOn && owesAnyRepair(rows, ns.number)) return done(state);
   const changes = new RemovalStep(state, ns, erasure, { ...command, tsMs }).run();
   if (erasure.phase === 'files') joinNextRound(state, ns, erasure);
   rows.put(key, encodeRow(erasure));
@@ -184,10 +187,9 @@ function pendingOf({ rows }: BatchState, { number }: OpenNamespace): number {
 }
 
 function addPending(state: BatchState, ns: OpenNamespace, count: number): void {
-  state.rows.put(
-    namespacePrefix(Table.erasureReceipts, ns.number),
-    Uint8Array.of(pendingOf(state, ns) + count),
-  );
+  const writer = new ByteWriter(1);
+  writer.u8(pendingOf(state, ns) + count);
+  state.rows.put(namespacePrefix(Table.erasureReceipts, ns.number), writer.finish());
 }
 
 function done({ counters }: BatchState, changes: readonly ChangeBatch[] = []): Applied {

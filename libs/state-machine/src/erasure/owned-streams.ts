@@ -3,7 +3,7 @@ import { RUN_IDS, RUN_TYPES } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
 import type { ChangeRow } from '../rows/change-row';
 import { readLabels } from '../rows/head-row';
-import { hasRunRules } from '../runs/rules';
+import { hasRunRules } from '../rows/rules-row';
 import type { StateReader } from '../store/state-reader';
 import { removeStream } from '../streams/stored-streams';
 import { readStreamRow } from '../streams/stream-row';

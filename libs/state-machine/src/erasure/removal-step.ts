@@ -34,7 +34,7 @@ import { decodeVersionEntry } from '../rows/version-index';
 import { type Erasure, PHASES } from '../rows/erasure-rows';
 import { eraseStream } from '../streams/stored-streams';
 import { matchesWholeThreads } from '../runs/filters';
-import { hasRunRules } from '../runs/rules';
+import { hasRunRules } from '../rows/rules-row';
 import { resultsOf } from '../runs/stored-run';
 import { ownedStream, removeOwnedStream } from './owned-streams';
 

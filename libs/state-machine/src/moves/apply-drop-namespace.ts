@@ -65,13 +65,14 @@ function dropAll(
  * interrupted drop leaves no stray rows.
  */
 function dropFrom(
-  { rows }: BatchState,
+  { rows, budget }: BatchState,
   number: number,
   { limit, from }: { readonly limit: number; readonly from: RowPlace | undefined },
 ): number {
   let left = limit;
   for (const { table, range } of tablesFrom(number, from)) {
-    const found = firstRows(rows.scan({ ...range, limit: left }), table === Table.streamData);
+    // Before the rules of the budget, only the data of streams had a limit of bytes.
+    const found = firstRows(rows.scan({ ...range, limit: left }), budget.isOn || table === Table.streamData);
     for (const row of found.rows) dropRow(rows, { table, number }, row);
     left -= found.rows.length;
     if (left <= 0 || !found.isAll) return 0;
@@ -96,7 +97,7 @@ export function dropRow(
   rows.delete(key);
 }
 
-/** Reads the rows of a scan before any is removed. The data of streams has large rows, so a step reads fewer of them. */
+/** Reads the rows of a scan before any is removed. If they are large, a step reads fewer of them. */
 function firstRows(
   scan: Iterable<Row>,
   isLimited: boolean,

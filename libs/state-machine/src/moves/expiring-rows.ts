@@ -3,6 +3,7 @@ import { HeadRow } from '../rows/head-row';
 import { expiryOfTotals } from '../batch/idempotency';
 import { expiryKey } from '../store/keys';
 import { decodeLease } from '../rows/lease-row';
+import { timeOfRepair } from '../rows/repair-rows';
 import { timeOfRemoval } from '../streams/stored-streams';
 import { expiryOfStream } from '../streams/stream-row';
 
@@ -14,6 +15,7 @@ export const EXPIRING_TABLES = [
   { table: Table.heads, kind: ExpiryKind.notBefore },
   { table: Table.streams, kind: ExpiryKind.stream },
   { table: Table.removedStreams, kind: ExpiryKind.removedStream },
+  { table: Table.repairs, kind: ExpiryKind.repair },
 ] as const;
 type ExpiringKind = (typeof EXPIRING_TABLES)[number]['kind'];
 
@@ -41,5 +43,7 @@ function timeOf(kind: ExpiringKind, value: Uint8Array): number {
       return expiryOfStream(value);
     case ExpiryKind.removedStream:
       return timeOfRemoval(value);
+    case ExpiryKind.repair:
+      return timeOfRepair(value);
   }
 }

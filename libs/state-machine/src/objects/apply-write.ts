@@ -232,7 +232,7 @@ function* preparePatch(
   if (!row) throw new Error(`missing version at commit position ${live.commitSeq}`);
   const version = { commitSeq: live.commitSeq, row: new ChangeRow(row) };
   const { effort } = budget;
-  state.workBytes += row.length;
+  state.spend(row.length);
   const patched = yield* patchObject({
     id: decodeUtf8(id),
     version,
@@ -252,7 +252,7 @@ function replacePut(state: BatchState, { ns }: WriteView, target: Target, operat
   const put = made.kind === 'write' ? made.operations[0] : undefined;
   if (put?.op !== 'put') throw new Error('a put was not encoded as a put');
   target.put = put;
-  state.workBytes += target.bytes.length;
+  state.spend(target.bytes.length);
 }
 
 function findTarget(

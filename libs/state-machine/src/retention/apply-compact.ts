@@ -2,6 +2,7 @@ import type { Applied, CommitSeq, CompactCommand, Lifetime, TrimCommand } from '
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { ChangeRow, type CommitRow, decodeCommit } from '../rows/change-row';
 import { encodeForkRow, readOrigin } from '../rows/fork-rows';
+import { owesRepair } from '../rows/repair-rows';
 import { withDeleted } from '../forks/unmerged-changes';
 import { ChangeKind, Table } from '../store/format';
 import {
@@ -24,7 +25,8 @@ type Row = readonly [key: Uint8Array, value: Uint8Array];
  * Removes commits, oldest first, while they are older than the retention time or beyond the retained number of
  * positions. Each removed change also removes the version that it replaced, so the remaining history stays complete.
  * The row of a put is its version; it stays until that version has been replaced and the replacing change is removed.
- * A commit is removed completely or not at all. Once `limit` rows are removed, no further commit is started.
+ * A commit is removed completely or not at all. Once `limit` rows are removed or the budget is spent, no further commit is
+ * started.
  */
 export function* applyCompact(state: BatchState, retention: CompactCommand, tsMs: number): Steps<Applied> {
   const { counters, rows } = state;
@@ -46,11 +48,19 @@ export function* applyCompact(state: BatchState, retention: CompactCommand, tsMs
     }
     lastSeq = seq;
     if (unserved.skip(ns, { commitSeq: seq as CommitSeq })) continue;
+    if (isNeededForRepair(state, ns, seq)) {
+      historyFrom = seq as CommitSeq;
+      break;
+    }
     const commits = removable.get(ns) ?? new Map<number, CommitRow>();
     removable.set(ns, commits.set(seq, commit));
     removed += commit.changes;
   }
-  for (const [ns, commits] of removable) yield* removeCommits(state, state.namespaceByNumber(ns), commits);
+  state.budget.renew();
+  for (const [ns, commits] of removable) {
+    const keptFrom = yield* removeCommits(state, state.namespaceByNumber(ns), commits);
+    historyFrom = Math.min(historyFrom, keptFrom) as CommitSeq;
+  }
   counters.historyFrom = historyFrom;
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
 }
@@ -85,6 +95,7 @@ function* trim(
     const { seq } = readPosition(key);
     if (seq !== read.through) {
       if (excess <= 0 || read.changes >= limit || read.bytes >= limitBytes) break;
+      if (isNeededForRepair(state, ns.number, seq)) break;
       read.through = seq as CommitSeq;
       const row = state.rows.get(commitKey(seq, ns.number));
       if (row) commits.set(seq, decodeCommit(row));
@@ -94,29 +105,46 @@ function* trim(
     read.bytes += value.length;
   }
   const { compactedThrough } = ns;
-  yield* removeCommits(state, ns, commits);
+  state.budget.renew();
+  const keptFrom = yield* removeCommits(state, ns, commits);
   ns.compactedThrough = Math.max(ns.compactedThrough, compactedThrough) as CommitSeq;
-  ns.trimmedThrough = Math.max(ns.trimmedThrough ?? 0, read.through) as CommitSeq;
+  ns.trimmedThrough = Math.max(ns.trimmedThrough ?? 0, Math.min(read.through, keptFrom - 1)) as CommitSeq;
 }
 
-/** Removes commits of one namespace, oldest first. `commits` maps each commit position to its row. */
+function isNeededForRepair({ budget, rows }: BatchState, ns: number, seq: number): boolean {
+  return budget.isOn && owesRepair(rows, ns, seq);
+}
+
+/**
+ * Removes commits of one namespace, oldest first. `commits` maps each commit position to its row. Returns the position of
+ * the first commit that has exceeded the budget and stays, or `Infinity`.
+ */
 function* removeCommits(
   state: BatchState,
   ns: OpenNamespace,
   commits: ReadonlyMap<number, CommitRow>,
-): Steps<void> {
-  const { rows } = state;
+): Steps<number> {
+  const { rows, budget } = state;
+  budget.allowAnySize();
   const left = new Map(Array.from(commits, ([seq, { changes }]) => [seq, changes]));
   const seqs = [...commits.keys()];
   const [first, last] = [seqs[0] ?? 0, seqs.at(-1) ?? 0];
   const range = { gte: changeKey(ns.number, first, 0), lt: changeKey(ns.number, last + 1, 0) };
   const origin = readOrigin(rows, ns.number);
   const deleted: Lifetime[] = [];
+  if (budget.isSpent && commits.size > 0) return first;
+  let begun = first;
+  let keptFrom = Infinity;
   for (const [key, value] of inPages(rows, range)) {
     if (state.takePause()) yield;
     const { seq } = readPosition(key);
     const expected = left.get(seq);
     if (expected === undefined) continue;
+    if (seq !== begun && budget.isSpent) {
+      keptFrom = seq;
+      break;
+    }
+    begun = seq;
     left.set(seq, expected - 1);
     const change = new ChangeRow(value);
     if (origin?.deleted && change.kind === ChangeKind.deleted && change.endedSeq !== 0)
@@ -126,6 +154,7 @@ function* removeCommits(
   if (origin && deleted.length > 0)
     rows.put(namespacePrefix(Table.origins, ns.number), encodeForkRow(withDeleted(origin, deleted)));
   for (const [seq, { changes, bytes }] of commits) {
+    if (seq >= keptFrom) break;
     const missing = left.get(seq) ?? 0;
     if (missing !== 0) {
       throw new Error(`commit ${seq} has ${changes - missing} changes instead of ${changes}`);
@@ -134,6 +163,7 @@ function* removeCommits(
     ns.compactedThrough = seq as CommitSeq;
     if (ns.historyBytes !== undefined) ns.historyBytes -= bytes;
   }
+  return keptFrom;
 }
 
 /** Reads many rows in one scan, because separate reads would be slow. No scan is open while the caller has a row. */

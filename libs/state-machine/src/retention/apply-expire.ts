@@ -22,10 +22,12 @@ import {
   readExpiryKey,
 } from '../store/keys';
 import { readNamespaceName } from '../rows/namespaces';
-import { hasRunRules } from '../runs/rules';
+import { hasRunRules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
 import { eraseStream, expireStream } from '../streams/stored-streams';
 import { UnservedRows } from '../moves/unserved-rows';
+import type { CommitContext } from '../runs/runs-commit';
+import { serveDueRuns } from './due-runs';
 
 interface NamespaceEvents {
   readonly ns: OpenNamespace;
@@ -46,54 +48,66 @@ const ALARM_BYTES = 131_072;
 
 /**
  * Removes rows that expired by `tsMs`, soonest first, at most `limit`: objects (all at one commit position), leases,
- * idempotency records and streams. Takes no commit position if no object has expired.
+ * idempotency records and streams. Takes no commit position if no object has expired. Also rings the alarms of runs, and
+ * continues their repairs. The rows that exceed the budget stay due.
  */
-export function* applyExpire(state: BatchState, command: ExpireCommand, tsMs: number): Steps<Applied> {
+export function* applyExpire(command: ExpireCommand, context: CommitContext): Steps<Applied> {
+  const { state, tsMs } = context;
   const limit = Math.min(command.limit, MAX_ROWS);
-  const { counters } = state;
-  const found = findDue(state, { ...command, limit }, tsMs);
-  const { due } = found;
-  let { nextMs } = found;
+  const { counters, budget } = state;
+  const { due, nextMs } = findDue(state, { ...command, limit }, tsMs);
+  counters.expiryFromMs = nextMs;
+  budget.renew();
   const objects: ExpiryKey[] = [];
+  const ofRuns: ExpiryKey[] = [];
   let recordsLeft = limit;
   let alarmBytes = 0;
   const draft = due.find(({ kind }) => kind === ExpiryKind.draft);
   for (const row of due) {
     if (state.takePause()) yield;
-    if (row.kind === ExpiryKind.object) {
+    if (budget.isSpent) {
+      state.leaveDue(row);
+    } else if (row.kind === ExpiryKind.object) {
       objects.push(row);
+    } else if (row.kind === ExpiryKind.repair) {
+      ofRuns.push(row);
     } else if (row.kind === ExpiryKind.lease) {
       dropLease(state, row.ns, row.id);
     } else if (row.kind === ExpiryKind.stream) {
       expireStream(state, row.ns, decodeUtf8(row.id), tsMs);
     } else if (row.kind === ExpiryKind.removedStream) {
-      if (!eraseStream(state, row.ns, row.id)) nextMs = Math.min(nextMs, row.expiresAtMs);
+      if (!eraseStream(state, row.ns, row.id)) state.leaveDue(row);
     } else if (row.kind === ExpiryKind.draft) {
       if (row === draft) sweepDraft(state, row.ns, tsMs);
-      else nextMs = Math.min(nextMs, row.expiresAtMs);
+      else state.leaveDue(row);
     } else if (row.kind === ExpiryKind.notBefore) {
-      if (alarmBytes >= ALARMS_BYTES) nextMs = Math.min(nextMs, row.expiresAtMs);
-      else alarmBytes += makeDue(state, row);
+      if (alarmBytes >= ALARMS_BYTES) state.leaveDue(row);
+      else alarmBytes += makeDue(state, row, ofRuns);
     } else {
       const records = yield* expireRecordsInSteps(state, row.ns, tsMs, recordsLeft);
       recordsLeft -= records.dropped;
-      nextMs = Math.min(nextMs, records.nextMs ?? nextMs);
+      if (records.nextMs !== undefined) state.leaveDue({ expiresAtMs: records.nextMs });
     }
   }
-  counters.expiryFromMs = nextMs;
-  return expireObjects(state, objects, tsMs);
+  const expired = expireObjects(state, objects, tsMs);
+  if (ofRuns.length === 0) return expired;
+  return { ...expired, changes: [...expired.changes, ...(yield* serveDueRuns(ofRuns, context))] };
 }
 
-/** Claims follow the deletion of the row. For a run, it is an alarm, which the repair rings; returns the cost of that. */
-function makeDue(state: BatchState, { expiresAtMs, kind, ns, id }: ExpiryKey): number {
-  const { rows } = state;
-  rows.delete(expiryKey(expiresAtMs, kind, ns, id));
+/** Claims follow the deletion of the row. For a run, it is an alarm, which joins `alarms`; returns the cost of that. */
+function makeDue(state: BatchState, due: ExpiryKey, alarms: ExpiryKey[]): number {
+  const { rows, budget } = state;
+  const { expiresAtMs, kind, ns, id } = due;
   // An unfinished fork has no name yet. It rings its alarms at its end.
   const isRun = decodeUtf8(id).startsWith(RUN_IDS.run) && hasRunRules(rows) && rows.get(namespaceNameKey(ns));
   const row = isRun && rows.get(headKey(ns, id, 0, id.length));
+  if (!row || !budget.isOn) rows.delete(expiryKey(expiresAtMs, kind, ns, id));
   if (!row) return 0;
   const previous = new HeadRow(row);
-  state.touchedRuns.push({ ns: readNamespaceName(rows, ns), id, previous });
+  const { commitSeq: seq, operation } = previous;
+  if (budget.isOn) alarms.push(due);
+  // Before the rules of the budget, the repair after the command rings it.
+  else state.touchedRuns.push({ ns: readNamespaceName(rows, ns), seq, operation, id, previous });
   return ALARM_BYTES + previous.jsonBytes;
 }
 
@@ -139,7 +153,10 @@ function expireObjects(state: BatchState, due: readonly ExpiryKey[], tsMs: numbe
     return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
   const seq = (counters.commitSeq + 1) as CommitSeq;
   const eventsByNamespace = new Map<number, NamespaceEvents>();
-  due.forEach(({ ns: number, id }, operation) => {
+  state.budget.renew();
+  due.forEach((expired, operation) => {
+    if (state.budget.isSpent) return state.leaveDue(expired);
+    const { ns: number, id } = expired;
     const namespaceEvents = eventsByNamespace.get(number) ?? openNamespace(state, number);
     eventsByNamespace.set(number, namespaceEvents);
     const key = headKey(number, id, 0, id.length);

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, readTags } from '#codec';
+import { ByteReader, ByteWriter, NumberOutOfRange, readTags } from '#codec';
 import type { CommitSeq, Tags } from '#contracts';
 
 /** Length of the fixed part of a head row; see FORMAT.md, "Head rows". */
@@ -73,6 +73,7 @@ export type HeadFields = Pick<
 
 export function encodeHead(fields: HeadFields, labels: Uint8Array): Uint8Array {
   const { createdMs, notBeforeMs, attempts, jsonBytes } = fields;
+  if (jsonBytes > JSON_BYTES_MASK) throw new NumberOutOfRange(jsonBytes);
   const optionalBytes =
     (createdMs === 0 ? 0 : TIME_BYTES) +
     (notBeforeMs === 0 ? 0 : TIME_BYTES) +

@@ -19,7 +19,7 @@ export function labelKeys({ ns, id, labels }: LabelChange): readonly Uint8Array[
   return [typeKey(ns, type, id), ...tags.map(([key, value]) => tagKey(ns, key, value, id))];
 }
 
-export function countLabelRows({ labels }: LabelChange): number {
+export function countLabelRows({ labels }: Pick<LabelChange, 'labels'>): number {
   const reader = new ByteReader(labels);
   reader.advance(reader.varint());
   return 1 + reader.varint();

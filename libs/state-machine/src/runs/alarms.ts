@@ -12,9 +12,10 @@ const FULL_THREAD_MS = 60_000;
 /** Acts on the timers of a run that are due. */
 export function ringAlarm(threads: Threads, id: string): void {
   const run = threads.run(id);
-  const { tsMs } = threads.commit;
+  const { tsMs, hasBudget } = threads.commit;
   if (!run || run.alarmMs > tsMs) return;
-  if (run.isFinished) endFamily(threads, run);
+  if (run.isFinished && hasBudget) threads.windUp(run, { mustProgress: true });
+  else if (run.isFinished) endFamily(threads, run);
   else if (run.isDelayed) join(threads, run);
   else if (run.status === 'running' && run.time('timeout_at') <= tsMs) timeOut(threads, run);
   else wake(threads, run);
@@ -37,12 +38,18 @@ function timeOut(threads: Threads, run: StoredRun): void {
 function wake(threads: Threads, run: StoredRun): void {
   const { commit } = threads;
   const isDue = (one: Sleep): boolean => untilMs(one) <= commit.tsMs;
-  const [over, late] = [run.sleeps.filter(isDue), run.questions.filter(isDue)];
-  for (const { id: name } of over) storeOutcome(commit, run, { type: 'sleep', name });
+  const over = new Set<Sleep>();
+  for (const sleep of run.sleeps.filter(isDue)) {
+    // The other sleeps keep the alarm ringing.
+    if (over.size > 0 && commit.hasBudget && commit.isSpent) break;
+    storeOutcome(commit, run, { type: 'sleep', name: sleep.id });
+    over.add(sleep);
+  }
+  const late = run.questions.filter(isDue);
   const timedOut = late.map((one) => ({ ...one, timed_out: true as const, order: commit.nextOrder() }));
   const changed = run.with({
     wake_at: null,
-    ...(over.length > 0 && { sleeps: run.sleeps.filter((one) => !isDue(one)) }),
+    ...(over.size > 0 && { sleeps: run.sleeps.filter((one) => !over.has(one)) }),
     ...(late.length > 0 && {
       questions: run.questions.filter((one) => !isDue(one)),
       unanswered: [...run.unanswered, ...timedOut],

@@ -3,8 +3,9 @@ import { type PutOperation, RUN_IDS, RUN_TYPES, stringifyExactJson } from '#cont
 import type { BatchState } from '../batch/batch-state';
 import type { CheckedPut } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
-import { hasRunRules } from './rules';
-import { type Answer, entriesOf, fieldsAt, jsonOfFields, StoredRun } from './stored-run';
+import { hasRunRules } from '../rows/rules-row';
+import { fieldsAt, itemsOf, jsonOfFields } from './run-fields';
+import { type Answer, isEntry, StoredRun } from './stored-run';
 
 /**
  * Returns a direct write of a run with the true author of each answer; `undefined` if it needs no change. An answer that the
@@ -20,9 +21,10 @@ export function withTrueAuthors(
   const fields = fieldsAt(encodeUtf8(operation.bodyJson));
   const written = fields.get('answers');
   if (written === undefined || written === '[]') return undefined;
+  state.spend(operation.bodyJson.length + (live?.jsonBytes ?? 0));
   const previous = live && StoredRun.parse(readVersion(state.rows, ns, live).json);
   const known = new Map(previous?.answers.map((one) => [contentOf(one), one.by]));
-  const answers = (entriesOf(written) as readonly Answer[]).map((one) => {
+  const answers = (itemsOf(written, isEntry) as readonly Answer[]).map((one) => {
     const content = contentOf(one);
     if (known.has(content)) return { ...one, by: known.get(content) };
     const by = view.merge ? one.by : operation.copied ? undefined : view.provenance?.by;

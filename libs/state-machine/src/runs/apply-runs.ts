@@ -1,11 +1,12 @@
 import { type Applied, type OperationResult, RUN_IDS, type RunAction, type RunsCommand } from '#contracts';
 import { rejected } from '../rows/rejection';
+import { Rules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
 import { answer, endAll, missingRun, type RunOutcome, send } from './callers';
 import { claim, EVENTS_ARE_LOST } from './claim';
 import { alignEvents } from './events';
+import { restoreForkedRun } from './invariant';
 import { report, withdraw } from './report';
-import { beginRules } from './rules';
 import { type CommitContext, RunsCommit } from './runs-commit';
 import { StoredRun } from './stored-run';
 import { Threads } from './threads';
@@ -18,7 +19,7 @@ type Result = OperationResult | string;
 /** Applies a transition of runs. Their objects, queues, streams and leases change at one commit position. */
 export function* applyRuns({ ns, action, provenance }: RunsCommand, context: CommitContext): Steps<Applied> {
   const { state } = context;
-  beginRules(state);
+  state.beginRules(Rules.runs);
   const commit = new RunsCommit(context, ns, provenance);
   const done = perform(new Threads(commit), action);
   if ('outcome' in done) return done;
@@ -75,7 +76,8 @@ function align(threads: Threads, ids: readonly string[]): readonly Result[] {
     const hasWorker = run?.status === 'running' && threads.lease(run.thread) !== undefined;
     if (run?.isFinished === false && !hasWorker && !alignEvents(commit, run, { hasReaders: false }))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
-    ringAlarm(threads, id);
+    if (!commit.hasBudget) ringAlarm(threads, id);
+    else if (!restoreForkedRun(threads, id)) break;
     results.push({ kind: 'checked', commitSeq: commit.seq });
   }
   return results;

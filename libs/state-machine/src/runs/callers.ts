@@ -2,7 +2,7 @@
 import { utf8Length } from '#codec';
 import { type AnswerRun, type Applied, LIMITS, parseExactJson, RUN_IDS, type SendRun } from '#contracts';
 import { rejected } from '../rows/rejection';
-import { jsonOfFields, StoredRun, timeText, untilMs } from './stored-run';
+import { StoredRun, timeText, untilMs } from './stored-run';
 import { isQueue, type Threads } from './threads';
 import { woken } from './waits';
 
@@ -114,7 +114,7 @@ export function endAll(threads: Threads, thread: string, end: (run: StoredRun) =
 
 /** The fields of the server are never refused, so a run can always start and end. */
 export function refuseTooLarge({ id, fields }: StoredRun, limitBytes: number): Applied | undefined {
-  if (utf8Length(jsonOfFields(fields)) <= limitBytes) return undefined;
+  if (utf8Length(fields.toJson()) <= limitBytes) return undefined;
   const detail = `run ${quoted(id)} would exceed ${limitBytes} bytes with its input, questions, answers and output; store large values separately, and pass their ids`;
   return rejected('payload_too_large', detail, { limit_bytes: limitBytes });
 }

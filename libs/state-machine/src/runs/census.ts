@@ -9,7 +9,8 @@ import { NO_VALUE } from '../store/format';
 import { headKey, keyAfter, prefixRange, tagKey, typeKey } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 import type { Steps } from '../store/steps';
-import { fieldsAt, isRunName } from './stored-run';
+import { fieldsAt } from './run-fields';
+import { isRunName } from './stored-run';
 import { isQueue } from './threads';
 
 const PAGE_ROWS = 200;

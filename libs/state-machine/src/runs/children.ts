@@ -1,8 +1,9 @@
 // Parents and children. A parent lists the names of its unfinished children, and gets the outcome of each as a result.
 import { LIMITS, RUN_IDS, type WaitStart } from '#contracts';
 import { digestOf, storeOutcome } from './results';
-import type { RunsCommit } from './runs-commit';
-import { jsonOfFields, StoredRun, timeText } from './stored-run';
+import { jsonOfFields } from './run-fields';
+import { ITEM_BYTES, type RunsCommit } from './runs-commit';
+import { StoredRun, timeText } from './stored-run';
 import { woken, wokenSoon } from './waits';
 
 /** The part of `Threads` that is needed here. That class imports this file. */
@@ -16,8 +17,24 @@ interface Threads {
   setQueue(thread: string, changes: object): void;
 }
 
+/** The JSON texts of the fields of a child's outcome. */
+type Outcome = ReadonlyMap<string, string>;
+
+const DELETED: Outcome = new Map([
+  ['status', '"stopped"'],
+  ['error', '"it was deleted"'],
+]);
+
+function outcomeOf(run: StoredRun): Outcome {
+  return new Map([
+    ['status', `"${run.status}"`],
+    ['output', run.fields.get('output') ?? 'null'],
+    ['error', JSON.stringify(run.text('error'))],
+  ]);
+}
+
 /** The id, the thread and the key of a child. They are the same in every attempt of its parent, and after a restore. */
-const childId = ({ commit }: Threads, parentKey: string, name: string): string =>
+export const childId = ({ commit }: Threads, parentKey: string, name: string): string =>
   digestOf(commit, `${parentKey}\nchild\n${name}`);
 
 export function startChild(threads: Threads, parent: StoredRun, start: WaitStart & { type: 'child' }): void {
@@ -59,56 +76,73 @@ function refusalOf(
   return undefined;
 }
 
-/** Passes the end of a run on to its parent and its children. Repeating it changes nothing. Returns the run. */
-export function endFamily(threads: Threads, run: StoredRun): StoredRun {
-  const outcome = new Map([
-    ['status', `"${run.status}"`],
-    ['output', run.fields.get('output') ?? 'null'],
-    ['error', JSON.stringify(run.text('error'))],
-  ]);
-  reportToParent(threads, run, outcome);
+/**
+ * Passes the end of a run on to its parent and its children. Repeating it changes nothing. Returns the run, which has an
+ * alarm if children are left. With `mustProgress`, it stops a child even if the budget is spent.
+ */
+export function endFamily(threads: Threads, run: StoredRun, { mustProgress = false } = {}): StoredRun {
+  const { commit } = threads;
+  reportToParent(threads, run, outcomeOf(run));
   const children = [...run.children];
   if (children.length === 0 && run.time('wake_at') === Infinity) return run;
-  // At least one, so that large children don't keep the alarm ringing.
-  do stopChild(threads, run, children.pop());
-  while (children.length > 0 && !threads.commit.isSpent);
-  return threads.save(
-    run.with({ children, wake_at: children.length > 0 ? timeText(threads.commit.tsMs) : null }),
-  );
+  if (mustProgress || !commit.hasBudget) stopChild(threads, run, children.pop());
+  while (children.length > 0 && !commit.isSpent) stopChild(threads, run, children.pop());
+  return threads.save(run.with({ children, wake_at: children.length > 0 ? timeText(commit.tsMs) : null }));
 }
 
-/** A merge can combine a parent of one side with children that have finished on the other. */
-export function collectChildren(threads: Threads, parent: StoredRun): void {
-  for (const name of parent.children) {
+/**
+ * Gives a parent the outcomes that it has missed: a merge, a fork or an import can combine it with children that have
+ * finished or don't exist. `ifMissing` decides about a child without an object. Returns `false` if one is left undecided.
+ */
+export function collectChildren(
+  threads: Threads,
+  parent: StoredRun,
+  ifMissing: (id: string) => 'deleted' | 'unfinished' | 'undecided',
+): boolean {
+  let hasProgressed = false;
+  for (const name of new Set(parent.children)) {
     const id = childId(threads, parent.key, name);
-    const child = threads.isUnfinished(id, id) ? undefined : threads.run(id);
-    if (child?.isFinished) endFamily(threads, child);
+    if (threads.isUnfinished(id, id)) continue;
+    if (hasProgressed && threads.commit.isSpent) return false;
+    const child = threads.run(id);
+    const status = child ? (child.isFinished ? 'finished' : 'unfinished') : ifMissing(id);
+    if (status === 'unfinished') continue;
+    if (status === 'undecided') return false;
+    const outcome = child ? outcomeOf(child) : DELETED;
+    deliverOutcome(threads, threads.run(parent.id) as StoredRun, { id, name }, outcome);
+    hasProgressed = true;
   }
+  return true;
 }
 
-/** Like {@link endFamily}, for the last version of an unfinished run that was deleted or erased. */
-export function abandonFamily(threads: Threads, gone: StoredRun): void {
-  const outcome = new Map([
-    ['status', '"stopped"'],
-    ['error', '"it was deleted"'],
-  ]);
-  reportToParent(threads, gone, outcome);
-  for (const name of gone.children) stopChild(threads, gone, name);
+/** Reports the last version of an unfinished run that was deleted or erased to its parent. */
+export function reportDeletion(threads: Threads, gone: StoredRun): void {
+  reportToParent(threads, gone, DELETED);
 }
 
-function stopChild(threads: Threads, parent: StoredRun, name: string | undefined): void {
+export function stopChild(threads: Threads, parent: StoredRun, name: string | undefined): void {
   const child = name === undefined ? undefined : threads.run(childId(threads, parent.key, name));
   // Clients can write a chain of any length, which would overflow the stack.
   const depth = child?.count('depth') ?? 0;
   if (child && depth > parent.count('depth') && depth <= LIMITS.runDepth) threads.stop(child);
 }
 
-function reportToParent(threads: Threads, child: StoredRun, outcome: ReadonlyMap<string, string>): void {
+function reportToParent(threads: Threads, child: StoredRun, outcome: Outcome): void {
   const [parentId, name] = [child.name('parent'), child.name('parent_name')];
   const parent = parentId === undefined ? undefined : threads.run(parentId);
   if (name === undefined || parent?.isFinished !== false || !parent.children.includes(name)) return;
-  if (childId(threads, parent.key, name) !== child.id) return;
-  const valueJson = jsonOfFields(new Map([['id', `"${child.id}"`], ...outcome]));
+  if (childId(threads, parent.key, name) === child.id)
+    deliverOutcome(threads, parent, { id: child.id, name }, outcome);
+}
+
+function deliverOutcome(
+  threads: Threads,
+  parent: StoredRun,
+  { id, name }: { readonly id: string; readonly name: string },
+  outcome: Outcome,
+): void {
+  const valueJson = jsonOfFields([['id', `"${id}"`], ...outcome]);
+  threads.commit.state.spend(ITEM_BYTES * parent.children.length);
   storeOutcome(threads.commit, parent, { type: 'child', name }, valueJson);
   const children = parent.children.filter((one) => one !== name);
   const rest = parent.with({ children });

@@ -1,4 +1,5 @@
 import { type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
+import { collectChildren } from './children';
 import { alignEvents } from './events';
 import { type StoredRun, timeText } from './stored-run';
 import { isQueue, type Threads } from './threads';
@@ -40,6 +41,7 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
   do {
     const [id] = threads.queue(thread).ids;
     if (id === undefined) return void threads.setQueue(thread, {});
+    if (!hasCurrentChildren(threads, id)) return undefined;
     const run = threads.run(id);
     if (run?.thread !== thread) threads.dequeue(thread, id);
     else if (run.isFinished) threads.cleanUp(run);
@@ -55,6 +57,17 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
     }
   } while (!threads.commit.isSpent);
   return undefined;
+}
+
+/** `agentstate import` stores the events of all runs before those runs, so a missing child with open events will follow. */
+function hasCurrentChildren(threads: Threads, id: string): boolean {
+  const { commit } = threads;
+  const run = commit.hasBudget ? threads.run(id) : undefined;
+  if (run?.isFinished !== false) return true;
+  // The key of a child is its id.
+  return collectChildren(threads, run, (child) =>
+    commit.stream(RUN_IDS.events + child)?.isClosed === false ? 'unfinished' : 'deleted',
+  );
 }
 
 function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun {

@@ -118,7 +118,7 @@ function ownEvents(
   for (const { bytes } of piecesFrom(commit.state.rows, commit.ns, stream, 0)) {
     if (isComplete()) break;
     if (++appends > COMPARED_APPENDS || kept.length + bytes.length > COMPARED_BYTES) return undefined;
-    commit.spend(bytes.length);
+    commit.countRead(bytes.length);
     if (events >= lastWaitOffset && !decodeUtf8(bytes).includes('"waiting"')) {
       kept.raw(bytes);
       continue;

@@ -1,150 +1,195 @@
-// Restores the invariant of runs after a direct write, a merge, an erasure, an expiry or an alarm: each unfinished run is delayed
-// or in the queue of its thread, a queue waits only with its first run, and no parent or child waits for a run that is gone.
-// The states between the steps of an SDK of 0.2 meet it.
-import { decodeUtf8, type WriteView } from '#codec';
-import { type ChangeBatch, RUN_IDS, RUN_TYPES } from '#contracts';
+// Repairs runs after a direct write, a merge, an erasure or an expiry. The repair reads the changes of such a commit from
+// the history, so the part that exceeds the budget can continue in later commits. Other commands run in between, and a
+// repair leaves alone what they have created.
+import { ByteReader, decodeUtf8 } from '#codec';
+import { type ChangeBatch, RUN_IDS, RUN_TYPES, type Tags } from '#contracts';
 import type { TouchedObject } from '../batch/batch-state';
-import { type HeadRow, readLabels } from '../rows/head-row';
+import { findValue } from '../json/json-spans';
+import { ChangeRow } from '../rows/change-row';
+import { readLabels } from '../rows/head-row';
+import { type OwedRepair, storeOwedRepair } from '../rows/repair-rows';
+import { changeKey } from '../store/keys';
 import type { Steps } from '../store/steps';
-import { readVersion } from '../query/matches';
-import { ringAlarm } from './alarms';
-import { abandonFamily, collectChildren, endFamily } from './children';
+import { childId, reportDeletion, stopChild } from './children';
 import { markReplaced } from './events';
-import { hasRunRules } from './rules';
-import { type CommitContext, RunsCommit } from './runs-commit';
+import { restoreQueue, restoreRun } from './invariant';
+import { type Cause, type CommitContext, RunsCommit } from './runs-commit';
 import { isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
-import { Threads } from './threads';
-import { after } from './transitions';
+import { REMOVED_FROM_QUEUE, Threads } from './threads';
 
-const REMOVED = 'it was removed from the queue of its thread';
-
-export type Cause = Partial<Pick<WriteView, 'ns' | 'provenance' | 'merge'>>;
-
-/** The changes that a command has made to one thread. */
-interface ThreadChange {
-  /** The version of the queue before the command, if that has changed. */
-  queue?: HeadRow | undefined;
-  readonly unfinished: string[];
-  readonly gone: Set<string>;
-}
-
-/** Returns a further commit for each namespace that needs one. */
+/** Repairs what a command has changed. Returns a further commit for each namespace that needs one. */
 export function* repairRuns(
   touched: readonly TouchedObject[],
-  cause: Cause,
+  { ns: merged, provenance, merge }: Cause,
   context: CommitContext,
 ): Steps<readonly ChangeBatch[]> {
-  if (!hasRunRules(context.state.rows)) return [];
-  const byNamespace = new Map<string, Map<string, HeadRow | undefined>>();
+  const byNamespace = new Map<string, Map<number, OwedRepair>>();
   // A merge may change only streams.
-  if (cause.ns !== undefined) byNamespace.set(cause.ns, new Map());
-  for (const { ns, id, previous } of touched) {
-    const before = byNamespace.get(ns) ?? new Map<string, HeadRow | undefined>();
-    const text = decodeUtf8(id);
-    if (!before.has(text)) before.set(text, previous);
-    byNamespace.set(ns, before);
+  if (merged !== undefined) byNamespace.set(merged, new Map());
+  for (const { ns, seq, operation } of touched) {
+    const commits = byNamespace.get(ns) ?? new Map<number, OwedRepair>();
+    const first = commits.get(seq) ?? { seq, operation, item: 0, isMerge: merge !== undefined };
+    byNamespace.set(ns, commits.set(seq, { ...first, lastOperation: operation }));
   }
+  context.state.budget.renew();
   const changes: ChangeBatch[] = [];
-  for (const [ns, before] of byNamespace) {
-    const repair = new Repair(new Threads(new RunsCommit(context, ns, cause.provenance)), cause.merge);
-    changes.push(...(yield* repair.run(before)));
+  for (const [ns, commits] of byNamespace) {
+    const threads = new Threads(new RunsCommit(context, ns, provenance));
+    for (const owed of commits.values()) yield* continueRepair(threads, owed);
+    for (const { op, id } of merge?.streams?.operations ?? [])
+      if (op === 'delete' && id.startsWith(RUN_IDS.events)) markReplaced(threads.commit, id, 0);
+    changes.push(...(yield* threads.commit.finish()));
   }
   return changes;
 }
 
-class Repair {
-  private readonly changes = new Map<string, ThreadChange>();
+/** Repairs as much as the budget allows, and stores the rest for an expire command. */
+export function* continueRepair(threads: Threads, owed: OwedRepair): Steps<void> {
+  const { state, ns, tsMs } = threads.commit;
+  for (let { operation } = owed; operation <= owed.lastOperation; operation++) {
+    if (state.takePause()) yield;
+    const rest = { ...owed, operation, item: operation === owed.operation ? owed.item : 0 };
+    const item = state.budget.isSpent ? rest.item : new ChangeRepair(threads, rest).run();
+    // A later time puts the rest behind the timers and repairs of other namespaces.
+    if (item !== undefined) return storeOwedRepair(state.rows, ns, { ...rest, item }, tsMs + 1);
+  }
+}
+
+/** The item at which a repair continues; `undefined` if it is complete. */
+type NextItem = number | undefined;
+
+/** The repair after one change. Repeating a part of it changes nothing. */
+class ChangeRepair {
+  private readonly commit: RunsCommit;
 
   constructor(
     private readonly threads: Threads,
-    private readonly merge: Cause['merge'],
-  ) {}
-
-  *run(before: ReadonlyMap<string, HeadRow | undefined>): Steps<readonly ChangeBatch[]> {
-    const { commit } = this.threads;
-    for (const [id, previous] of before) {
-      if (commit.state.takePause()) yield;
-      if (id.startsWith(RUN_IDS.run)) this.examineRun(id.slice(RUN_IDS.run.length), previous);
-      else if (id.startsWith(RUN_IDS.queue)) this.changeOf(id.slice(RUN_IDS.queue.length)).queue = previous;
-    }
-    for (const [thread, change] of this.changes) {
-      if (commit.state.takePause()) yield;
-      this.repairQueue(thread, change);
-    }
-    for (const { op, id } of this.merge?.streams?.operations ?? [])
-      if (op === 'delete' && id.startsWith(RUN_IDS.events)) markReplaced(commit, id, 0);
-    return yield* commit.finish();
+    private readonly owed: OwedRepair,
+  ) {
+    this.commit = threads.commit;
   }
 
-  private examineRun(id: string, previous: HeadRow | undefined): void {
-    const { threads } = this;
-    const { type, tags = {} } = previous ? readLabels(previous.labels) : {};
-    const { thread, status, events = '' } = tags;
-    const run = this.withWaitsInOrder(id, status);
-    if (run && !run.isFinished && !run.isDelayed) this.changeOf(run.thread).unfinished.push(id);
-    else if (run) this.changeOf(run.thread);
-    if (type !== RUN_TYPES.run || !isRunName(thread)) return;
+  run(): NextItem {
+    // Checks have no change, and an erasure removes changes from snapshots.
+    const change = this.changeAt(this.owed.seq, this.owed.operation);
+    if (!change) return undefined;
+    const id = decodeUtf8(change.id);
+    if (id.startsWith(RUN_IDS.run)) return this.afterRunChange(id.slice(RUN_IDS.run.length), change);
+    if (id.startsWith(RUN_IDS.queue)) return this.afterQueueChange(id.slice(RUN_IDS.queue.length), change);
+    return undefined;
+  }
+
+  private afterRunChange(id: string, change: ChangeRow): NextItem {
+    const { threads, commit, owed } = this;
+    const previous = this.endedBy(change);
+    const { thread, status, events } = tagsOfRun(previous);
+    const head = commit.head(RUN_IDS.run + id);
+    const wasRunning = status === 'running';
+    restoreRun(threads, id, { wasRunning: wasRunning && head?.commitSeq === owed.seq && !owed.isMerge });
+    if (!previous || !isRunName(thread)) return undefined;
+    const run = threads.run(id);
+    const isDeleted = !head || (head.createdSeq > owed.seq && run?.events !== events);
     if (!isUnfinished(status)) {
       // An import has replaced a finished run with an earlier state of it.
-      if (run?.isFinished === false && !this.merge) markReplaced(threads.commit, run.events, 0);
-      return;
+      const isReopened = change.isPut && isUnfinished(tagsOfRun(change)['status']) && !owed.isMerge;
+      if (isReopened && run?.isFinished === false) markReplaced(commit, run.events, 0);
+      return isDeleted && this.hadAlarm(previous) ? this.afterLoss(previous, isDeleted) : undefined;
     }
-    const isGone = run?.thread !== thread;
-    if (isGone) this.changeOf(thread).gone.add(id);
-    if (status === 'running' && (isGone || this.merge)) threads.release(thread);
-    if (isGone && previous && (tags['parent'] ?? tags['children']) !== undefined) {
-      const gone = StoredRun.parse(readVersion(threads.commit.state.rows, threads.commit.ns, previous).json);
-      if (gone) abandonFamily(threads, gone);
-    }
-    if (!threads.commit.head(RUN_IDS.run + id) && events.startsWith(RUN_IDS.events))
-      this.removeRemains(events);
+    const hasLeft = run?.thread !== thread;
+    const hasOldLease = (threads.lease(thread)?.token ?? Infinity) <= owed.seq;
+    if (wasRunning && hasOldLease && (hasLeft || isDeleted || owed.isMerge)) threads.release(thread);
+    if (hasLeft && this.existed(RUN_IDS.queue + thread)) threads.dequeue(thread, id);
+    return hasLeft || isDeleted ? this.afterLoss(previous, isDeleted) : undefined;
   }
 
-  /** An SDK of 0.2 can answer or stop any run, but doesn't know its alarm, its newer tags, its parent or its children. */
-  private withWaitsInOrder(id: string, earlierStatus: string | undefined): StoredRun | undefined {
+  /** Reports a run that is gone to its parent, stops its children, and removes its events and results. */
+  private afterLoss(previous: ChangeRow, isDeleted: boolean): NextItem {
+    const { threads, commit } = this;
+    const { parent, children, status, events = '' } = tagsOfRun(previous);
+    const gone = (parent ?? children) === undefined ? undefined : StoredRun.parse(commit.read(previous));
+    if (gone) {
+      if (!gone.isFinished && this.existed(RUN_IDS.run + (parent ?? ''))) reportDeletion(threads, gone);
+      const item = this.forEach(gone.children, (name) => {
+        if (this.existed(RUN_IDS.run + childId(threads, gone.key, name))) stopChild(threads, gone, name);
+      });
+      if (item !== undefined) return item;
+    }
+    if (!isDeleted || !events.startsWith(RUN_IDS.events)) return undefined;
+    // The events of an unfinished run never expire, and neither do results.
+    if (isUnfinished(status)) this.removeEvents(events);
+    const results = resultsOf(events.slice(RUN_IDS.events.length));
+    return commit.deleteAll(results, this.owed.seq) ? undefined : (gone?.children.length ?? 0);
+  }
+
+  private removeEvents(id: string): void {
+    const { commit } = this;
+    const stream = commit.stream(id);
+    // The key of a stream begins with the position of its creation.
+    if (stream && new ByteReader(stream.key).u64() > this.owed.seq) return;
+    commit.changeStream({ op: 'delete', id });
+    commit.wakeReaders(id);
+  }
+
+  private afterQueueChange(thread: string, change: ChangeRow): NextItem {
+    const earlier = this.threads.queuedIn(this.endedBy(change));
+    const item = this.owed.isMerge ? this.keepRuns(thread, earlier) : this.endRemovedRuns(thread, earlier);
+    restoreQueue(this.threads, thread);
+    return item;
+  }
+
+  /** A merge has taken the queue of the fork. The runs of the origin go before those. */
+  private keepRuns(thread: string, earlier: readonly string[]): NextItem {
     const { threads } = this;
-    const [run, head] = [threads.run(id), threads.commit.head(RUN_IDS.run + id)];
-    if (!run || !head || !(run.needsLaterWorker || run.alarmMs < Infinity)) return run;
-    const { tags } = readLabels(head.labels);
-    // That SDK queues a run with its last answer, even if a timer has already woken it.
-    const isAnsweredEarly = earlierStatus === 'running' && run.status === 'queued' && !this.merge;
-    if (isAnsweredEarly && threads.lease(run.thread)) threads.save(after(run, 'start'));
-    else if (Object.entries(run.tags).some(([name, value]) => tags[name] !== value)) threads.save(run);
-    else if (run.alarmMs < Infinity && run.alarmMs !== head.notBeforeMs) threads.save(run);
-    if (run.isFinished) endFamily(threads, run);
-    else if (this.merge) collectChildren(threads, run);
-    ringAlarm(threads, id);
-    return threads.run(id);
+    const kept: string[] = [];
+    const item = this.forEach([...earlier].reverse(), (id) => {
+      if (threads.isUnfinished(id, thread)) kept.push(id);
+    });
+    threads.setQueue(thread, { ids: [...new Set([...kept.reverse(), ...threads.queue(thread).ids])] });
+    return item;
   }
 
-  /** The events and results of an unfinished run never expire. */
-  private removeRemains(events: string): void {
-    const { commit } = this.threads;
-    commit.changeStream({ op: 'delete', id: events });
-    commit.wakeReaders(events);
-    commit.deleteAll(resultsOf(events.slice(RUN_IDS.events.length)));
-  }
-
-  private repairQueue(thread: string, { queue, unfinished, gone }: ThreadChange): void {
-    const { threads, merge } = this;
+  private endRemovedRuns(thread: string, earlier: readonly string[]): NextItem {
+    const { threads } = this;
     const listed = new Set(threads.queue(thread).ids);
-    const earlier = threads.queueOf(queue).ids.filter((id) => threads.isUnfinished(id, thread));
-    // A merge has taken the queue of one side, and must keep the runs of the other. An edit or a deletion removes runs.
-    for (const id of merge ? [] : earlier) {
-      const run = listed.has(id) || threads.commit.isSpent ? undefined : threads.run(id);
-      if (run?.isFinished === false) threads.terminate(run, REMOVED);
-    }
-    const kept = earlier.filter((id) => threads.isUnfinished(id, thread));
-    const current = threads.queue(thread).ids;
-    const all = [
-      ...new Set(merge ? [...kept, ...current, ...unfinished] : [...current, ...kept, ...unfinished]),
-    ];
-    threads.setQueue(thread, { ids: all.filter((id) => !gone.has(id)) });
+    return this.forEach(earlier, (id) => {
+      if (listed.has(id) || !threads.isUnfinished(id, thread) || !this.existed(RUN_IDS.run + id)) return;
+      const run = threads.run(id);
+      if (run?.isFinished === false) threads.terminate(run, REMOVED_FROM_QUEUE);
+    });
   }
 
-  private changeOf(thread: string): ThreadChange {
-    const change = this.changes.get(thread) ?? { unfinished: [], gone: new Set() };
-    this.changes.set(thread, change);
-    return change;
+  /** Continues a list of an ended version, which is the same in every commit. Takes at least one item. */
+  private forEach(items: readonly string[], repair: (item: string) => void): NextItem {
+    const first = this.owed.item;
+    for (let at = first; at < items.length; at++) {
+      if (at > first && this.commit.isSpent) return at;
+      repair(items[at] as string);
+    }
+    return undefined;
   }
+
+  /** Whether an object is as old as the change. A newer one can belong to an import that is bringing its run back. */
+  private existed(id: string): boolean {
+    return (this.commit.head(id)?.createdSeq ?? Infinity) <= this.owed.seq;
+  }
+
+  /** A finished run has an alarm while children or results are left. */
+  private hadAlarm(version: ChangeRow): boolean {
+    return findValue(this.commit.read(version), 0, ['not_before']) !== undefined;
+  }
+
+  private endedBy({ endedSeq, endedOperation }: ChangeRow): ChangeRow | undefined {
+    return endedSeq === 0 ? undefined : this.changeAt(endedSeq, endedOperation);
+  }
+
+  private changeAt(seq: number, operation: number): ChangeRow | undefined {
+    const row = this.commit.state.rows.get(changeKey(this.commit.ns, seq, operation));
+    return row && new ChangeRow(row);
+  }
+}
+
+/** Returns no tags for any other object. */
+function tagsOfRun(version: ChangeRow | undefined): Tags {
+  const labels = version && readLabels(version.labels);
+  return labels?.type === RUN_TYPES.run ? labels.tags : {};
 }

@@ -55,7 +55,11 @@ export function report(threads: Threads, action: ReportRuns, one: RunReport): Ca
   const run = needsBody ? threads.run(id) : undefined;
   if (needsBody && (run?.status !== 'running' || run.thread !== thread)) return stale;
   const refusal = run && end && refuseEnd(run, end, action.limitBytes);
-  if (refusal) return refusal.outcome;
+  if (refusal) {
+    // The run was measured, and one request can have many such reports for it.
+    commit.state.spend(action.limitBytes);
+    return refusal.outcome;
+  }
   const sleeps = starts.filter(({ type }) => type === 'sleep').length;
   if (run && sleeps > 0 && run.sleeps.length + sleeps > LIMITS.runSleeps)
     return refused('invalid_request', `a run can have ${LIMITS.runSleeps} sleeps at a time`);
@@ -111,7 +115,7 @@ function endAttempt(threads: Threads, running: StoredRun, end: AttemptEnd): void
   // A run can wait again without a new event.
   if (run.status === 'waiting') commit.wakeReaders(run.events);
   const notBeforeMs = end.type === 'retry' ? run.time('retry_at') : 0;
-  threads.setQueue(run.thread, { waits: run.status === 'waiting', notBeforeMs });
+  threads.setQueue(run.thread, { waits: run.status === 'waiting' || run.isPaused, notBeforeMs });
 }
 
 function afterAttempt(threads: Threads, run: StoredRun, end: AttemptEnd): StoredRun {

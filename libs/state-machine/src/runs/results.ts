@@ -2,7 +2,8 @@
 import { encodeUtf8 } from '#codec';
 import { type OnceResult, RUN_TYPES, type WaitStart } from '#contracts';
 import type { RunsCommit } from './runs-commit';
-import { jsonOfFields, resultsOf, type StoredRun } from './stored-run';
+import { jsonOfFields } from './run-fields';
+import { resultsOf, type StoredRun } from './stored-run';
 
 /** Returns 32 hex digits. Names have no line breaks, so those can separate the parts of a text. */
 export const digestOf = ({ state }: RunsCommit, text: string): string =>
@@ -47,12 +48,9 @@ function store(
   text: string,
   fields: Readonly<Record<string, string>>,
 ): void {
-  commit.put({
-    op: 'put',
-    id: resultsOf(run.key) + digestOf(commit, text),
-    type: RUN_TYPES.result,
-    bodyJson: jsonOfFields(new Map(Object.entries(fields)).set('order', `${commit.nextOrder()}`)),
-    tags: { thread: run.thread },
-    parents: [],
-  });
+  const id = resultsOf(run.key) + digestOf(commit, text);
+  const bodyJson = jsonOfFields([...Object.entries(fields), ['order', `${commit.nextOrder()}`]]);
+  const tags = { thread: run.thread };
+  commit.state.spend(bodyJson.length);
+  commit.put(id, () => ({ op: 'put', id, type: RUN_TYPES.result, bodyJson, tags, parents: [] }));
 }

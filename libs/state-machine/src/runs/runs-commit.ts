@@ -2,7 +2,6 @@ import { decodeUtf8, encodeCommand, encodeUtf8, viewCommand, type WriteView } fr
 import type {
   ChangeBatch,
   CommitSeq,
-  DeleteOperation,
   Provenance,
   PutOperation,
   StreamAppend,
@@ -13,6 +12,7 @@ import type {
 import type { BatchState } from '../batch/batch-state';
 import { applyWrite, type WriteContext } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
+import type { ChangeRow } from '../rows/change-row';
 import { HeadRow, readLabels } from '../rows/head-row';
 import { Table } from '../store/format';
 import { headKey, namespacePrefix, prefixRange } from '../store/keys';
@@ -20,13 +20,23 @@ import type { Steps } from '../store/steps';
 import { applyOperation, commitStreams, noteStreamChange } from '../streams/apply-streams';
 import { isUnexpired, readStreamRow, type StreamRow } from '../streams/stream-row';
 
-/** Bytes that one command reads before it leaves the rest to the next. Fixed, because logs are replayed. */
-const BUDGET_BYTES = 4_194_304;
-/** The share of the budget that any object takes, however small it is. */
+/** The work of reading, of deleting and of storing an object, however small it is. Fixed, because logs are replayed. */
 const OBJECT_BYTES = 512;
+const DELETION_BYTES = 3_072;
+const PUT_BYTES = 6_144;
+/** The work of copying one field of a run, or one id of a list. */
+export const ITEM_BYTES = 8;
+/** Before the rules of the budget, a command of runs counted only what it read, up to this limit. */
+const UNBUDGETED_BYTES = 4_194_304;
 const ORDERS = 4_096;
 
 export type CommitContext = Omit<WriteContext, 'amendRun'>;
+
+/** The command after which runs are repaired. */
+export type Cause = Partial<Pick<WriteView, 'ns' | 'provenance' | 'merge'>>;
+
+/** Builds the last form of an object. */
+type Put = () => PutOperation;
 
 /**
  * The changes of objects and streams in one namespace that become one commit. Streams change at once. Objects are stored
@@ -36,10 +46,10 @@ export class RunsCommit {
   readonly state: BatchState;
   readonly tsMs: number;
   readonly seq: CommitSeq;
-  private readonly objects = new Map<string, PutOperation | DeleteOperation>();
+  private readonly objects = new Map<string, Put | 'delete'>();
   private readonly streams = new Map<string, StreamAppend | undefined>();
   private createdStreams = 0;
-  private spentBytes = 0;
+  private readBytes = 0;
   private orders = 0;
 
   constructor(
@@ -57,8 +67,14 @@ export class RunsCommit {
     return this.state.namespace(this.name)?.number ?? this.state.counters.nextNamespace;
   }
 
+  /** Whether the command must leave its remaining work to a later one. */
   get isSpent(): boolean {
-    return this.spentBytes >= BUDGET_BYTES;
+    return this.hasBudget ? this.state.budget.isSpent : this.readBytes >= UNBUDGETED_BYTES;
+  }
+
+  /** False while a log of 0.3 is replayed, and during the upgrade from that release. */
+  get hasBudget(): boolean {
+    return this.state.budget.isOn;
   }
 
   /** Returns a number that grows with each call and each commit, so that a replay can repeat the order of outcomes. */
@@ -66,9 +82,9 @@ export class RunsCommit {
     return this.seq * ORDERS + Math.min(this.orders++, ORDERS - 1);
   }
 
-  spend(bytes: number): void {
-    this.spentBytes += bytes;
-    this.state.workBytes += bytes;
+  countRead(bytes: number): void {
+    this.readBytes += bytes;
+    this.state.spend(bytes);
   }
 
   head(id: string): HeadRow | undefined {
@@ -80,7 +96,11 @@ export class RunsCommit {
   /** Unlike the other reads, this one includes the changes of this commit. */
   has(id: string): boolean {
     const changed = this.objects.get(id);
-    return changed ? changed.op === 'put' : this.head(id) !== undefined;
+    return changed ? changed !== 'delete' : this.head(id) !== undefined;
+  }
+
+  hasChanged(id: string): boolean {
+    return this.objects.has(id);
   }
 
   /** Returns the tags of an object of this type, which is cheaper than its body. */
@@ -91,27 +111,39 @@ export class RunsCommit {
   }
 
   json(head: HeadRow): Uint8Array {
-    this.spend(OBJECT_BYTES + head.jsonBytes);
-    return readVersion(this.state.rows, this.ns, head).json;
+    return this.read(readVersion(this.state.rows, this.ns, head));
   }
 
-  put(operation: PutOperation): void {
-    this.objects.set(operation.id, operation);
+  /** Returns the JSON of a version that is about to be parsed. That also pays for writing the version again. */
+  read({ json }: ChangeRow): Uint8Array {
+    this.countRead(OBJECT_BYTES + json.length);
+    return json;
+  }
+
+  /** Only the last put of an object is built. */
+  put(id: string, put: Put): void {
+    if (!this.objects.has(id)) this.state.budget.spend(PUT_BYTES);
+    this.objects.set(id, put);
   }
 
   delete(id: string): void {
-    if (this.head(id)) this.objects.set(id, { op: 'delete', id });
-    else this.objects.delete(id);
+    if (!this.head(id)) return void this.objects.delete(id);
+    if (!this.objects.has(id)) this.state.budget.spend(DELETION_BYTES);
+    this.objects.set(id, 'delete');
   }
 
-  /** Deletes the objects with a prefix. Returns `false` if some remain for the next command. */
-  deleteAll(prefix: string): boolean {
-    for (const id of [...this.objects.keys()]) if (id.startsWith(prefix)) this.delete(id);
+  /**
+   * Deletes the objects with a prefix. Returns `false` if some remain for the next command. It ends at an object that was
+   * written after `throughSeq`.
+   */
+  deleteAll(prefix: string, throughSeq = Infinity): boolean {
+    for (const id of this.objects.keys()) if (id.startsWith(prefix)) this.delete(id);
     const idStart = namespacePrefix(Table.heads, this.ns).length;
-    const limit = Math.max(1, Math.ceil((BUDGET_BYTES - this.spentBytes) / OBJECT_BYTES));
+    const limit = Math.max(1, Math.ceil(this.deletionsLeft()));
     const found = [...this.state.rows.scan({ ...prefixRange(this.headKey(prefix)), limit: limit + 1 })];
-    for (const [key] of found.slice(0, limit)) {
-      this.spend(OBJECT_BYTES);
+    for (const [key, row] of found.slice(0, limit)) {
+      if (new HeadRow(row).commitSeq > throughSeq) return true;
+      this.countRead(OBJECT_BYTES);
       this.delete(decodeUtf8(key, idStart));
     }
     return found.length <= limit;
@@ -139,7 +171,9 @@ export class RunsCommit {
     const { state, name: ns, tsMs, provenance, streams } = this;
     let objects: ChangeBatch | undefined;
     if (this.objects.size > 0) {
-      const operations = [...this.objects.values()];
+      const operations = Array.from(this.objects, ([id, put]) =>
+        put === 'delete' ? ({ op: 'delete', id } as const) : put(),
+      );
       const write = {
         kind: 'write',
         ns,
@@ -149,13 +183,21 @@ export class RunsCommit {
         countsHistory: true,
       } as const;
       const view = viewCommand(encodeCommand(write, tsMs)) as WriteView;
+      const directChanges = state.touchedRuns.length;
       const { outcome, changes } = yield* applyWrite(view, this.context);
+      // These changes keep the invariant of runs, so they need no repair.
+      state.touchedRuns.length = directChanges;
       if (outcome.kind === 'rejected') throw new Error(`a write of runs was rejected: ${outcome.code}`);
       [objects] = changes;
     }
     const namespace = state.namespace(ns);
     if (streams.size === 0 || !namespace) return objects ? [objects] : [];
     return [{ ...commitStreams(state, namespace, [...streams.keys()], { objects }), appends: streams }];
+  }
+
+  private deletionsLeft(): number {
+    if (this.hasBudget) return this.state.budget.leftBytes / (OBJECT_BYTES + DELETION_BYTES);
+    return (UNBUDGETED_BYTES - this.readBytes) / OBJECT_BYTES;
   }
 
   private headKey(id: string): Uint8Array {

@@ -3,18 +3,17 @@ import { decodeUtf8, utf8Length } from '#codec';
 import {
   LIMITS,
   type NewRun,
-  parseExactJson,
   type PutOperation,
   RUN_IDS,
   RUN_STATUSES,
   RUN_TYPES,
   type RunStatus,
-  stringifyExactJson,
   type Tags,
   UNFINISHED_STATUSES,
 } from '#contracts';
 import { members } from '../json/json-spans';
 import { parseTime, ttlError } from '../objects/object-rules';
+import { fieldsAt, RunFields } from './run-fields';
 
 const FORMAT = 1;
 const LATER_FIELDS = ['later_worker', 'once_key', 'agent', 'metadata', 'timeout_ms', 'parent'];
@@ -78,23 +77,6 @@ const LAST_MS = Date.UTC(9999, 11, 31);
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
 
-/** The JSON texts of an object's members. Values of clients stay text, so that they keep their numbers and order. */
-export type Fields = ReadonlyMap<string, string>;
-
-export function fieldsAt(json: Uint8Array, start = 0): Map<string, string> {
-  const fields = new Map<string, string>();
-  for (const { key, value } of members(json, start))
-    fields.set(
-      JSON.parse(decodeUtf8(json, key.start, key.end)) as string,
-      decodeUtf8(json, value.start, value.end),
-    );
-  return fields;
-}
-
-export function jsonOfFields(fields: Fields): string {
-  return `{${Array.from(fields, ([name, json]) => `${JSON.stringify(name)}:${json}`).join(',')}}`;
-}
-
 /** Whether a text can be the id of a run, a question or a result, or a thread, which is also the value of a tag. */
 export function isRunName(name: unknown): name is string {
   return (
@@ -107,19 +89,16 @@ export function isRunName(name: unknown): name is string {
 
 export const isUnfinished = (status: unknown): boolean => UNFINISHED_STATUSES.some((one) => one === status);
 
-/** Returns the entries of a list of questions or answers, without malformed ones. */
-export function entriesOf(json = '[]'): readonly Question[] {
-  const list = parseExactJson(json);
-  return Array.isArray(list)
-    ? ((list as (Question | null)[]).filter((one) => typeof one?.id === 'string') as Question[])
-    : [];
+/** Whether an item of a list of questions, answers or sleeps is well-formed. */
+export function isEntry(item: unknown): item is Question {
+  return typeof (item as Question | null)?.id === 'string';
 }
 
 /** One version of a run. */
 export class StoredRun {
   private constructor(
     readonly id: string,
-    readonly fields: Fields,
+    readonly fields: RunFields,
     /** A client has stopped the run while it had a worker. */
     readonly isStopping: boolean,
     /** The members of the stored object, except for its body. Empty for a version that is not stored yet. */
@@ -130,7 +109,7 @@ export class StoredRun {
     const { inputJson, metadataJson, agent, timeoutMs } = given;
     const counts = { attempts: 0, failures: 0, interrupted: false, restart: false };
     const all = { id, ...fields, agent, timeout_ms: timeoutMs, status: 'queued', ...counts };
-    const run = new StoredRun(id, new Map([['format', `${FORMAT}`]]), false)
+    const run = new StoredRun(id, RunFields.of([['format', `${FORMAT}`]]), false)
       .with({ ...all, questions: [], answers: [] } as RunChanges)
       .withJson('input', inputJson);
     return metadataJson === undefined ? run : run.withJson('metadata', metadataJson);
@@ -151,18 +130,16 @@ export class StoredRun {
       tags = {},
       by = null,
     } = meta as { id?: string; type?: string; tags?: Tags; by?: string };
-    const run = new StoredRun(id.slice(RUN_IDS.run.length), fields, Object.hasOwn(tags, 'stopping'), meta);
+    const isStopping = Object.hasOwn(tags, 'stopping');
+    const run = new StoredRun(id.slice(RUN_IDS.run.length), RunFields.of(fields), isStopping, meta);
     const key = run.value('key');
     const hasNames = id.startsWith(RUN_IDS.run) && isRunName(run.id) && isRunName(run.thread);
     const hasFormat =
       type === RUN_TYPES.run && run.value('format') === FORMAT && RUN_STATUSES.includes(run.status);
     if (!hasNames || !hasFormat || typeof key !== 'string' || !KEY.test(key)) return undefined;
     // An SDK of 0.2 leaves it to the next write to copy the author.
-    fields.set(
-      'answers',
-      stringifyExactJson(run.answers.map((one) => ('by' in (one as Question) ? one : { ...one, by }))),
-    );
-    return run;
+    const answers = run.answers.map((one) => ('by' in (one as Question) ? one : { ...one, by }));
+    return new StoredRun(run.id, run.fields.with({ answers }), isStopping, meta);
   }
 
   get thread(): string {
@@ -188,26 +165,25 @@ export class StoredRun {
   }
 
   get questions(): readonly Question[] {
-    return entriesOf(this.fields.get('questions'));
+    return this.fields.items('questions', isEntry);
   }
 
   get answers(): readonly Answer[] {
-    return entriesOf(this.fields.get('answers')) as readonly Answer[];
+    return this.fields.items('answers', isEntry) as readonly Answer[];
   }
 
   /** The questions that have timed out, or that a later attempt has not asked again. */
   get unanswered(): readonly Question[] {
-    return entriesOf(this.fields.get('unanswered'));
+    return this.fields.items('unanswered', isEntry);
   }
 
   get sleeps(): readonly Sleep[] {
-    return entriesOf(this.fields.get('sleeps'));
+    return this.fields.items('sleeps', isEntry);
   }
 
   /** The names of its unfinished children. */
   get children(): readonly string[] {
-    const names = this.value('children');
-    return Array.isArray(names) ? names.filter(isRunName) : [];
+    return this.fields.items('children', isRunName);
   }
 
   /** The number of its events when it last began to wait; 0 if its last `waiting` event marks that moment. */
@@ -254,7 +230,7 @@ export class StoredRun {
   }
 
   value(name: string): unknown {
-    return JSON.parse(this.fields.get(name) ?? 'null');
+    return this.fields.value(name);
   }
 
   text(name: keyof RunChanges | FixedField): string | null {
@@ -278,15 +254,11 @@ export class StoredRun {
   }
 
   with(changes: RunChanges, isStopping = this.isStopping): StoredRun {
-    const fields = new Map(this.fields);
-    for (const [name, value] of Object.entries(changes))
-      if (value === null && name.endsWith('_at')) fields.delete(name);
-      else if (value !== undefined) fields.set(name, stringifyExactJson(value));
-    return new StoredRun(this.id, fields, isStopping);
+    return new StoredRun(this.id, this.fields.with(changes), isStopping);
   }
 
   withJson(name: 'input' | 'output' | 'metadata', json: string): StoredRun {
-    return new StoredRun(this.id, new Map(this.fields).set(name, json), this.isStopping);
+    return new StoredRun(this.id, this.fields.withJson(name, json), this.isStopping);
   }
 
   get tags(): Tags {
@@ -309,7 +281,7 @@ export class StoredRun {
       op: 'put',
       id: RUN_IDS.run + this.id,
       type: RUN_TYPES.run,
-      bodyJson: jsonOfFields(this.fields),
+      bodyJson: this.fields.toJson(),
       tags: this.tags,
       notBeforeMs: alarmMs === Infinity ? undefined : Math.max(alarmMs, nowMs + 1),
       parents: [],

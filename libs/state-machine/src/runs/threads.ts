@@ -2,12 +2,15 @@ import { encodeUtf8 } from '#codec';
 import { type Lease, RUN_IDS, RUN_TYPES } from '#contracts';
 import { findValue } from '../json/json-spans';
 import { dropLease, holdLease } from '../leases/apply-lease';
+import { readVersion } from '../query/matches';
+import type { ChangeRow } from '../rows/change-row';
 import { type HeadRow, readLabels } from '../rows/head-row';
 import { heldLease, type LeaseRow } from '../rows/lease-row';
 import { endFamily } from './children';
 import { closeEvents, createEvents } from './events';
-import type { RunsCommit } from './runs-commit';
-import { fieldsAt, isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
+import { ITEM_BYTES, type RunsCommit } from './runs-commit';
+import { fieldsAt } from './run-fields';
+import { isRunName, isUnfinished, resultsOf, StoredRun, timeText } from './stored-run';
 import { after, allows } from './transitions';
 
 /** The runs of a thread in order. Only the first one can start. */
@@ -19,11 +22,21 @@ export interface Queue {
   readonly notBeforeMs: number;
 }
 
+/** The work of a transition, beyond that of its rows. With it, a commit stops about 150 children. */
+const RUN_BYTES = 16_384;
+
 const NO_QUEUE: Queue = { ids: [], waits: false, notBeforeMs: 0 };
 
-export function isQueue({ labels }: HeadRow): boolean {
+export const REMOVED_FROM_QUEUE = 'it was removed from the queue of its thread';
+
+export function isQueue({ labels }: Pick<HeadRow, 'labels'>): boolean {
   const { type } = readLabels(labels);
   return type.startsWith(RUN_TYPES.queue) || type === RUN_TYPES.agentQueue;
+}
+
+export function runsOfQueue(json: Uint8Array): readonly string[] {
+  const listed: unknown = JSON.parse(fieldsAt(json, findValue(json, 0, ['body'])?.start).get('runs') ?? '[]');
+  return [...new Set(Array.isArray(listed) ? listed.filter(isRunName) : [])];
 }
 
 /** Reads and changes the runs, queues and leases of one namespace within a commit. Reads see the earlier changes. */
@@ -36,6 +49,7 @@ export class Threads {
   run(id: string): StoredRun | undefined {
     if (!this.runs.has(id)) {
       const head = this.commit.head(RUN_IDS.run + id);
+      if (head) this.commit.state.spend(RUN_BYTES);
       this.runs.set(id, head && StoredRun.parse(this.commit.json(head)));
     }
     return this.runs.get(id);
@@ -49,7 +63,8 @@ export class Threads {
 
   save(run: StoredRun): StoredRun {
     this.runs.set(run.id, run);
-    this.commit.put(run.toPut(this.commit.tsMs));
+    this.commit.state.spend(ITEM_BYTES * run.fields.size);
+    this.commit.put(RUN_IDS.run + run.id, () => run.toPut(this.commit.tsMs));
     return run;
   }
 
@@ -70,15 +85,15 @@ export class Threads {
   /** Reads a version of a queue. Any other object is an empty one. */
   queueOf(head: HeadRow | undefined): Queue {
     if (!head || !isQueue(head)) return NO_QUEUE;
-    const json = this.commit.json(head);
-    const listed: unknown = JSON.parse(
-      fieldsAt(json, findValue(json, 0, ['body'])?.start).get('runs') ?? '[]',
-    );
     return {
-      ids: [...new Set(Array.isArray(listed) ? listed.filter(isRunName) : [])],
+      ids: this.queuedIn(readVersion(this.commit.state.rows, this.commit.ns, head)),
       waits: readLabels(head.labels).tags['state'] !== 'ready',
       notBeforeMs: head.notBeforeMs,
     };
+  }
+
+  queuedIn(version: ChangeRow | undefined): readonly string[] {
+    return version && isQueue(version) ? runsOfQueue(this.commit.read(version)) : [];
   }
 
   /** Changes a queue. It is ready at once if it has another first run, and it never waits unless that run does. */
@@ -87,9 +102,12 @@ export class Threads {
     const { ids = before.ids } = changes;
     const kept = ids[0] === before.ids[0] ? before : NO_QUEUE;
     const first = ids[0] === undefined ? undefined : this.run(ids[0]);
-    // A worker of 0.2 sets the status before the state of the queue.
-    const asks = (changes.waits ?? kept.waits) && first?.status === 'waiting' && first.questions.length > 0;
-    const waits = first?.thread === thread && (asks || first.isPaused);
+    if (ids !== before.ids) this.commit.state.spend(ITEM_BYTES * ids.length);
+    // A worker of 0.2 sets the status before the state of the queue, and a claim must examine a parent that lacks a child.
+    const mayWait = changes.waits ?? kept.waits;
+    const asks = mayWait && first?.status === 'waiting' && first.questions.length > 0;
+    const isPaused = (mayWait || !this.commit.hasBudget) && first?.isPaused === true;
+    const waits = first?.thread === thread && (asks || isPaused);
     const notBeforeMs = first?.isFinished === false ? (changes.notBeforeMs ?? kept.notBeforeMs) : 0;
     const queue = { ids, waits, notBeforeMs };
     this.queues.set(thread, queue);
@@ -102,22 +120,19 @@ export class Threads {
     const withoutAgent = first?.needsLaterWorker ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
     const type = agent === undefined ? withoutAgent : RUN_TYPES.agentQueue;
     const isSame =
-      waits === before.waits &&
-      notBeforeMs === before.notBeforeMs &&
-      ids.join('\n') === before.ids.join('\n');
+      waits === before.waits && notBeforeMs === before.notBeforeMs && isSameList(ids, before.ids);
     const stored = head && readLabels(head.labels);
     if (isSame && stored?.type === type && stored.tags['agent'] === agent) return;
     const tags = { thread, state: waits ? 'waiting' : 'ready', ...(agent !== undefined && { agent }) };
-    const bodyJson = JSON.stringify({ thread, runs: ids });
-    this.commit.put({
+    this.commit.put(id, () => ({
       op: 'put',
       id,
       type,
-      bodyJson,
+      bodyJson: JSON.stringify({ thread, runs: ids }),
       tags,
       parents: [],
       notBeforeMs: notBeforeMs || undefined,
-    });
+    }));
   }
 
   enqueue({ thread, id }: StoredRun): void {
@@ -130,9 +145,15 @@ export class Threads {
 
   /** Stores a run that has got its final status. */
   finish(run: StoredRun): StoredRun {
-    const finished = this.save(run.with({ questions: [], wake_at: null }));
-    this.cleanUp(finished);
-    return endFamily(this, finished);
+    return this.windUp(this.save(run.with({ questions: [], wake_at: null })));
+  }
+
+  /** Does the work that follows the end of a run. Its alarm continues the part that exceeds the budget. */
+  windUp(finished: StoredRun, { mustProgress = false } = {}): StoredRun {
+    const isClean = this.cleanUp(finished);
+    const ended = endFamily(this, finished, { mustProgress });
+    if (isClean || !this.commit.hasBudget) return ended;
+    return this.save(ended.with({ wake_at: timeText(this.commit.tsMs) }));
   }
 
   /** A run with a worker only gets a request, so that its handler can save its work. */
@@ -149,11 +170,13 @@ export class Threads {
     this.finish(after(run, as, { error }).with({}, isRunning));
   }
 
-  /** Closes the events of a finished run, and deletes its results. It stays in its queue while some are left. */
-  cleanUp(run: StoredRun): void {
+  /** Closes the events of a finished run, and deletes its results. If some are left, it stays queued; returns `false` then. */
+  cleanUp(run: StoredRun): boolean {
     closeEvents(this.commit, run);
-    if (this.commit.deleteAll(resultsOf(run.key))) this.dequeue(run.thread, run.id);
+    const isClean = this.commit.deleteAll(resultsOf(run.key));
+    if (isClean) this.dequeue(run.thread, run.id);
     else this.setQueue(run.thread, {});
+    return isClean;
   }
 
   lease(thread: string): LeaseRow | undefined {
@@ -169,6 +192,10 @@ export class Threads {
   release(thread: string): void {
     dropLease(this.commit.state, this.commit.ns, leaseKeyOf(thread));
   }
+}
+
+function isSameList(left: readonly string[], right: readonly string[]): boolean {
+  return left === right || (left.length === right.length && left.every((id, at) => id === right[at]));
 }
 
 const leaseKeyOf = (thread: string): Uint8Array => encodeUtf8(RUN_IDS.queue + thread);

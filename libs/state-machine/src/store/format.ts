@@ -9,7 +9,7 @@ export const Table = {
   ownerships: 0x04,
   erasureRound: 0x05,
   restores: 0x06,
-  runRules: 0x07,
+  rules: 0x07,
   heads: 0x10,
   versions: 0x11,
   changes: 0x12,
@@ -26,6 +26,7 @@ export const Table = {
   erasures: 0x34,
   erasureMarks: 0x35,
   erasureReceipts: 0x36,
+  repairs: 0x37,
   drafts: 0x38,
   origins: 0x39,
   forkLinks: 0x3a,
@@ -56,6 +57,7 @@ export const NAMESPACE_TABLES = [
   Table.erasures,
   Table.erasureMarks,
   Table.erasureReceipts,
+  Table.repairs,
   Table.streams,
   Table.streamProducers,
   Table.streamData,
@@ -72,6 +74,7 @@ export const ExpiryKind = {
   notBefore: 4,
   stream: 5,
   removedStream: 6,
+  repair: 7,
   draft: 9,
 } as const;
 export type ExpiryKind = (typeof ExpiryKind)[keyof typeof ExpiryKind];

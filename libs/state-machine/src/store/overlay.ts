@@ -1,7 +1,8 @@
 import { compareBytes } from '#codec';
+import { Budget } from './budget';
 import { Table } from './format';
 import { equalBytes, type KeyEntry, KeyMap } from './key-map';
-import { ROW_BYTES } from './steps';
+import { readWork, ROW_BYTES } from './steps';
 import type { KeyRange, StateReader, WriteSet } from './state-reader';
 
 type Row = WriteSet['puts'][number];
@@ -25,15 +26,19 @@ export class Overlay implements StateReader {
 
   private missingRecord: Uint8Array | undefined;
 
-  /** The work of all reads and writes so far; see {@link ROW_BYTES}. */
+  /** The work of all reads and writes so far; see {@link ROW_BYTES}. It decides about pauses, and depends on the batch. */
   workBytes = 0;
 
-  constructor(private readonly base: StateReader) {}
+  constructor(
+    private readonly base: StateReader,
+    private readonly budget = new Budget(),
+  ) {}
 
   get(key: Uint8Array): Uint8Array | undefined {
     const write = this.pending(key);
     const value = write ? write.value : this.read(key);
     this.workBytes += readWork(value);
+    this.budget.countRead(key, value);
     return value;
   }
 
@@ -43,6 +48,7 @@ export class Overlay implements StateReader {
 
   put(key: Uint8Array, value: Uint8Array): void {
     this.workBytes += ROW_BYTES;
+    this.budget.countWrite(key, value);
     const table = key[0] as number;
     if (isHistory(table) && this.tables[table] === undefined)
       (this.unindexed[table] ??= []).push([key, value]);
@@ -51,13 +57,21 @@ export class Overlay implements StateReader {
 
   delete(key: Uint8Array): void {
     this.workBytes += ROW_BYTES;
+    this.budget.countWrite(key);
     this.tableOf(key).set(key, undefined);
   }
 
   /**
    * Scans in ascending order only. Visits all pending writes of the range's tables, so it is only for rare commands.
    */
-  *scan(range: KeyRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
+  *scan(range: KeyRange): Iterable<Row> {
+    for (const row of this.merged(range)) {
+      this.budget.countRead(row[0], row[1]);
+      yield row;
+    }
+  }
+
+  private *merged(range: KeyRange): Iterable<Row> {
     if (range.reverse) throw new Error('an overlay can only be scanned in ascending order');
     const own = this.within(range);
     let left = range.limit ?? Infinity;
@@ -150,9 +164,4 @@ function beginsAlike(left: Uint8Array, right: Uint8Array, length: number): boole
 
 function isHistory(table: number): boolean {
   return table === Table.versions || table === Table.changes || table === Table.commits;
-}
-
-/** Reading a byte costs much less than parsing or storing it. */
-function readWork(value: Uint8Array | undefined): number {
-  return ROW_BYTES + ((value?.length ?? 0) >> 4);
 }

@@ -16,7 +16,7 @@ import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { type FilterDto, queryRequest } from '../query/query.dto';
 import { fenceOf, refuseConditions } from '../requests/conditions';
-import { idempotencyKeyOf } from '../requests/idempotency-key';
+import { idempotencyKeyOf, keyOfPart } from '../requests/idempotency-key';
 import { readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { rejection, sendJson } from '../responses/responses';
@@ -107,12 +107,10 @@ export class DeletionsService {
   ): Promise<Removed> {
     const { headers } = request;
     const whole = idempotencyKeyOf(headers, () => Buffer.from(requested));
-    // No client can send a key with a line break, so these keys belong to the parts alone.
-    const idempotency = whole && part > 0 ? { ...whole, key: `${whole.key}\n${part}` } : whole;
     const outcome = await this.writes.commit(request, reply, {
       kind: 'remove',
       ...found,
-      idempotency,
+      idempotency: keyOfPart(whole, part),
       fence: fenceOf(headers),
       provenance: provenanceOf(request),
     });

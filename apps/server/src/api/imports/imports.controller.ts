@@ -1,25 +1,19 @@
 import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
-import { IMPORT_MEDIA_TYPE, LIMITS, stringifyExactJson } from '#contracts';
+import { type CallResult, IMPORT_MEDIA_TYPE, LIMITS, stringifyExactJson } from '#contracts';
 import { bodyTooLarge } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
 import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
 import { Field } from '../requests/fields';
-import { idempotencyKeyOf } from '../requests/idempotency-key';
+import { idempotencyKeyOf, keyOfPart } from '../requests/idempotency-key';
 import { IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { EngineWrites } from '../writes/engine-writes';
 import { grantedOperations, rejectionOf } from '../writes/permissions';
 import { LEVELS_AROUND_OBJECTS, listError, readImport } from './read-import';
-
-const OVERTAKEN = {
-  kind: 'rejected',
-  code: 'conflict',
-  detail: 'A commit was not stored. Send it in a request of its own to get the reason.',
-} as const;
 
 class ImportDto {
   @Field(listError, {
@@ -63,23 +57,20 @@ export class ImportsController {
     if (commits.flat().some(({ bodyJson }) => Buffer.byteLength(bodyJson) > access.bodyLimitBytes))
       throw bodyTooLarge(access, this.config.maxBodyBytes);
     const provenance = provenanceOf(request);
-    const calls = commits.map((puts) => ({
-      kind: 'write' as const,
-      operations: grantedOperations(access, puts),
-      provenance,
-    }));
-    const idempotency = idempotencyKeyOf(headers, () => Buffer.from(stringifyExactJson(request.body)));
-    const { commitSeq, results } = await this.writes.commit(request, reply, {
-      kind: 'calls',
-      ns: access.ns,
-      calls,
-      idempotency,
-    });
-    for (const [at, result] of results.entries()) {
-      if (result.kind !== 'call' || result.outcome.kind === 'done') continue;
-      // Only a write that would fail is skipped, if it follows another write of the same object.
-      const refusal = result.outcome.kind === 'skipped' ? OVERTAKEN : result.outcome;
-      throw rejectionOf(refusal, commits[at] ?? [], calls[at]?.operations ?? [], access.ns);
+    const key = idempotencyKeyOf(headers, () => Buffer.from(stringifyExactJson(request.body)));
+    let pending = commits.map((puts) => ({ puts, operations: grantedOperations(access, puts) }));
+    let commitSeq = 0;
+    // Commits beyond the budget of a log entry are skipped, and follow in the next one.
+    for (let part = 0; pending.length > 0; part++) {
+      const calls = pending.map(({ operations }) => ({ kind: 'write' as const, operations, provenance }));
+      const command = { kind: 'calls', ns: access.ns, calls, idempotency: keyOfPart(key, part) } as const;
+      const done = await this.writes.commit(request, reply, command);
+      commitSeq = done.commitSeq;
+      pending = pending.filter(({ puts, operations }, at) => {
+        const { outcome } = done.results[at] as CallResult;
+        if (outcome.kind === 'rejected') throw rejectionOf(outcome, puts, operations, access.ns);
+        return outcome.kind === 'skipped';
+      });
     }
     const imported: ImportView = { commit_seq: commitSeq };
     reply.code(200).header('x-commit-seq', String(commitSeq)).send(imported);

@@ -42,3 +42,11 @@ function withoutLimits(command: ClientCommand): ClientCommand {
   );
   return { ...command, operations };
 }
+
+/**
+ * Returns the key for one of the commands of a request, which are numbered from 0. No client can send a key with a line
+ * break, so these keys belong to the parts alone.
+ */
+export function keyOfPart(whole: IdempotencyKey | undefined, part: number): IdempotencyKey | undefined {
+  return whole && part > 0 ? { ...whole, key: `${whole.key}\n${part}` } : whole;
+}
