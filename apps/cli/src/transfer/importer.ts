@@ -6,6 +6,7 @@ import {
   readTime,
   RUN_IDS,
   RUN_TYPES,
+  type Tags,
   UNFINISHED_STATUSES,
 } from '#contracts';
 import { ExportedCommits, type Fields, isRefusal, REQUEST_CHARACTERS } from './exported-commits';
@@ -36,6 +37,8 @@ export class Importer {
   private batchCharacters = 0;
   /** Stored last, because a worker would start them before their events and results are there. */
   private readonly unfinishedRuns: Parameters<ExportedCommits['add']>[] = [];
+  /** The ids of the imported streams of runs that are not closed. */
+  private readonly openEvents = new Set<string>();
   private stream: Stream | undefined;
   private skippedStream: string | undefined;
 
@@ -106,8 +109,16 @@ export class Importer {
   async end(): Promise<void> {
     await this.flush();
     if (this.stream) throw this.incompleteStream();
+    await this.closeEventsWithoutRuns();
     for (const run of this.unfinishedRuns.splice(0)) await this.commits.add(...run);
     await this.commits.flush();
+  }
+
+  /** A parent waits for a missing child while the events of that child are open, because the child may still follow. */
+  private async closeEventsWithoutRuns(): Promise<void> {
+    if (this.unfinishedRuns.length === 0) return;
+    for (const [run] of this.unfinishedRuns) this.openEvents.delete((run['tags'] as Tags)['events'] ?? '');
+    for (const id of this.openEvents) await this.namespace.stream(id).close();
   }
 
   /** Returns false if the server has refused the batch. */
@@ -165,6 +176,7 @@ export class Importer {
       this.progress.streamBytes += bytes.length;
     } else if (typeof closed === 'boolean') {
       if (closed) await stream.close();
+      else if (id.startsWith(RUN_IDS.events)) this.openEvents.add(id);
       this.stream = undefined;
       this.progress.streams++;
     } else throw mistake('a line of a stream needs content_type, messages, base64 or closed');
