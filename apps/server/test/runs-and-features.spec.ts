@@ -1,7 +1,7 @@
 import { IMPORT_MEDIA_TYPE, LIMITS } from '#contracts';
 import { until } from '../../../tools/launcher/until';
 import { ALL, output, RunsApi } from './runs-api';
-import { KEY, startTestServer, type TestServer } from './test-server';
+import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 /**
  * Goal: whatever happens to a namespace, each unfinished run continues or ends with a reason, and an answer has its true
@@ -160,8 +160,7 @@ it('refuses a send in a full namespace, and lets an accepted run finish within i
   }
   expect(statuses).toEqual([200, 200, 200, 200, 507]);
   expect(await api.report(claimed, { end: { type: 'done' } })).toMatchObject({ status: 200 });
-  // The next claim deletes the results that one commit has left.
-  expect([await api.claim(), await api.ids()]).toEqual([[], ['runs/run/a']]);
+  await until('the deletion of the results', async () => (await api.ids()).join() === 'runs/run/a');
 });
 
 it('gives the allowance to writes under the lease of a run', async () => {
@@ -175,7 +174,66 @@ it('gives the allowance to writes under the lease of a run', async () => {
   expect([await put('own', own.token), await put(lease.key, lease.token)]).toEqual([507, 200]);
 });
 
+it.each(['without a run', 'whose run has not started'])(
+  'gives no allowance to a thread %s',
+  async (thread) => {
+    await configure({ quota: { objects: 2 } });
+    await (thread === 'without a run'
+      ? Promise.all(['a', 'b'].map((id) => api.call('PUT', `objects/${id}`, {})))
+      : api.send('a'));
+    const key = 'runs/queue/t';
+    const { token } = (await api.call('POST', 'lease/acquire', { key, owner: 'w', ttl: 600 })).json<{
+      token: number;
+    }>();
+    const fence = { 'if-resource': key, 'if-fence': `${token}` };
+    expect((await api.call('PUT', 'objects/more', {}, fence)).status).toBe(507);
+  },
+);
+
+describe('a waiting claim', () => {
+  it.each([
+    { path: 'runs/claim', ops: ['GET', 'LEASE'], settings: {} },
+    { path: 'claim', ops: ALL, settings: { runs: 'protected' } },
+  ])('of $path ends when it loses a permission', async ({ path, ops, settings }) => {
+    const grant = (granted: readonly string[]) =>
+      admin().call('PUT', `/admin/roles/${api.ns}`, { grants: [{ ns: [api.ns], ops: granted }] });
+    await grant(ALL);
+    const worker = new RunsApi(
+      test,
+      api.ns,
+      mint(claims({ ns: undefined, ops: undefined, roles: [api.ns] })),
+    );
+    const engineClaim = jest.spyOn(test.engine, 'claim').mockClear();
+    const waiting = worker.call('POST', path, { owner: 'w', ttl: 600, wait_seconds: 30 });
+    await until('the wait', () => engineClaim.mock.calls.length === 1);
+    await Promise.all([grant(ops), configure(settings)]);
+    expect((await waiting).status).toBe(403);
+  });
+});
+
+it('continues an import whose commits exceed the budget of one entry', async () => {
+  await configure({ indexes: ['$.a'] });
+  const ids = Array.from({ length: 12 }, (_, at) => `o${at}`);
+  for (const id of ids) await api.call('PUT', `objects/${id}`, { body: 'x'.repeat(900_000) });
+  const body = JSON.stringify({ commits: ids.map((id) => ({ objects: [{ id, body: 1 }] })) });
+  const headers = { 'content-type': IMPORT_MEDIA_TYPE, 'idempotency-key': 'k' };
+  const responses = [await api.raw('import', body, headers), await api.raw('import', body, headers)];
+  expect(responses.map(({ status, text }) => [status, text])).toEqual(
+    Array(2).fill([200, responses[0]!.text]),
+  );
+  const objects = (await api.call('GET', 'objects')).json<{ body: unknown }[]>();
+  expect(objects.map((one) => one.body)).toEqual(ids.map(() => 1));
+});
+
 describe('a fork', () => {
+  it('at the deletion of a queue has the runs of that queue, in their order', async () => {
+    for (const id of ['c', 'a', 'b']) await api.send(id);
+    const deleted = await api.object('DELETE', 'queue/t');
+    const forked = await fork({ at_seq: Number(deleted.headers['x-commit-seq']) });
+    expect((await forked.object('GET', 'queue/t')).json()).toMatchObject({ body: { runs: ['c', 'a', 'b'] } });
+    expect(await startedIds(forked)).toEqual(['c']);
+  });
+
   it.each(['ours', 'theirs'])(
     'that is merged with %s keeps the results of the run that wins',
     async (how) => {

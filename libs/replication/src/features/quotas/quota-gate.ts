@@ -147,7 +147,7 @@ export class QuotaGate {
     await replica.readLinearizable(() => undefined, deadlineMs);
     let used = counted;
     const reserve = (growth: Usage, write: GrowingCommand | Call): StateError | undefined => {
-      const resource = exceededResource(quotaFor(write, quota()), used, growth);
+      const resource = exceededResource(quotaFor(write, quota(), replica.reader, ns), used, growth);
       if (resource !== undefined) return quotaExceeded(quota(), resource);
       used = addUsage(used, withoutSavings(growth));
       return undefined;

@@ -10,7 +10,7 @@ import {
   type StreamsCommand,
   type WriteCommand,
 } from '#contracts';
-import type { Usage } from '#state-machine';
+import { isWorkOfRun, type StateReader, type Usage } from '#state-machine';
 import { type Quota, QUOTA_RESOURCES, type QuotaResource } from '../../cluster/documents';
 
 /** The commands that can add data to a namespace. */
@@ -49,10 +49,11 @@ export function exceedsAllowance({ objects = Infinity, bytes = Infinity }: Quota
 }
 
 /** Returns the quota for a write. Under the lease of a run, it can use the allowance: it may store the result of a step. */
-export function quotaFor(write: GrowingCommand | Call, quota: Quota): Quota {
-  const parts = [write, ...operationsOf(write)];
-  const fences = parts.flatMap((part) => ('fence' in part && part.fence) || []);
-  if (!fences.some(({ key }) => key.startsWith(RUN_IDS.queue))) return quota;
+export function quotaFor(write: GrowingCommand | Call, quota: Quota, reader: StateReader, ns: string): Quota {
+  const operations = operationsOf(write);
+  const ids = operations.map(({ id }) => id);
+  const fences = [write, ...operations].flatMap((part) => ('fence' in part && part.fence) || []);
+  if (!fences.some(({ key }) => isWorkOfRun(reader, ns, { leaseKey: key, ids }))) return quota;
   const { objects = Infinity, bytes = Infinity, streams = Infinity } = quota;
   const { runAllowanceObjects: more, runAllowanceBytes } = LIMITS;
   return { objects: objects + more, bytes: bytes + runAllowanceBytes, streams: streams + more };
