@@ -144,8 +144,7 @@ export class NodeCore implements NodePart {
     const time = new TrustedClock({ ...this.settings, members: () => this.book.members() });
     const admission = new Admission(clock, observer.waits);
     const driver = this.newDriver(admission);
-    const damaged = new DamagedGroups((group, error) => observer.corruptionFound?.(error, group));
-    stores.onCorruption = (group, error) => damaged.report(group, error);
+    const damaged = this.newDamagedGroups();
     const regionPolicy = new RegionPolicy(directory, { member, region });
     const routing = new RouteTable(directory, region, {
       wereCurrent: () => driver.get(META_GROUP)?.hasCaughtUp === true,
@@ -214,6 +213,13 @@ export class NodeCore implements NodePart {
       onWarning: (what, error) => observer.warning(what, error),
       onFatal,
     };
+  }
+
+  private newDamagedGroups(): DamagedGroups {
+    const { observer, stores } = this.settings;
+    const damaged = new DamagedGroups((group, error) => observer.corruptionFound?.(error, group));
+    stores.onCorruption = (group, error) => damaged.report(group, error);
+    return damaged;
   }
 
   private newDiskAccount(driver: Driver): Pick<NodeContext, 'disk' | 'copySizes' | 'stateCopies'> {

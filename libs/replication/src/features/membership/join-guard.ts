@@ -5,7 +5,7 @@ import type { Replica } from '../../group/replica';
 interface Check {
   readonly term: Term;
   readonly configuredAt: LogIndex;
-  /** Whether the node holds nothing of the group, may hold it in its region, and has room for it. */
+  /** Whether the node has no replica of the group, may hold it in its region, and has room for it. */
   readonly isPrepared: boolean;
 }
 
