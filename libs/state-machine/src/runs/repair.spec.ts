@@ -124,6 +124,14 @@ it.each([
   expect(claimRuns(group, 'copy', 'job', 'lead').map((run) => run.id)).toEqual(claimed);
 });
 
+it('offers a queue to the agent of its first unfinished run', () => {
+  sendRun(group, NS, { id: 'first', thread: 't', agent: 'retired' });
+  sendRun(group, NS, { id: 'second', thread: 't', agent: 'lead' });
+  const patch = { format: 'merge', patchJson: '{"body":{"status":"done"}}', limitBytes: 1_000 } as const;
+  group.succeed({ kind: 'write', ns: NS, operations: [{ op: 'patch', id: 'runs/run/first', ...patch }] });
+  expect(claimRuns(group, NS, 't', 'lead').map(({ id }) => id)).toEqual(['second']);
+});
+
 it('fails a directly written run whose thread is far too long', () => {
   sendRun(group, NS, { id: 'first', thread: 'long' });
   const [queue, run] = exported(({ thread }) => thread === 'long') as [PutOperation, PutOperation];

@@ -1,5 +1,5 @@
 import { encodeUtf8 } from '#codec';
-import { type Lease, RUN_IDS, RUN_TYPES } from '#contracts';
+import { type Lease, LIMITS, RUN_IDS, RUN_TYPES } from '#contracts';
 import { findValue } from '../json/json-spans';
 import { dropLease, holdLease } from '../leases/apply-lease';
 import { readVersion } from '../query/matches';
@@ -116,8 +116,9 @@ export class Threads {
     const head = this.commit.head(id);
     if (head && !isQueue(head)) return;
     if (ids.length === 0 || !isRunName(thread)) return this.commit.delete(id);
-    const agent = first?.name('agent');
-    const withoutAgent = first?.needsLaterWorker ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
+    const next = first?.isFinished === false ? first : (this.nextUnfinished(thread, ids) ?? first);
+    const agent = next?.name('agent');
+    const withoutAgent = next?.needsLaterWorker ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
     const type = agent === undefined ? withoutAgent : RUN_TYPES.agentQueue;
     const isSame =
       waits === before.waits && notBeforeMs === before.notBeforeMs && isSameList(ids, before.ids);
@@ -133,6 +134,13 @@ export class Threads {
       parents: [],
       notBeforeMs: notBeforeMs || undefined,
     }));
+  }
+
+  /** A claim removes the finished and missing runs before this one, but only a worker of this run may be there to claim. */
+  private nextUnfinished(thread: string, ids: readonly string[]): StoredRun | undefined {
+    if (!this.commit.hasBudget) return undefined;
+    const id = ids.slice(0, LIMITS.threadRuns).find((one) => this.isUnfinished(one, thread));
+    return id === undefined ? undefined : this.run(id);
   }
 
   enqueue({ thread, id }: StoredRun): void {
