@@ -146,7 +146,7 @@ async function expectNothingElse(host: LoneNode, { archive }: NodeRun): Promise<
     await host.drive(archive.discard('none'));
   }
   expect(stray()).toEqual([]);
-  const expected = /^the snapshot snap-\d was not taken: some of its parts were not completed in time$/;
+  const expected = /^the snapshot snap-\d was not taken: (group \d has passed|some of its parts were not)/;
   expect(host.warnings.filter((warning) => !expected.test(warning))).toEqual([]);
 }
 

@@ -56,7 +56,7 @@ interface Waiting {
   readonly cancelDeadline: () => void;
 }
 
-/** A snapshot without progress for this time never completes: for example, a replica has skipped its entry. */
+/** A snapshot without progress for this time never completes. */
 const GATHERING_MS = 600_000;
 /** Maximum number of snapshots whose states are open at a time: each one keeps old data on the disk. */
 const MOST_GATHERED = 4;
@@ -143,8 +143,10 @@ export class NamedSnapshots {
         const health = replica(group)?.health;
         const isStopped = isDamaged(group) || health === 'stalled';
         const isCurrent = health === 'ok' || health === 'disk_nearly_full';
-        if (gathering.awaits(group) && (isStopped || (isOverdue && !isCurrent)))
-          this.takeEarlier(gathering, group);
+        if (!gathering.awaits(group)) continue;
+        if (isStopped || (isOverdue && !isCurrent)) this.takeEarlier(gathering, group);
+        // For example, it applied the entry before a restart. Waiting would keep the snapshot's room on the disk.
+        else if (isOverdue) this.fail(gathering, groupFailed(group, 'has passed the entry of the snapshot'));
       }
       if (isOverdue) gathering.awaitsOutcome = false;
       void this.publishIfFinished(gathering);
@@ -167,7 +169,7 @@ export class NamedSnapshots {
     this.queue.cancel((part) => part.group === group);
     for (const gathering of [...this.gathered.values()]) {
       if (!gathering.held.has(group)) continue;
-      if (!this.options.isDamaged(group)) this.fail(gathering, new Error(`group ${group} left this node`));
+      if (!this.options.isDamaged(group)) this.fail(gathering, groupFailed(group, 'left this node'));
       else if (!gathering.hasPart(group)) this.giveUp(gathering, group);
     }
     if (willReturn) return;
@@ -413,4 +415,8 @@ function tooMany(): StateError {
 
 function notReadyYet(snapshotId: string): StateError {
   return new StateError('timeout', `The snapshot ${snapshotId} is not ready yet; it may still complete.`);
+}
+
+function groupFailed(group: GroupId, what: string): StateError {
+  return new StateError('not_ready', `group ${group} ${what}`);
 }

@@ -54,7 +54,7 @@ interface Need {
 const SCRATCH = META_GROUP;
 
 /** Room for the temporary state, which is compressed less than a part, and for the next revision. */
-const ROOM_PER_PART_BYTE = 2.5;
+const ROOM_PER_PART_BYTE = 3;
 
 /** A rewrite that has run out of room needs this multiple of the bytes that it had written. */
 const GROWTH_AFTER_OVERRUN = 1.25;
