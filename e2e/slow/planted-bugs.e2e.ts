@@ -13,6 +13,8 @@ const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
   voteWithLostEntries: 9,
   mergeUnconditionally: 6,
   untoldRemoval: 5,
+  mergeWithoutRoom: 7,
+  eraseWithoutRoom: 9,
 };
 
 /**

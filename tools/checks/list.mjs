@@ -83,6 +83,7 @@ export const CHECKS = [
   { name: 'python/types', set: 'gate', seconds: 30, command: `${PYTHON_SDK} types`, needs: ['python'] },
   { name: 'python/tests', set: 'gate', seconds: 130, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'sim', set: 'gate', seconds: 50, command: `${SIMULATOR} --distant --seeds 2` },
+  { name: 'full-disks', set: 'gate', seconds: 30, command: `${SIMULATOR} --full-disks --seeds 6` },
 
   // Repetitions under other conditions.
   { name: 'containers', set: 'full', seconds: 370, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl', 'git', 'openssl'] },
@@ -99,6 +100,7 @@ export const CHECKS = [
   { name: 'planted-bugs', set: 'all', seconds: 180, ...tests('e2e/slow/planted-bugs.e2e.ts') },
   { name: 'seeds/sim', set: 'all', seconds: 910, command: `${SIMULATOR} --seed ${SEED} --seeds 200` },
   { name: 'seeds/distant', set: 'all', seconds: 80, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --distant` },
+  { name: 'seeds/full-disks', set: 'all', seconds: 200, command: `${SIMULATOR} --seed ${SEED} --seeds 48 --full-disks` },
   { name: 'seeds/chaos', set: 'all', seconds: 130, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
   { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
   { name: 'seeds/damage', set: 'all', seconds: 240, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=1,3-7,13,37,${SEED}-${SEED + 14}`) },

@@ -31,6 +31,7 @@ export class PatientCaller {
     private readonly world: World,
     private readonly random: SeededStream,
     private readonly name: string,
+    private readonly patienceMs = PATIENCE_MS,
   ) {}
 
   /** Sends a request to one node. Without a response in time, resolves with `timeout` while the node may continue. */
@@ -41,7 +42,7 @@ export class PatientCaller {
     const { member, node, life } = random.pick(up);
     world.note(`${name} sends to node ${member}: ${what}`);
     return new Promise((resolve) => {
-      const cancel = world.scheduler.after(PATIENCE_MS, `${name} stops waiting`, () =>
+      const cancel = world.scheduler.after(this.patienceMs, `${name} stops waiting`, () =>
         resolve(new StateError('timeout', 'no response')),
       );
       const receive = (response: Result | StateError): void => {

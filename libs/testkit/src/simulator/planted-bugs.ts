@@ -146,6 +146,16 @@ const PRODUCT_BUGS = {
   reportTwice: [['state-machine/src/runs/report.js', 'eventsJson, producer)', 'eventsJson)']],
   /** Merges, erasures and direct writes leave the queues of runs as they are. */
   leaveQueues: [['state-machine/src/runs/repair.js', 'this.repairQueue(thread, change);', ';']],
+  /** A merge reserves no room on the disks. */
+  mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],
+  /** An erasure copies states and snapshots without reserving room. */
+  eraseWithoutRoom: [
+    [
+      'replication/src/disk/disk-account.js',
+      'async reserve(request) {',
+      "async reserve(request) { if (request.work === 'erasure') return { wrote() {}, release() {} };",
+    ],
+  ],
 } as const satisfies Record<string, readonly Patch[]>;
 
 type ProductBug = keyof typeof PRODUCT_BUGS;
@@ -167,6 +177,9 @@ export const FORK_BUGS: readonly SimulatedBug[] = [
 
 /** Bugs in the runs of agents. With other bugs, there are none. */
 export const RUN_BUGS: readonly SimulatedBug[] = ['reportTwice', 'leaveQueues'];
+
+/** Bugs in the reservation of disk space. Runs with these bugs start copies on full disks. */
+export const DISK_BUGS: readonly SimulatedBug[] = ['mergeWithoutRoom', 'eraseWithoutRoom'];
 
 /** Some bugs show only after a rare combination of faults. Runs with these bugs have no other faults. */
 export const REVEALING_FAULTS: Partial<

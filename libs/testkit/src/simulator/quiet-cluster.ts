@@ -25,15 +25,16 @@ interface Driven {
 
 /** A simulated cluster without faults or clients. A test creates the situation that it needs. */
 export class QuietCluster {
+  readonly world: Simulation;
   readonly run: Driven;
 
   constructor(
     seed: number,
     tuning?: SimulationOptions['tuning'],
     shards?: number,
-    layout: Pick<SimulationOptions, 'regional' | 'distant'> = {},
+    layout: Pick<SimulationOptions, 'regional' | 'distant' | 'traits' | 'forgets'> = {},
   ) {
-    this.run = new Simulation({
+    this.world = new Simulation({
       seed,
       steps: 1,
       regional: false,
@@ -42,7 +43,8 @@ export class QuietCluster {
       shards,
       tuning,
       ...layout,
-    }) as unknown as Driven;
+    });
+    this.run = this.world as unknown as Driven;
     Object.assign(this.run.clients, { elected: () => undefined, resumed: () => undefined });
     for (const host of this.run.hosts.values()) host.boot();
     if (shards !== undefined) this.run.membership.startShards();

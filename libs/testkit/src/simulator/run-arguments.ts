@@ -1,4 +1,4 @@
-import { LEASE_BUGS, SIMULATED_BUGS, type SimulatedBug } from './planted-bugs';
+import { DISK_BUGS, LEASE_BUGS, SIMULATED_BUGS, type SimulatedBug } from './planted-bugs';
 
 export interface RunArguments {
   readonly seeds: number;
@@ -8,23 +8,25 @@ export interface RunArguments {
   readonly seconds: number;
   readonly bug: SimulatedBug | undefined;
   readonly distant: boolean;
+  readonly fullDisks: boolean;
 }
 
 const STEPS_DEFAULT = 20_000;
 
-export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [--seconds T] [--distant] [--bug NAME]
+export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [--seconds T] [--distant | --full-disks] [--bug NAME]
 
-  --seeds N    number of seeds to run (default 1)
-  --seed S     first seed (default 1)
-  --steps K    events with faults in each run (default ${STEPS_DEFAULT})
-  --seconds T  start no seed after T seconds, and report the others as skipped
-  --distant    regions are far apart: leaders follow their callers and serve reads under leases
-  --bug NAME   plant a bug, to check that the simulator finds it: ${SIMULATED_BUGS.join(', ')}
+  --seeds N     number of seeds to run (default 1)
+  --seed S      first seed (default 1)
+  --steps K     events with faults in each run (default ${STEPS_DEFAULT})
+  --seconds T   start no seed after T seconds, and report the others as skipped
+  --distant     regions are far apart: leaders follow their callers and serve reads under leases
+  --full-disks  copies start on disks of random fullness; a run ends when they are done, whatever --steps is
+  --bug NAME    plant a bug, to check that the simulator finds it: ${SIMULATED_BUGS.join(', ')}
 `;
 
 /** Returns `undefined` if the arguments are invalid. */
 export function parseRunArguments(all: readonly string[]): RunArguments | undefined {
-  const args = all.filter((arg) => arg !== '--distant');
+  const args = all.filter((arg) => arg !== '--distant' && arg !== '--full-disks');
   const values = new Map<string, string>();
   for (let at = 0; at < args.length; at += 2) {
     const [name, value] = [args[at], args[at + 1]];
@@ -44,6 +46,8 @@ export function parseRunArguments(all: readonly string[]): RunArguments | undefi
     (value) => Number.isSafeInteger(value) && value >= 1,
   );
   if (!isSound || (values.has('--bug') && bug === undefined)) return undefined;
-  const distant = args.length < all.length || LEASE_BUGS.some((one) => one === bug);
-  return { seeds, firstSeed, steps, seconds, bug, distant };
+  const distant = all.includes('--distant') || LEASE_BUGS.some((one) => one === bug);
+  const fullDisks = all.includes('--full-disks') || DISK_BUGS.some((one) => one === bug);
+  if (distant && fullDisks) return undefined;
+  return { seeds, firstSeed, steps, seconds, bug, distant, fullDisks };
 }

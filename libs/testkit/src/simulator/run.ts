@@ -11,8 +11,15 @@ const PROGRESS_EVERY_MS = 10_000;
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
+/** Returns the flags that repeat a run, without those that select its seed. */
+function flagsOf({ steps, bug, distant, fullDisks }: RunArguments): string {
+  const kind = fullDisks ? '--full-disks' : `--steps ${steps}`;
+  return kind + (bug === undefined ? '' : ` --bug ${bug}`) + (distant ? ' --distant' : '');
+}
+
 /** Runs seeds in worker processes. Resolves with the exit code: 1 if a seed failed, otherwise 0. */
-function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: RunArguments): Promise<number> {
+function runSeeds(args: RunArguments): Promise<number> {
+  const { seeds, firstSeed, steps, seconds: limit, bug, distant, fullDisks } = args;
   const startedMs = Date.now();
   // The first seeds usually find a planted bug. A second worker, or inlining, would cost more CPU time than it saves.
   const count = bug === undefined ? Math.min(MOST_WORKERS, availableParallelism(), seeds) : 1;
@@ -39,8 +46,7 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: Run
     failed.push(result.seed);
     print(`seed ${result.seed} failed: ${result.failure}`);
     print(`last events:\n${result.trace}`);
-    const flags = (bug === undefined ? '' : ` --bug ${bug}`) + (distant ? ' --distant' : '');
-    print(`replay: npm run sim -- --seeds 1 --seed ${result.seed} --steps ${steps}${flags}\n`);
+    print(`replay: npm run sim -- --seeds 1 --seed ${result.seed} ${flagsOf(args)}\n`);
   };
 
   const serve = (worker: ChildProcess): Promise<void> =>
@@ -55,7 +61,7 @@ function runSeeds({ seeds, firstSeed, steps, seconds: limit, bug, distant }: Run
           return;
         }
         current = nextSeed++;
-        worker.send({ seed: current, steps, distant } satisfies SeedTask);
+        worker.send({ seed: current, steps, distant, fullDisks } satisfies SeedTask);
       };
       worker.on('message', (result: SeedResult) => {
         report(result);

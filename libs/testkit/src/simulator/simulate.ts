@@ -1,7 +1,8 @@
+import { type FullDiskReport, FullDiskRun } from './full-disks/full-disk-run';
 import { Simulation, type SimulationOptions, type SimulationReport } from './simulation';
 
-export type SimulationOutcome =
-  | { readonly passed: true; readonly report: SimulationReport }
+export type SimulationOutcome<Report = SimulationReport> =
+  | { readonly passed: true; readonly report: Report }
   | {
       readonly passed: false;
       readonly seed: number;
@@ -12,17 +13,32 @@ export type SimulationOutcome =
       readonly trace: string;
     };
 
-/** Runs one seed. Unhandled promise rejections count as failures too. */
-export async function simulate(options: SimulationOptions): Promise<SimulationOutcome> {
+/** Runs one seed. */
+export function simulate(options: SimulationOptions): Promise<SimulationOutcome> {
   const simulation = new Simulation(options);
+  return outcomeOf(options.seed, simulation, () => simulation.run());
+}
+
+/** Runs one seed of copies on disks of random fullness. */
+export function simulateFullDisks(seed: number): Promise<SimulationOutcome<FullDiskReport>> {
+  const copies = new FullDiskRun(seed);
+  return outcomeOf(seed, copies.world, () => copies.run());
+}
+
+/** Unhandled promise rejections count as failures too. */
+async function outcomeOf<Report>(
+  seed: number,
+  simulation: Simulation,
+  run: () => Promise<Report>,
+): Promise<SimulationOutcome<Report>> {
   const onUnhandled = (error: unknown): void => simulation.broken(error);
   process.on('unhandledRejection', onUnhandled);
   try {
-    return { passed: true, report: await simulation.run() };
+    return { passed: true, report: await run() };
   } catch (error) {
     const failure = error instanceof Error ? (error.stack ?? error.message) : String(error);
     const { trace } = simulation;
-    return { passed: false, seed: options.seed, steps: trace.count, failure, trace: trace.last() };
+    return { passed: false, seed, steps: trace.count, failure, trace: trace.last() };
   } finally {
     process.off('unhandledRejection', onUnhandled);
   }

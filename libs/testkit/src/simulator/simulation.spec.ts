@@ -75,6 +75,7 @@ describe('the simulator', () => {
       ['--seeds', 'many'],
       ['--bug', 'none'],
       ['--fast', '1'],
+      ['--full-disks', '--distant'],
     ]) {
       expect(parseRunArguments(args)).toBeUndefined();
     }

@@ -63,6 +63,8 @@ export interface SimulationOptions {
   readonly shards?: number | undefined;
   /** Whether applying pauses within small entries; by default a trait of runs without a planted bug. */
   readonly pauses?: boolean;
+  /** Whether the history is short; by default in every third seed. */
+  readonly forgets?: boolean;
   readonly tuning?: Partial<NodeTuning>;
   /** Overrides the traits that the seed selects. */
   readonly traits?: readonly Trait[];
@@ -164,7 +166,7 @@ export class Simulation implements World {
     const { seed, bug } = options;
     this.bug = bug;
     this.homeGroups = (options.sharded ?? (seed % 7 === 0 && bug === undefined)) ? 2 : 1;
-    this.forgets = seed % 3 === 0 || bug === 'tendFrozen';
+    this.forgets = options.forgets ?? (seed % 3 === 0 || bug === 'tendFrozen');
     this.random = new SeededStream(seed).fork('simulation');
     const traits = drawTraits(this.random.fork('traits'));
     this.traits = options.traits === undefined ? traits : new Set(options.traits);

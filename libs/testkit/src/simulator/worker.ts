@@ -5,6 +5,7 @@ export interface SeedTask {
   readonly seed: number;
   readonly steps: number;
   readonly distant: boolean;
+  readonly fullDisks: boolean;
 }
 
 export interface SeedResult {
@@ -21,9 +22,9 @@ if (bug !== undefined) plantBug(bug);
 // This loads the product, so it must come after the patches.
 const simulator = import('./simulate.js');
 
-process.on('message', ({ seed, steps, distant }: SeedTask) => {
-  void simulator.then(async ({ simulate }) => {
-    const outcome = await simulate({ seed, steps, bug, distant });
+process.on('message', ({ seed, steps, distant, fullDisks }: SeedTask) => {
+  void simulator.then(async ({ simulate, simulateFullDisks }) => {
+    const outcome = await (fullDisks ? simulateFullDisks(seed) : simulate({ seed, steps, bug, distant }));
     const result: SeedResult = outcome.passed
       ? {
           seed,
