@@ -3,7 +3,7 @@ import { decodeUtf8 } from '#codec';
 import { type ChangeBatch, RUN_IDS } from '#contracts';
 import { readNamespaceName } from '../rows/namespaces';
 import { takeOwedRepair } from '../rows/repair-rows';
-import { restoreRun } from '../runs/invariant';
+import { restoreTimers } from '../runs/invariant';
 import { continueRepair } from '../runs/repair';
 import { type CommitContext, RunsCommit } from '../runs/runs-commit';
 import { Threads } from '../runs/threads';
@@ -32,7 +32,7 @@ export function* serveDueRuns(
         yield* continueRepair(threads, takeOwedRepair(rows, ns, row.id));
       } else {
         rows.delete(expiryKey(row.expiresAtMs, row.kind, ns, row.id));
-        restoreRun(threads, decodeUtf8(row.id).slice(RUN_IDS.run.length));
+        restoreTimers(threads, decodeUtf8(row.id).slice(RUN_IDS.run.length));
       }
     }
     changes.push(...(yield* threads.commit.finish()));

@@ -16,6 +16,8 @@ export interface OwedRepair {
   /** The number of children or queued runs of the first change that are done. */
   readonly item: number;
   readonly isMerge: boolean;
+  /** Set if an earlier entry has left it. */
+  readonly isStored?: true;
 }
 
 const SEQUENCE_BYTES = 8;
@@ -46,6 +48,7 @@ export function takeOwedRepair(rows: Overlay, ns: number, name: Uint8Array): Owe
     lastOperation: reader.u16(),
     item: reader.varint(),
     isMerge: reader.u8() === 1,
+    isStored: true,
   };
 }
 

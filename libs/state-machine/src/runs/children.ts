@@ -1,5 +1,5 @@
 // Parents and children. A parent lists the names of its unfinished children, and gets the outcome of each as a result.
-import { LIMITS, RUN_IDS, type WaitStart } from '#contracts';
+import { LIMITS, RUN_IDS, RUN_TYPES, type WaitStart } from '#contracts';
 import { digestOf, storeOutcome } from './results';
 import { jsonOfFields } from './run-fields';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
@@ -113,6 +113,15 @@ export function collectChildren(
     hasProgressed = true;
   }
   return true;
+}
+
+/** Whether the parent of a run has finished. Its alarm may not have reached this child, or may have rung before an import. */
+export function hasFinishedParent(threads: Threads, child: StoredRun): boolean {
+  const [parentId, name] = [child.name('parent'), child.name('parent_name')];
+  if (parentId === undefined || name === undefined) return false;
+  const { thread = '' } = threads.commit.tags(RUN_IDS.run + parentId, RUN_TYPES.run) ?? {};
+  const parent = threads.isUnfinished(parentId, thread) ? undefined : threads.run(parentId);
+  return parent?.isFinished === true && childId(threads, parent.key, name) === child.id;
 }
 
 /** Reports the last version of an unfinished run that was deleted or erased to its parent. */

@@ -1,5 +1,5 @@
 import { type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
-import { collectChildren } from './children';
+import { collectChildren, hasFinishedParent } from './children';
 import { alignEvents } from './events';
 import { type StoredRun, timeText } from './stored-run';
 import { isQueue, type Threads } from './threads';
@@ -45,7 +45,8 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
     const run = threads.run(id);
     if (run?.thread !== thread) threads.dequeue(thread, id);
     else if (run.isFinished) threads.cleanUp(run);
-    else if (run.isStopping) threads.finish(after(run, 'stop'));
+    else if (run.isStopping || (threads.commit.hasBudget && hasFinishedParent(threads, run)))
+      threads.finish(after(run, 'stop'));
     else if (!alignEvents(threads.commit, run))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
     else if ((run.status === 'waiting' && run.questions.length > 0) || run.isPaused)

@@ -1,9 +1,10 @@
 // The invariant of runs: each unfinished run is delayed or in the queue of its thread, a queue waits only with its first
-// run, and no parent waits for a child that is gone. The states between the steps of an SDK of 0.2 meet it.
+// run, no parent waits for a child that is gone, and no child outlives its parent. The
+// states between the steps of an SDK of 0.2 meet it.
 import { LIMITS, RUN_IDS } from '#contracts';
 import { readLabels } from '../rows/head-row';
 import { ringAlarm } from './alarms';
-import { collectChildren, endFamily } from './children';
+import { collectChildren, endFamily, hasFinishedParent } from './children';
 import type { StoredRun } from './stored-run';
 import type { Threads } from './threads';
 import { after } from './transitions';
@@ -13,13 +14,9 @@ const MOST_QUEUED = 10 * LIMITS.threadRuns;
 
 /** Restores the invariant for one run, whatever has written it. `wasRunning` refers to the version before that write. */
 export function restoreRun(threads: Threads, id: string, { wasRunning = false } = {}): void {
-  const found = threads.run(id);
-  if (!found) return;
-  const hasWaits = found.needsLaterWorker || found.alarmMs < Infinity;
-  if (hasWaits && !threads.commit.hasChanged(RUN_IDS.run + id)) restoreWaits(threads, found, wasRunning);
-  if (found.isFinished && found.alarmMs > threads.commit.tsMs) endFamily(threads, found);
-  else ringAlarm(threads, id);
-  const run = threads.run(id) as StoredRun;
+  const timed = restoreTimers(threads, id, { wasRunning });
+  if (!timed) return;
+  const run = !timed.isFinished && hasFinishedParent(threads, timed) ? threads.stop(timed) : timed;
   const { ids } = threads.queue(run.thread);
   if (!run.isFinished && !run.isDelayed && !ids.includes(id)) {
     if (ids.length < MOST_QUEUED) threads.enqueue(run);
@@ -27,6 +24,21 @@ export function restoreRun(threads: Threads, id: string, { wasRunning = false } 
   }
   const [first] = threads.queue(run.thread).ids;
   if (first === id || !threads.isUnfinished(first ?? '', run.thread)) restoreQueue(threads, run.thread);
+}
+
+/** Acts on the timers of a run that are due, and sets its next alarm. Returns the run. */
+export function restoreTimers(
+  threads: Threads,
+  id: string,
+  { wasRunning = false } = {},
+): StoredRun | undefined {
+  const run = threads.run(id);
+  if (!run) return undefined;
+  const hasWaits = run.needsLaterWorker || run.alarmMs < Infinity;
+  if (hasWaits && !threads.commit.hasChanged(RUN_IDS.run + id)) restoreWaits(threads, run, wasRunning);
+  if (run.isFinished && run.alarmMs > threads.commit.tsMs) endFamily(threads, run);
+  else ringAlarm(threads, id);
+  return threads.run(id);
 }
 
 /** An SDK of 0.2 can answer or stop any run, but doesn't know its alarm or its newer tags. */
@@ -61,6 +73,8 @@ export function restoreForkedRun(threads: Threads, id: string): boolean {
   const run = threads.run(id);
   if (!run) return true;
   if (!run.isFinished && !collectChildren(threads, run, () => 'deleted')) return false;
+  const parent = run.name('parent');
+  if (parent !== undefined && !threads.commit.has(RUN_IDS.run + parent)) threads.stop(threads.run(id) ?? run);
   const wasQueued = threads.queue(run.thread).ids.includes(id);
   restoreRun(threads, id);
   if (!wasQueued && threads.queue(run.thread).ids.includes(id)) moveToSendingOrder(threads, run);

@@ -9,7 +9,7 @@ import {
   startRun,
   strandedRuns,
 } from '#testkit';
-import { nextExpiryMs, Rules } from '../index';
+import { Rules } from '../index';
 
 /**
  * Goal: a repair that continues in later commits completes its work, and leaves alone what other commands have created
@@ -33,7 +33,7 @@ function deleteWithCrowd(...ids: string[]): void {
     commitSeq: group.objects(NS, id)[0]!.commit_seq as CommitSeq,
   }));
   group.succeed({ kind: 'remove', ns: NS, objects, hasMore: false });
-  expect(nextExpiryMs(group.store)).toBe(group.nowMs + 1);
+  expect(strandedRuns(group, NS)).not.toEqual([]);
 }
 
 const exported = (isWanted: (tags: Readonly<Record<string, string>>) => boolean): PutOperation[] =>
@@ -53,15 +53,6 @@ const statusOf = (id: string): unknown => group.objects(NS, `runs/run/${id}`)[0]
 
 it('keeps the lease and the place of a run that was sent again with the same id', () => {
   startRun(group, NS, { id: 'job' });
-  group.succeed({
-    kind: 'lease',
-    ns: NS,
-    action: 'acquire',
-    key: 'runs/queue/job',
-    owner: 'worker',
-    ttlMs: 1,
-  });
-  group.expireDue();
   deleteWithCrowd('runs/run/job');
   const again = startRun(group, NS, { id: 'job' });
   group.expireDue();
@@ -130,6 +121,65 @@ it('offers a queue to the agent of its first unfinished run', () => {
   const patch = { format: 'merge', patchJson: '{"body":{"status":"done"}}', limitBytes: 1_000 } as const;
   group.succeed({ kind: 'write', ns: NS, operations: [{ op: 'patch', id: 'runs/run/first', ...patch }] });
   expect(claimRuns(group, NS, 't', 'lead').map(({ id }) => id)).toEqual(['second']);
+});
+
+it('fences the worker of a deleted run at once', () => {
+  const { token } = startRun(group, NS, { id: 'job' });
+  deleteWithCrowd('runs/run/job');
+  const fence = { key: 'runs/queue/job', token };
+  const { outcome } = group.apply({ kind: 'write', ns: NS, operations: [{ op: 'delete', id: 'a' }], fence });
+  expect(outcome).toMatchObject({ code: 'fence_stale' });
+});
+
+it('gives a run that is sent again none of the delay of the deleted one', () => {
+  reportRuns(group, [startRun(group, NS, { id: 'job' })], {
+    end: { type: 'retry', error: 'e', delayMs: 60_000 },
+  });
+  deleteWithCrowd('runs/run/job');
+  expect(startRun(group, NS, { id: 'job' }).id).toBe('job');
+});
+
+it('stops the runs of a deleted queue, although their timers ring first', () => {
+  startAndWait(group, startRun(group, NS, { id: 'job' }), [{ type: 'sleep', name: 's', delayMs: 2 }]);
+  group.nowMs -= 1;
+  deleteWithCrowd('runs/queue/job');
+  group.expireDue();
+  expect(statusOf('job')).toBe('stopped');
+});
+
+it('commits nothing in a namespace that was emptied', () => {
+  sendRun(group, NS, { id: 'job' });
+  const streams = group.objects(NS).flatMap(({ tags }) => tags['events'] ?? []);
+  deleteWithCrowd('runs/run/job');
+  const objects = group.objects(NS);
+  group.succeed({ kind: 'write', ns: NS, operations: objects.map(({ id }) => ({ op: 'delete', id })) });
+  group.succeed({ kind: 'remove', ns: NS, objects: [], streams, hasMore: false });
+  const { commitSeq } = group;
+  group.expireDue();
+  expect(group.commitSeq).toBe(commitSeq);
+});
+
+describe('the children that a stopped parent has not reached yet', () => {
+  beforeEach(() => {
+    group.runs(NS, { type: 'stop', id: 'crowd' });
+    expect(strandedRuns(group, NS)).not.toEqual([]);
+  });
+
+  it('are not started', () => {
+    expect(claimRuns(group, NS, '', 'helper')).toEqual([]);
+  });
+
+  it('are stopped in an import that stores them after that parent', () => {
+    const parts = [
+      exported(({ thread }) => thread === 'crowd'),
+      exported(({ thread }) => thread !== 'crowd'),
+    ];
+    for (const operations of parts) {
+      group.succeed({ kind: 'write', ns: 'copy', operations });
+      group.expireDue();
+    }
+    expect(strandedRuns(group, 'copy')).toEqual([]);
+  });
 });
 
 it('fails a directly written run whose thread is far too long', () => {

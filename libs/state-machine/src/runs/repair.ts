@@ -31,6 +31,10 @@ export function* repairRuns(
     const first = commits.get(seq) ?? { seq, operation, item: 0, isMerge: merge !== undefined };
     byNamespace.set(ns, commits.set(seq, { ...first, lastOperation: operation }));
   }
+  for (const change of touched) {
+    if (context.state.takePause()) yield;
+    fenceWorker(change, merge !== undefined, context);
+  }
   context.state.budget.renew();
   const changes: ChangeBatch[] = [];
   for (const [ns, commits] of byNamespace) {
@@ -41,6 +45,15 @@ export function* repairRuns(
     changes.push(...(yield* threads.commit.finish()));
   }
   return changes;
+}
+
+/** Fences the worker of a run that is gone or merged. That never waits: it costs no more than the change itself. */
+function fenceWorker({ ns, id, previous }: TouchedObject, isMerge: boolean, context: CommitContext): void {
+  const { thread, status } = tagsOfRun(previous);
+  const text = decodeUtf8(id);
+  if (status !== 'running' || !isRunName(thread) || !text.startsWith(RUN_IDS.run)) return;
+  const threads = new Threads(new RunsCommit(context, ns, undefined));
+  if (isMerge || threads.run(text.slice(RUN_IDS.run.length))?.thread !== thread) threads.release(thread);
 }
 
 /** Repairs as much as the budget allows, and stores the rest for an expire command. */
@@ -84,8 +97,8 @@ class ChangeRepair {
     const previous = this.endedBy(change);
     const { thread, status, events } = tagsOfRun(previous);
     const head = commit.head(RUN_IDS.run + id);
-    const wasRunning = status === 'running';
-    restoreRun(threads, id, { wasRunning: wasRunning && head?.commitSeq === owed.seq && !owed.isMerge });
+    const wasRunning = status === 'running' && head?.commitSeq === owed.seq && !owed.isMerge;
+    restoreRun(threads, id, { wasRunning });
     if (!previous || !isRunName(thread)) return undefined;
     const run = threads.run(id);
     const isDeleted = !head || (head.createdSeq > owed.seq && run?.events !== events);
@@ -96,8 +109,6 @@ class ChangeRepair {
       return isDeleted && this.hadAlarm(previous) ? this.afterLoss(previous, isDeleted) : undefined;
     }
     const hasLeft = run?.thread !== thread;
-    const hasOldLease = (threads.lease(thread)?.token ?? Infinity) <= owed.seq;
-    if (wasRunning && hasOldLease && (hasLeft || isDeleted || owed.isMerge)) threads.release(thread);
     if (hasLeft && this.existed(RUN_IDS.queue + thread)) threads.dequeue(thread, id);
     return hasLeft || isDeleted ? this.afterLoss(previous, isDeleted) : undefined;
   }
@@ -124,6 +135,8 @@ class ChangeRepair {
   private removeEvents(id: string): void {
     const { commit } = this;
     const stream = commit.stream(id);
+    // A run of an SDK of 0.2 has readers before it has a stream. But a later commit must not change an emptied namespace.
+    if (!stream && this.owed.isStored) return;
     // The key of a stream begins with the position of its creation.
     if (stream && new ByteReader(stream.key).u64() > this.owed.seq) return;
     commit.changeStream({ op: 'delete', id });
@@ -189,7 +202,7 @@ class ChangeRepair {
 }
 
 /** Returns no tags for any other object. */
-function tagsOfRun(version: ChangeRow | undefined): Tags {
+function tagsOfRun(version: Pick<ChangeRow, 'labels'> | undefined): Tags {
   const labels = version && readLabels(version.labels);
   return labels?.type === RUN_TYPES.run ? labels.tags : {};
 }

@@ -70,6 +70,9 @@ export class Threads {
 
   /** Stores a new run, and queues it unless it is delayed. */
   create(run: StoredRun): StoredRun {
+    // The queue may still have a deleted run with this id, and the time of its retry.
+    if (this.commit.hasBudget && this.queue(run.thread).ids.includes(run.id))
+      this.dequeue(run.thread, run.id);
     this.save(run);
     createEvents(this.commit, run.events);
     if (!run.isDelayed) this.enqueue(run);

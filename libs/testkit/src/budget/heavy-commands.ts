@@ -9,6 +9,7 @@ import {
   type PutOperation,
   RUN_IDS,
   type RunAction,
+  UNFINISHED_STATUSES,
 } from '#contracts';
 import { evaluateRead, exportRows, type PagePlace, readErasures, readNamespace } from '#state-machine';
 import {
@@ -162,6 +163,12 @@ export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
       void group.succeed({ kind: 'streams', ns: LARGE_NS, operations: [{ op: 'delete', id: 'events' }] }),
   },
   fork: {
+    'while children are being stopped': (group) => {
+      group.runs(RUNS_NS, { type: 'stop', id: 'lead-widest' });
+      remove(group, group.objects(RUNS_NS, `${LEADS}deep`));
+      fork(group, group.commitSeq);
+      align(group, COPY_NS);
+    },
     'between a deletion and its repair': (group) => {
       const seq = group.commitSeq + 1;
       remove(group, [
@@ -240,7 +247,12 @@ function calls(group: MeteredGroup, ns: string, writes: readonly Operations[]): 
 }
 
 function align(group: MeteredGroup, ns: string): void {
-  let ids = group.objects(ns, RUN_IDS.run).map(({ id }) => id.slice(RUN_IDS.run.length));
+  const isUnfinished = ({ tags }: StoredObject): boolean =>
+    UNFINISHED_STATUSES.some((one) => one === tags['status']);
+  let ids = group
+    .objects(ns, RUN_IDS.run)
+    .filter(isUnfinished)
+    .map(({ id }) => id.slice(RUN_IDS.run.length));
   while (ids.length > 0) ids = ids.slice(group.runs(ns, { type: 'align', ids: ids.slice(0, 256) }).length);
 }
 
