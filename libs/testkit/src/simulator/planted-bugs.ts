@@ -145,7 +145,7 @@ const PRODUCT_BUGS = {
   /** A repeated report of a worker is applied again. */
   reportTwice: [['state-machine/src/runs/report.js', 'eventsJson, producer)', 'eventsJson)']],
   /** Merges, erasures and direct writes leave the queues of runs as they are. */
-  leaveQueues: [['state-machine/src/runs/repair.js', 'this.repairQueue(thread, change);', ';']],
+  leaveQueues: [['state-machine/src/runs/repair.js', 'yield* continueRepair(threads, owed);', ';']],
   /** A merge reserves no room on the disks. */
   mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],
   /** An erasure copies states and snapshots without reserving room. */
