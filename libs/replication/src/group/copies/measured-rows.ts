@@ -10,7 +10,8 @@ import {
   type Usage,
   UsageMeter,
 } from '#state-machine';
-import type { Row } from '../catch-up/chunk';
+
+type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 /** The data of a copy: a group's whole state, a namespace with its history, or a namespace at the position of a fork. */
 export interface CopySource {
