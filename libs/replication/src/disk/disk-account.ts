@@ -1,4 +1,4 @@
-import type { StateError } from '#contracts';
+import type { GroupId, StateError } from '#contracts';
 import type { Clock, LogStore } from '../ports';
 import type { CopyName, DiskStatus, DiskWait } from '../protocol/disk-reports';
 import { noRoom } from './no-room';
@@ -100,6 +100,11 @@ export class DiskAccount {
   refusalOfFile(request: RoomRequest): StateError | undefined {
     const missingBytes = this.keptBytes() + request.bytes - this.options.log.stats().freeBytes;
     return missingBytes > 0 ? this.refusal({ request }, missingBytes) : undefined;
+  }
+
+  /** Reports that a follower holds back the copies in its backlog. */
+  reportBacklog(group: GroupId, missingBytes: number): void {
+    this.refusal({ request: { work: 'catch_up', group, bytes: missingBytes } }, missingBytes);
   }
 
   status(): DiskStatus {

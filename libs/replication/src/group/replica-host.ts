@@ -15,6 +15,7 @@ import type { DamagedGroups, StateDeleted } from './damaged-groups';
 import type { Driver } from './driver';
 import type { LostEntriesGuard } from './lost-entries';
 import type { LogStore, NextGeneration, StateStore, StateStores } from '../ports';
+import type { BacklogRoom } from './catch-up/backlog-room';
 import { Replica, type ReplicaOptions } from './replica';
 import { INSTALLED_KEY, OUTVOTED_KEY, encodeInstalled, readInstalled } from './replica-rows';
 import type { ReplicaSettings } from './replica-settings';
@@ -32,6 +33,7 @@ export interface ReplicaHostOptions {
   /** The groups that have not caught up since the log was corrupt. */
   readonly guards: ReadonlyMap<GroupId, LostEntriesGuard>;
   readonly replica: ReplicaSettings & Pick<ReplicaOptions, 'stagesOf'>;
+  readonly newBacklogRoom: (group: GroupId) => BacklogRoom;
   readonly onChanges: (replica: Replica, changes: readonly ChangeBatch[]) => void;
   readonly onLeader: (group: GroupId, leader: MemberId, term: Term) => void;
   readonly onOwnership: (replica: Replica) => void;
@@ -234,6 +236,7 @@ export class ReplicaHost {
         ? { ...lease, inheritedUntilMs: clock.monotonicMs() + lease.promiseMs }
         : lease,
       guard: guards.get(group),
+      backlogRoom: this.options.newBacklogRoom(group),
       group,
       member,
       log,

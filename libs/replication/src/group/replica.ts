@@ -30,7 +30,7 @@ import { appliesNothing, describeHealth, type Health } from '../protocol/health'
 import type { EntryId } from '../protocol/node-status';
 import { type AppliedRun, AppliedState, type StateFollower } from './applied-state';
 import { Applier } from './applier';
-import { lacksRoomForBacklog } from './catch-up/backlog-room';
+import type { BacklogRoom } from './catch-up/backlog-room';
 import { ConfigurationMark, GroupLogView, restoredHardState } from './group-log';
 import { LeaderLease } from './leader-lease';
 import { LogTime } from './log-time';
@@ -50,6 +50,7 @@ export interface ReplicaOptions extends ReplicaSettings {
   readonly log: LogStore;
   readonly store: StateStore;
   readonly guard?: LostEntriesGuard | undefined;
+  readonly backlogRoom: BacklogRoom;
   /** Creates the stages that the replica's proposals pass, in order. */
   readonly stagesOf: (replica: Replica) => readonly Stage[];
   /** Called in order, once the changes can be read from the state. */
@@ -414,9 +415,9 @@ export class Replica {
 
   step(message: Message): void {
     if (this.guard?.admits(message) === false || !this.lease.admit(message)) return;
-    if (lacksRoomForBacklog(this.options.log, message, () => this.raft.status().commit > this.applied))
-      return;
-    this.raft.step(message);
+    const admitted = this.options.backlogRoom.admit(message, () => this.raft.status().commit > this.applied);
+    if (admitted === undefined) return;
+    this.raft.step(admitted);
     this.options.onWork(this);
   }
 

@@ -29,6 +29,7 @@ import { DiskAccount } from '../disk/disk-account';
 import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
 import { SnapshotSender } from '../group/catch-up/snapshot-sender';
 import { CopySizes } from '../group/copies/copy-sizes';
+import { BacklogRoom } from '../group/catch-up/backlog-room';
 import { StateCopies } from '../group/copies/state-copies';
 import { DamagedGroups } from '../group/damaged-groups';
 import { Driver } from '../group/driver';
@@ -239,9 +240,18 @@ export class NodeCore implements NodePart {
       sizes: copySizes,
       stores,
       driver,
-      needsReplica: async (group) => needsReplica(group, member, await this.context.gather()),
+      needsReplica: (group) => this.needsReplica(group),
     });
     return { disk, copySizes, stateCopies };
+  }
+
+  private newBacklogRoom(group: GroupId): BacklogRoom {
+    const { log, disk, clock } = this.context;
+    return new BacklogRoom({ group, log, disk, clock, needsReplica: () => this.needsReplica(group) });
+  }
+
+  private async needsReplica(group: GroupId): Promise<boolean> {
+    return needsReplica(group, this.context.member, await this.context.gather());
   }
 
   private newDriver(queues: Admission): Driver {
@@ -300,6 +310,7 @@ export class NodeCore implements NodePart {
         isSkipped: (group, entry) => this.isSkipped(group, entry),
         mayLead: (member, voters) => time.mayLead(member, voters),
       },
+      newBacklogRoom: (group) => this.newBacklogRoom(group),
       onChanges: (replica, changes) => {
         if (replica.group === META_GROUP) onDocuments(replica, changes);
         for (const part of parts) part.applied?.(replica, changes);

@@ -10,8 +10,6 @@ const { lowWaterBytes, segmentBytes } = LIMITS_OF_A_RUN.log;
 const LEAST_FREE_BYTES = lowWaterBytes + 3 * segmentBytes;
 /** The room that one change of an ordinary write takes in the log, the state and the history. */
 const CHANGE_BYTES = 500;
-/** A node that has started is connected to its leaders within this time. */
-const RECONNECT_MS = 300;
 
 /**
  * Gives each disk a random size, and checks that no copy takes the room of ordinary writes. The disks grow with each
@@ -22,7 +20,6 @@ export class SizedDisks {
   /** The data on the fullest disk at the start; `undefined` while the disks have no limit. */
   private dataBytes: number | undefined;
   private ordinaryChanges = 0;
-  private readonly admitted = new Map<SimHost, number>();
 
   constructor(
     private readonly world: World,
@@ -56,7 +53,6 @@ export class SizedDisks {
   check(): void {
     if (this.dataBytes === undefined) return;
     const changes = this.countChanges();
-    this.addMissedBytes();
     for (const host of this.world.hosts.values()) {
       const { disk, member } = host;
       if (this.sized.has(host)) disk.capacityBytes += (changes - this.ordinaryChanges) * CHANGE_BYTES;
@@ -69,21 +65,6 @@ export class SizedDisks {
         );
     }
     this.ordinaryChanges = changes;
-  }
-
-  /**
-   * A member that is down reserves no room for a copy through the log, and replays that copy when it returns. The account
-   * doesn't cover this, so the disk of such a member grows by as much as the others write in its absence.
-   */
-  private addMissedBytes(): void {
-    const hosts = [...this.sized];
-    const written = hosts.map((host) => host.disk.admittedBytes - (this.admitted.get(host) ?? Infinity));
-    const missedBytes = Math.max(0, ...written);
-    for (const host of hosts) {
-      this.admitted.set(host, host.disk.admittedBytes);
-      if (host.hasRunFor(RECONNECT_MS)) continue;
-      for (const { disk } of host.diskUsers) disk.capacityBytes += missedBytes;
-    }
   }
 
   private size(host: SimHost, dataBytes: number): void {
