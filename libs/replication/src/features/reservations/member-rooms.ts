@@ -43,10 +43,11 @@ export class MemberRooms {
 
   /** Whether a node has room for this member's state of a group. It may take several calls to measure that state. */
   async mayJoin({ group, configuration }: Replica, member: MemberId): Promise<boolean> {
-    const node = (one: MemberId): string => nodeOf(this.context.directory.nodes.get(one)?.name ?? `${one}`);
-    const isOnNode = [...configuration.voters, ...configuration.learners].some(
-      (one) => node(one) === node(member),
-    );
+    const nameOf = (one: MemberId): string => this.context.directory.nodes.get(one)?.name ?? `${one}`;
+    const name = nameOf(member);
+    // A member with the same name is the one that this member replaces.
+    const isOtherShard = (other: string): boolean => other !== name && nodeOf(other) === nodeOf(name);
+    const isOnNode = [...configuration.voters, ...configuration.learners].map(nameOf).some(isOtherShard);
     try {
       await this.ask(member, { action: 'join', work: isOnNode ? 'shards' : 'catch_up', group });
       return true;
