@@ -1,6 +1,7 @@
 /** Goal: a node that runs out of disk space or open files loses nothing, and resumes automatically. Method: real limits. */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
+import { request } from 'node:http';
 import { connect } from 'node:net';
 import { Scratch } from '../../tools/launcher/scratch';
 import { AGENTSTATE } from '../../tools/launcher/server-process';
@@ -75,6 +76,34 @@ testWithMount(
     expect((await new Client(node.url, NS).get('o19')).status).toBe(200);
   },
 );
+
+testWithMount('every shard serves a group whose change of SHARDS waits for room', async () => {
+  const dataDir = await scratch.folder();
+  disk = await SmallDisk.mount(dataDir, 160);
+  const environment = { WAL_SEGMENT_BYTES: '1MiB', RAFT_GROUPS: '2' };
+  const namespaces = ['n0', 'n1', 'n2', 'n3'];
+  let node = await scratch.start({ dataDir, environment });
+  for (const ns of namespaces)
+    for (let at = 0; at < 10; at++) await new Client(node.url, ns).put(`o${at}`, random(800_000));
+  await node.stop();
+  await disk.fill(30);
+
+  node = await scratch.start({ dataDir, environment: { ...environment, SHARDS: '2' } });
+  await until('the wait', async () =>
+    (await (await fetch(`${node.url}/ready`)).text()).includes('SHARDS needs'),
+  );
+  // The shards take new connections in turn.
+  const statusOf = (method: string, ns: string): Promise<number | undefined> =>
+    new Promise((resolve, reject) => {
+      const options = { method, agent: false, headers: { 'content-type': 'application/json' } };
+      request(`${node.url}/v1/${ns}/objects/o0`, options, (response) => resolve(response.resume().statusCode))
+        .on('error', reject)
+        .end(method === 'PUT' ? '{}' : undefined);
+    });
+  for (const method of ['GET', 'PUT'])
+    for (const ns of namespaces)
+      expect([await statusOf(method, ns), await statusOf(method, ns)]).toEqual([200, 200]);
+});
 
 testWithMount('a state resumes with all writes after a compaction has found the disk full', async () => {
   const dataDir = await scratch.folder();

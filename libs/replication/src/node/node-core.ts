@@ -12,6 +12,7 @@ import { Admission } from '../admission/admission';
 import { ClusterAdmin } from '../cluster/cluster-admin';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
+import { FormerHolders } from '../cluster/former-holders';
 import { nearestHolders, roundTripToRegionOf } from '../cluster/holders';
 import { knownMembers } from '../cluster/identity';
 import { Joins } from '../cluster/joins';
@@ -154,13 +155,16 @@ export class NodeCore implements NodePart {
     const base = { identity, member, region, clock, random, digest, log, stores, network, driver, directory };
     const isDistant = (other: MemberId): boolean =>
       (time.roundTripMs(other) ?? roundTripToRegionOf(other, this.context) ?? -1) >= this.settings.distantMs;
-    const holders = (group: GroupId) => nearestHolders(group, { directory, founders }, isDistant);
+    const planned = (group: GroupId) => nearestHolders(group, { directory, founders }, isDistant);
+    const former = new FormerHolders({ clock, planned, gather: () => this.context.gather() });
+    const holders = (group: GroupId) => former.of(group) ?? planned(group);
     const forwarding = new PeerService({
       ...base,
       admission,
       regionPolicy,
       tracer: this.settings.tracer,
       holders,
+      onUnserved: (group) => former.lookUp(group),
       isDistant,
       ask: (other) => this.context.admin.ask(other),
       onPeer: (other, isConnected) => parts.forEach((part) => part.peerChanged?.(other, isConnected)),

@@ -25,6 +25,7 @@ function submitOutside(command: Command): { readonly outcome: Promise<CommandOut
   };
   const peers = new PeerService({
     member: OUTSIDE,
+    onUnserved: () => undefined,
     network: network as Network,
     driver: new Map() as unknown as Driver,
     clock: new SimClock(),

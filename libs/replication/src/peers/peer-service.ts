@@ -50,6 +50,8 @@ export interface PeerServiceOptions {
   readonly tracer?: WriteTracer | undefined;
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
+  /** A request has found no replica at these nodes. */
+  readonly onUnserved: (group: GroupId) => void;
   readonly isDistant: (member: MemberId) => boolean;
   /** Returns the status of another node, if it responds. */
   readonly ask: (member: MemberId) => Promise<NodeStatus | undefined>;
@@ -174,7 +176,10 @@ export class PeerService implements Forwarding {
   async read(group: GroupId, request: ReadRequest, options: ReadOptions): Promise<ReadResponse> {
     const { consistency, timeoutMs, subject } = options;
     const to = this.serverOfRead(group, options);
-    if (to === undefined) throw noLeader();
+    if (to === undefined) {
+      this.options.onUnserved(group);
+      throw noLeader();
+    }
     this.refuseBeyond(group, to);
     const body = encodeForwardedRead({
       group,
@@ -195,6 +200,7 @@ export class PeerService implements Forwarding {
           member: to,
           untilMs: isNotCurrent(error) ? this.options.clock.monotonicMs() + SKIPPED_MS : -Infinity,
         });
+      if (this.options.driver.get(group) === undefined) this.options.onUnserved(group);
       throw error;
     }
   }
@@ -233,9 +239,10 @@ export class PeerService implements Forwarding {
     const { holders, member, ask } = this.options;
     for (const holder of holders(group)) {
       const status = holder === member ? undefined : await ask(holder);
-      const health = status?.replicas.find((one) => one.group === group)?.health;
-      if (status !== undefined && health !== 'cut_off' && health !== 'no_leader') return status;
+      const replica = status?.replicas.find((one) => one.group === group);
+      if (replica && replica.health !== 'cut_off' && replica.health !== 'no_leader') return status;
     }
+    this.options.onUnserved(group);
     return undefined;
   }
 
