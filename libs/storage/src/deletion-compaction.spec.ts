@@ -42,19 +42,25 @@ test('an idle state shrinks after most of its rows are deleted, also after a res
 });
 
 test.each([
-  { disk: 'has room', isLow: false, keptOf4: 1 },
-  { disk: 'is nearly full', isLow: true, keptOf4: 3 },
-])('a few large rows are freed if the disk $disk', async ({ isLow, keptOf4 }) => {
+  { disk: 'has room', isLow: false, isAwaited: false, rows: 16, keptOf4: 1 },
+  { disk: 'lacks room for a copy', isLow: false, isAwaited: true, rows: 40, keptOf4: 3 },
+  { disk: 'is nearly full', isLow: true, isAwaited: false, rows: 16, keptOf4: 3 },
+])('a few large rows are freed if the disk $disk', async ({ isLow, isAwaited, rows, keptOf4 }) => {
   jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
-  const disk = { isLow: () => isLow, reserve: { bytes: 0, release: () => Promise.resolve() } };
+  const disk = {
+    isLow: () => isLow,
+    isAwaited: () => isAwaited,
+    reserve: { bytes: 0, release: () => Promise.resolve() },
+  };
   const options = { memory: DEFAULT_STATE_MEMORY, create: true, disk };
-  const store = await RocksStateStore.open(join(folder, `large-${keptOf4}`), options);
-  const keys = Array.from({ length: 16 }, (_, at) => Buffer.from(`row ${at}`));
+  const store = await RocksStateStore.open(join(folder, `large-${rows}-${keptOf4}`), options);
+  const keys = Array.from({ length: rows }, (_, at) => Buffer.from(`row ${at}`));
   store.write({ puts: keys.map((key) => [key, randomBytes(1e6)] as const), deletes: [] });
   await store.flush();
-  expect(store.bytes()).toBeGreaterThan(16e6);
+  expect(store.bytes()).toBeGreaterThan(rows * 1e6);
   store.write({ puts: [], deletes: keys.filter((_, at) => at % 4 >= keptOf4) });
-  await shrunk(store, keptOf4 * 4e6 + 1e6);
-  expect(keys.filter((key) => store.get(key)?.length === 1e6)).toHaveLength(keptOf4 * 4);
+  const kept = (rows * keptOf4) / 4;
+  await shrunk(store, (kept + 1) * 1e6);
+  expect(keys.filter((key) => store.get(key)?.length === 1e6)).toHaveLength(kept);
   await store.close();
 });

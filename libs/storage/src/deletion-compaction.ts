@@ -6,9 +6,11 @@ const MIB = 1_048_576;
 const CHECK_MS = 2_000;
 /** Less is not worth a compaction while the disk has room. Deleted rows also slow scans down, however small they are. */
 const LEAST_DEAD = { bytes: 8 * MIB, rows: 20_000 };
+/** The share of a state that must be deleted, normally and while a copy waits for room. */
+const DEAD_SHARE = { usual: 1 / 2, awaited: 1 / 16 };
 /** A removal is still in progress if the deletions grow by more than this share between two checks. */
 const QUIET_GROWTH = 0.001;
-/** A larger state takes more than seconds, so it is only compacted on a nearly full disk. */
+/** A larger state takes more than seconds, so it is only compacted if the disk lacks room. */
 const MAX_BYTES = 1024 * MIB;
 /** Pause after a compaction, as a multiple of its duration. */
 const PAUSE_FACTOR = 4;
@@ -27,6 +29,8 @@ let lastTurn: Promise<unknown> = Promise.resolve();
 export interface DiskSpace {
   /** Whether the disk is nearly full. */
   readonly isLow: () => boolean;
+  /** Whether a copy waits for more free space. */
+  readonly isAwaited: () => boolean;
   /** Space that the node has set aside for compactions. */
   readonly reserve: { readonly bytes: number; release(): Promise<void> };
 }
@@ -47,7 +51,7 @@ export function compactionBytesOf({
 }
 
 /**
- * Frees the disk space of deleted rows: when they are half of a state, or when the disk is nearly full. RocksDB
+ * Frees the disk space of deleted rows: when they are half of a state, or when the disk lacks room. RocksDB
  * compacts only after further writes, so a node that is idle or refuses writes would keep these rows indefinitely.
  */
 export class DeletionCompaction {
@@ -91,7 +95,8 @@ export class DeletionCompaction {
   private isDue(): boolean {
     const { tableBytes, blobBytes, garbageBytes } = this.sizes();
     const [bytes, isDiskLow] = [tableBytes + blobBytes, this.options.disk?.isLow() === true];
-    if (bytes > MAX_BYTES && !isDiskLow) return false;
+    const isAwaited = this.options.disk?.isAwaited() === true;
+    if (bytes > MAX_BYTES && !isDiskLow && !isAwaited) return false;
     const { deletions, puts } = this.rows();
     const isQuiet = Math.abs(deletions - this.deletions) <= deletions * QUIET_GROWTH;
     this.deletions = deletions;
@@ -102,9 +107,9 @@ export class DeletionCompaction {
     // Only a compaction reveals the size of deleted rows, and a single one may be large.
     if (isDiskLow) return deadRows > 0 || newGarbageBytes > 0;
     const deadShare = Math.min(1, deadRows / (puts || 1) + newGarbageBytes / (bytes || 1));
-    return (
-      isQuiet && deadShare >= 1 / 2 && (deadShare * bytes >= LEAST_DEAD.bytes || deadRows >= LEAST_DEAD.rows)
-    );
+    const leastShare = isAwaited ? DEAD_SHARE.awaited : DEAD_SHARE.usual;
+    const isWorthwhile = deadShare * bytes >= LEAST_DEAD.bytes || deadRows >= LEAST_DEAD.rows;
+    return isQuiet && deadShare >= leastShare && isWorthwhile;
   }
 
   private async compact(): Promise<void> {

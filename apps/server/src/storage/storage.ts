@@ -65,6 +65,8 @@ export interface StorageContext {
 export class Storage {
   readonly identities: IdentityFile;
   readonly quarantine: Quarantine;
+  /** Whether a copy waits for room on the disk. The node sets it once it is open. */
+  isRoomAwaited: () => boolean = () => false;
   private readonly logRepair: LogRepair;
   private identity: NodeIdentity | undefined;
   private log: Log | undefined;
@@ -139,7 +141,11 @@ export class Storage {
     const stores = new RocksStateStores({
       folder: join(config.dataDir, 'groups'),
       memory,
-      disk: { isLow: () => this.log?.space() === 'low', reserve: this.ballast },
+      disk: {
+        isLow: () => this.log?.space() === 'low',
+        isAwaited: () => this.isRoomAwaited(),
+        reserve: this.ballast,
+      },
       onHung: this.fail,
     });
     const scratch = new RocksStateStores({
