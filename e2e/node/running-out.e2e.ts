@@ -69,6 +69,10 @@ testWithMount(
       waiting_for_disk: [{ work: 'move', ...shortage }],
     });
     expect((await new Client(node.url, 'other').put('kept', {})).status).toBe(200);
+    const erasure = await send('POST', `/v1/${NS}/erase`, { tags: { user: 'absent' } });
+    expect(await send('GET', `/v1/${NS}/erasures/${erasure.id as string}`)).toMatchObject({
+      waiting_for_disk: [{ work: 'move', ...shortage }],
+    });
 
     await disk.free();
     await changed;

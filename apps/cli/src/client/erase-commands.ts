@@ -2,6 +2,7 @@ import { Command } from 'commander';
 import type { Erasure } from '#client';
 import { type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
+import { diskWaitLines } from './disk-waits';
 import { filtering, filterOf, type FilterOptions } from './list-commands';
 import { printJson, printTable } from './printing';
 
@@ -74,6 +75,7 @@ function print(terminal: Terminal, options: ConnectionOptions, erasure: Erasure)
     `erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}${streams ? `, streams: ${streams}` : ''}\n`,
   );
   if (pending.length > 0) terminal.out(`waiting for: ${pending.join(', ')}\n`);
+  if (erasure.waiting_for_disk) terminal.out(diskWaitLines(erasure.waiting_for_disk));
   if (!receipt) return;
   printTable(
     terminal,

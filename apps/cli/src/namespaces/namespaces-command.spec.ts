@@ -81,6 +81,14 @@ test('shows the target group of a moving namespace', async () => {
   expect((await run('get agent://demo')).out).toContain('  moving to 3  ');
 });
 
+test('names the disk that a move waits for', async () => {
+  const shortage = { work: 'move', node_id: 'node-2', missing_bytes: 2_048 };
+  node.reply = { status: 200, text: JSON.stringify({ ...PINNED, waiting_for_disk: [shortage] }) };
+  expect((await run('get agent://demo')).out).toContain(
+    '\nwaiting for disk space: the move needs 2 KiB more on node-2\n',
+  );
+});
+
 test('prints the reason if the server rejects the settings', async () => {
   const detail = 'regions: no node of the cluster is in the region mars';
   node.reply = { status: 400, text: JSON.stringify({ status: 400, code: 'invalid_request', detail }) };

@@ -1,8 +1,9 @@
 import { Command } from 'commander';
 import { ApiError, PermissionDeniedError } from '#client';
-import type { SearchSettings } from '#client';
+import type { DiskShortage, SearchSettings } from '#client';
 import { describeBytes } from '#contracts';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from '../client/connection';
+import { diskWaitLines } from '../client/disk-waits';
 import { printJson } from '../client/printing';
 import { collected } from '../client/values';
 import { AdminClient } from '../cluster/admin-client';
@@ -311,6 +312,7 @@ interface Namespace {
   /** Absent in responses of version 0.1. */
   readonly moving_to_group_id?: number | null;
   readonly state: string;
+  readonly waiting_for_disk?: readonly DiskShortage[];
   readonly unreachable?: boolean;
   readonly under_replicated: boolean;
 }
@@ -329,11 +331,12 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
     limitsOf(one) || '-',
     indexesOf(one) || '-',
   ]);
-  return table([
+  const text = table([
     ['NAMESPACE', 'REGIONS', 'REPLICAS', 'READERS', 'GROUP', 'STATE', 'LIMITS', 'INDEXES'],
     ...rows,
     ...withDefaults.map((ns) => [ns, 'any', 'default', '-', '-', 'active', '-', '-']),
   ]);
+  return text + diskWaitLines(namespaces.flatMap((namespace) => namespace.waiting_for_disk ?? []));
 }
 
 function stateOf({ state, moving_to_group_id: target, unreachable }: Namespace): string {

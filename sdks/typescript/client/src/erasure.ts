@@ -19,8 +19,20 @@ export interface Erasure extends Provenance {
   readonly streams?: number;
   /** While `rewriting`: the nodes that have not confirmed yet. */
   readonly waiting_for: readonly string[];
+  /** Present while the erasure, or a move that it waits for, lacks disk space. */
+  readonly waiting_for_disk?: readonly DiskShortage[];
   /** Present once the erasure is done. */
   readonly receipt?: ErasureReceipt;
+}
+
+/** A node whose disk has no room for a copy of data. */
+export interface DiskShortage {
+  /** The work that needs the copy, such as `erasure` or `move`. */
+  readonly work: string;
+  /** The node. */
+  readonly node_id: string;
+  /** The additional free space with which the work continues. */
+  readonly missing_bytes: number;
 }
 
 /** The record of a completed erasure. */

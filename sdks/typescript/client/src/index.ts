@@ -148,4 +148,4 @@ export type {
 } from './watch/events.js';
 export type { WatchOptions } from './watch/options.js';
 export type { Claimed, ClaimOptions, WorkHandler, WorkOptions, WorkResult } from './work.js';
-export type { ErasedNode, Erasure, ErasureOptions, ErasureReceipt } from './erasure.js';
+export type { DiskShortage, ErasedNode, Erasure, ErasureOptions, ErasureReceipt } from './erasure.js';

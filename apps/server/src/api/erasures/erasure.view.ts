@@ -84,7 +84,7 @@ export class ErasureView {
 
   @ApiPropertyOptional({
     type: [DiskShortageView],
-    description: 'Present while nodes lack the disk space to rewrite their files',
+    description: 'Present while nodes lack the disk space to rewrite their files, or to move the namespace',
   })
   waiting_for_disk?: readonly DiskShortageView[];
 

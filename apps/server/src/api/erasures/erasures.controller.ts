@@ -114,9 +114,11 @@ export class ErasuresController {
     const { ns } = request.access;
     const erasure = await this.read(ns, position, reply);
     const shortages = erasure.state === 'done' ? [] : await this.engine.shortagesOf(ns);
+    // An erasure only completes after the move of its namespace.
+    const delaying = shortages.filter(({ work }) => work === 'erasure' || work === 'move');
     reply.send({
       ...erasure,
-      waiting_for_disk: shortageViews(shortages.filter(({ work }) => work === 'erasure')),
+      waiting_for_disk: shortageViews(delaying),
     });
   }
 
