@@ -19,6 +19,8 @@ export interface PartResponse {
 /** Has a node reserve the room for its parts (`PeerKind.snapshotRoom`). */
 export interface RoomNotice {
   readonly snapshotId: string;
+  /** Set if another node has no room. The receiver then releases its own. */
+  readonly isRefused?: true;
 }
 
 /** Reports the end of the naming of a snapshot (`PeerKind.snapshotNamed`). */

@@ -25,15 +25,21 @@ const NO_BODY = new Uint8Array(0);
 export class SnapshotNotices {
   constructor(private readonly options: SnapshotNoticesOptions) {}
 
-  /** Has the other nodes reserve their room. Rejects with `noRoom` if one of them lacks it. */
+  /** Has the other nodes reserve their room. Rejects with `noRoom` if one of them lacks it; then no node keeps any. */
   async reserveOnPeers(snapshotId: string): Promise<void> {
     const notice: RoomNotice = { snapshotId };
-    for (const result of await this.send(PeerKind.snapshotRoom, notice))
-      if (result.status === 'rejected' && isNoRoom(result.reason)) throw result.reason;
+    for (const result of await this.send(PeerKind.snapshotRoom, notice)) {
+      if (result.status === 'fulfilled' || !isNoRoom(result.reason)) continue;
+      const refusal: RoomNotice = { snapshotId, isRefused: true };
+      await Promise.all([this.options.room.cancel(snapshotId), this.send(PeerKind.snapshotRoom, refusal)]);
+      throw result.reason;
+    }
   }
 
   async answerRoom(body: Uint8Array): Promise<Uint8Array> {
-    await this.options.room.prepare(decodeBody<RoomNotice>(body, { snapshotId: 'string' }).snapshotId);
+    const { room } = this.options;
+    const { snapshotId, isRefused } = decodeBody<RoomNotice>(body, { snapshotId: 'string' });
+    await (isRefused === true ? room.cancel(snapshotId) : room.prepare(snapshotId));
     return NO_BODY;
   }
 

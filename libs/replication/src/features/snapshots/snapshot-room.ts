@@ -32,10 +32,15 @@ export class SnapshotRoom {
 
   /** Keeps the room for a snapshot that is about to be named, until {@link claim}. Rejects with `noRoom`. */
   async prepare(snapshotId: string): Promise<void> {
-    // The repetitions of a request that another node has refused must not add up.
+    // The repetitions of a request that has failed must not add up.
     const room = this.release().then(() => this.reserve(snapshotId));
     this.prepared = { snapshotId, room, untilMs: this.options.clock.monotonicMs() + PREPARED_MS };
     await room;
+  }
+
+  /** Releases the room of a snapshot that will not be named. */
+  async cancel(snapshotId: string): Promise<void> {
+    if (this.prepared?.snapshotId === snapshotId) await this.release();
   }
 
   /** Returns the prepared room of a snapshot, or reserves it now. The caller releases it. */
