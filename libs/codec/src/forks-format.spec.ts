@@ -1,4 +1,4 @@
-/** Goal: the steps of command level 6 keep their bytes. Method: golden commands; never change one. */
+/** Goal: the steps from command level 6 on keep their bytes. Method: golden commands; never change one. */
 import type { ForkStep } from '#contracts';
 import { decodeCommand, encodeCommand } from './index';
 
@@ -16,6 +16,7 @@ it.each<[string, ForkStep]>([
   ['06016b016600', key],
   ['06016b016601', { ...key, stores: 'key' }],
   ['06016b016602016101020304050172', { ...key, stores: origin }],
+  ['07000000020169', { action: 'discard', draft: finish.draft }],
 ])('%s', (stepHex, step) => {
   const command = { kind: 'fork', ns: 'a', step, entries: [] } as const;
   const hex = `0130018bcfe56800000161${stepHex}00`;

@@ -5,7 +5,7 @@ import { CodecError } from './codec-error';
 import { readStreams, writeStreams } from './streams-format';
 
 /** The codes of FORMAT.md, "Forks". */
-const ForkAction = { link: 1, begin: 2, add: 3, finish: 4, recordingFinish: 5, key: 6 } as const;
+const ForkAction = { link: 1, begin: 2, add: 3, finish: 4, recordingFinish: 5, key: 6, discard: 7 } as const;
 const Stored = { nothing: 0, key: 1, result: 2 } as const;
 
 export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand): void {
@@ -30,7 +30,7 @@ export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand
     writer.string(step.key);
     writer.string(step.fingerprint);
     writeStored(writer, step.stores);
-  } else {
+  } else if (step.action === 'finish') {
     writer.string(step.request);
     writer.varint(step.replacedSeq);
   }
@@ -59,6 +59,7 @@ function readStep(reader: ByteReader): ForkStep {
     return { action: 'key', key: reader.string(), fingerprint: reader.string(), stores: readStored(reader) };
   const draft = { number: reader.u32(), id: reader.string() };
   if (action === ForkAction.add) return { action: 'add', draft, piece: reader.varint() };
+  if (action === ForkAction.discard) return { action: 'discard', draft };
   if (action !== ForkAction.finish && action !== ForkAction.recordingFinish)
     throw new CodecError(`unknown fork action ${action}`);
   const finish = { action: 'finish', draft, request: reader.string(), replacedSeq: reader.varint() } as const;

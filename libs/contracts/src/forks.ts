@@ -32,6 +32,8 @@ export type ForkStep =
       /** Keeps the newest idempotency records of a replaced target, and makes compaction record {@link NamespaceOrigin.deleted}. */
       readonly keepsRecords?: true | undefined;
     }
+  /** Makes the draft of a failed fork expire at once. */
+  | { readonly action: 'discard'; readonly draft: DraftName }
   /**
    * Returns the recorded result of a fork request, from the idempotency records of its origin, which is the `ns` of this
    * step. With `stores`, it first binds the key to this request, or records its result.

@@ -169,8 +169,8 @@ export interface StoredSize {
 /** Estimates the room for rows without storing them. They are added in the order of their keys. */
 export interface RowMeter {
   add(key: Uint8Array, value: Uint8Array): void;
-  /** Returns the room for `factor` times the rows that were added. */
-  size(factor: number): StoredSize;
+  /** Returns the room for the rows that were added. */
+  size(): StoredSize;
 }
 
 /** Opens and deletes the states of replicas. */

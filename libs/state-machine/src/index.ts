@@ -43,7 +43,7 @@ export { ComparedObject } from './where/compared-object';
 export { costOf, meets, parseWhere } from './where/where';
 export { parseSingularPath, type SingularPath } from './json/singular-path';
 export { type FieldIndex, isSamePath } from './rows/field-indexes';
-export { sampleIndexWork } from './fields/index-work';
+export { indexSteps } from './fields/index-work';
 export { allFieldIndexes } from './fields/all-field-indexes';
 export { fieldsOf, hasSameContent, idOfObject, NO_OBJECT } from './history/object-content';
 export { parseJsonPatch } from './json/json-patch';

@@ -39,7 +39,7 @@ test.each([
   await store.flush();
   const storedBytes = store.bytes();
   await store.close();
-  const ratio = meter.size(1).bytes / storedBytes;
+  const ratio = meter.size().bytes / storedBytes;
   expect(ratio).toBeGreaterThan(0.9);
   expect(ratio).toBeLessThan(1.5);
 });

@@ -37,10 +37,10 @@ export class RocksRowMeter implements RowMeter {
     if (this.blockBytes >= BLOCK_BYTES) this.endBlock();
   }
 
-  size(factor: number): StoredSize {
+  size(): StoredSize {
     this.endBlock();
-    const tableBytes = factor * (this.tables.bytes + this.rows * ROW_OVERHEAD_BYTES);
-    const blobBytes = factor * (this.blobs.bytes + this.blobRows * BLOB_OVERHEAD_BYTES);
+    const tableBytes = this.tables.bytes + this.rows * ROW_OVERHEAD_BYTES;
+    const blobBytes = this.blobs.bytes + this.blobRows * BLOB_OVERHEAD_BYTES;
     return { bytes: tableBytes + blobBytes, compactionBytes: compactionBytesOf({ tableBytes, blobBytes }) };
   }
 

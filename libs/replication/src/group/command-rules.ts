@@ -25,6 +25,7 @@ import {
   BULK_LEVEL,
   CLAIM_LEVEL,
   CREATED_AT_LEVEL,
+  DISCARD_LEVEL,
   EXACT_NUMBERS_LEVEL,
   FIRST_LEVEL,
   FORK_RECORDS_LEVEL,
@@ -108,8 +109,8 @@ const COMMAND_RULES: CommandRules = {
   },
   runs: { level: RUNS_LEVEL, grows: growsRuns, needs: 'ownership', sender: 'client' },
   fork: {
-    level: FORKS_LEVEL,
-    grows: true,
+    level: ({ step }) => (step.action === 'discard' ? DISCARD_LEVEL : FORKS_LEVEL),
+    grows: ({ step }) => step.action !== 'discard',
     needs: 'ownership',
     sender: 'client',
     fit: fitFork,

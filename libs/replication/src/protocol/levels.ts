@@ -50,3 +50,5 @@ export const ENCODED_VECTORS_LEVEL = 8;
 
 /** The log names the version of its rules, and each entry has a budget. */
 export const RULES_LEVEL = 10;
+/** A failed fork discards its draft. */
+export const DISCARD_LEVEL = 10;

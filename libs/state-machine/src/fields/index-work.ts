@@ -1,38 +1,67 @@
+import { decodeUtf8 } from '#codec';
 import type { BuildCommand } from '#contracts';
 import { ChangeRow } from '../rows/change-row';
-import { readFieldIndexes } from '../rows/field-indexes';
+import { type FieldIndex, readFieldIndexes } from '../rows/field-indexes';
 import { changeFieldRows } from '../rows/field-rows';
 import { HeadRow } from '../rows/head-row';
 import { readNamespace } from '../rows/namespaces';
 import { Table } from '../store/format';
-import { changeKey, namespacePrefix, prefixRange } from '../store/keys';
+import { changeKey, keyAfter, namespacePrefix, prefixRange } from '../store/keys';
 import { Overlay } from '../store/overlay';
 import type { StateReader, WriteSet } from '../store/state-reader';
 
-/** The rows that one step of a build adds, and the number of such steps for the whole namespace. */
-export interface IndexWork {
-  readonly rows: WriteSet['puts'];
-  readonly steps: number;
+/** The rows that one step of a build adds. */
+export type IndexStepRows = WriteSet['puts'];
+
+interface Step {
+  readonly rows: IndexStepRows;
+  /** The last id of the step, if further objects follow. */
+  readonly through: Uint8Array | undefined;
 }
 
-/** Estimates the work of the unfinished indexes of a namespace from its first objects. Stores nothing. */
-export function sampleIndexWork(reader: StateReader, { ns, limit, limitBytes }: BuildCommand): IndexWork {
-  const namespace = readNamespace(reader, ns);
-  if (namespace === undefined) return { rows: [], steps: 0 };
-  const { number } = namespace;
-  const building = readFieldIndexes(reader, number).filter(({ state }) => state === 'building');
-  const prefix = namespacePrefix(Table.heads, number);
+/**
+ * Yields the rows of each step that the unfinished indexes of a namespace still need, in the order of the build. Stores
+ * nothing. `state` returns the current state, and no scan stays open between two steps.
+ */
+export function* indexSteps(state: () => StateReader, command: BuildCommand): Generator<IndexStepRows, void> {
+  const ns = readNamespace(state(), command.ns)?.number;
+  if (ns === undefined) return;
+  let waiting = readFieldIndexes(state(), ns).filter((index) => index.state === 'building');
+  while (waiting[0] !== undefined) {
+    let through: Uint8Array | undefined = waiting[0].through;
+    const from = decodeUtf8(through);
+    const building = waiting.filter((index) => decodeUtf8(index.through) === from);
+    waiting = waiting.filter((index) => !building.includes(index));
+    while (through !== undefined) {
+      const step = readStep(state(), command, { ns, building, after: through });
+      yield step.rows;
+      through = step.through;
+    }
+  }
+}
+
+interface Progress {
+  readonly ns: number;
+  readonly building: readonly FieldIndex[];
+  readonly after: Uint8Array;
+}
+
+function readStep(reader: StateReader, command: BuildCommand, { ns, building, after }: Progress): Step {
+  const { limit, limitBytes } = command;
+  const prefix = namespacePrefix(Table.heads, ns);
+  const range = { ...prefixRange(prefix), gte: keyAfter(prefix, after), limit: limit + 1 };
   const rows = new Overlay(reader);
+  let through = after;
   let objects = 0;
   let bytes = 0;
-  for (const [key, value] of reader.scan({ ...prefixRange(prefix), limit })) {
-    if (bytes >= limitBytes) break;
+  for (const [key, value] of reader.scan(range)) {
+    if (objects === limit || bytes >= limitBytes) return { rows: rows.writeSet().puts, through };
     const head = new HeadRow(value);
-    const version = reader.get(changeKey(number, head.commitSeq, head.operation));
-    const object = { rows, ns: number, id: key.slice(prefix.length) };
-    changeFieldRows(object, building, undefined, version && new ChangeRow(version));
+    const version = reader.get(changeKey(ns, head.commitSeq, head.operation));
+    through = key.slice(prefix.length);
+    changeFieldRows({ rows, ns, id: through }, building, undefined, version && new ChangeRow(version));
     objects += 1;
     bytes += head.jsonBytes;
   }
-  return { rows: rows.writeSet().puts, steps: Math.ceil(namespace.objects / Math.max(1, objects)) };
+  return { rows: rows.writeSet().puts, through: undefined };
 }

@@ -54,6 +54,9 @@ export function applyFork(state: BatchState, { ns, step, entries }: ForkCommand,
     }
     case 'finish':
       return finish(state, ns, step, tsMs);
+    case 'discard':
+      if (unfinished(state, step.draft)) storeDraft(state, step.draft.number, { dueMs: tsMs + 1, ns });
+      return done(state);
     case 'key':
       return applyKey(state, ns, step, tsMs);
   }

@@ -1,5 +1,6 @@
 import {
   type CopiedTotals,
+  type DraftName,
   type ForkSource,
   type ForkStep,
   type NamespaceOrigin,
@@ -25,6 +26,13 @@ export interface ForksOptions extends DefaultSettings, ExpiringDataOptions {
   readonly namespaces: NamespaceOperations;
   readonly random: Random;
   readonly digest: Digest;
+}
+
+interface DraftContent {
+  readonly source: ForkSource;
+  readonly to: string;
+  /** The region pin of the source when the fork began. */
+  readonly regions: readonly string[] | undefined;
 }
 
 /** Attempts of a step while a leader changes. */
@@ -105,13 +113,26 @@ export class ForkBuilder {
     const indexes = namespaces.settings(to)?.indexes ?? [];
     const { number } = resultOf('draft', await this.step(to, { action: 'begin', id, source, indexes }));
     const draft = { number, id };
+    try {
+      await this.fill(draft, { source, to, regions: configured?.settings.regions });
+      const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
+      return resultOf('forked', await this.step(to, last)).origin;
+    } catch (error) {
+      // Without a leader, this step would only delay the response.
+      if (error instanceof StateError && !isTransient(error)) await this.discard(to, draft);
+      throw error;
+    }
+  }
+
+  private async fill(draft: DraftName, { source, to, regions }: DraftContent): Promise<void> {
+    const { namespaces } = this.options;
     let cursor: string | undefined;
     let piece = 0;
     let expires = false;
     do {
       const page = await retried(() => this.reads.read({ kind: 'copy', cursor, ...source }, 'page'));
       // An operator may pin the origin during the copy.
-      if (namespaces.settings(source.ns)?.regions?.join() !== configured?.settings.regions?.join())
+      if (namespaces.settings(source.ns)?.regions?.join() !== regions?.join())
         throw new StateError('not_ready', 'The region pin of the namespace has changed; try again.');
       const added = await this.step(to, { action: 'add', draft, piece: piece++ }, page.objects);
       this.refuseOverQuota(to, resultOf('draft', added).copied);
@@ -119,8 +140,14 @@ export class ForkBuilder {
       cursor = page.nextCursor;
     } while (cursor !== undefined);
     if (expires) await refuseTimeGap(this.options, source.ns, to);
-    const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
-    return resultOf('forked', await this.step(to, last)).origin;
+  }
+
+  /** Frees the room of a failed fork. If this step fails too, the draft expires after a minute. */
+  private async discard(ns: string, draft: DraftName): Promise<void> {
+    const step = { action: 'discard', draft } as const;
+    await this.options.router
+      .write({ kind: 'fork', ns, step, entries: [] }, this.timeout)
+      .catch(ignoreStateError);
   }
 
   private async step(

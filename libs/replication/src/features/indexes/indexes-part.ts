@@ -41,7 +41,7 @@ export function indexesPart(
     return true;
   };
   const jobs: ReplicaJobs = new ReplicaJobs(context, async (replica) => {
-    const room = new IndexRoom(replica, copies, context.stores);
+    const room = new IndexRoom(replica, copies, context.copySizes);
     const waiting = new Set<string>();
     try {
       while (jobs.holds(replica)) {

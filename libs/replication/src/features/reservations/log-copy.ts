@@ -15,6 +15,8 @@ export interface LogCopyPlan {
   readonly bytes: number;
   readonly logBytes: number;
   readonly mayUseMargin?: boolean | undefined;
+  /** Set if a refusal of this plan is followed by a more exact one. */
+  readonly isUpperBound?: boolean | undefined;
 }
 
 /** Plans a copy whose steps carry the measured pages. */
@@ -120,6 +122,7 @@ export class LogCopy {
       bytes: isPlanned ? bytes * share : remainingBytes * UNPLANNED_FACTOR,
       logBytes: isPlanned ? logBytes * share : remainingBytes,
       mayUseMargin,
+      isUpperBound: this.hasBegun ? undefined : this.plan.isUpperBound,
     };
   }
 }

@@ -4,16 +4,11 @@ import type { Clock, Network, RowMeter, StateStores, StoredSize } from '../../po
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { Driver } from '../driver';
-import { type CopySource, pagesOf } from './measured-rows';
+import { type CopySource, type Pages, pagesOf } from './measured-rows';
 
 export interface MeasuredSize extends StoredSize {
   /** The size of the uncompressed pages that carry the copy. */
   readonly sentBytes: number;
-}
-
-export interface SizeRequest extends CopySource {
-  /** Asks for an upper bound of a whole state, from the size of its files. That reads no row. */
-  readonly isBound?: boolean;
 }
 
 export interface CopySizesOptions {
@@ -46,7 +41,7 @@ export class CopySizes {
    * Asks the first of these members that can measure the source. Rejects with `timeout` while that takes long: the
    * member continues, and a later call gets its result.
    */
-  async of(request: SizeRequest, holders: readonly MemberId[]): Promise<MeasuredSize> {
+  async of(request: CopySource, holders: readonly MemberId[]): Promise<MeasuredSize> {
     const { member, network } = this.options;
     const remote = holders.filter((holder) => holder !== member && network.connected(holder));
     for (const holder of holders.includes(member) ? [member, ...remote] : remote) {
@@ -59,32 +54,19 @@ export class CopySizes {
     return UNKNOWN_SIZE;
   }
 
-  async serve(body: Uint8Array): Promise<Uint8Array> {
-    return encodeBody(await this.measure(decodeBody<SizeRequest>(body, { group: 'number' })));
-  }
-
-  stop(): void {
-    this.isStopped = true;
-  }
-
-  private async ask(holder: MemberId, request: SizeRequest): Promise<MeasuredSize> {
-    const options = { timeoutMs: REQUEST_TIMEOUT_MS };
-    const body = await this.options.network.request(holder, PeerKind.copySize, encodeBody(request), options);
-    return decodeBody<MeasuredSize>(body, SIZE_FIELDS);
-  }
-
-  private async measure({ group, ns, seq, isBound }: SizeRequest): Promise<MeasuredSize> {
-    const { clock, stores } = this.options;
-    if (isBound === true) {
-      const bytes = this.stateOf(group).bytes();
-      return { bytes, compactionBytes: stores.meter === undefined ? 0 : bytes, sentBytes: 0 };
-    }
+  /** Measures pages that are read from this node's state of a group. Calls with the same name share a recent result. */
+  async ofPages(
+    group: GroupId,
+    name: string,
+    read: (state: () => StateReader) => Pages,
+  ): Promise<MeasuredSize> {
+    const { clock } = this.options;
     const startMs = clock.monotonicMs();
     for (const [key, { untilMs }] of this.measured) if (untilMs <= startMs) this.measured.delete(key);
-    const key = JSON.stringify([group, ns, seq]);
+    const key = `${group} ${name}`;
     const known = this.measured.get(key);
     if (known !== undefined) return known.size;
-    const begun = { size: this.scan({ group, ns, seq }), untilMs: Infinity };
+    const begun = { size: this.scan(read(() => this.stateOf(group))), untilMs: Infinity };
     this.measured.set(key, begun);
     try {
       const size = await begun.size;
@@ -96,9 +78,34 @@ export class CopySizes {
     }
   }
 
-  private async scan(source: CopySource): Promise<MeasuredSize> {
+  async serve(body: Uint8Array): Promise<Uint8Array> {
+    return encodeBody(await this.measure(decodeBody<CopySource>(body, { group: 'number' })));
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  private async ask(holder: MemberId, request: CopySource): Promise<MeasuredSize> {
+    const options = { timeoutMs: REQUEST_TIMEOUT_MS };
+    const body = await this.options.network.request(holder, PeerKind.copySize, encodeBody(request), options);
+    return decodeBody<MeasuredSize>(body, SIZE_FIELDS);
+  }
+
+  private async measure({ group, ns, seq, isBound }: CopySource): Promise<MeasuredSize> {
+    const { stores } = this.options;
+    if (isBound === true && ns === undefined) {
+      const bytes = this.stateOf(group).bytes();
+      return { bytes, compactionBytes: stores.meter === undefined ? 0 : bytes, sentBytes: 0 };
+    }
+    const source = { group, ns, seq, isBound };
+    return this.ofPages(group, JSON.stringify([ns, seq, isBound === true]), (state) =>
+      pagesOf(state, source),
+    );
+  }
+
+  private async scan(pages: Pages): Promise<MeasuredSize> {
     const meter = meterOf(this.options.stores);
-    const pages = pagesOf(() => this.stateOf(source.group), source);
     let sentBytes = 0;
     let page = pages.next();
     for (; page.done !== true; page = pages.next()) {
@@ -106,7 +113,14 @@ export class CopySizes {
       sentBytes += page.value.sentBytes;
       await new Promise<void>((resolve) => this.options.clock.soon(resolve));
     }
-    return { ...meter.size(page.value), sentBytes: sentBytes * page.value };
+    // The rows that were read don't show how well the others compress.
+    const unreadBytes = page.value;
+    const { bytes, compactionBytes } = meter.size();
+    return {
+      bytes: bytes + unreadBytes,
+      compactionBytes: compactionBytes + unreadBytes,
+      sentBytes: sentBytes + unreadBytes,
+    };
   }
 
   private stateOf(group: GroupId): StateReader & { bytes(): number } {
@@ -116,11 +130,11 @@ export class CopySizes {
   }
 }
 
-export function meterOf(stores: Pick<StateStores, 'meter'>): RowMeter {
+function meterOf(stores: Pick<StateStores, 'meter'>): RowMeter {
   let bytes = 0;
   const uncompressed: RowMeter = {
     add: (key, value) => void (bytes += key.length + value.length),
-    size: (factor) => ({ bytes: bytes * factor, compactionBytes: 0 }),
+    size: () => ({ bytes, compactionBytes: 0 }),
   };
   return stores.meter?.() ?? uncompressed;
 }

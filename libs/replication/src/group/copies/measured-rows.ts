@@ -1,10 +1,12 @@
-import type { GroupId } from '#contracts';
+import type { BuildCommand, ForkSource, GroupId } from '#contracts';
 import {
   decodeRows,
   evaluateRead,
   exportRows,
+  indexSteps,
   type KeyRange,
   type PagePlace,
+  readNamespace,
   rowsOfEntry,
   type StateReader,
   type Usage,
@@ -18,6 +20,8 @@ export interface CopySource {
   readonly group: GroupId;
   readonly ns?: string | undefined;
   readonly seq?: number | undefined;
+  /** Asks for an upper bound, which reads no row of a whole state, and only the first rows of a fork. */
+  readonly isBound?: boolean | undefined;
 }
 
 export interface MeasuredPage {
@@ -26,11 +30,11 @@ export interface MeasuredPage {
   readonly sentBytes: number;
 }
 
-/** Returns the factor by which the whole source is larger than the pages. No scan stays open between two pages. */
-type Pages = Generator<MeasuredPage, number, void>;
+/** Returns an upper bound of the bytes that the pages leave out. No scan stays open between two pages. */
+export type Pages = Generator<MeasuredPage, number, void>;
 
 const PAGE_BYTES = 262_144;
-/** A client waits for a fork, so its size is extrapolated from this much of its data. */
+/** A client waits for a fork, so the upper bound of its size only reads this much of its data. */
 const FORK_SAMPLE_BYTES = 16 * 1_048_576;
 /** The bytes around the JSON of an object in a page of a fork. */
 const ENTRY_OVERHEAD_BYTES = 80;
@@ -39,9 +43,20 @@ const AFTER_LAST_KEY = Uint8Array.of(0xff);
 const NO_PAGE: MeasuredPage = { rows: [], sentBytes: 0 };
 
 /** Reads the rows that a copy would write, page by page. `state` returns the current state of the group. */
-export function pagesOf(state: () => StateReader, { ns, seq }: CopySource): Pages {
+export function pagesOf(state: () => StateReader, { ns, seq, isBound }: CopySource): Pages {
   if (ns === undefined) return statePages(state);
-  return seq === undefined ? namespacePages(state, ns) : forkPages(state, ns, seq);
+  if (seq === undefined) return namespacePages(state, ns);
+  return forkPages(state, { ns, seq }, isBound === true ? FORK_SAMPLE_BYTES : Infinity);
+}
+
+/** Yields a page for each step that an index build still needs. */
+export function* indexPages(state: () => StateReader, command: BuildCommand): Pages {
+  for (const rows of indexSteps(state, command)) {
+    const bytes = rows.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+    // A step without rows counts too, because a copy without steps loses its reservation.
+    yield { rows, sentBytes: Math.max(1, bytes) };
+  }
+  return 0;
 }
 
 function* statePages(state: () => StateReader): Pages {
@@ -62,7 +77,7 @@ function* statePages(state: () => StateReader): Pages {
     }
     yield { rows, sentBytes };
   }
-  return 1;
+  return 0;
 }
 
 function* namespacePages(state: () => StateReader, ns: string): Pages {
@@ -75,23 +90,26 @@ function* namespacePages(state: () => StateReader, ns: string): Pages {
     yield { rows, sentBytes: page.rows.length };
     after = page.next;
   } while (after !== undefined);
-  return 1;
+  return 0;
 }
 
-function* forkPages(state: () => StateReader, ns: string, seq: number): Pages {
+function* forkPages(state: () => StateReader, { ns, seq }: ForkSource, limitBytes: number): Pages {
   let cursor: string | undefined;
   let sampledBytes = 0;
-  while (sampledBytes < FORK_SAMPLE_BYTES) {
+  while (sampledBytes < limitBytes) {
     const page = evaluateRead(state(), { kind: 'copy', ns, seq, cursor });
-    if (page.kind !== 'page') return 1;
+    if (page.kind !== 'page') return 0;
     const sentBytes = page.objects.reduce((sum, { length }) => sum + length, 0);
     yield { rows: page.objects.flatMap(rowsOfEntry), sentBytes };
     sampledBytes += sentBytes;
     cursor = page.nextCursor;
-    if (cursor === undefined) return 1;
+    if (cursor === undefined) return 0;
   }
   const meter = new UsageMeter();
   let usage: Usage | undefined;
   while ((usage = meter.read(state(), ns)) === undefined) yield NO_PAGE;
-  return Math.max(1, (usage.bytes + usage.objects * ENTRY_OVERHEAD_BYTES) / sampledBytes);
+  const namespace = readNamespace(state(), ns);
+  // A fork of the past may consist of versions that were deleted since.
+  const pastBytes = namespace !== undefined && seq < namespace.commitSeq ? (namespace.historyBytes ?? 0) : 0;
+  return Math.max(0, usage.bytes + usage.objects * ENTRY_OVERHEAD_BYTES + pastBytes - sampledBytes);
 }
