@@ -48,6 +48,7 @@ export interface ProposalsOptions {
     readonly term: Term;
     readonly isReadyLeader: boolean;
     readonly isStalled: boolean;
+    readonly isRemoved?: boolean;
     readonly ownership: NamespaceOwnership;
     readonly store: StateReader;
     readonly time: Pick<LogTime, 'nowMs'>;
@@ -116,6 +117,7 @@ export class Proposals {
   }
 
   private refusalByOwnership(command: Command): StateError | undefined {
+    if (this.options.replica.isRemoved === true) return moved();
     if (this.options.replica.isStalled) return new Unreadable();
     const { needs } = ruleOf(command);
     // A leader that has not applied all earlier entries may have a freeze ahead of it in its log.

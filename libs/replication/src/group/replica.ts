@@ -115,6 +115,8 @@ export class Replica {
 
   /** Two past values of the log's last index; the older one is at least an election timeout old. */
   private pastEnds = { older: Infinity, newer: Infinity, sinceMs: 0 };
+  /** Set once the replica is being removed. Work that still refers to it must not use its state or its log. */
+  isRemoved = false;
   private leaderNow: MemberId;
   private leaderlessTicks = 0;
   private readonly transfers: TransferAttempts;
@@ -540,6 +542,7 @@ export class Replica {
 
   /** Rejects all waiting clients because the replica is being removed. Other members may still commit its proposals. */
   rejectWaiting(error: () => StateError): void {
+    this.isRemoved = true;
     this.pending.rejectAll(outcomeUnknown);
     this.reads.rejectAll(error);
   }
