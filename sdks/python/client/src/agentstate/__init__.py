@@ -13,7 +13,7 @@ from .streams._files import FileSource
 from .async_client import AsyncClient, AsyncNamespace
 from .checkpoint import Checkpoint, FileCheckpoint
 from .client import Client, Namespace
-from .erasure import ErasedNode, Erasure, ErasureReceipt
+from .erasure import DiskShortage, ErasedNode, Erasure, ErasureReceipt
 from .errors import (
     AgentStateError,
     AlreadyAnsweredError,
@@ -162,6 +162,7 @@ __all__ = [
     "Deletion",
     "DiffOptions",
     "Difference",
+    "DiskShortage",
     "Embed",
     "Endpoint",
     "Endpoints",

@@ -16,6 +16,17 @@ class ErasedNode(WireModel):
     """The time of the confirmation."""
 
 
+class DiskShortage(WireModel):
+    """A node whose disk has no room for a copy of data."""
+
+    work: str
+    """The work that needs the copy, such as ``erasure`` or ``move``."""
+    node_id: str
+    """The node."""
+    missing_bytes: int
+    """The additional free space with which the work continues."""
+
+
 class ErasureReceipt(WireModel):
     """The record of a completed erasure."""
 
@@ -48,5 +59,7 @@ class Erasure(_Change):
     """The number of streams that were erased with the objects that own them."""
     waiting_for: list[str] = []
     """While ``rewriting``: the nodes that have not confirmed yet."""
+    waiting_for_disk: list[DiskShortage] = []
+    """The disks for which the erasure, or a move that it waits for, lacks space."""
     receipt: ErasureReceipt | None = None
     """Present once the erasure is done."""
