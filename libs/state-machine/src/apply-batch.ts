@@ -140,7 +140,7 @@ export class ApplyBatch {
   }
 
   /**
-   * Undoes a command that was given up halfway: starts over from the stored state, and applies the other entries again.
+   * Undoes a command that was abandoned halfway: starts over from the stored state, and applies the other entries again.
    * That is rare, and saves every other command a record of its previous rows. The host may have installed a snapshot with
    * some of these entries during a pause.
    */

@@ -1,6 +1,6 @@
 // Repairs runs after a direct write, a merge, an erasure or an expiry. The repair reads the changes of such a commit from
 // the history, so the part that exceeds the budget can continue in later commits. Other commands run in between, and a
-// repair leaves alone what they have created.
+// repair leaves alone the objects that they have created.
 import { ByteReader, decodeUtf8 } from '#codec';
 import { type ChangeBatch, RUN_IDS, RUN_TYPES, type Tags } from '#contracts';
 import type { TouchedObject } from '../batch/batch-state';
@@ -17,7 +17,7 @@ import { type Cause, type CommitContext, RunsCommit } from './runs-commit';
 import { isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
 import { REMOVED_FROM_QUEUE, Threads } from './threads';
 
-/** Repairs what a command has changed. Returns a further commit for each namespace that needs one. */
+/** Repairs the runs that a command has changed. Returns a further commit for each namespace that needs one. */
 export function* repairRuns(
   touched: readonly TouchedObject[],
   { ns: merged, provenance, merge }: Cause,

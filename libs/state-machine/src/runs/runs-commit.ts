@@ -26,7 +26,7 @@ const DELETION_BYTES = 3_072;
 const PUT_BYTES = 6_144;
 /** The work of copying one field of a run, or one id of a list. */
 export const ITEM_BYTES = 8;
-/** Before the rules of the budget, a command of runs counted only what it read, up to this limit. */
+/** Before the rules of the budget, a command of runs counted only its reads, up to this limit. */
 const UNBUDGETED_BYTES = 4_194_304;
 const ORDERS = 4_096;
 
