@@ -83,11 +83,11 @@ export async function lockUntouched(folder: string): Promise<FolderLock> {
 }
 
 /**
- * The binding has no codes for errors. These are RocksDB's words for a lock of another process, of this process, and on
+ * The binding has no codes for errors. These are the words for a lock of another process, of this process, and on
  * Windows. The rest of a message can contain "lock" in any path.
  */
 const LOCKED =
-  /IO error: (While lock file: .*: (Resource temporarily unavailable|Permission denied)|lock hold by current process|Failed to create lock file)/;
+  /IO error: (While lock file: .*: (Resource temporarily unavailable|Permission denied)|lock hold by current process|Failed to create lock file)|: already open in this process$/;
 
 function asInUse(error: unknown, folder: string): unknown {
   const isLocked = error instanceof StateStoreFailure && LOCKED.test(error.message);
