@@ -72,7 +72,7 @@ describe('the data folder', () => {
 
   it('prevents the start if its format is newer', async () => {
     const DATA_DIR = newFolder();
-    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":8}');
+    writeFileSync(join(DATA_DIR, 'node.json'), '{"format":99}');
     await expect(serve({ ...ENVIRONMENT, DATA_DIR })).rejects.toThrow(
       /node.json was written by a release later than \d+\.\d+\.\d+\. /,
     );

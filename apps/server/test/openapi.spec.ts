@@ -257,6 +257,7 @@ describe('the OpenAPI document', () => {
       'before',
       'body',
       'data',
+      'disk',
       'environment',
       'explanation',
       'id',

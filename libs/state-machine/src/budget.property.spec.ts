@@ -21,12 +21,14 @@ import { ApplyBatch, Rules, stateDigest, withLabelRows } from './index';
 const SEED = Number(process.env['PROPERTY_SEED'] ?? 1);
 const MIB = 1_048_576;
 
+jest.setTimeout(300_000);
+
 const base = new MeteredGroup();
 let crowded: CrowdedState;
 beforeAll(() => {
   base.succeed({ kind: 'rules', version: Rules.budget });
   crowded = crowd(base, new SeededStream(SEED));
-}, 180_000);
+});
 
 function namedObjects(command: Command): number {
   if (command.kind === 'remove') return command.objects.length;

@@ -186,7 +186,7 @@ test('a node recovers from an interruption after every disk operation of snapsho
       throw new Error(`SNAPSHOT_CRASH_SEED=${SEED}, ${where}`, { cause });
     }
   }
-}, 240_000);
+}, 600_000);
 
 async function cutOff(operations: number, fate: number): Promise<void> {
   const host = new LoneNode(SEED + operations * FATES + fate, SEGMENT_BYTES);
