@@ -9,7 +9,7 @@ import {
 } from '#contracts';
 import { type Message, MessageType } from '#raft';
 import { Admission } from '../admission/admission';
-import { ClusterAdmin } from '../cluster/cluster-admin';
+import { ClusterAdmin, type ClusterAdminOptions } from '../cluster/cluster-admin';
 import { Directory } from '../cluster/directory';
 import { GroupFounder } from '../cluster/group-founder';
 import { FormerHolders } from '../cluster/former-holders';
@@ -179,13 +179,7 @@ export class NodeCore implements NodePart {
       programVersion: this.settings.programVersion,
       founders: knownMembers(identity),
       writer,
-      reports: (request) =>
-        parts.reduce<Partial<NodeStatus>>((all, part) => ({ ...all, ...part.status?.(request) }), {}),
-      replicaReports: (replica) =>
-        parts.reduce<Partial<ReplicaStatus>>(
-          (all, part) => ({ ...all, ...part.replicaStatus?.(replica) }),
-          {},
-        ),
+      ...reportsOf(parts),
     });
     const isLost = (group: GroupId): boolean =>
       (damaged.has(group) || driver.get(group)?.lacksEntries === true) &&
@@ -368,4 +362,14 @@ export class NodeCore implements NodePart {
     if (wanted.forming) return this.founder.tick();
     host.open(group).catch((error: unknown) => onFatal(error as Error));
   }
+}
+
+/** Collects the fields that the parts add to the status of their node, and of each replica. */
+function reportsOf(parts: readonly NodePart[]): Pick<ClusterAdminOptions, 'reports' | 'replicaReports'> {
+  return {
+    reports: (request) =>
+      parts.reduce<Partial<NodeStatus>>((all, part) => ({ ...all, ...part.status?.(request) }), {}),
+    replicaReports: (replica) =>
+      parts.reduce<Partial<ReplicaStatus>>((all, part) => ({ ...all, ...part.replicaStatus?.(replica) }), {}),
+  };
 }
