@@ -1,4 +1,4 @@
-/** Goal: a node deletes a state to make room only when that loses nothing, and then continues by itself. */
+/** Goal: a node deletes a state to make room only when that loses nothing, and then continues automatically. */
 import { groupId } from '#contracts';
 import { DEFAULT_GROUP, NO_SETTINGS } from '#replication';
 import { LIMITS_OF_A_RUN } from './node-settings';
