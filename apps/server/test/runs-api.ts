@@ -7,6 +7,7 @@ export interface Claimed {
   readonly run: { readonly id: string; readonly attempts: number; readonly error: string | null };
   readonly key: string;
   readonly once_key: string;
+  readonly listener?: string;
   readonly restart: boolean;
   readonly lease: { readonly key: string; readonly owner: string; readonly token: number };
   readonly events: readonly object[];
@@ -64,8 +65,14 @@ export class RunsApi {
     return (await this.call('GET', 'objects')).json<{ id: string }[]>().map(({ id }) => id);
   }
 
-  async claim(more: object = {}): Promise<Claimed[]> {
-    const response = await this.call('POST', 'runs/claim', { owner: 'w', ttl: 600, limit: 9, ...more });
+  async claim(more: object = {}, listener?: string): Promise<Claimed[]> {
+    const headers = listener === undefined ? {} : { 'run-listener': listener };
+    const response = await this.call(
+      'POST',
+      'runs/claim',
+      { owner: 'w', ttl: 600, limit: 9, ...more },
+      headers,
+    );
     return response.status === 204 ? [] : response.json<Claimed[]>();
   }
 
@@ -92,6 +99,14 @@ export class RunsApi {
       end: { type: 'wait', questions: [{ id: 'ok', data: 1 }] },
     });
     return claimed;
+  }
+
+  /** Starts a run for the listener `ear`. It emits `before`, and then is idle with these questions. */
+  async staying(id: string, questions = ['ok'], claim: object = {}): Promise<Claimed> {
+    await this.send(id);
+    const [claimed] = await this.claim(claim, 'ear');
+    await this.report(claimed!, { events: output('before'), ...stay(true, questions, { offset: 1 }) });
+    return claimed!;
   }
 
   answer(id: string, value: unknown = true): Promise<TestResponse> {
@@ -121,5 +136,9 @@ export class RunsApi {
     };
   }
 }
+
+export const stay = (idle: boolean, ids: readonly string[] = [], more: object = {}): object => ({
+  stay: { idle, questions: ids.map((id) => ({ id })), ...more },
+});
 
 export const output = (...values: unknown[]): object[] => values.map((data) => ({ type: 'output', data }));

@@ -73,6 +73,8 @@ export interface WorkerSettings {
   readonly retryDelayMs: number;
   readonly agent?: string | undefined;
   readonly timeoutMs?: number | undefined;
+  /** The tag of the outcomes that the worker watches. Only such a worker can keep a waiting handler in memory. */
+  readonly listener?: string | undefined;
 }
 
 /** Leases queues that a leader has found free, and starts their first runs. The results are each run and its lease. */
@@ -108,10 +110,18 @@ export interface RunReport {
   /** Messages for the run's stream, each followed by a comma. */
   readonly eventsJson: string;
   readonly results: readonly OnceResult[];
-  readonly starts?: readonly WaitStart[] | undefined;
+  readonly starts?: readonly (WaitStart | SleepClose)[] | undefined;
   /** The earlier failures of the run no longer count. */
   readonly hasProgressed?: true | undefined;
+  /** Never together with `end`. */
+  readonly stay?: StayReport | undefined;
   readonly end?: AttemptEnd | undefined;
+}
+
+/** Whether a report has a field that needs a claim with a listener. */
+export function needsListener({ stay, starts = [], end }: RunReport): boolean {
+  const hasEachAnswer = end?.type === 'wait' && end.wakesOnEachAnswer === true;
+  return stay !== undefined || hasEachAnswer || starts.some(({ type }) => type === 'close_sleep');
 }
 
 export interface OnceResult {
@@ -128,6 +138,12 @@ export type WaitStart =
   | { readonly type: 'sleep'; readonly name: string; readonly delayMs: number }
   | ({ readonly type: 'child'; readonly name: string } & NewRun);
 
+/** The sleep no longer wakes its run. A later start of that name has the time of the first one. */
+export interface SleepClose {
+  readonly type: 'close_sleep';
+  readonly name: string;
+}
+
 export interface AskedQuestion {
   readonly id: string;
   readonly dataJson: string;
@@ -137,15 +153,26 @@ export interface AskedQuestion {
   readonly repeats?: number | undefined;
 }
 
-/** The waits that have ended an attempt. */
-export interface WaitEnd {
-  readonly type: 'wait';
+/** The point at which a handler waits. */
+export interface WaitPoint {
+  /** All its open questions. */
   readonly questions: readonly AskedQuestion[];
-  readonly sleeps?: readonly string[] | undefined;
-  readonly children?: readonly string[] | undefined;
   /** The number of the run's events, and the worker's name for the place that the handler has reached. */
   readonly offset?: number | undefined;
   readonly place?: string | undefined;
+}
+
+/** The state of a handler that stays in its worker. */
+export interface StayReport extends WaitPoint {
+  readonly isIdle: boolean;
+}
+
+/** The waits that have ended an attempt. */
+export interface WaitEnd extends WaitPoint {
+  readonly type: 'wait';
+  readonly sleeps?: readonly string[] | undefined;
+  readonly children?: readonly string[] | undefined;
+  readonly wakesOnEachAnswer?: true | undefined;
 }
 
 export type AttemptEnd =
@@ -153,8 +180,8 @@ export type AttemptEnd =
   | WaitEnd
   /** `retry` fails the run only if it has no attempt left. */
   | { readonly type: 'retry' | 'fail'; readonly error: string; readonly delayMs?: number | undefined }
-  /** Neither counts an attempt. After `decline`, the handler has not been called. */
-  | { readonly type: 'hand_over' | 'decline' };
+  /** Neither counts an attempt. After `decline`, the handler has not been called. The delay applies only to an idle run. */
+  | { readonly type: 'hand_over' | 'decline'; readonly delayMs?: number | undefined };
 
 /** The result of a report that was applied, now or earlier. */
 export interface ReportResult {

@@ -50,8 +50,8 @@ function costOfRuns(action: RunAction): number {
   if (action.type !== 'report')
     return TRANSITION_MS + (action.type === 'send' ? action.inputJson.length * BYTE_MS : 0);
   let costMs = 0;
-  for (const { eventsJson, results, starts = [], end } of action.reports) {
-    costMs += OPERATION_MS + eventsJson.length * BYTE_MS + (end ? TRANSITION_MS : 0);
+  for (const { eventsJson, results, starts = [], stay, end } of action.reports) {
+    costMs += OPERATION_MS + eventsJson.length * BYTE_MS + ((end ?? stay) ? TRANSITION_MS : 0);
     for (const { valueJson = '' } of results) costMs += OPERATION_MS + valueJson.length * BYTE_MS;
     for (const start of starts)
       costMs += TRANSITION_MS + ('inputJson' in start ? start.inputJson.length * BYTE_MS : 0);

@@ -13,6 +13,7 @@ import {
   type ForkCommand,
   type ImportCommand,
   LIMITS,
+  needsListener,
   RUNS_LEVEL,
   type RunsCommand,
   type StreamOperation,
@@ -34,6 +35,7 @@ import {
   LIVE_MOVES_LEVEL,
   PROVENANCE_LEVEL,
   RULES_LEVEL,
+  STAYS_LEVEL,
   STREAMS_LEVEL,
 } from '../protocol/levels';
 import { withDoubleNumbers } from './double-numbers';
@@ -107,7 +109,7 @@ const COMMAND_RULES: CommandRules = {
     needs: 'ownership',
     sender: 'client',
   },
-  runs: { level: RUNS_LEVEL, grows: growsRuns, needs: 'ownership', sender: 'client' },
+  runs: { level: levelOfRuns, grows: growsRuns, needs: 'ownership', sender: 'client' },
   fork: {
     level: ({ step }) => (step.action === 'discard' ? DISCARD_LEVEL : FORKS_LEVEL),
     grows: ({ step }) => step.action !== 'discard',
@@ -239,6 +241,11 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
     (one) => one.op === 'put' && (one.notBeforeMs !== undefined || one.attempts !== undefined),
   );
   return hasSchedule ? CLAIM_LEVEL : FIRST_LEVEL;
+}
+
+function levelOfRuns({ action }: RunsCommand): number {
+  if (action.type === 'claim' && action.listener !== undefined) return STAYS_LEVEL;
+  return action.type === 'report' && action.reports.some(needsListener) ? STAYS_LEVEL : RUNS_LEVEL;
 }
 
 function levelOfErasure({ filter, coversStreams }: ErasureCommand): number {

@@ -52,3 +52,5 @@ export const ENCODED_VECTORS_LEVEL = 8;
 export const RULES_LEVEL = 10;
 /** A failed fork discards its draft. */
 export const DISCARD_LEVEL = 10;
+/** Claims of runs have listeners, and a waiting run can keep its lease. */
+export const STAYS_LEVEL = 10;

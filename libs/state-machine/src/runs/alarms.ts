@@ -2,6 +2,7 @@
 import { LIMITS } from '#contracts';
 import { endFamily } from './children';
 import { storeOutcome } from './results';
+import { withOutcome } from './stays';
 import { type Sleep, type StoredRun, timeText, untilMs } from './stored-run';
 import type { Threads } from './threads';
 import { withWorkedTime, woken } from './waits';
@@ -17,6 +18,7 @@ export function ringAlarm(threads: Threads, id: string): void {
   if (run.isFinished && hasBudget) threads.windUp(run, { mustProgress: true });
   else if (run.isFinished) endFamily(threads, run);
   else if (run.isDelayed) join(threads, run);
+  else if (run.stopMs <= tsMs) stopWithoutWorker(threads, run);
   else if (run.status === 'running' && run.time('timeout_at') <= tsMs) timeOut(threads, run);
   else wake(threads, run);
 }
@@ -27,6 +29,12 @@ function join(threads: Threads, run: StoredRun): void {
     run.with({ start_at: isFull ? timeText(threads.commit.tsMs + FULL_THREAD_MS) : null }),
   );
   if (!isFull) threads.enqueue(saved);
+}
+
+function stopWithoutWorker(threads: Threads, run: StoredRun): void {
+  const lease = threads.lease(run.thread);
+  if (lease) threads.save(run.withStay({ stop_ms: lease.expiresAtMs }));
+  else threads.terminate(run);
 }
 
 function timeOut(threads: Threads, run: StoredRun): void {
@@ -55,6 +63,6 @@ function wake(threads: Threads, run: StoredRun): void {
       unanswered: [...run.unanswered, ...timedOut],
     }),
   });
-  threads.save(woken(changed));
+  threads.save(woken(withOutcome(changed)));
   threads.setQueue(run.thread, {});
 }

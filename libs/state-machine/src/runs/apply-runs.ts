@@ -73,7 +73,8 @@ function align(threads: Threads, ids: readonly string[]): readonly Result[] {
   for (const id of ids) {
     if (commit.isSpent) break;
     const run = threads.run(id);
-    const hasWorker = run?.status === 'running' && threads.lease(run.thread) !== undefined;
+    const hasWorker =
+      run?.status === 'running' ? threads.lease(run.thread) !== undefined : run && threads.isStaying(run);
     if (run?.isFinished === false && !hasWorker && !alignEvents(commit, run, { hasReaders: false }))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
     if (!commit.hasBudget) ringAlarm(threads, id);

@@ -2,6 +2,7 @@
 import { utf8Length } from '#codec';
 import { type AnswerRun, type Applied, LIMITS, parseExactJson, RUN_IDS, type SendRun } from '#contracts';
 import { rejected } from '../rows/rejection';
+import { withAnswer } from './stays';
 import { StoredRun, timeText, untilMs } from './stored-run';
 import { isQueue, type Threads } from './threads';
 import { woken } from './waits';
@@ -90,7 +91,7 @@ export function answer(
   const order = run.needsLaterWorker ? threads.commit.nextOrder() : undefined;
   const given = { ...asked, until: undefined, value: parseExactJson(valueJson), by, order };
   const changes = { questions: questions.filter((one) => one.id !== question), answers: [...answers, given] };
-  const answered = changes.questions.length > 0 ? run.with(changes) : woken(run.with(changes));
+  const answered = withAnswer(changes.questions.length > 0 ? run.with(changes) : woken(run.with(changes)));
   const refusal = refuseTooLarge(answered, limitBytes);
   if (refusal) return refusal;
   threads.save(answered);

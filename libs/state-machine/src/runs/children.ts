@@ -3,6 +3,7 @@ import { LIMITS, RUN_IDS, RUN_TYPES, type WaitStart } from '#contracts';
 import { digestOf, storeOutcome } from './results';
 import { jsonOfFields } from './run-fields';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
+import { withOutcome } from './stays';
 import { StoredRun, timeText } from './stored-run';
 import { woken, wokenSoon } from './waits';
 
@@ -154,7 +155,7 @@ function deliverOutcome(
   threads.commit.state.spend(ITEM_BYTES * parent.children.length);
   storeOutcome(threads.commit, parent, { type: 'child', name }, valueJson);
   const children = parent.children.filter((one) => one !== name);
-  const rest = parent.with({ children });
+  const rest = withOutcome(parent.with({ children }));
   threads.save(children.length === 0 ? woken(rest) : wokenSoon(rest, threads.commit.tsMs));
   threads.setQueue(parent.thread, {});
 }

@@ -1,10 +1,11 @@
 import { type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
 import { collectChildren, hasFinishedParent } from './children';
 import { alignEvents } from './events';
-import { type StoredRun, timeText } from './stored-run';
+import { withClaim } from './stays';
+import type { StoredRun } from './stored-run';
 import { isQueue, type Threads } from './threads';
 import { after } from './transitions';
-import { withWorkedTime } from './waits';
+import { withWorkedTime, workTimer } from './waits';
 
 export const EVENTS_ARE_LOST = 'the stream with its events was closed or replaced, and could not be restored';
 
@@ -49,15 +50,20 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
       threads.finish(after(run, 'stop'));
     else if (!alignEvents(threads.commit, run))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
-    else if ((run.status === 'waiting' && run.questions.length > 0) || run.isPaused)
-      return void threads.setQueue(thread, { waits: true });
+    else if (isSuspended(run)) return void threads.setQueue(thread, { waits: true });
     else if (run.name('agent') !== action.agent) return void threads.setQueue(thread, {});
     else {
       const started = start(threads, run, action);
+      if (run.needsReplay) threads.setQueue(thread, {});
       if (!started.isFinished) return started;
     }
   } while (!threads.commit.isSpent);
   return undefined;
+}
+
+function isSuspended(run: StoredRun): boolean {
+  const asks = run.status === 'waiting' && run.questions.length > 0;
+  return (asks || run.isPaused) && !run.needsReplay;
 }
 
 /** `agentstate import` stores the events of all runs before those runs, so a missing child with open events will follow. */
@@ -72,23 +78,21 @@ function hasCurrentChildren(threads: Threads, id: string): boolean {
 }
 
 function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun {
-  const { owner, maxAttempts, retryDelayMs, timeoutMs = Infinity } = action;
-  const { tsMs } = threads.commit;
+  const { owner, maxAttempts, retryDelayMs, timeoutMs } = action;
+  const { tsMs, seq, hasBudget } = threads.commit;
   const run = withWorkedTime(found, tsMs);
   const hasDied = run.status === 'running';
   const failures = run.count('failures') + (hasDied ? 1 : 0);
   const death = hasDied ? { failures, error: `the worker ${run.text('worker')} died or lost its lease` } : {};
   if (hasDied && run.recentFailures + 1 >= maxAttempts) return threads.finish(after(run, 'fail', death));
-  const leftMs = Math.min(run.count('timeout_ms') || Infinity, timeoutMs) - run.count('worked_ms');
+  // A leader of 0.3 passes on the listener of a forwarded claim, and ignores it.
+  const claimed = hasBudget ? withClaim(run, action, seq) : run;
   return threads.save(
-    after(run, 'start', {
+    after(claimed, 'start', {
       ...death,
       attempts: failures + 1,
       worker: owner,
-      ...(leftMs < Infinity && {
-        running_at: timeText(tsMs),
-        timeout_at: timeText(tsMs + Math.max(0, leftMs)),
-      }),
+      ...workTimer(run, tsMs, timeoutMs),
       ...{ start_at: null, retry_at: null },
       restart: run.value('interrupted') === true,
       interrupted: true,

@@ -23,7 +23,17 @@ export function mayMatchRuns(filter: Filter): boolean {
 function isTagOfRuns(name: string, value: string): boolean {
   if (name === 'status') return RUN_STATUSES.some((one) => one === value);
   if (name === 'state') return value === 'ready' || value === 'waiting';
-  return ['thread', 'events', 'stopping', 'agent', 'parent', 'children', 'paused'].includes(name);
+  return [
+    'thread',
+    'events',
+    'stopping',
+    'agent',
+    'parent',
+    'children',
+    'paused',
+    'listener',
+    'idle_token',
+  ].includes(name);
 }
 
 /** Whether a filter matches either all objects of a thread's runs or none. */

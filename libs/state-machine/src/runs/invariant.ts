@@ -5,6 +5,7 @@ import { LIMITS, RUN_IDS } from '#contracts';
 import { readLabels } from '../rows/head-row';
 import { ringAlarm } from './alarms';
 import { collectChildren, endFamily, hasFinishedParent } from './children';
+import { withAnswer } from './stays';
 import type { StoredRun } from './stored-run';
 import type { Threads } from './threads';
 import { after } from './transitions';
@@ -39,6 +40,27 @@ export function restoreTimers(
   if (run.isFinished && run.alarmMs > threads.commit.tsMs) endFamily(threads, run);
   else ringAlarm(threads, id);
   return threads.run(id);
+}
+
+/** Acts on a direct write of a run with a stay. An SDK of 0.2 keeps that field when it starts, answers or stops the run. */
+export function restoreStay(threads: Threads, id: string, { wasRunning = false, wasStopping = false }): void {
+  const run = threads.run(id);
+  if (!run?.stay) return;
+  const hasListener = threads.hasListener(run);
+  if (run.isFinished) {
+    if (hasListener) threads.release(run.thread);
+    // The tag `stopping` makes the worker end the handler.
+    return void threads.save(run.withoutStay().with({}, run.listener !== undefined));
+  }
+  const isLeased = threads.lease(run.thread) !== undefined;
+  if (run.answers.length > (run.stay.answers ?? Infinity)) {
+    // The last answer has queued the run, and each answer has replaced its tags.
+    const current = wasRunning && isLeased ? after(run, 'start') : run;
+    threads.save(withAnswer(current).with({}, run.isStopping || wasStopping));
+  } else if (run.status === 'running' && isLeased && !hasListener && !run.needsLaterWorker) {
+    // A worker of 0.2 has started it, and marks its waits only with events.
+    threads.save(run.withoutStay().without('last_wait'));
+  }
 }
 
 /** An SDK of 0.2 can answer or stop any run, but doesn't know its alarm or its newer tags. */

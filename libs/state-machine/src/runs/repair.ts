@@ -12,7 +12,7 @@ import { changeKey } from '../store/keys';
 import type { Steps } from '../store/steps';
 import { childId, reportDeletion, stopChild } from './children';
 import { markReplaced } from './events';
-import { restoreQueue, restoreRun } from './invariant';
+import { restoreQueue, restoreRun, restoreStay } from './invariant';
 import { type Cause, type CommitContext, RunsCommit } from './runs-commit';
 import { isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
 import { REMOVED_FROM_QUEUE, Threads } from './threads';
@@ -47,13 +47,16 @@ export function* repairRuns(
   return changes;
 }
 
-/** Fences the worker of a run that is gone or merged. That never waits: it costs no more than the change itself. */
+/** Fences the worker of a run that is gone, merged or no longer idle. That never waits: it costs no more than the change. */
 function fenceWorker({ ns, id, previous }: TouchedObject, isMerge: boolean, context: CommitContext): void {
-  const { thread, status } = tagsOfRun(previous);
+  const { thread, status, idle_token: idleToken } = tagsOfRun(previous);
   const text = decodeUtf8(id);
-  if (status !== 'running' || !isRunName(thread) || !text.startsWith(RUN_IDS.run)) return;
+  const wasIdle = status !== 'running' && idleToken !== undefined;
+  if ((status !== 'running' && !wasIdle) || !isRunName(thread) || !text.startsWith(RUN_IDS.run)) return;
   const threads = new Threads(new RunsCommit(context, ns, undefined));
-  if (isMerge || threads.run(text.slice(RUN_IDS.run.length))?.thread !== thread) threads.release(thread);
+  if (wasIdle && threads.lease(thread)?.token !== Number(idleToken)) return;
+  const run = isMerge ? undefined : threads.run(text.slice(RUN_IDS.run.length));
+  if (run?.thread !== thread || (wasIdle && !threads.isStaying(run))) threads.release(thread);
 }
 
 /** Repairs as much as the budget allows, and stores the rest for an expire command. */
@@ -95,9 +98,10 @@ class ChangeRepair {
   private afterRunChange(id: string, change: ChangeRow): NextItem {
     const { threads, commit, owed } = this;
     const previous = this.endedBy(change);
-    const { thread, status, events } = tagsOfRun(previous);
+    const { thread, status, events, stopping } = tagsOfRun(previous);
     const head = commit.head(RUN_IDS.run + id);
     const wasRunning = status === 'running' && head?.commitSeq === owed.seq && !owed.isMerge;
+    restoreStay(threads, id, { wasRunning, wasStopping: wasRunning && stopping !== undefined });
     restoreRun(threads, id, { wasRunning });
     if (!previous || !isRunName(thread)) return undefined;
     const run = threads.run(id);

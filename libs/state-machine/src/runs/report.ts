@@ -1,25 +1,28 @@
-// The reports of workers: events, results of `once`, the starts of sleeps and children, and the ends of attempts.
-import { encodeUtf8 } from '#codec';
+// The reports of workers: events, results of `once`, the starts of sleeps and children, stays, and the ends of attempts.
 import {
   type Applied,
-  type AttemptEnd,
   type CallOutcome,
   type ErrorCode,
   LIMITS,
+  needsListener,
+  type OnceResult,
   type ReportRuns,
   RUN_IDS,
   RUN_TYPES,
   type RunReport,
+  type StayReport,
+  type WaitStart,
 } from '#contracts';
 import { isRepeatedAppend } from '../streams/append-to-stream';
+import { endAttempt } from './attempt-ends';
 import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
 import { announce, appendEvents } from './events';
-import { hasOutcome, storeOnce } from './results';
-import { type StoredRun, timeText } from './stored-run';
+import { closedSleepMs, hasOutcome, storeClosedSleep, storeOnce } from './results';
+import { afterStay } from './stays';
+import type { StoredRun } from './stored-run';
 import type { Threads } from './threads';
-import { after } from './transitions';
-import { afterWait, newQuestions, withQuestions, withSleep, withWorkedTime } from './waits';
+import { newQuestions, withQuestions, withSleep } from './waits';
 
 /** The producer whose epoch is the fencing token. Its sequence number counts the reports. */
 const PRODUCER = 'worker';
@@ -28,9 +31,9 @@ const FULL =
 
 const refused = (code: ErrorCode, detail: string): CallOutcome => ({ kind: 'rejected', code, detail });
 
-/** Applies a report completely or not at all. One that has only events doesn't read the body of its run. */
+/** Applies a report completely or not at all. One that has only events doesn't read the body of a running run. */
 export function report(threads: Threads, action: ReportRuns, one: RunReport): CallOutcome {
-  const { id, token, seq, eventsJson, results, starts = [], hasProgressed, end } = one;
+  const { id, token, seq, eventsJson, results, starts = [], hasProgressed, stay, end } = one;
   const { commit } = threads;
   const tags = commit.tags(RUN_IDS.run + id, RUN_TYPES.run);
   if (!tags) return refused('not_found', missingRun(id));
@@ -47,22 +50,18 @@ export function report(threads: Threads, action: ReportRuns, one: RunReport): Ca
   if (stream && isRepeatedAppend(commit.state, commit.ns, stream, producer)) return applied;
 
   const stale = refused('fence_stale', `run ${JSON.stringify(id)} is not running with token ${token}`);
-  if (status !== 'running' || threads.lease(thread)?.token !== token) return stale;
+  // The tags lack the changes of this commit.
+  const mayBeIdle = commit.hasBudget && (status !== 'running' || commit.hasChanged(RUN_IDS.run + id));
+  if ((status !== 'running' && !mayBeIdle) || threads.lease(thread)?.token !== token) return stale;
   const hasWork = results.length + starts.length > 0;
   if (action.isFull && (eventsJson !== '' || hasWork)) return refused('quota_exceeded', FULL);
-  const needsBody = end !== undefined || hasWork || hasProgressed === true;
+  const needsBody = mayBeIdle || (end ?? stay) !== undefined || hasWork || hasProgressed === true;
   if (needsBody && commit.isSpent) return { kind: 'skipped' };
   const run = needsBody ? threads.run(id) : undefined;
-  if (needsBody && (run?.status !== 'running' || run.thread !== thread)) return stale;
-  const refusal = run && end && refuseEnd(run, end, action.limitBytes);
-  if (refusal) {
-    // The run was measured, and one request can have many such reports for it.
-    commit.state.spend(action.limitBytes);
-    return refusal.outcome;
-  }
-  const sleeps = starts.filter(({ type }) => type === 'sleep').length;
-  if (run && sleeps > 0 && run.sleeps.length + sleeps > LIMITS.runSleeps)
-    return refused('invalid_request', `a run can have ${LIMITS.runSleeps} sleeps at a time`);
+  const hasWorker = run?.thread === thread && (run.status === 'running' || threads.isStaying(run));
+  if (needsBody && !hasWorker) return stale;
+  const refusal = run && refusalOf(threads, run, one, action.limitBytes);
+  if (refusal) return refusal;
 
   const appended = appendEvents(commit, events, eventsJson, producer);
   if (appended.kind === 'refused')
@@ -70,86 +69,103 @@ export function report(threads: Threads, action: ReportRuns, one: RunReport): Ca
       'fence_stale',
       `the events of run ${JSON.stringify(id)} were changed or restored: ${appended.detail}`,
     );
-  if (!run) return applied;
-  const isForgiven = hasProgressed && run.recentFailures > 0;
-  storeWork(
-    threads,
-    isForgiven ? threads.save(run.with({ past_failures: run.count('failures') })) : run,
-    one,
-  );
-  if (end) endAttempt(threads, threads.run(id) as StoredRun, end);
+  if (run) changeRun(threads, run, one);
   return applied;
 }
 
-/** Stores the results, and starts the sleeps and children. */
-function storeWork(threads: Threads, before: StoredRun, { results, starts = [] }: RunReport): void {
-  for (const result of results) storeOnce(threads.commit, before, result);
-  if (results.some(({ call }) => call !== undefined) && !before.needsLaterWorker) {
-    threads.save(before.with({ later_worker: true }));
-    threads.setQueue(before.thread, {});
+function refusalOf(
+  threads: Threads,
+  run: StoredRun,
+  given: RunReport,
+  limitBytes: number,
+): CallOutcome | undefined {
+  if (run.listener === undefined && needsListener(given))
+    return refused(
+      'invalid_request',
+      'stay, close_sleep and each_answer need a claim that has returned a listener',
+    );
+  const tooLarge = refuseGrowth(run, given, limitBytes);
+  if (tooLarge) {
+    // The run was measured, and one request can have many such reports for it.
+    threads.commit.state.spend(limitBytes);
+    return tooLarge.outcome;
   }
+  if (!hasTooManySleeps(run, given)) return undefined;
+  return refused('invalid_request', `a run can have ${LIMITS.runSleeps} sleeps at a time`);
+}
+
+/** Returns the rejection of an output or of questions that would make their run too large. */
+function refuseGrowth(run: StoredRun, { stay, end }: RunReport, limitBytes: number): Applied | undefined {
+  if (end?.type === 'done' && end.outputJson !== 'null')
+    return refuseTooLarge(run.withoutStay().withJson('output', end.outputJson), limitBytes);
+  const point = end?.type === 'wait' ? end : stay;
+  if (!point || run.isStopping || point.questions.length === 0) return undefined;
+  const asked = withQuestions(run, point, 0);
+  const isAccepted = run.listener !== undefined && newQuestions(run, asked).length === 0;
+  return isAccepted ? undefined : refuseTooLarge(asked, limitBytes);
+}
+
+function hasTooManySleeps(run: StoredRun, { starts = [] }: RunReport): boolean {
+  const started = starts.filter(({ type }) => type === 'sleep').length;
+  if (started === 0 || run.sleeps.length + started <= LIMITS.runSleeps) return false;
+  if (run.listener === undefined) return true;
+  const open = new Set(run.sleeps.map(({ id }) => id));
+  for (const { type, name } of starts) {
+    if (type === 'sleep') open.add(name);
+    else if (type === 'close_sleep') open.delete(name);
+  }
+  return open.size > LIMITS.runSleeps;
+}
+
+function changeRun(threads: Threads, before: StoredRun, given: RunReport): void {
+  const { eventsJson, results, starts = [], hasProgressed, stay, end } = given;
+  const latest = (): StoredRun => threads.run(before.id) as StoredRun;
+  if (hasProgressed && before.recentFailures > 0)
+    threads.save(before.with({ past_failures: before.count('failures') }));
+  if (before.isIdle && eventsJson !== '' && before.value('interrupted') !== true)
+    threads.save(latest().with({ interrupted: true }));
+  storeResults(threads, latest(), results);
   for (const start of starts) {
-    const run = threads.run(before.id) as StoredRun;
-    if (hasOutcome(threads.commit, run, start.type, start.name)) continue;
-    if (start.type === 'sleep') threads.save(withSleep(run, start, threads.commit.tsMs));
-    else startChild(threads, run, start);
+    if (start.type === 'close_sleep') closeSleep(threads, latest(), start.name);
+    else startWait(threads, latest(), start);
   }
   if (starts.length > 0) threads.setQueue(before.thread, {});
+  if (stay && !before.isStopping) storeStay(threads, latest(), stay);
+  if (end) endAttempt(threads, latest(), end);
 }
 
-/** Returns the rejection of an end that would make its run too large. */
-function refuseEnd(run: StoredRun, end: AttemptEnd, limitBytes: number): Applied | undefined {
-  if (end.type === 'done' && end.outputJson !== 'null')
-    return refuseTooLarge(run.withJson('output', end.outputJson), limitBytes);
-  if (end.type !== 'wait' || run.isStopping || end.questions.length === 0) return undefined;
-  return refuseTooLarge(withQuestions(run, end, 0), limitBytes);
+function storeResults(threads: Threads, run: StoredRun, results: readonly OnceResult[]): void {
+  for (const result of results) storeOnce(threads.commit, run, result);
+  // A worker of 0.2 can't replay errors, but it needs no notes.
+  const isError = ({ call, valueJson }: OnceResult): boolean =>
+    call !== undefined && (valueJson !== undefined || run.listener === undefined);
+  if (run.needsLaterWorker || !results.some(isError)) return;
+  threads.save(run.with({ later_worker: true }));
+  threads.setQueue(run.thread, {});
 }
 
-function endAttempt(threads: Threads, running: StoredRun, end: AttemptEnd): void {
+function startWait(threads: Threads, run: StoredRun, start: WaitStart): void {
   const { commit } = threads;
-  const run = afterAttempt(threads, withWorkedTime(running, commit.tsMs), end);
-  threads.release(run.thread);
-  if (run.isFinished) return void threads.finish(run);
-  threads.save(run);
-  announce(commit, run, newQuestions(running, run));
+  if (hasOutcome(commit, run, start.type, start.name)) return;
+  if (start.type === 'child') return startChild(threads, run, start);
+  const dueMs = closedSleepMs(commit, run, start.name) ?? commit.tsMs + start.delayMs;
+  threads.save(withSleep(run, start.name, dueMs));
+}
+
+function closeSleep(threads: Threads, run: StoredRun, name: string): void {
+  const sleep = run.sleeps.find(({ id }) => id === name);
+  if (!sleep) return;
+  storeClosedSleep(threads.commit, run, sleep);
+  threads.save(run.with({ sleeps: run.sleeps.filter(({ id }) => id !== name) }));
+}
+
+function storeStay(threads: Threads, before: StoredRun, stay: StayReport): void {
+  const { commit } = threads;
+  const run = threads.save(afterStay(before, stay, commit.tsMs));
+  announce(commit, run, newQuestions(before, run));
   // A run can wait again without a new event.
   if (run.status === 'waiting') commit.wakeReaders(run.events);
-  const notBeforeMs = end.type === 'retry' ? run.time('retry_at') : 0;
-  threads.setQueue(run.thread, { waits: run.status === 'waiting' || run.isPaused, notBeforeMs });
-}
-
-function afterAttempt(threads: Threads, run: StoredRun, end: AttemptEnd): StoredRun {
-  if (run.isStopping && end.type !== 'done') return after(run, 'stop');
-  switch (end.type) {
-    case 'done':
-      return after(run, 'done', { error: null }).withJson('output', end.outputJson);
-    case 'wait':
-      return afterWait(run, end, threads.commit.tsMs);
-    case 'retry':
-    case 'fail': {
-      const failed = run.with({ failures: run.count('failures') + 1, error: end.error });
-      if (end.type === 'fail' || failed.recentFailures >= run.count('max_attempts'))
-        return after(failed, 'fail');
-      const delayMs = end.delayMs ?? retryDelayMs(threads, failed);
-      return after(failed, 'retry', { retry_at: timeText(threads.commit.tsMs + delayMs) });
-    }
-    case 'hand_over':
-      return after(run, 'hand_over');
-    case 'decline':
-      return after(run, 'decline', { interrupted: run.value('restart') === true });
-  }
-}
-
-/** Doubles with each failure. A share of 50 to 100% spreads the retries of runs that failed together. */
-function retryDelayMs({ commit }: Threads, run: StoredRun): number {
-  const failures = run.recentFailures;
-  const fullMs = Math.min(
-    run.count('retry_delay_ms') * 2 ** Math.min(failures - 1, 32),
-    LIMITS.runRetryDelayMs,
-  );
-  const random =
-    parseInt(commit.state.digest(encodeUtf8(`${run.key} ${failures}`)).slice(0, 4), 16) / 0x1_0000;
-  return Math.ceil((fullMs * (1 + random)) / 2);
+  threads.setQueue(run.thread, { waits: false });
 }
 
 /** Returns a run whose claim has not reached its worker. No report counts, so a worker that did get it is fenced. */

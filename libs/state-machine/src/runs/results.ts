@@ -1,9 +1,9 @@
 // The objects with the results of a run: those of `once`, and the outcomes of its sleeps and children.
 import { encodeUtf8 } from '#codec';
-import { type OnceResult, RUN_TYPES, type WaitStart } from '#contracts';
+import { type OnceResult, RUN_TYPES, type Tags, type WaitStart } from '#contracts';
 import type { RunsCommit } from './runs-commit';
 import { jsonOfFields } from './run-fields';
-import { resultsOf, type StoredRun } from './stored-run';
+import { resultsOf, type Sleep, type StoredRun, untilMs } from './stored-run';
 
 /** Returns 32 hex digits. Names have no line breaks, so those can separate the parts of a text. */
 export const digestOf = ({ state }: RunsCommit, text: string): string =>
@@ -26,11 +26,26 @@ export function storeOutcome(
   { type, name }: Pick<WaitStart, 'type' | 'name'>,
   valueJson = 'null',
 ): void {
-  store(commit, run, `\n${type}\n${name}`, {
-    name: JSON.stringify(name),
-    kind: `"${type}"`,
-    value: valueJson,
+  const { listener } = run;
+  const fields = { name: JSON.stringify(name), kind: `"${type}"`, value: valueJson };
+  store(commit, run, `\n${type}\n${name}`, fields, listener === undefined ? {} : { listener });
+}
+
+/** Keeps the time of a closed sleep. It has the form of an error without a value, which workers of 0.3 ignore. */
+export function storeClosedSleep(commit: RunsCommit, run: StoredRun, { id, until }: Sleep): void {
+  store(commit, run, `\nclosed_sleep\n${id}`, {
+    name: JSON.stringify(id),
+    kind: '"error"',
+    call: '"closed_sleep"',
+    until: JSON.stringify(until ?? null),
   });
+}
+
+/** Returns the time that a sleep had when it was closed; `undefined` if it never was. */
+export function closedSleepMs(commit: RunsCommit, run: StoredRun, name: string): number | undefined {
+  if (!commit.hasBudget) return undefined;
+  const body = commit.body(resultsOf(run.key) + digestOf(commit, `\nclosed_sleep\n${name}`));
+  return body === undefined ? undefined : untilMs(Object(JSON.parse(body)) as Sleep);
 }
 
 export function hasOutcome(
@@ -47,10 +62,11 @@ function store(
   run: StoredRun,
   text: string,
   fields: Readonly<Record<string, string>>,
+  moreTags: Tags = {},
 ): void {
   const id = resultsOf(run.key) + digestOf(commit, text);
   const bodyJson = jsonOfFields([...Object.entries(fields), ['order', `${commit.nextOrder()}`]]);
-  const tags = { thread: run.thread };
+  const tags = { thread: run.thread, ...moreTags };
   commit.state.spend(bodyJson.length);
   commit.put(id, () => ({ op: 'put', id, type: RUN_TYPES.result, bodyJson, tags, parents: [] }));
 }

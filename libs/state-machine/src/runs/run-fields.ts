@@ -90,6 +90,12 @@ export class RunFields {
     return new RunFields(fields);
   }
 
+  without(name: string): RunFields {
+    const fields = new Map(this.fields);
+    fields.delete(name);
+    return new RunFields(fields);
+  }
+
   withJson(name: string, json: string): RunFields {
     return new RunFields(new Map(this.fields).set(name, new Field(json)));
   }

@@ -19,6 +19,7 @@ import { headKey, namespacePrefix, prefixRange } from '../store/keys';
 import type { Steps } from '../store/steps';
 import { applyOperation, commitStreams, noteStreamChange } from '../streams/apply-streams';
 import { isUnexpired, readStreamRow, type StreamRow } from '../streams/stream-row';
+import { fieldsAt } from './run-fields';
 
 /** The work of reading, of deleting and of storing an object, however small it is. Fixed, because logs are replayed. */
 const OBJECT_BYTES = 512;
@@ -97,6 +98,14 @@ export class RunsCommit {
   has(id: string): boolean {
     const changed = this.objects.get(id);
     return changed ? changed !== 'delete' : this.head(id) !== undefined;
+  }
+
+  /** Returns the JSON of an object's body, also with the changes of this commit. */
+  body(id: string): string | undefined {
+    const changed = this.objects.get(id);
+    if (changed) return changed === 'delete' ? undefined : changed().bodyJson;
+    const head = this.head(id);
+    return head && fieldsAt(this.json(head)).get('body');
   }
 
   hasChanged(id: string): boolean {

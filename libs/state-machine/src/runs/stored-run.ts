@@ -14,6 +14,7 @@ import {
 import { members } from '../json/json-spans';
 import { parseTime, ttlError } from '../objects/object-rules';
 import { fieldsAt, RunFields } from './run-fields';
+import { LAST_MS, readStay, type Stay } from './stored-stay';
 
 const FORMAT = 1;
 const LATER_FIELDS = ['later_worker', 'once_key', 'agent', 'metadata', 'timeout_ms', 'parent'];
@@ -26,6 +27,8 @@ export interface Question {
   /** The time at which it times out. */
   readonly until?: string | undefined;
   readonly timed_out?: true;
+  /** Its event doesn't mark the output before it as valid. */
+  readonly early?: true | undefined;
 }
 
 /** A sleep that is not over; `id` is its name. */
@@ -58,6 +61,7 @@ export interface RunChanges {
   readonly paused?: boolean;
   readonly early_wakes?: number;
   readonly last_wait?: { readonly offset: number; readonly place: string | undefined };
+  readonly stay?: Stay;
   readonly worked_ms?: number;
   readonly start_at?: Time;
   readonly wake_at?: Time;
@@ -72,8 +76,6 @@ type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
 type FixedField = 'agent' | 'parent' | 'parent_name' | 'root' | 'depth' | 'timeout_ms' | 'trace';
 
-/** The last time of RFC 3339. Clients can write larger durations, for which `Date` would throw. */
-const LAST_MS = Date.UTC(9999, 11, 31);
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
 
@@ -101,6 +103,8 @@ export class StoredRun {
     readonly fields: RunFields,
     /** A client has stopped the run while it had a worker. */
     readonly isStopping: boolean,
+    /** False under the rules of 0.3, which treat `stay` like any unknown field. */
+    private readonly hasStayRules = true,
     /** The members of the stored object, except for its body. Empty for a version that is not stored yet. */
     readonly meta: Readonly<Record<string, unknown>> = {},
   ) {}
@@ -116,7 +120,7 @@ export class StoredRun {
   }
 
   /** Returns `undefined` unless the object is a run of this format. */
-  static parse(json: Uint8Array): StoredRun | undefined {
+  static parse(json: Uint8Array, { hasStayRules = true } = {}): StoredRun | undefined {
     const meta: Record<string, unknown> = {};
     let fields = new Map<string, string>();
     for (const { key, value } of members(json, 0)) {
@@ -131,7 +135,7 @@ export class StoredRun {
       by = null,
     } = meta as { id?: string; type?: string; tags?: Tags; by?: string };
     const isStopping = Object.hasOwn(tags, 'stopping');
-    const run = new StoredRun(id.slice(RUN_IDS.run.length), RunFields.of(fields), isStopping, meta);
+    const run = new StoredRun(id.slice(RUN_IDS.run.length), RunFields.of(fields), isStopping);
     const key = run.value('key');
     const hasNames = id.startsWith(RUN_IDS.run) && isRunName(run.id) && isRunName(run.thread);
     const hasFormat =
@@ -139,7 +143,7 @@ export class StoredRun {
     if (!hasNames || !hasFormat || typeof key !== 'string' || !KEY.test(key)) return undefined;
     // An SDK of 0.2 leaves it to the next write to copy the author.
     const answers = run.answers.map((one) => ('by' in (one as Question) ? one : { ...one, by }));
-    return new StoredRun(run.id, run.fields.with({ answers }), isStopping, meta);
+    return new StoredRun(run.id, run.fields.with({ answers }), isStopping, hasStayRules, meta);
   }
 
   get thread(): string {
@@ -202,11 +206,45 @@ export class StoredRun {
     return this.status === 'queued' && this.value('paused') === true;
   }
 
+  get isAsleep(): boolean {
+    return this.status === 'waiting' || this.isPaused;
+  }
+
+  get stay(): Stay | undefined {
+    return this.hasStayRules ? readStay(this.value('stay'), isRunName) : undefined;
+  }
+
+  get listener(): string | undefined {
+    return this.stay?.listener;
+  }
+
+  /** Its handler waits in a worker, unless that worker has lost its lease. */
+  get isIdle(): boolean {
+    return (this.status === 'waiting' || this.status === 'queued') && this.listener !== undefined;
+  }
+
+  /** Its queue is ready even while it waits, because a branch of its handler may be able to continue. */
+  get needsReplay(): boolean {
+    return this.stay?.replay === true;
+  }
+
+  get hasAsked(): boolean {
+    return this.questions.length + this.answers.length + this.unanswered.length > 0;
+  }
+
+  /** The time at which a stop ends it if its worker is gone. */
+  get stopMs(): number {
+    return (this.isStopping ? this.stay?.stop_ms : undefined) ?? Infinity;
+  }
+
   /** The next time at which the server must act on it; `Infinity` if there is none. */
   get alarmMs(): number {
     if (this.isFinished) return this.time('wake_at');
     const own = this.time(this.status === 'running' ? 'timeout_at' : this.isDelayed ? 'start_at' : 'wake_at');
-    return [...this.sleeps, ...this.questions].reduce((first, one) => Math.min(first, untilMs(one)), own);
+    return [...this.sleeps, ...this.questions].reduce(
+      (first, one) => Math.min(first, untilMs(one)),
+      Math.min(own, this.stopMs),
+    );
   }
 
   /** The failed attempts since its last progress. */
@@ -254,15 +292,28 @@ export class StoredRun {
   }
 
   with(changes: RunChanges, isStopping = this.isStopping): StoredRun {
-    return new StoredRun(this.id, this.fields.with(changes), isStopping);
+    return new StoredRun(this.id, this.fields.with(changes), isStopping, this.hasStayRules);
+  }
+
+  without(name: keyof RunChanges): StoredRun {
+    return new StoredRun(this.id, this.fields.without(name), this.isStopping, this.hasStayRules);
+  }
+
+  /** Changes members of `stay`. `undefined` removes one. */
+  withStay(changes: Stay): StoredRun {
+    return this.with({ stay: { ...this.stay, ...changes } });
+  }
+
+  withoutStay(): StoredRun {
+    return this.stay ? this.without('stay') : this;
   }
 
   withJson(name: 'input' | 'output' | 'metadata', json: string): StoredRun {
-    return new StoredRun(this.id, this.fields.withJson(name, json), this.isStopping);
+    return new StoredRun(this.id, this.fields.withJson(name, json), this.isStopping, this.hasStayRules);
   }
 
   get tags(): Tags {
-    const { thread, status, events } = this;
+    const { thread, status, events, listener } = this;
     const [agent, parent] = [this.name('agent'), this.name('parent')];
     return {
       ...{ thread, status, events },
@@ -271,6 +322,8 @@ export class StoredRun {
       ...(parent !== undefined && { parent }),
       ...(this.fields.has('children') && { children: 'true' }),
       ...((this.isDelayed || this.isPaused) && { paused: this.isDelayed ? 'delay' : 'wait' }),
+      ...(listener !== undefined && this.hasAsked && { listener }),
+      ...(this.isIdle && { idle_token: `${this.stay?.token ?? 0}` }),
     };
   }
 

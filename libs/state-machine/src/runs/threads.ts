@@ -10,6 +10,7 @@ import { endFamily } from './children';
 import { closeEvents, createEvents } from './events';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
 import { fieldsAt } from './run-fields';
+import { resumed } from './stays';
 import { isRunName, isUnfinished, resultsOf, StoredRun, timeText } from './stored-run';
 import { after, allows } from './transitions';
 
@@ -18,7 +19,7 @@ export interface Queue {
   readonly ids: readonly string[];
   /** Whether no worker claims it, because its first run waits. */
   readonly waits: boolean;
-  /** The time of the first run's retry, or 0. */
+  /** The time of the first run's retry or replay, or 0. */
   readonly notBeforeMs: number;
 }
 
@@ -50,7 +51,10 @@ export class Threads {
     if (!this.runs.has(id)) {
       const head = this.commit.head(RUN_IDS.run + id);
       if (head) this.commit.state.spend(RUN_BYTES);
-      this.runs.set(id, head && StoredRun.parse(this.commit.json(head)));
+      this.runs.set(
+        id,
+        head && StoredRun.parse(this.commit.json(head), { hasStayRules: this.commit.hasBudget }),
+      );
     }
     return this.runs.get(id);
   }
@@ -110,8 +114,11 @@ export class Threads {
     const mayWait = changes.waits ?? kept.waits;
     const asks = mayWait && first?.status === 'waiting' && first.questions.length > 0;
     const isPaused = (mayWait || !this.commit.hasBudget) && first?.isPaused === true;
-    const waits = first?.thread === thread && (asks || isPaused);
-    const notBeforeMs = first?.isFinished === false ? (changes.notBeforeMs ?? kept.notBeforeMs) : 0;
+    const waits = first?.thread === thread && (asks || isPaused) && !first.needsReplay;
+    const dueMs = first?.needsReplay
+      ? (first.stay?.replay_ms ?? 0)
+      : (changes.notBeforeMs ?? kept.notBeforeMs);
+    const notBeforeMs = first?.isFinished === false ? dueMs : 0;
     const queue = { ids, waits, notBeforeMs };
     this.queues.set(thread, queue);
 
@@ -121,8 +128,7 @@ export class Threads {
     if (ids.length === 0 || !isRunName(thread)) return this.commit.delete(id);
     const next = first?.isFinished === false ? first : (this.nextUnfinished(thread, ids) ?? first);
     const agent = next?.name('agent');
-    const withoutAgent = next?.needsLaterWorker ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
-    const type = agent === undefined ? withoutAgent : RUN_TYPES.agentQueue;
+    const type = next ? queueTypeOf(next) : RUN_TYPES.queue;
     const isSame =
       waits === before.waits && notBeforeMs === before.notBeforeMs && isSameList(ids, before.ids);
     const stored = head && readLabels(head.labels);
@@ -156,7 +162,7 @@ export class Threads {
 
   /** Stores a run that has got its final status. */
   finish(run: StoredRun): StoredRun {
-    return this.windUp(this.save(run.with({ questions: [], wake_at: null })));
+    return this.windUp(this.save(run.withoutStay().with({ questions: [], wake_at: null })));
   }
 
   /** Does the work that follows the end of a run. Its alarm continues the part that exceeds the budget. */
@@ -170,15 +176,25 @@ export class Threads {
   /** A run with a worker only gets a request, so that its handler can save its work. */
   stop(run: StoredRun): StoredRun {
     if (run.isFinished) return run;
+    if (this.isStaying(run)) return this.stopStaying(run);
     if (!allows(run, 'request_stop') || !this.lease(run.thread)) return this.finish(after(run, 'stop'));
     return run.isStopping ? run : this.save(after(run, 'request_stop'));
   }
 
+  /** A waiting run can be stopped without any worker, so an alarm ends this one if its lease expires. */
+  private stopStaying(run: StoredRun): StoredRun {
+    const stopMs = this.lease(run.thread)?.expiresAtMs;
+    const stopping = after(resumed(run), 'request_stop', { interrupted: true }).withStay({ stop_ms: stopMs });
+    this.save(stopping);
+    this.setQueue(run.thread, {});
+    return stopping;
+  }
+
   /** Ends a run without its worker. The tag `stopping` stays, so that the worker ends the handler. */
   terminate(run: StoredRun, error?: string, as: 'stop' | 'fail' = 'stop'): void {
-    const isRunning = run.status === 'running';
-    if (isRunning) this.release(run.thread);
-    this.finish(after(run, as, { error }).with({}, isRunning));
+    const hasWorker = run.status === 'running' || this.isStaying(run);
+    if (hasWorker) this.release(run.thread);
+    this.finish(after(run, as, { error }).with({}, hasWorker));
   }
 
   /** Closes the events of a finished run, and deletes its results. If some are left, it stays queued; returns `false` then. */
@@ -188,6 +204,16 @@ export class Threads {
     if (isClean) this.dequeue(run.thread, run.id);
     else this.setQueue(run.thread, {});
     return isClean;
+  }
+
+  /** Whether a run has a claim with a listener, and that claim still has the lease. */
+  hasListener({ stay, thread }: StoredRun): boolean {
+    return stay?.token !== undefined && stay.token === this.lease(thread)?.token;
+  }
+
+  /** Whether a run is idle, and still has its worker. */
+  isStaying(run: StoredRun): boolean {
+    return run.isIdle && this.hasListener(run);
   }
 
   lease(thread: string): LeaseRow | undefined {
@@ -203,6 +229,13 @@ export class Threads {
   release(thread: string): void {
     dropLease(this.commit.state, this.commit.ns, leaseKeyOf(thread));
   }
+}
+
+function queueTypeOf(next: StoredRun): string {
+  if (next.name('agent') !== undefined) return RUN_TYPES.agentQueue;
+  // A worker of 0.2 would park the queue of a waiting run instead of replaying it.
+  const isWaitingReplay = next.needsReplay && next.status === 'waiting';
+  return next.needsLaterWorker || isWaitingReplay ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
 }
 
 function isSameList(left: readonly string[], right: readonly string[]): boolean {

@@ -1,7 +1,8 @@
 import type { AttemptEnd, RunStatus } from '#contracts';
 import type { RunChanges, StoredRun } from './stored-run';
 
-type Transition = 'start' | 'wake' | 'pause' | 'request_stop' | 'stop' | 'give_up' | AttemptEnd['type'];
+type Transition =
+  'start' | 'resume' | 'wake' | 'pause' | 'request_stop' | 'stop' | 'give_up' | AttemptEnd['type'];
 
 /**
  * The transitions of a run after `send`, which creates it as `queued`. docs/reference/runs.md draws this table. A run that is
@@ -9,6 +10,7 @@ type Transition = 'start' | 'wake' | 'pause' | 'request_stop' | 'stop' | 'give_u
  */
 export const TRANSITIONS = {
   start: { from: ['queued', 'running', 'waiting'], to: 'running' },
+  resume: { from: ['queued', 'waiting'], to: 'running' },
   wait: { from: ['running'], to: 'waiting' },
   pause: { from: ['running'], to: 'queued' },
   wake: { from: ['waiting', 'queued'], to: 'queued' },

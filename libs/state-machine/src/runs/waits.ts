@@ -1,7 +1,7 @@
 // A run waits without a worker for answers, sleeps and children. It continues when a sleep is over, a question has timed
 // out, all its questions are answered, or all its children have finished.
-import { parseExactJson, type WaitEnd, type WaitStart } from '#contracts';
-import { type Question, type StoredRun, timeText } from './stored-run';
+import { parseExactJson, type WaitEnd, type WaitPoint } from '#contracts';
+import { type Question, type RunChanges, type StoredRun, timeText } from './stored-run';
 import { after } from './transitions';
 
 /** The delay of a wake while other children are unfinished. It grows until the run starts something new. */
@@ -9,31 +9,27 @@ const EARLY_WAKE_MS = 1_000;
 const EARLY_WAKE_FACTOR = 4;
 const EARLY_WAKE_STEPS = 8;
 
-export function withSleep(
-  run: StoredRun,
-  { name, delayMs }: WaitStart & { type: 'sleep' },
-  nowMs: number,
-): StoredRun {
+export function withSleep(run: StoredRun, name: string, dueMs: number): StoredRun {
   const { sleeps } = run;
   if (sleeps.some(({ id }) => id === name)) return run;
   return run.with({
-    sleeps: [...sleeps, { id: name, until: timeText(nowMs + delayMs) }],
+    sleeps: [...sleeps, { id: name, until: timeText(dueMs) }],
     later_worker: true,
   });
 }
 
 /** Returns a run with the open questions of an attempt. One that was asked before keeps its data and its time. */
-export function withQuestions(run: StoredRun, end: WaitEnd, nowMs: number): StoredRun {
+export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, early?: true): StoredRun {
   const answered = new Set(run.answers.map(({ id }) => id));
   const known = new Map([...run.unanswered, ...run.questions].map((one) => [one.id, one]));
   const questions: Question[] = [];
-  for (const { id, dataJson, timeoutMs, ...repetition } of end.questions) {
+  for (const { id, dataJson, timeoutMs, ...repetition } of point.questions) {
     if (answered.has(id) || known.get(id)?.timed_out) continue;
     const until = timeoutMs === undefined ? undefined : timeText(nowMs + timeoutMs);
-    questions.push(known.get(id) ?? { id, data: parseExactJson(dataJson), until, ...repetition });
+    questions.push(known.get(id) ?? { id, data: parseExactJson(dataJson), until, early, ...repetition });
     known.delete(id);
   }
-  const isLater = end.questions.some(({ timeoutMs, name }) => (timeoutMs ?? name) !== undefined);
+  const isLater = point.questions.some(({ timeoutMs, name }) => (timeoutMs ?? name) !== undefined);
   return run.with({
     questions,
     ...((known.size > 0 || run.fields.has('unanswered')) && { unanswered: [...known.values()] }),
@@ -47,18 +43,32 @@ export function newQuestions(before: StoredRun, run: StoredRun): readonly Questi
   return run.questions.filter(({ id }) => !known.has(id));
 }
 
+/** Marks the events up to a wait, and those of its new questions, as valid. */
+export function withLastWait(before: StoredRun, run: StoredRun, { offset, place }: WaitPoint): StoredRun {
+  if (offset === undefined) return run;
+  return run.with({
+    interrupted: false,
+    last_wait: { offset: offset + newQuestions(before, run).length, place },
+  });
+}
+
 /** Returns a run after an attempt that has ended with waits. Some of them may have ended during that attempt. */
-export function afterWait(running: StoredRun, end: WaitEnd, nowMs: number): StoredRun {
-  const { sleeps = [], children = [], offset, place } = end;
+export function afterWait(
+  running: StoredRun,
+  end: WaitEnd,
+  nowMs: number,
+  { hasStayed = false } = {},
+): StoredRun {
+  const { sleeps = [], children = [] } = end;
   const asked = withQuestions(running, end, nowMs);
   const { questions } = asked;
-  if (!asked.needsLaterWorker && questions.length === 0) return after(asked, 'hand_over');
-  const run = after(asked, questions.length > 0 ? 'wait' : 'pause', {
+  const hasLastWait = asked.needsLaterWorker || hasStayed;
+  if (!hasLastWait && questions.length === 0) return after(asked, 'hand_over');
+  const asleep = after(asked, questions.length > 0 ? 'wait' : 'pause', {
     interrupted: false,
     ...(asked.needsLaterWorker && { paused: questions.length === 0 }),
-    ...(asked.needsLaterWorker &&
-      offset !== undefined && { last_wait: { offset: offset + newQuestions(running, asked).length, place } }),
   });
+  const run = hasLastWait ? withLastWait(running, asleep, end) : asleep;
   const openSleeps = new Set(run.sleeps.map(({ id }) => id));
   const timedOut = new Set(run.unanswered.flatMap(({ id, timed_out: isOver }) => (isOver ? id : [])));
   const openChildren = new Set(run.children);
@@ -71,20 +81,25 @@ export function afterWait(running: StoredRun, end: WaitEnd, nowMs: number): Stor
   return isOver ? woken(run) : finished > 0 ? wokenSoon(run, nowMs) : run;
 }
 
-const isAsleep = (run: StoredRun): boolean => run.status === 'waiting' || run.isPaused;
-
 /** Returns a run that a worker can claim. Its open questions can still be answered. */
 export function woken(run: StoredRun): StoredRun {
-  if (!isAsleep(run)) return run;
+  if (!run.isAsleep) return run;
   return after(run, 'wake', { wake_at: null, ...(run.fields.has('paused') && { paused: false }) });
 }
 
 /** A branch of the handler may wait for only one child, but a parent must not restart for each of a hundred. */
 export function wokenSoon(run: StoredRun, nowMs: number): StoredRun {
-  if (!isAsleep(run) || run.time('wake_at') < Infinity) return run;
+  if (!run.isAsleep || run.needsReplay || run.time('wake_at') < Infinity) return run;
   const wakes = run.count('early_wakes');
   const delayMs = EARLY_WAKE_MS * EARLY_WAKE_FACTOR ** Math.min(wakes, EARLY_WAKE_STEPS);
   return run.with({ wake_at: timeText(nowMs + delayMs), early_wakes: wakes + 1 });
+}
+
+/** Starts counting the time of work, if the run or its claim has a limit on that. */
+export function workTimer(run: StoredRun, nowMs: number, claimLimitMs = Infinity): RunChanges {
+  const leftMs = Math.min(run.count('timeout_ms') || Infinity, claimLimitMs) - run.count('worked_ms');
+  if (leftMs === Infinity) return {};
+  return { running_at: timeText(nowMs), timeout_at: timeText(nowMs + Math.max(0, leftMs)) };
 }
 
 /** Adds the time of the attempt that ends, if the run has a limit on that. */

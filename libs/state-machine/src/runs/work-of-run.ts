@@ -9,7 +9,7 @@ import { isQueue, runsOfQueue } from './threads';
 
 /**
  * Whether a write of these ids under this lease is the work of a run: the lease is that of a thread whose first run is
- * running. A worker of 0.2 also starts that run, and parks it, by writes to the run itself, its events and its queue.
+ * running or idle. A worker of 0.2 also starts that run, and parks it, by writes to the run itself, its events and its queue.
  */
 export function isWorkOfRun(
   reader: StateReader,
@@ -28,7 +28,7 @@ export function isWorkOfRun(
   const run = first === undefined ? undefined : headOf(RUN_IDS.run + first);
   const labels = run && readLabels(run.labels);
   if (labels?.type !== RUN_TYPES.run) return false;
-  const { status, events } = labels.tags;
+  const { status, events, idle_token: idleToken } = labels.tags;
   const ownIds = [RUN_IDS.run + (first ?? ''), leaseKey, events];
-  return status === 'running' || ids.every((id) => ownIds.includes(id));
+  return status === 'running' || idleToken !== undefined || ids.every((id) => ownIds.includes(id));
 }

@@ -97,7 +97,11 @@ export class ClaimsService {
     claim: ClaimRequest,
     signal: AbortSignal,
   ): Promise<Done> {
-    const idempotency = idempotencyKeyOf(request.headers, () => encodeClaimRequest({ ...claim, waitMs: 0 }));
+    // A retry may reach a node of 0.3, which ignores the listener.
+    const runs = claim.runs && { ...claim.runs, listener: undefined };
+    const idempotency = idempotencyKeyOf(request.headers, () =>
+      encodeClaimRequest({ ...claim, runs, waitMs: 0 }),
+    );
     const outcome = await this.engine.claim(
       { ...claim, idempotency, provenance: provenanceOf(request) },
       { ...writeOptions(request.access), signal },

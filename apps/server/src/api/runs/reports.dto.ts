@@ -3,8 +3,10 @@ import {
   type AttemptEnd,
   LIMITS,
   type RunReport,
+  type SleepClose,
   stringifyExactJson,
   type WaitEnd,
+  type WaitPoint,
   type WaitStart,
 } from '#contracts';
 import { invalidField } from '../../http/errors';
@@ -73,8 +75,8 @@ class ResultDto {
 }
 
 class StartDto extends NewRunDto {
-  @Field(oneOf(['sleep', 'child']), { example: 'sleep' })
-  type!: WaitStart['type'];
+  @Field(oneOf(['sleep', 'child', 'close_sleep']), { example: 'sleep' })
+  type!: WaitStart['type'] | SleepClose['type'];
 
   @Field(RUN_NAME, { example: 'delivery' })
   name!: string;
@@ -102,6 +104,24 @@ class QuestionDto {
   repeats?: number | null;
 }
 
+class StayDto {
+  @Field(itemsOf(QuestionDto), {
+    description: 'All open questions. One that was asked before needs only its id',
+  })
+  questions!: readonly QuestionDto[];
+
+  @Field(SWITCH, { example: true, description: 'Whether all work of the handler waits' })
+  idle!: boolean;
+
+  @OptionalField(wholeNumber(0), {
+    description: "The number of the run's events, which a replay need not repeat",
+  })
+  offset?: number | null;
+
+  @OptionalField(TEXT, { description: 'With offset: later claims return it in last_wait' })
+  place?: string | null;
+}
+
 class EndDto {
   @Field(oneOf(['done', 'wait', 'retry', 'fail', 'hand_over', 'decline']), { example: 'done' })
   type!: AttemptEnd['type'];
@@ -126,10 +146,15 @@ class EndDto {
   @OptionalField(TEXT, { description: 'With wait: later claims return it in last_wait' })
   place?: string | null;
 
+  @OptionalField(SWITCH, { description: 'With wait: any answer lets a worker claim the run' })
+  each_answer?: boolean | null;
+
   @OptionalField(TEXT, { description: 'With retry and fail' })
   error?: string | null;
 
-  @OptionalField(DELAY, { description: 'With retry: replaces the usual delay' })
+  @OptionalField(DELAY, {
+    description: 'With retry: replaces the usual delay. With hand_over of an idle run: delays its replay',
+  })
   delay_seconds?: Seconds | null;
 }
 
@@ -155,6 +180,11 @@ class ReportDto {
   @OptionalField(SWITCH, { description: 'Earlier failures no longer count towards max_attempts' })
   progress?: boolean | null;
 
+  @OptionalField(nested(StayDto), {
+    description: 'The state of a handler that waits in its worker. Not with end',
+  })
+  stay?: StayDto | null;
+
   @OptionalField(nested(EndDto), { description: 'Ends the attempt, and releases the lease' })
   end?: EndDto | null;
 }
@@ -178,10 +208,12 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
     results,
     starts,
     progress,
+    stay,
     end,
   } = validatorOf(ReportDto).read(given, field);
+  if (stay && end) throw invalidField(`${field}.stay`, 'cannot be combined with end');
   // Events keep them, as streams do: the tokens of a model can divide a character.
-  refuseLoneSurrogates({ results, starts, end }, field);
+  refuseLoneSurrogates({ results, starts, stay, end }, field);
   let eventsJson = '';
   for (const { type, data = null, step } of events ?? []) {
     // Numbers in `data` stay as written, so `1.0` is no plain number.
@@ -203,32 +235,46 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
     })),
     starts: starts?.length ? starts.map((start) => startOf(start, fitting)) : undefined,
     hasProgressed: progress || undefined,
+    stay: stay ? { isIdle: stay.idle, ...pointOf(stay, `${field}.stay`) } : undefined,
     end: end ? endOf(end, `${field}.end`) : undefined,
   };
 }
 
-function startOf(start: StartDto, fitting: (json: string) => string): WaitStart {
+function startOf(start: StartDto, fitting: (json: string) => string): WaitStart | SleepClose {
   const { type, name } = start;
+  if (type === 'close_sleep') return { type, name };
   if (type === 'sleep') return { type, name, delayMs: millisecondsOf(start.seconds) ?? 0 };
   const child = newRunOf(start);
   fitting(child.inputJson + (child.metadataJson ?? ''));
   return { type, name, ...child };
 }
 
-function waitOf(end: EndDto, field: string): WaitEnd {
-  const [questions, sleeps, children] = [end.questions ?? [], end.sleeps ?? [], end.children ?? []];
-  const others = sleeps.length + children.length;
-  if (questions.length + others === 0 || new Set(questions.map(({ id }) => id)).size < questions.length)
-    throw invalidField(`${field}.questions`, 'must have at least one question, and no id twice');
-  const [offset, place] = [end.offset ?? undefined, end.place?.slice(0, 2 * LIMITS.tagBytes)];
-  if (others > 0 && offset === undefined) throw invalidField(`${field}.offset`, 'is missing');
+function pointOf(given: StayDto | EndDto, field: string): WaitPoint {
+  const questions = given.questions ?? [];
+  if (new Set(questions.map(({ id }) => id)).size < questions.length)
+    throw invalidField(`${field}.questions`, 'must have no id twice');
   return {
-    ...{ type: 'wait', sleeps, children, offset, place },
+    offset: given.offset ?? undefined,
+    place: given.place?.slice(0, 2 * LIMITS.tagBytes),
     questions: questions.map(({ id, data = null, timeout_seconds: timeout, name, repeats }) => ({
-      ...{ id, dataJson: stringifyExactJson(data), timeoutMs: millisecondsOf(timeout) },
-      ...{ name: name ?? undefined, repeats: repeats ?? undefined },
+      id,
+      dataJson: stringifyExactJson(data),
+      timeoutMs: millisecondsOf(timeout),
+      name: name ?? undefined,
+      repeats: repeats ?? undefined,
     })),
   };
+}
+
+function waitOf(end: EndDto, field: string): WaitEnd {
+  const point = pointOf(end, field);
+  const sleeps = end.sleeps ?? [];
+  const children = end.children ?? [];
+  const others = sleeps.length + children.length;
+  if (point.questions.length + others === 0)
+    throw invalidField(`${field}.questions`, 'must have at least one question');
+  if (others > 0 && point.offset === undefined) throw invalidField(`${field}.offset`, 'is missing');
+  return { type: 'wait', sleeps, children, wakesOnEachAnswer: end.each_answer || undefined, ...point };
 }
 
 function endOf(end: EndDto, field: string): AttemptEnd {
@@ -248,6 +294,7 @@ function endOf(end: EndDto, field: string): AttemptEnd {
         delayMs: millisecondsOf(end.delay_seconds),
       };
     case 'hand_over':
+      return { type, delayMs: millisecondsOf(end.delay_seconds) };
     case 'decline':
       return { type };
   }

@@ -35,19 +35,23 @@ export type Seconds = number | JsonNumber;
 
 const secondsOf = (value: unknown): unknown => (value instanceof JsonNumber ? value.double : value);
 
-function seconds(minimum: number): Rule {
-  return rule({ type: Number, minimum, maximum: LIMITS.ttlSeconds }, (value) => {
+function seconds(range: { readonly minimum?: number }): Rule {
+  const { minimum = -Infinity } = range;
+  const from = minimum === -Infinity ? 'up' : `from ${minimum}`;
+  return rule({ type: Number, ...range, maximum: LIMITS.ttlSeconds }, (value) => {
     const given = secondsOf(value);
     const isValid = typeof given === 'number' && given >= minimum && given <= LIMITS.ttlSeconds;
-    return isValid ? undefined : `must be a number of seconds from ${minimum} to ${LIMITS.ttlSeconds}`;
+    return isValid ? undefined : `must be a number of seconds ${from} to ${LIMITS.ttlSeconds}`;
   });
 }
 
-export const DELAY = seconds(0);
-export const TIMEOUT = seconds(0.001);
+/** A negative delay counts as 0, so that a time in the past means now. */
+export const DELAY = seconds({});
+export const TIMEOUT = seconds({ minimum: 0.001 });
 
 export function millisecondsOf(given: Seconds | null | undefined): number | undefined {
-  return given === null || given === undefined ? undefined : Math.ceil((secondsOf(given) as number) * 1_000);
+  if (given === null || given === undefined) return undefined;
+  return Math.max(0, Math.ceil((secondsOf(given) as number) * 1_000));
 }
 
 export class ThreadDto {

@@ -46,6 +46,12 @@ const readyFor = (agent: string): ClaimFilter => ({
 const START_RESULTS = 16;
 const MAX_ATTEMPTS_DEFAULT = 5;
 const RETRY_DELAY_MS_DEFAULT = 1_000;
+/** A header, because servers of 0.3 refuse unknown fields and parameters. */
+const LISTENER_HEADER = {
+  name: 'Run-Listener',
+  description: 'A random name of the worker. The outcomes of the claimed runs get it as their tag listener',
+  example: 'f3a9c1',
+};
 
 class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_seconds']) {
   @OptionalField(wholeNumber(1), {
@@ -120,6 +126,9 @@ class ClaimedRunView extends JournalView {
   @ApiProperty({ type: String, nullable: true, example: null, description: 'The traceparent of the send' })
   trace!: string | null;
 
+  @ApiProperty({ required: false, example: 'f3a9c1', description: 'Run-Listener, if all nodes support it' })
+  listener?: string;
+
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
   lease!: LeaseView;
 }
@@ -156,7 +165,7 @@ export class WorkersController {
     response: ClaimedRunView,
     isArray: true,
     empty: 'No run is queued',
-    headers: IDEMPOTENCY_HEADERS,
+    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER],
     errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'not_ready', 'storage_full'],
   })
   async claim(request: HttpRequest<ClaimRunsDto>, reply: FastifyReply): Promise<void> {
@@ -167,6 +176,7 @@ export class WorkersController {
       retryDelayMs: body.retry_delay_ms ?? RETRY_DELAY_MS_DEFAULT,
       agent: body.agent ?? undefined,
       timeoutMs: millisecondsOf(body.timeout_seconds),
+      listener: listenerOf(request),
     };
     const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
     const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
@@ -278,13 +288,22 @@ export class WorkersController {
     const later = (): string => journalJson({ next: JOURNAL_START });
     let journal = journalJson({});
     // The run has started, so its worker must get it even if this read fails.
-    if (restart || run.answers.length > 0 || run.fields.has('paused'))
+    if (restart || run.hasAsked || run.fields.has('paused') || run.fields.has('last_wait'))
       journal = hasRoom ? await this.reads.journal(access, { run, seq }).catch(later) : later();
     const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)}`;
     const past = `"unanswered":${stringifyExactJson(run.unanswered)},"last_wait":${run.fields.get('last_wait') ?? 'null'}`;
     const trace = JSON.stringify(run.text('trace'));
-    return `{"run":${runJson(run)},${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    const isListening = run.listener !== undefined && run.stay?.token === lease.token;
+    const listener = isListening ? `"listener":${JSON.stringify(run.listener)},` : '';
+    return `{"run":${runJson(run)},${listener}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
+}
+
+function listenerOf({ headers }: HttpRequest): string | undefined {
+  const listener = headers['run-listener'];
+  const reason = listener === undefined ? undefined : RUN_NAME(listener);
+  if (reason !== undefined) throw invalidField(LISTENER_HEADER.name, reason);
+  return listener as string | undefined;
 }
 
 function requireOperation({ ns, capability }: Access, operation: CapabilityOperation): void {

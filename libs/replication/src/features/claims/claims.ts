@@ -4,11 +4,12 @@ import { moved } from '../../errors';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
+import { STAYS_LEVEL } from '../../protocol/levels';
 import { ClaimDesk, type ClaimLimits } from './claim-desk';
 
 export interface ClaimsOptions {
   readonly driver: Pick<Driver, 'get' | 'pageTurns'>;
-
+  readonly directory: { readonly commandLevel: number };
   readonly clock: Clock;
   /** Finds idempotency records that an erasure has stored under the digests of their keys. */
   readonly digest?: Digest;
@@ -46,7 +47,7 @@ export class Claims {
         if (taken.objects.length === 0 && !isRepeated()) return nothingFrom(replica);
 
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
-        const command = commandOf(request, candidates);
+        const command = commandOf(request, candidates, this.options.directory.commandLevel);
         const deadlineMs = clock.monotonicMs() + limits.timeoutMs;
         const outcome = await replica.proposals.submit({ command, deadlineMs, subject: provenance?.by });
         if (outcome.kind === 'rejected' || outcome.results.length > 0) return outcome;
@@ -92,13 +93,14 @@ export class Claims {
   }
 }
 
-function commandOf(request: ClaimRequest, candidates: readonly ObjectVersion[]): Command {
+function commandOf(request: ClaimRequest, candidates: readonly ObjectVersion[], level: number): Command {
   const { ns, owner, ttlMs, idempotency, provenance, runs } = request;
   if (!runs) return { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance };
+  const listener = level < STAYS_LEVEL ? undefined : runs.listener;
   return {
     kind: 'runs',
     ns,
-    action: { type: 'claim', owner, ttlMs, candidates, ...runs },
+    action: { type: 'claim', owner, ttlMs, candidates, ...runs, listener },
     idempotency,
     provenance,
   };
