@@ -234,7 +234,7 @@ export class ChildRunError extends AgentStateError {
   }
 }
 
-/** Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it. */
+/** Unwinds a handler that was suspended or stopped, or continues on another worker. Catching it changes nothing. */
 export class RunInterrupted extends AgentStateError {}
 
 /**

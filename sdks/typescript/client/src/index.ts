@@ -89,8 +89,10 @@ export {
   currentRun,
   type EmitOptions,
   type OnceOptions,
+  type RunAdapter,
   type RunContext,
   type RunHandler,
+  type RunTask,
 } from './runs/context.js';
 export {
   type OutputEvent,

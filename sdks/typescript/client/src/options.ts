@@ -214,7 +214,7 @@ function isBrowser(): boolean {
 }
 
 /** Reads an environment variable. Browsers have no environment, and Deno may deny access. */
-function environment(name: string): string | undefined {
+export function environment(name: string): string | undefined {
   const host = globalThis as { readonly process?: { readonly env?: Record<string, string | undefined> } };
   try {
     return host.process?.env?.[name];

@@ -1,179 +1,306 @@
-// One call of a handler: its context, and the end that its outcome leads to.
-import { ChildRunError, QuestionTimeoutError, RetryLater, RunFailed, RunInterrupted } from '../errors.js';
+// One call of a handler: its parts, its context, and the end that its outcome leads to.
+import { ChildRunError, RunInterrupted } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
 import { textOf } from '../work.js';
-import { Activity } from './activity.js';
+import { endAfter, replayError } from './attempt-end.js';
 import type { EmitOptions, RunContext } from './context.js';
-import { type AttemptParts, Effects, STORE_A_FILE } from './effects.js';
-import { HandledErrors } from './handled-errors.js';
-import { type AttemptEnd, isOverQuota, isRefusedContent, type Outbox, Reports } from './outbox.js';
+import { Driver, type DriverSettings, type OuterAction } from './driver.js';
+import { Effects } from './effects.js';
+import { OvertakenResults } from './fallbacks/overtaken-results.js';
+import { Journal } from './journal.js';
+import { type AttemptEnd, isRefusedContent, type Outbox, Reports } from './outbox.js';
 import { Output } from './output.js';
-import { Past } from './past.js';
-import type { ClaimedRun, Journal } from './routes.js';
+import type { AttemptParts } from './parts.js';
+import type { Closing } from './replay/messages.js';
+import type { ClaimedRun, JournalPage, Outcomes } from './routes.js';
 import { type OutputEvent, validOutput } from './run.js';
-import { causesOf, isErrorOf, traceOf } from './stored-errors.js';
+import type { Branch } from './scopes.js';
+import type { Slots } from './slots.js';
+import { Stay } from './stay.js';
+import { causesOf, isErrorOf } from './stored-errors.js';
 import { Waits } from './waits.js';
 
 /** The return value or the error of a handler. */
 export type Outcome = { readonly output: unknown } | { readonly error: unknown };
 
-/** Another attempt would get these errors again. */
-const FINAL_ERRORS = [RunFailed, ChildRunError, QuestionTimeoutError];
+/** The things that the attempts of a worker share. */
+export interface WorkerParts extends DriverSettings {
+  readonly outbox: Outbox;
+  readonly slots: Slots;
+  /** Starts the watch of outcomes. A worker whose handlers never wait needs none. */
+  readonly listen: () => void;
+}
 
 export class Attempt {
-  readonly activity: Activity;
+  readonly driver: Driver;
   private readonly parts: AttemptParts;
   private readonly effects: Effects;
   private readonly waits: Waits;
+  private readonly stay: Stay;
+  /** The outcomes that have arrived before the journal was complete. */
+  private readonly earlyOutcomes: Outcomes[] = [];
+  /** The numbers of the calls behind the promises of waits. */
+  private readonly waitIds = new WeakMap<object, number>();
   /** The errors of values that are too large or not JSON. */
   private readonly refusals = new Set<unknown>();
+  private outcome: Outcome = { output: null };
 
   constructor(
     claimed: ClaimedRun,
-    private readonly outbox: Outbox,
+    private readonly worker: WorkerParts,
     warn: (text: string) => void,
   ) {
-    const activity = (this.activity = new Activity(claimed));
-    const reports = new Reports(outbox, claimed, (reason) => activity.interrupt(reason));
-    const [output, past] = [new Output(reports), new Past(claimed, activity, reports)];
-    const warned = new Set<string>();
-    const warnOnce = (text: string): void => void (warned.has(text) || (warned.add(text), warn(text)));
-    this.parts = {
-      claimed,
-      activity,
-      reports,
-      output,
-      past,
-      errors: new HandledErrors(activity, reports),
-      warn: warnOnce,
-    };
-    this.effects = new Effects(this.parts);
+    const suspendAfterMs = claimed.listener === undefined ? 0 : worker.suspendAfterMs;
+    const driver = new Driver(claimed, { suspendAfterMs, drainMs: worker.drainMs }, (action) =>
+      this.perform(action),
+    );
+    const reports = new Reports(worker.outbox, claimed, (reason) => driver.interrupt(reason));
+    const overtaken = new OvertakenResults();
+    const journal = new Journal(claimed, reports, (place) => overtaken.reach(place));
+    this.driver = driver;
+    this.parts = { claimed, driver, journal, output: new Output(reports), reports, warn };
+    this.effects = new Effects(this.parts, overtaken);
     this.waits = new Waits(this.parts);
+    this.stay = new Stay(this.parts, this.waits, worker.slots);
   }
 
   /** Reads the events and results of earlier attempts. The claim usually has them all. */
   async load(): Promise<void> {
-    const { claimed, output, past } = this.parts;
-    for (let page: Journal = claimed; ; page = await this.outbox.routes.journal(claimed.run.id, page.next)) {
+    const { claimed, driver, journal, output } = this.parts;
+    const { routes } = this.worker.outbox;
+    for (let page: JournalPage = claimed; ; page = await routes.journal(claimed.run.id, page.next)) {
       for (const event of page.events) output.events.push(event);
-      for (const result of page.results) past.load(result);
-      if (page.next === null || this.activity.reason) break;
+      for (const result of page.results) journal.load(result);
+      if (page.next === null || driver.reason) break;
     }
-    output.begin(claimed);
+    output.begin(claimed, journal.notes);
+    driver.begin(journal.orderNotes);
+    this.effects.begin();
+    this.waits.begin();
+    for (const outcomes of this.earlyOutcomes.splice(0)) this.receive(outcomes);
+  }
+
+  receive(outcomes: Outcomes): void {
+    if (this.driver.hasBegun) this.waits.receive(outcomes);
+    else this.earlyOutcomes.push(outcomes);
   }
 
   /** Its methods work without `this`, so that a handler can destructure it. */
   context(): RunContext {
-    const { claimed, activity, reports, output, past } = this.parts;
+    const { claimed, driver, reports, output, journal } = this.parts;
     const { effects, waits } = this;
-    const { id, thread, input, metadata, agent, parent, attempts: attempt, answers } = claimed.run;
+    const { run } = claimed;
     return {
-      ...{ id, thread, input, metadata, agent, parent, attempt },
-      ...{ key: claimed.key, lease: claimed.lease, signal: activity.signal },
-      namespace: this.outbox.routes.ns.name,
-      answers: new Map(answers.map((one) => [one.id, one.value])),
+      id: run.id,
+      key: claimed.key,
+      thread: run.thread,
+      input: run.input,
+      metadata: run.metadata,
+      agent: run.agent,
+      parent: run.parent,
+      attempt: run.attempts,
+      lease: claimed.lease,
+      signal: driver.signal,
+      namespace: this.worker.outbox.routes.ns.name,
+      answers: waits.answers,
       get isStopped(): boolean {
-        return activity.reason === 'stopped';
+        return driver.reason === 'stopped';
       },
       get isEnding(): boolean {
-        return activity.ending !== undefined;
+        return driver.isEnding;
       },
       get isReplaying(): boolean {
-        return past.isReplaying;
+        return journal.isReplaying;
       },
       get output(): readonly OutputEvent[] {
         return validOutput(output.events);
       },
-      emit: (data, options) => this.watched(this.emit(data ?? null, options), true),
-      flush: () => this.watched(reports.flush(), true),
-      once: (name, call, options) => this.watched(effects.once(name, call, options)) as Promise<never>,
+      emit: (data, options) =>
+        this.watched(
+          this.whileOpen(() => this.emit(data ?? null, options)),
+          true,
+        ),
+      flush: () => this.watched(this.committed(reports.flush()), true),
+      once: (name, call, options) =>
+        this.watched(this.whileOpen(() => effects.once(name, call, options))) as Promise<never>,
       ask: (name, data, options) =>
-        this.watched(waits.ask(name, data ?? null, options), true) as Promise<never>,
+        this.wait((id) => waits.ask(id, name, data ?? null, options)) as Promise<never>,
       answerOf: (name) => waits.answerOf(name),
-      sleep: (name, seconds) => this.watched(waits.sleep(name, seconds), true),
-      call: (name, given, options) =>
-        this.watched(waits.call(name, given ?? null, options), true) as Promise<never>,
-      hold: (work) => this.watched(this.hold(work)),
-      progressed: () => past.progress(),
-      resume: (kept, stepOf) => this.watched(this.resume(kept, stepOf), true),
+      sleep: (name, seconds) => this.wait((id) => waits.sleep(id, name, seconds)),
+      call: (name, input, options) =>
+        this.wait((id) => waits.call(id, name, input ?? null, options)) as Promise<never>,
+      race: (branches) => this.watched(this.whileOpen(() => this.race(branches))) as Promise<never>,
+      hold: (work) => this.watched(driver.hold(work)),
+      adapt: (adapter) => void (driver.adapter = adapter),
+      progressed: () => (driver.isClosed ? undefined : journal.progress()),
+      resume: (kept, stepOf) => {
+        driver.isResumed = true;
+        return this.watched(
+          this.whileOpen(() => this.committed(output.resume(kept, stepOf))),
+          true,
+        );
+      },
     };
   }
 
-  /** Returns the end of the attempt. Without an outcome, the handler was interrupted. */
-  endOf(outcome: Outcome | undefined): AttemptEnd | { readonly type: 'error'; readonly error: unknown } {
-    const { activity, output, errors } = this.parts;
-    const error = outcome && 'error' in outcome ? outcome : undefined;
-    const has = (kind: { readonly name: string }): boolean =>
-      error !== undefined && causesOf(error.error).some((one) => isErrorOf(one, kind));
-    if (activity.fatal) return { type: 'error', error: activity.fatal };
-    // A handler that catches its interruption may have stopped halfway.
-    const isCut = !outcome || (activity.ending === 'shutdown' && (activity.hasThrown || has(RunInterrupted)));
-    const waits = activity.ending === 'waits' && !has(RunFailed) ? this.waits.end : undefined;
-    // The next attempt gives a slow branch more time.
-    const isEarly = waits && this.waits.wasImpatient && (activity.hasRefusedWork || !error);
-    if (isCut || waits) errors.keep(!isCut);
-    else if (error) errors.revoke(causesOf(error.error));
-    if (isCut || isEarly) return { type: 'hand_over' };
-    if (error && !waits) return { type: 'error', ...error };
-    output.restart();
-    output.endReplay();
-    return waits ? { ...waits, offset: output.events.length } : { type: 'done', output: null, ...outcome };
+  /** The handler has returned or thrown. */
+  finish(outcome: Outcome): void {
+    const { driver } = this;
+    if (driver.isClosed) return;
+    this.outcome = outcome;
+    if ('output' in outcome) return driver.send({ type: 'end' });
+    // An adapter leaves between two steps when its worker stops.
+    if (driver.isEnding && causesOf(outcome.error).some((cause) => isErrorOf(cause, RunInterrupted))) return;
+    // JavaScript has no class for timeouts, so any error that requests nothing specific may be one.
+    const end = this.failure(outcome.error, false);
+    const mayBeTimeout = end.type === 'retry' && end.delay_seconds === undefined;
+    driver.send({ type: 'end', causes: this.effects.callsBehind(outcome.error), mayBeTimeout });
+  }
+
+  /** Returns the end of a closed attempt, or its error. */
+  endOf(closing: Closing): AttemptEnd | { readonly type: 'error'; readonly error: unknown } {
+    const { claimed, driver, output, warn } = this.parts;
+    const { outcome } = this;
+    switch (closing.as) {
+      case 'failure':
+        return { type: 'error', error: driver.fatal };
+      case 'divergence':
+      case 'stuck':
+        return { type: 'error', error: replayError(closing) };
+      case 'handover':
+        if (closing.delayMs === undefined || claimed.listener === undefined) return { type: 'hand_over' };
+        if ('error' in outcome)
+          warn(`its waits stay open, and it is replayed after this error: ${textOf(outcome.error)}`);
+        return { type: 'hand_over', delay_seconds: closing.delayMs / 1_000 };
+      case 'suspension':
+        if (closing.lost !== undefined)
+          warn(
+            `it is suspended for ${closing.lost}, which may have lost a race; close such waits with race, and keep slow work within once or hold`,
+          );
+        this.warnOfUnreachedEffects();
+        return this.stay.suspension(closing.eachAnswer);
+      case 'result':
+        if ('error' in outcome) return { type: 'error', ...outcome };
+        this.warnOfUnreachedEffects();
+        output.restart();
+        output.stopHolding();
+        return { type: 'done', ...outcome };
+    }
   }
 
   /** `isRefused`: the error is that of the handler's result. */
   failure(error: unknown, isRefused: boolean): AttemptEnd {
-    const causes = causesOf(error);
-    const isUnstorable = isRefused || causes.some((one) => this.refusals.has(one));
-    // A full namespace would refuse the same write again, after its work was repeated.
-    const isFull = causes.some(isOverQuota);
-    const text = `${traceOf(error) || 'an error without a message'}${isUnstorable && !isFull ? `\n${STORE_A_FILE}` : ''}`;
-    const later = causes.find((one) => isErrorOf(one, RetryLater)) as RetryLater | undefined;
-    // A handler can wrap the error of a child or a timeout to request a retry.
-    const isFinal =
-      causes.some((one) => isErrorOf(one, RunFailed)) || FINAL_ERRORS.some((one) => isErrorOf(error, one));
-    if (isUnstorable || isFull || (isFinal && later !== causes[0])) return { type: 'fail', error: text };
-    return { type: 'retry', error: text, delay_seconds: later?.seconds };
+    return endAfter(error, isRefused || causesOf(error).some((cause) => this.refusals.has(cause)));
   }
 
-  report(end: AttemptEnd): Promise<void> {
-    return this.parts.reports.end(end);
+  async report(end: AttemptEnd): Promise<void> {
+    const { journal, reports } = this.parts;
+    // Without its notes, the next attempt could take another path.
+    if (end.type !== 'done' && end.type !== 'fail') await journal.save();
+    await reports.end(end);
+  }
+
+  private perform(action: OuterAction): void {
+    switch (action.type) {
+      case 'note':
+        return this.parts.journal.addNote(action.note);
+      case 'keep':
+        return this.effects.keepError(action.id, action.isTentative);
+      case 'drop':
+        return this.effects.dropError(action.id);
+      case 'abort':
+        return this.waits.close(action.id);
+      case 'publish':
+      case 'rest':
+      case 'wake':
+        this.stay[action.type]().catch((error: unknown) => {
+          this.refusals.add(error);
+          this.driver.fail(error as Error);
+        });
+    }
   }
 
   private async emit(data: unknown, { step, wait = true }: EmitOptions = {}): Promise<void> {
-    const { activity, output, reports } = this.parts;
-    const { scope } = activity;
-    activity.throwIfInterrupted();
+    const { driver, journal, output, reports } = this.parts;
+    const { effects } = driver.scopes;
     reports.throwIfIncomplete();
     if (typeof data === 'function' || typeof data === 'symbol') jsonBytes(data);
-    if (output.isRepeated(data, scope)) return;
-    if (!activity.mayEmit()) return activity.refuse();
-    const stored = output.emit({ data, step }, scope, wait);
-    if (wait || !reports.hasRoom) await stored;
+    driver.send({ type: 'output' });
+    if (output.isRepeated(data, effects)) return;
+    const isParallel = effects.length === 0 && driver.hasOpenCalls && !driver.isResumed;
+    const note = isParallel && output.beginParallel();
+    if (note) journal.addNote(note);
+    const stored = output.emit({ data, step }, effects, wait);
+    if (stored && (wait || !reports.hasRoom)) await this.committed(stored);
   }
 
-  private async hold<Result>(work: () => Result | Promise<Result>): Promise<Result> {
-    const { activity } = this;
-    activity.throwIfInterrupted();
-    return activity.mayStart() ? activity.within(undefined, work) : activity.refuse();
+  /** A branch that waits for a commit keeps its handler from becoming idle. */
+  private async committed(commit: Promise<void>): Promise<void> {
+    const { driver } = this;
+    if (this.stay.isResting || driver.isEnding) return commit;
+    const id = driver.nextId();
+    driver.send({ type: 'hold', id, isStarted: true });
+    await commit.finally(() => driver.send({ type: 'finish', id }));
   }
 
-  private async resume(
-    kept: readonly OutputEvent[],
-    stepOf: (() => string | undefined) | undefined,
-  ): Promise<void> {
-    const { activity, output } = this.parts;
-    activity.throwIfInterrupted();
-    await (activity.mayStart() ? output.resume(kept, stepOf) : activity.refuse());
+  private wait<Result>(work: (id: number) => Promise<Result>): Promise<Result> {
+    const { claimed, driver } = this.parts;
+    const id = driver.nextId();
+    if (claimed.listener !== undefined) this.worker.listen();
+    const onEnd = driver.adapter.onWait?.();
+    const waiting = this.whileOpen(() => work(id));
+    if (onEnd) waiting.then(() => onEnd(), onEnd).catch((error: unknown) => driver.fail(error as Error));
+    const result = this.watched(waiting, true);
+    this.waitIds.set(result, id);
+    return result;
   }
 
-  /** A call without `await` must not end the process with an error that ends the attempt anyway. */
+  private async race(given: readonly (PromiseLike<unknown> | (() => unknown))[]): Promise<unknown> {
+    const { driver } = this;
+    const losers = new Set<Branch>();
+    const results = given.map(async (competitor) => {
+      const id = this.waitIds.get(competitor);
+      const branch = { waits: new Set(id === undefined ? [] : [id]), hasLost: false };
+      losers.add(branch);
+      try {
+        return await (typeof competitor === 'function'
+          ? driver.scopes.within({ branch }, competitor)
+          : competitor);
+      } finally {
+        losers.delete(branch);
+      }
+    });
+    try {
+      return await Promise.race(results);
+    } finally {
+      for (const branch of losers) driver.closeBranch(branch);
+    }
+  }
+
+  private async whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.driver.throwIfInterrupted();
+    return this.driver.isClosed ? this.driver.untilInterrupted() : work();
+  }
+
+  /** An error must not end the process if it ends the attempt anyway, or if the handler awaits another call first. */
   private watched<Result>(call: Promise<Result>, storesValue = false): Promise<Result> {
+    const { driver, reports } = this.parts;
     const result: Promise<Result> = call.catch((error: unknown) => {
-      if (this.activity.ending || this.parts.reports.hasGap) result.catch(() => undefined);
+      if (driver.isEnding || driver.hasOpenCalls || reports.hasGap) result.catch(() => undefined);
       const isNoJson = (): boolean => !isErrorOf(error, ChildRunError) && textOf(error).includes('JSON');
       if (storesValue && (isRefusedContent(error) || isNoJson())) this.refusals.add(error);
       throw error;
     });
     return result;
+  }
+
+  /** The steps behind a framework's checkpoint count as reached. */
+  private warnOfUnreachedEffects(): void {
+    const { driver, journal, warn } = this.parts;
+    const names = driver.isResumed ? [] : journal.unreachedEffects;
+    if (names.length > 0)
+      warn(
+        `the handler has not reached ${names.length} of its stored steps, such as ${JSON.stringify(names[0])}; a renamed step runs again with another key`,
+      );
   }
 }

@@ -6,6 +6,8 @@ import type { OutputEvent, RunAnswer } from './run.js';
 export interface OnceOptions {
   /** With `false`, an attempt throws `OnceInterruptedError` instead of calling the function again. Default true. */
   readonly repeat?: boolean;
+  /** The classes of the errors that the handler examines. A replay rebuilds an error of such a class with its prototype. */
+  readonly errors?: readonly (abstract new (...values: never[]) => object)[];
 }
 
 /** Options of `emit`. */
@@ -21,6 +23,24 @@ export interface EmitOptions extends Pick<OutputEvent, 'step'> {
 export interface AskOptions {
   /** Throws `QuestionTimeoutError` if no answer has come after this time. Default: no limit. */
   readonly timeoutSeconds?: number | undefined;
+  /** For frameworks that have stored their state: suspends the handler once it is idle, and leaves the answer to a replay. */
+  readonly suspend?: boolean | undefined;
+}
+
+/** A unit of a framework's work that a replay either runs from its start or skips, such as a node or a tool call. */
+export interface RunTask {
+  /** Unique within the run, and the same in every attempt. */
+  readonly id: string;
+  /** A replay of a tool must repeat all its recorded calls before it starts a new one. */
+  readonly isTool?: boolean | undefined;
+}
+
+/** The hook of a framework. Its functions run in the asynchronous context of the calling code. */
+export interface RunAdapter {
+  /** Returns the task that calls `once`, `ask`, `sleep` or `call`. A replay keeps the order of calls within each task. */
+  readonly taskOf?: () => RunTask | undefined;
+  /** Called at the start of each wait. The function that it returns is called at the end, with the error if there is one. */
+  readonly onWait?: () => ((error?: unknown) => void) | undefined;
 }
 
 /** Options of `call`, which `send` has too. */
@@ -62,11 +82,11 @@ export interface RunContext<Input = unknown> {
    * the claim, so a read with it as `minSeq` includes the writes of all earlier attempts.
    */
   readonly lease: Lease;
-  /** Aborted if the run is stopped, the worker has drained, or the lease is lost. Pass it on, for example to `fetch`. */
+  /** Aborted if the run is stopped, the attempt is closed, or the lease is lost. Pass it on, for example to `fetch`. */
   readonly signal: AbortSignal;
   /** Whether a client has stopped the run. The handler then has 3 seconds to save its work. */
   readonly isStopped: boolean;
-  /** Whether the attempt starts no new outermost `once` or `hold`: its worker stops, it waits, or it is over. */
+  /** Whether the attempt starts no new outermost `once` or `hold`: its worker stops, or it is over. */
   readonly isEnding: boolean;
   /** The `output` events so far that no `restart` has voided, including those of earlier attempts. */
   readonly output: readonly OutputEvent[];
@@ -85,8 +105,8 @@ export interface RunContext<Input = unknown> {
     options?: OnceOptions,
   ) => Promise<Result>;
   /**
-   * Returns the answer to a question with this id and data. Until there is one, it ends the attempt with `RunInterrupted`.
-   * After the answer, the handler starts again, and its output before this call is not repeated.
+   * Returns the answer to a question with this id and data. The handler frees its slot while it waits. If it is suspended
+   * first, it starts again after the answer, and its output before this call is not repeated.
    */
   readonly ask: <Answer = unknown>(
     questionId: string,
@@ -95,15 +115,28 @@ export interface RunContext<Input = unknown> {
   ) => Promise<Answer>;
   /** Returns the answer that `ask` has last returned for this id, with its author; otherwise the stored one. */
   readonly answerOf: (questionId: string) => RunAnswer | undefined;
-  /** Waits without a worker, like `ask`. The time counts from the first call with this name. */
+  /** Waits like `ask`. The time counts from the first call with this name. After that has returned, the name waits again. */
   readonly sleep: (name: string, seconds: number) => Promise<void>;
   /**
-   * Sends a child run, once for each name, and waits without a worker, like `ask`. Returns its output, or throws
+   * Sends a child run, once for each name, and waits like `ask`. Returns its output, or throws
    * `ChildRunError`. Concurrent calls run in parallel.
    */
   readonly call: <Output = unknown>(name: string, input?: unknown, options?: ChildOptions) => Promise<Output>;
-  /** Calls a function that a shutdown or a wait lets finish, as it does one of `once`. Its result is not stored. */
+  /**
+   * Like `Promise.race`, but closes the waits that have lost. Pass the promises of this context, or functions for branches
+   * with several steps. Such a branch gets `RunInterrupted` from its wait or its next call. Effects and children run on.
+   */
+  readonly race: <const Branches extends readonly (PromiseLike<unknown> | (() => unknown))[]>(
+    branches: Branches,
+  ) => Promise<
+    {
+      [At in keyof Branches]: Awaited<Branches[At] extends () => infer Result ? Result : Branches[At]>;
+    }[number]
+  >;
+  /** Calls a function that a shutdown or a suspension lets finish, as it does one of `once`. Its result is not stored. */
   readonly hold: <Result>(work: () => Result | Promise<Result>) => Promise<Result>;
+  /** For frameworks: sets their hook. Call it at the start of the handler. */
+  readonly adapt: (adapter: RunAdapter) => void;
   /** For frameworks that have stored a step: earlier failures no longer count towards `maxAttempts`. */
   readonly progressed: () => void;
   /**

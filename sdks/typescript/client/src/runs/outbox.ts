@@ -11,17 +11,27 @@ export type AttemptEnd =
   | { readonly type: 'done'; readonly output: unknown }
   | {
       readonly type: 'wait';
-      readonly questions: readonly StoredQuestion[];
+      readonly questions: readonly Partial<StoredQuestion>[];
       readonly sleeps: readonly string[];
       readonly children: readonly string[];
       readonly offset: number;
-      readonly place: string;
+      readonly place: string | undefined;
+      readonly each_answer?: true;
     }
   | { readonly type: 'retry' | 'fail'; readonly error: string; readonly delay_seconds?: number | undefined }
-  | { readonly type: 'hand_over' | 'decline' };
+  | { readonly type: 'hand_over' | 'decline'; readonly delay_seconds?: number | undefined };
+
+/** The state of a handler that stays in memory. */
+export interface StayReport {
+  readonly idle: boolean;
+  readonly questions: readonly Partial<StoredQuestion>[];
+  readonly offset?: number;
+  readonly place?: string | undefined;
+}
 
 export type WaitStart =
   | { readonly type: 'sleep'; readonly name: string; readonly seconds: number }
+  | { readonly type: 'close_sleep'; readonly name: string }
   | { readonly type: 'child'; readonly name: string; readonly input: unknown };
 
 /** The longest time that output waits for other output, if no handler waits for it. */
@@ -43,7 +53,7 @@ export const isRefusedContent = (error: unknown): error is ApiError =>
   error instanceof ApiError && (error.status === 400 || error.status === 413 || isOverQuota(error));
 
 interface Item {
-  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'end';
+  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'stay' | 'end';
   readonly json: string;
   /** It must not be stored behind a gap in the output. */
   readonly needsOutput: boolean;
@@ -109,6 +119,10 @@ export class Reports {
     return this.add({ field: 'starts', json, needsOutput: false, isAwaited: true });
   }
 
+  stay(stay: StayReport): Promise<void> {
+    return this.add({ field: 'stay', json: wellFormedJson(stay), needsOutput: true, isAwaited: true });
+  }
+
   progress(): void {
     void this.add({ field: 'progress', json: 'true', needsOutput: false, isAwaited: true });
   }
@@ -136,9 +150,11 @@ export class Reports {
   /** Returns the next report; `undefined` if its first item needs more room. */
   take(room: number, mustFit: boolean): string | undefined {
     let [count, characters] = [0, 0];
-    for (const { json } of this.suspects > 0 ? this.waiting.slice(0, 1) : this.waiting) {
+    for (const { field, json } of this.suspects > 0 ? this.waiting.slice(0, 1) : this.waiting) {
       if (characters + json.length > room && (count > 0 || mustFit)) break;
       [count, characters] = [count + 1, characters + json.length];
+      // The server applies it last, and appends the events of its questions.
+      if (field === 'stay') break;
     }
     if (count === 0) return undefined;
     const sent = (this.sent = this.waiting.splice(0, count));
@@ -151,7 +167,9 @@ export class Reports {
     const lists = (['events', 'results', 'starts'] as const).map(
       (name) => joined(name) && `"${name}":[${joined(name)}]`,
     );
-    const values = (['progress', 'end'] as const).map((name) => joined(name) && `"${name}":${joined(name)}`);
+    const values = (['progress', 'stay', 'end'] as const).map(
+      (name) => joined(name) && `"${name}":${joined(name)}`,
+    );
     return `{${[head, ...lists, ...values].filter(Boolean).join(',')}}`;
   }
 

@@ -1,14 +1,10 @@
 // The events of a run. The output before its last wait stays valid, so a replay must not append that again.
 import { parseJson, stringifyJson } from '../json.js';
-import { wait } from '../transport/waiting.js';
-import { type Effect, effectsOf, type Scope } from './activity.js';
+import { placeOf } from './journal.js';
 import { isRefusedContent, type Message, type Reports } from './outbox.js';
-import { placeOf } from './past.js';
-import type { ClaimedRun, OffsetRange } from './routes.js';
-import { type OutputEvent, type RunEvent, validOutput } from './run.js';
-
-/** Parallel branches have this long between two repeated events. */
-const CATCH_UP_MS = 100;
+import type { ClaimedRun, OffsetRange, StoredNote, StoredQuestion } from './routes.js';
+import { type OutputEvent, type RunEvent, type RunQuestion, validOutput } from './run.js';
+import type { Effect } from './scopes.js';
 
 /** Equal values have the same text, whatever the order of their members and the notation of their numbers. */
 export function canonicalJson(value: unknown): string {
@@ -31,63 +27,52 @@ export function rangesOf({ output }: Effect): readonly OffsetRange[] {
   return ranges;
 }
 
-/**
- * Recognizes repeated output by its content, because parallel branches can change the order. Other output is held back. It
- * is new, unless the handler reaches its last wait without having repeated everything: then it stands for the missing
- * output, as the tokens of a model do.
- */
-class Replay {
-  readonly held: { readonly message: Message; readonly scope: Scope | undefined }[] = [];
-  /** The number of held events when the handler reached the wait. */
-  variants: number | undefined;
-  caughtUp: Promise<void> | undefined;
-  remaining: number;
-  private readonly earlier = new Map<string, OutputEvent[]>();
-
-  constructor(
-    kept: readonly OutputEvent[],
-    readonly places: ReadonlySet<string>,
-  ) {
-    this.remaining = kept.length;
-    for (const event of [...kept].reverse()) {
-      const json = canonicalJson(event.data);
-      const same = this.earlier.get(json) ?? [];
-      this.earlier.set(json, same);
-      same.push(event);
-    }
-  }
-
-  take(data: unknown): OutputEvent | undefined {
-    const event = this.earlier.get(canonicalJson(data))?.pop();
-    if (event) this.remaining -= 1;
-    return event;
-  }
-}
-
 export class Output {
   /** The events of all attempts, including those that are not committed yet. */
   readonly events: RunEvent[] = [];
   private stepOf: (() => string | undefined) | undefined;
   /** The output of earlier attempts that stays valid. */
   private kept: ReadonlySet<RunEvent> = new Set();
-  private replay: Replay | undefined;
+  /** The part of it that the handler has not repeated yet. By content, because parallel branches can change the order. */
+  private readonly unrepeated = new Map<string, OutputEvent[]>();
+  /**
+   * Other output, until the handler reaches its last wait. If it has not repeated everything by then, this output stands
+   * for the missing part, as the tokens of a model do. Otherwise, it is new.
+   */
+  private held: { readonly message: Message; readonly effects: readonly Effect[] }[] | undefined;
+  private readonly lastPlaces = new Set<string>();
+  /** A parallel branch may repeat the output after this offset at any time. */
+  private parallelOffset = Infinity;
   /** Set until the `restart` is appended. Not before the handler acts, because it may call `resume`. */
   private restartOffset: number | undefined;
 
   constructor(private readonly reports: Reports) {}
 
+  get isHolding(): boolean {
+    return this.held !== undefined;
+  }
+
   /** Call it when `events` has those of the earlier attempts. */
-  begin({ restart, last_wait: lastWait }: ClaimedRun): void {
-    const { events } = this;
-    const lastQuestion = events.map(({ type }) => type).lastIndexOf('waiting') + 1;
-    const offset = Math.min(Math.max(lastQuestion, lastWait?.offset ?? 0), events.length);
-    const places = new Set(lastWait?.place ? [lastWait.place] : []);
+  begin({ run, unanswered, restart, last_wait: lastWait }: ClaimedRun, notes: readonly StoredNote[]): void {
+    const { events, lastPlaces } = this;
+    const questions: readonly StoredQuestion[] = [...run.answers, ...unanswered, ...run.questions];
+    const early = new Set(questions.flatMap((question) => (question.early ? question.id : [])));
+    const marks = events.filter((event) => event.type === 'waiting' && !early.has(event.data.id));
+    const offset = Math.min(Math.max(marks.at(-1)?.offset ?? 0, lastWait?.offset ?? 0), events.length);
+    if (lastWait?.place && lastWait.offset >= offset) lastPlaces.add(lastWait.place);
     for (let at = offset - 1, event = events[at]; event?.type === 'waiting'; event = events[--at])
-      places.add(placeOf('question', event.data.id));
+      lastPlaces.add(placeOf('question', event.data.id));
     if (restart) this.restartOffset = offset;
+    this.parallelOffset = notes.find((note) => note.type === 'output')?.offset ?? Infinity;
     const kept = validOutput(events).filter((event) => event.offset <= offset);
     this.kept = new Set(kept);
-    if (kept.length > 0) this.replay = new Replay(kept, places);
+    for (const event of kept.reverse()) {
+      const json = canonicalJson(event.data);
+      const same = this.unrepeated.get(json) ?? [];
+      this.unrepeated.set(json, same);
+      same.push(event);
+    }
+    if (kept.length > 0) this.held = [];
   }
 
   restart(): void {
@@ -96,60 +81,86 @@ export class Output {
     if (offset !== undefined) void this.append({ type: 'restart', data: { offset } });
   }
 
+  /** The handler emits while a call is open. Returns a note for later attempts, the first time. */
+  beginParallel(): StoredNote | undefined {
+    if (this.parallelOffset < Infinity) return undefined;
+    this.parallelOffset = this.events.length;
+    return { type: 'output', offset: this.parallelOffset };
+  }
+
   /** Whether an earlier attempt has emitted this value. That event then counts as emitted. */
-  isRepeated(data: unknown, scope: Scope | undefined): boolean {
-    const event = this.replay?.take(data);
+  isRepeated(data: unknown, effects: readonly Effect[]): boolean {
+    if (this.unrepeated.size === 0) return false;
+    const json = canonicalJson(data);
+    const same = this.unrepeated.get(json);
+    const event = same?.pop();
     if (!event) return false;
-    for (const { output } of effectsOf(scope)) output.push(event);
-    if (this.replay?.remaining === 0) this.endReplay();
+    for (const { output } of effects) output.push(event);
+    if (same?.length === 0) this.unrepeated.delete(json);
+    if (this.unrepeated.size === 0) this.stopHolding();
     return true;
   }
 
   /** Returns the commit of the event; `undefined` if it is held back. */
   emit(
     given: Omit<Message, 'type'>,
-    scope: Scope | undefined,
+    effects: readonly Effect[],
     isAwaited: boolean,
   ): Promise<void> | undefined {
     const message = { type: 'output', data: given.data, step: given.step ?? this.stepOf?.() } as const;
     this.restart();
-    if (!this.replay) return this.append(message, scope, isAwaited);
-    this.replay.held.push({ message: parseJson(stringifyJson(message), true) as Message, scope });
+    if (!this.held) return this.append(message, effects, isAwaited);
+    this.held.push({ message: parseJson(stringifyJson(message), true) as Message, effects });
     return undefined;
   }
 
+  /** The server appends this event itself. */
+  addQuestion({ id, data }: RunQuestion): void {
+    this.events.push({ type: 'waiting', data: { id, data }, offset: this.events.length + 1 });
+  }
+
   /** Stands in for a function of `once` that is not called again. */
-  repeat(ranges: readonly OffsetRange[], scope: Scope | undefined): void {
+  repeat(ranges: readonly OffsetRange[], effects: readonly Effect[]): void {
     for (const event of ranges.flatMap(([first, last]) => this.events.slice(first - 1, last))) {
-      if (event.type !== 'output' || this.isRepeated(event.data, scope)) continue;
-      if (this.kept.has(event)) for (const { output } of effectsOf(scope)) output.push(event);
-      else void this.emit({ data: event.data, step: this.stepOf?.() ?? event.step }, scope, false);
+      if (event.type !== 'output' || this.isRepeated(event.data, effects)) continue;
+      if (this.kept.has(event)) for (const { output } of effects) output.push(event);
+      else void this.emit({ data: event.data, step: this.stepOf?.() ?? event.step }, effects, false);
     }
   }
 
-  /** The handler has reached a wait. If that was its last one, this resolves when the replay is over. */
-  reach(place: string): Promise<void> | undefined {
-    const { replay } = this;
-    if (!replay?.places.has(place)) return undefined;
-    replay.variants ??= replay.held.length;
-    return (replay.caughtUp ??= this.catchUp(replay));
+  /** The handler has reached a wait. Returns whether that was its last one. */
+  reach(place: string): boolean {
+    if (!this.lastPlaces.has(place)) return false;
+    const hasVaried = this.held !== undefined && this.held.length > 0;
+    this.held = undefined;
+    if (hasVaried) this.passLastWait();
+    return true;
+  }
+
+  /** From here on, output that equals an earlier event is new, unless a parallel branch has emitted that. */
+  passLastWait(): void {
+    if (this.held) return;
+    for (const [json, events] of this.unrepeated) {
+      const parallel = events.filter(({ offset }) => offset > this.parallelOffset);
+      if (parallel.length > 0) this.unrepeated.set(json, parallel);
+      else this.unrepeated.delete(json);
+    }
   }
 
   /** A new effect has ended, so the handler is on a new path, and the held output is new. */
   releaseHeld(): void {
-    if (this.replay?.caughtUp) return this.endReplay();
-    for (const { message, scope } of this.replay?.held.splice(0) ?? []) void this.append(message, scope);
+    for (const { message, effects } of this.held?.splice(0) ?? []) void this.append(message, effects);
   }
 
-  endReplay(): void {
-    const { held = [], remaining, variants } = this.replay ?? {};
-    this.replay = undefined;
-    for (const { message, scope } of held.slice(remaining === 0 ? 0 : variants))
-      void this.append(message, scope);
+  stopHolding(): void {
+    this.releaseHeld();
+    this.held = undefined;
   }
 
   async resume(kept: readonly OutputEvent[], stepOf: Output['stepOf']): Promise<void> {
-    [this.stepOf, this.replay] = [stepOf ?? this.stepOf, undefined];
+    this.stepOf = stepOf ?? this.stepOf;
+    this.held = undefined;
+    this.unrepeated.clear();
     const offsets = new Set(kept.map(({ offset }) => offset));
     this.kept = new Set(this.events.filter(({ offset }) => offsets.has(offset)));
     const voided = validOutput(this.events).find(({ offset }) => !offsets.has(offset));
@@ -161,22 +172,13 @@ export class Output {
     await this.reports.flush();
   }
 
-  private async catchUp(replay: Replay): Promise<void> {
-    for (let before = Infinity; this.replay === replay && replay.remaining < before;) {
-      before = replay.remaining;
-      await wait(0);
-      if (this.replay === replay && replay.remaining === before) await wait(CATCH_UP_MS);
-    }
-    if (this.replay === replay) this.endReplay();
-  }
-
   /** Each event stays the same object, so that handlers can keep those of `output` in a set. */
-  private append(message: Message, scope?: Scope, isAwaited = false): Promise<void> {
+  private append(message: Message, effects: readonly Effect[] = [], isAwaited = false): Promise<void> {
     const json = stringifyJson(message);
     const stored = this.reports.event(json, isAwaited);
     const copy = typeof message.data === 'object' ? (this.reports.parse(json) as Message) : message;
     const event = { ...copy, offset: this.events.length + 1 } as RunEvent;
-    const lists = [this.events, ...effectsOf(scope).map(({ output }) => output)];
+    const lists = [this.events, ...effects.map(({ output }) => output)];
     for (const list of lists) list.push(event);
     stored.catch((error: unknown) => {
       if (!isRefusedContent(error)) return;

@@ -11,6 +11,7 @@ import { backoffMs, wait } from '../transport/waiting.js';
 import { wellFormedJson } from '../unicode.js';
 import { CONNECTION_DEFAULTS, EventConnection } from '../watch/connection.js';
 import { CLAIM_WAIT_MS } from '../work.js';
+import type { Note } from './replay/messages.js';
 import { checkedName, type Run, type RunEvent, type RunQuestion, type RunWait } from './run.js';
 
 /** A run as the server sends it. */
@@ -23,7 +24,7 @@ export interface RunJson extends Omit<Run, 'retryOf' | 'waitsFor' | 'createdAt' 
 }
 
 /** A page of the events and results of earlier attempts. */
-export interface Journal {
+export interface JournalPage {
   readonly events: readonly RunEvent[];
   readonly results: readonly StoredResult[];
   readonly next: string | null;
@@ -41,16 +42,41 @@ export interface StoredResult {
   readonly order?: number;
   /** Absent until the function has returned, and if an error no longer counts. */
   readonly value?: unknown;
-  readonly replay?:
-    | {
-        readonly output?: readonly OffsetRange[];
-        readonly nested?: readonly string[];
-        /** The last place that another branch has reached while the function ran, and the time that this took. */
-        readonly after?: string;
-        readonly ms?: number;
-        readonly tentative?: boolean;
-      }
-    | undefined;
+  readonly replay?: ReplayHints | undefined;
+}
+
+/** The field `replay` of a result; see sdks/runs/FORMAT.md. */
+export interface ReplayHints {
+  readonly output?: readonly OffsetRange[];
+  readonly nested?: readonly string[];
+  /** The last place that another branch has reached while the function ran, and the time that this took. */
+  readonly after?: string;
+  readonly ms?: number;
+  /** The run's notes have the order of this result, so only workers of 0.3 need `after`. */
+  readonly noted?: true;
+  readonly tentative?: boolean;
+  /** The task of a framework that has got the error. */
+  readonly task?: string | undefined;
+  readonly notes?: readonly StoredNote[];
+}
+
+export type StoredNote =
+  | Note
+  /** The round for which one of a lane's sleeps with this name has waited. */
+  | {
+      readonly type: 'sleep';
+      readonly lane: string;
+      readonly name: string;
+      readonly count: number;
+      readonly round: number;
+    }
+  /** The output after this offset may come from parallel branches. */
+  | { readonly type: 'output'; readonly offset: number };
+
+/** Questions and results among which waits may have their outcomes. */
+export interface Outcomes {
+  readonly questions?: readonly StoredQuestion[];
+  readonly results?: readonly StoredResult[];
 }
 
 export interface StoredQuestion extends RunQuestion {
@@ -60,10 +86,12 @@ export interface StoredQuestion extends RunQuestion {
   readonly timeout_seconds?: number | undefined;
   readonly until?: string;
   readonly timed_out?: true;
+  /** It was opened while other branches worked, so the output before its event may be incomplete. */
+  readonly early?: true;
   readonly order?: number;
 }
 
-export interface ClaimedRun extends Journal {
+export interface ClaimedRun extends JournalPage {
   readonly run: RunJson;
   readonly key: string;
   readonly once_key: string;
@@ -71,6 +99,8 @@ export interface ClaimedRun extends Journal {
   readonly unanswered: readonly StoredQuestion[];
   readonly last_wait: { readonly offset: number; readonly place?: string } | null;
   readonly trace: string | null;
+  /** Absent if the server can't let handlers stay, because some node has not been upgraded. */
+  readonly listener?: string;
   readonly lease: Lease;
   /** An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it. */
   readonly isInDoubt: boolean;
@@ -78,6 +108,7 @@ export interface ClaimedRun extends Journal {
 
 export interface RunClaim {
   readonly owner: string;
+  readonly listener: string;
   readonly limit: number;
   readonly ttlSeconds: number;
   readonly maxAttempts: number | undefined;
@@ -218,7 +249,7 @@ export class RunRoutes {
   }
 
   async claim(
-    { owner, limit, ttlSeconds, maxAttempts, retryDelayMs, agent, timeoutSeconds }: RunClaim,
+    { owner, listener, limit, ttlSeconds, maxAttempts, retryDelayMs, agent, timeoutSeconds }: RunClaim,
     signal: AbortSignal,
   ): Promise<readonly ClaimedRun[]> {
     const retries = { max_attempts: maxAttempts, retry_delay_ms: retryDelayMs && Math.ceil(retryDelayMs) };
@@ -234,7 +265,7 @@ export class RunRoutes {
     const requestedMs = performance.now();
     let isInDoubt = false;
     const answer = await this.request('POST', '/claim', body, {
-      ...once(),
+      headers: { ...once().headers, 'run-listener': listener },
       waitMs: CLAIM_WAIT_MS,
       signal,
       onTimeout: () => (isInDoubt = true),
@@ -250,7 +281,7 @@ export class RunRoutes {
     }));
   }
 
-  journal(id: string, cursor: string): Promise<Journal> {
+  journal(id: string, cursor: string): Promise<JournalPage> {
     return this.object('GET', `${pathOf(id)}/journal?cursor=${encodeURIComponent(cursor)}`);
   }
 

@@ -109,6 +109,10 @@ export type RunEvent =
 
 export const STATUSES: readonly RunStatus[] = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
 const NAME_BYTES = 256;
+/** The name of a repeated question or sleep has room for its suffix. */
+export const REPEATED_NAME_BYTES = 240;
+/** Longer timers fire at once. */
+export const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export function checkedName(kind: string, name: unknown): string {
   const isText = typeof name === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name);
@@ -122,6 +126,11 @@ export function checkedSeconds(option: string, seconds: number | undefined, leas
   if (seconds === undefined || (typeof seconds === 'number' && seconds >= least && seconds <= MAX_SECONDS))
     return seconds;
   throw new ConfigurationError(`${option} is ${String(seconds)}; use ${least} seconds to 100 years`);
+}
+
+/** A time that has passed means now, so that `due - now` works after an outage and in a replay. */
+export function checkedDelay(option: string, seconds: number | undefined): number | undefined {
+  return checkedSeconds(option, typeof seconds === 'number' ? Math.max(0, seconds) : seconds);
 }
 
 /** Returns the `output` events of a run that no `restart` has voided. */

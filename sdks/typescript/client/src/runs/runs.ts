@@ -5,8 +5,17 @@ import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
 import type { ChildOptions, RunHandler } from './context.js';
 import { runOf, RunRoutes } from './routes.js';
-import { checkedName, checkedSeconds, type Run, type RunEvent, type RunStatus, STATUSES } from './run.js';
-import { MAX_TIMER_MS, type ServeOptions } from './turn.js';
+import {
+  checkedDelay,
+  checkedName,
+  checkedSeconds,
+  MAX_TIMER_MS,
+  type Run,
+  type RunEvent,
+  type RunStatus,
+  STATUSES,
+} from './run.js';
+import type { ServeOptions } from './turn.js';
 import { Worker } from './worker.js';
 
 /** Options of `client.runs`. */
@@ -17,7 +26,7 @@ export interface RunsOptions {
 
 /** Options of `send`. */
 export interface SendOptions extends ChildOptions {
-  /** The run joins the order of its thread after this time. Default 0. */
+  /** The run joins the order of its thread after this time. A negative one counts as the default, 0. */
   readonly delaySeconds?: number | undefined;
   /** The id of the run. One that was sent before returns that run. Default: a random id. */
   readonly id?: string | undefined;
@@ -109,7 +118,7 @@ export class Runs<Input = unknown, Output = unknown> {
       retry_of: retryOf,
       agent: agent === undefined ? undefined : checkedName('agent', agent),
       metadata,
-      delay_seconds: checkedSeconds('delaySeconds', delaySeconds),
+      delay_seconds: checkedDelay('delaySeconds', delaySeconds),
       timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds, 0.001),
     };
     return runOf(

@@ -2,6 +2,8 @@
 import * as sdkErrors from '../errors.js';
 import { stringifyJson } from '../json.js';
 import { textOf } from '../work.js';
+import type { OnceOptions } from './context.js';
+import { matchByName } from './fallbacks/error-names.js';
 
 type Members = Readonly<Record<string, unknown>>;
 type ErrorClass = new (message?: string) => Error;
@@ -20,7 +22,7 @@ export interface StoredError {
   readonly cause?: StoredError;
 }
 
-/** Returns the error that fails a run whose handler needs something that was not stored. */
+/** Returns the error that ends an attempt whose handler needs something that was not stored. */
 type OnMissing = (what: string) => Error;
 
 const TEXT_CHARACTERS = 16_384;
@@ -30,7 +32,7 @@ const FIELDS = 32;
 const PRIVATE_FIELDS = ['config', 'headers', 'options', 'request'];
 /** A minifier gives such names to other classes in the next build. */
 const MINIFIED_LENGTH = 2;
-const STAND_INS = new WeakMap<object, StoredError & { readonly onMissing: OnMissing }>();
+const STAND_INS = new WeakMap<object, StoredError>();
 
 const knownClass = (name: string): unknown => ({ ...sdkErrors })[name] ?? (globalThis as Members)[name];
 
@@ -112,17 +114,22 @@ function numbersOf(value: unknown): Members {
   return Object.fromEntries(found);
 }
 
-export function rebuiltError(stored: StoredError, onMissing: OnMissing): unknown {
+export function rebuiltError(
+  stored: StoredError,
+  listed: NonNullable<OnceOptions['errors']>,
+  onMissing: OnMissing,
+): unknown {
   const { class: name, base = 'Error', message = '', fields = {}, parts = {} } = stored;
   if (name === undefined) return stored.value;
   const known = knownClass(base);
   const Base =
     typeof known === 'function' && known.prototype instanceof Error ? (known as ErrorClass) : Error;
-  const cause = stored.cause && { cause: rebuiltError(stored.cause, onMissing) };
+  const cause = stored.cause && { cause: rebuiltError(stored.cause, listed, onMissing) };
   const error =
     base === 'DOMException' ? new DOMException(message, fields['name'] as string) : new Error(message, cause);
   const standIn = (): ErrorClass => Object.defineProperty(class extends Base {}, 'name', { value: name });
-  Object.setPrototypeOf(error, (name === base ? Base : standIn()).prototype as object);
+  const exact = listed.find((kind) => kind.name === name) ?? (name === base ? Base : undefined);
+  Object.setPrototypeOf(error, (exact ?? standIn()).prototype as object);
   const define = (key: string, value: unknown, enumerable: boolean): unknown =>
     Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
   for (const [key, value] of Object.entries(fields)) define(key, value, key !== 'name' && key !== 'stack');
@@ -134,33 +141,16 @@ export function rebuiltError(stored: StoredError, onMissing: OnMissing): unknown
     };
     define(key, new Proxy(numbers, { get }), false);
   }
-  STAND_INS.set(error, { ...stored, onMissing });
-  if (name !== base && !recognizeStandIns()) throw onMissing(`its class ${name}`);
-  return error;
-}
-
-let areRecognized: boolean | undefined;
-
-/**
- * JavaScript can't find a class by its name. But each class of errors inherits this method, so `instanceof` can compare its
- * name with those of a rebuilt error. It has no effect on other values.
- */
-function recognizeStandIns(): boolean {
-  const usual = Error[Symbol.hasInstance];
-  function hasInstance(this: ErrorClass, value: object): boolean {
-    const stored = STAND_INS.get(value);
-    if (usual.call(this, value)) return true;
-    if (!stored || knownClass(this.name) === this) return false;
+  STAND_INS.set(error, stored);
+  const belongsTo = (kind: ErrorClass): boolean => {
     const { classes = [] } = stored;
+    if (knownClass(kind.name) === kind) return false;
     if (classes.length === 0 || classes.some(({ length }) => length <= MINIFIED_LENGTH))
-      throw stored.onMissing(`its class ${stored.class}`);
+      throw onMissing(`its class ${name}`);
     // The handler may call its methods.
-    if (this.name === stored.class) Object.setPrototypeOf(value, this.prototype as object);
-    return classes.includes(this.name);
-  }
-  return (areRecognized ??= Reflect.defineProperty(Error, Symbol.hasInstance, {
-    value: hasInstance,
-    configurable: true,
-    writable: true,
-  }));
+    if (kind.name === name) Object.setPrototypeOf(error, kind.prototype as object);
+    return classes.includes(kind.name);
+  };
+  if (!exact && !matchByName(error, belongsTo)) throw onMissing(`its class ${name}`);
+  return error;
 }

@@ -1,24 +1,31 @@
 // A worker's turn on a thread, from the claim of its run to the report that ends the attempt.
 import { withTraceparent } from '../sharing/trace.js';
 import { jsonBytes } from '../streams/content.js';
-import { reasonOf, unlessAborted, wait } from '../transport/waiting.js';
-import type { Activity, Reason } from './activity.js';
-import { Attempt, type Outcome } from './attempt.js';
+import { reasonOf } from '../transport/waiting.js';
+import { Attempt, type WorkerParts } from './attempt.js';
 import { type RunHandler, withRun } from './context.js';
-import { type AttemptEnd, isRefusedContent, type Outbox } from './outbox.js';
-import type { ClaimedRun } from './routes.js';
+import type { Driver, Reason } from './driver.js';
+import { type AttemptEnd, isRefusedContent } from './outbox.js';
+import type { ClaimedRun, Outcomes } from './routes.js';
 
 /** Options of `serve`. */
 export interface ServeOptions {
   /** Serves the runs of this agent. Default: those without an agent. */
   readonly agent?: string | undefined;
-  /** The number of runs that are processed at the same time. Default 1. */
+  /** The number of runs that are processed at the same time. One that only waits doesn't count. Default 1. */
   readonly concurrency?: number;
+  /**
+   * A handler that waits this long without a new call is suspended, and replayed after its wait. With 0, every wait causes
+   * a replay, which is useful in tests. Default: `AGENTSTATE_SUSPEND_AFTER_SECONDS`, or 60.
+   */
+  readonly suspendAfterSeconds?: number | undefined;
+  /** The number of waiting handlers that stay in memory. Beyond it, the oldest one leaves, and is replayed later. Default 250. */
+  readonly maxStaying?: number | undefined;
   /** Seconds after which another worker continues the runs of a worker that died. Default 15. */
   readonly ttlSeconds?: number;
   /** A run fails after this much time as `running`, or after its own limit if that is lower. Default: none. */
   readonly timeoutSeconds?: number | undefined;
-  /** The longest wait for running effects and steps, after a shutdown, a question or an error. Default 20. */
+  /** The longest wait for running effects and steps, after a shutdown or the end of their handler. Default 20. */
   readonly drainSeconds?: number;
   /** The number of failed attempts without progress after which a run fails. Default 5. */
   readonly maxAttempts?: number;
@@ -32,86 +39,97 @@ export interface ServeOptions {
   readonly onError?: (error: unknown, runId?: string) => void;
 }
 
-/** The time that an interrupted handler has to save its work. After that, the fence refuses its writes. */
+/** The time that the handler of a stopped run has to save its work. After that, the fence refuses its writes. */
 const STOP_GRACE_MS = 3_000;
-const HANDOVER_GRACE_MS = 1_000;
-const DRAIN_SECONDS = 20;
-/** Longer timers fire at once. */
-export const MAX_TIMER_MS = 2 ** 31 - 1;
+/** The time for the `finally` blocks of a closed attempt, before its worker may exit. */
+const UNWIND_GRACE_MS = 1_000;
+/** A staying handler can take a slot during a claim. The claimed run waits this long, and is then left to other workers. */
+const SLOT_WAIT_MS = 250;
+
+const INTERRUPTIONS: Partial<Record<AttemptEnd['type'], Reason>> = { wait: 'waits', hand_over: 'shutdown' };
 
 export class Turn {
   private readonly attempt: Attempt;
-  private readonly activity: Activity;
-  private readonly drainMs: number;
+  private readonly driver: Driver;
+  private readonly warnings = new Set<string>();
+  private handling: Promise<void> | undefined;
 
   constructor(
     readonly claimed: ClaimedRun,
-    outbox: Outbox,
+    private readonly worker: WorkerParts,
     private readonly handler: RunHandler,
     private readonly options: ServeOptions,
   ) {
-    this.attempt = new Attempt(claimed, outbox, (text) => this.warn(text));
-    this.activity = this.attempt.activity;
-    this.drainMs = Math.min((options.drainSeconds ?? DRAIN_SECONDS) * 1_000, MAX_TIMER_MS);
+    this.attempt = new Attempt(claimed, worker, (text) => {
+      if (!this.warnings.has(text)) this.warn(text);
+      this.warnings.add(text);
+    });
+    this.driver = this.attempt.driver;
     claimed.lease.signal.addEventListener('abort', () => this.interrupt('lost'));
   }
 
   interrupt(reason: Reason): void {
-    this.activity.interrupt(reason);
+    this.driver.interrupt(reason);
   }
 
-  /** Lets the work under way finish, and then interrupts the handler. */
+  receive(outcomes: Outcomes): void {
+    this.attempt.receive(outcomes);
+  }
+
+  /** Lets the work under way finish, and then closes the attempt. */
   async drain(): Promise<void> {
-    const { activity } = this;
-    activity.end('shutdown');
-    await unlessAborted(activity.settled(this.drainMs), activity.signal).catch(() => undefined);
-    activity.interrupt('shutdown');
+    if (this.handling) this.driver.send({ type: 'leave' });
+    else this.interrupt('shutdown');
+    await this.driver.closed;
   }
 
   async take(): Promise<void> {
-    const { attempt, activity } = this;
-    const { lease } = this.claimed;
+    const { attempt, driver, claimed } = this;
+    const { lease } = claimed;
+    let end: AttemptEnd = { type: 'decline' };
     try {
-      await attempt.load();
-      const end: AttemptEnd = activity.ending ? { type: 'decline' } : await this.handle();
-      if (activity.reason === 'lost') throw reasonOf(lease.signal.aborted ? lease.signal : activity.signal);
+      const hasSlot = await isWithin(SLOT_WAIT_MS, this.worker.slots.take(claimed));
+      if (hasSlot) await attempt.load();
+      if (hasSlot && !driver.isClosed) end = await this.handle();
+      if (driver.reason === 'lost') throw reasonOf(lease.signal.aborted ? lease.signal : driver.signal);
       await attempt.report(end).catch((error: unknown) => {
         if (!isRefusedContent(error)) throw error;
         return attempt.report(this.failure(error, true));
       });
     } catch (error) {
       // A run that was terminated or has timed out has already ended.
-      if (activity.reason !== 'stopped') this.report('this worker could not continue it', error);
+      if (driver.reason !== 'stopped') this.report('this worker could not continue it', error);
+    } finally {
+      // The end has released the lease. After an error, a release would let the next claim repeat it at once.
+      lease.letExpire();
+      this.interrupt(INTERRUPTIONS[end.type] ?? 'ended');
+      this.worker.slots.release(claimed);
     }
-    // The end has released the lease. After an error, a release would let the next claim repeat it at once.
-    lease.letExpire();
+    const isUnwound = await this.unwinds(UNWIND_GRACE_MS);
+    if (!isUnwound && end.type === 'wait')
+      this.warn(
+        'it was suspended while its handler worked; keep slow work within once or hold, or raise suspendAfterSeconds',
+      );
   }
 
   private async handle(): Promise<AttemptEnd> {
-    const { attempt, activity } = this;
+    const { attempt, driver } = this;
     const context = attempt.context();
-    let outcome: Outcome | undefined;
     const call = async (): Promise<void> => {
-      let result: Outcome;
       try {
-        activity.throwIfInterrupted();
-        result = { output: (await this.handler(context)) ?? null };
+        driver.throwIfInterrupted();
+        attempt.finish({ output: (await this.handler(context)) ?? null });
       } catch (error) {
-        result = { error };
+        attempt.finish({ error });
       }
-      if (!activity.reason) outcome = result;
-      activity.end('ended');
     };
-    const handling = withTraceparent(this.claimed.trace, () => withRun(context, call));
-    const ended = handling.then(() => activity.settled(this.drainMs));
-    await unlessAborted(ended, activity.signal).catch(async () => {
-      const over = new AbortController();
-      const graceMs = activity.reason === 'stopped' ? STOP_GRACE_MS : HANDOVER_GRACE_MS;
-      await Promise.race([handling.then(() => activity.settled(graceMs)), wait(graceMs, over.signal)]);
-      over.abort();
-    });
-    activity.interrupt('ended');
-    const end = attempt.endOf(outcome);
+    this.handling = withTraceparent(this.claimed.trace, () => withRun(context, call));
+    const closing = await driver.closed;
+    if (!closing) {
+      await this.unwinds(driver.reason === 'stopped' ? STOP_GRACE_MS : UNWIND_GRACE_MS);
+      return { type: 'hand_over' };
+    }
+    const end = attempt.endOf(closing);
     if (end.type === 'error') return this.failure(end.error, false);
     try {
       if (end.type === 'done') jsonBytes(end.output);
@@ -119,6 +137,11 @@ export class Turn {
     } catch (error) {
       return this.failure(error, true);
     }
+  }
+
+  /** Returns whether the handler and its functions end in time. */
+  private unwinds(limitMs: number): Promise<boolean> {
+    return isWithin(limitMs, Promise.all([this.handling, this.driver.scopes.ended()]));
   }
 
   private failure(error: unknown, isRefused: boolean): AttemptEnd {
@@ -135,4 +158,14 @@ export class Turn {
     // eslint-disable-next-line no-console -- The only output that every runtime has.
     console.warn('%s', `agentstate: run ${JSON.stringify(this.claimed.run.id)}: ${text}`, ...details);
   }
+}
+
+function isWithin(limitMs: number, work: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(() => resolve(false), limitMs);
+    void work.then(() => {
+      clearTimeout(timer);
+      resolve(true);
+    });
+  });
 }

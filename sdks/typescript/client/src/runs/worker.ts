@@ -1,37 +1,32 @@
-// A worker of runs: one waiting claim for its free slots, and one watch for requests to stop a run.
-import { ConfigurationError, RunInterrupted } from '../errors.js';
+// A worker of runs: one waiting claim for its free slots, and watches for stops and for the outcomes of waits.
+import { ConfigurationError } from '../errors.js';
 import { randomId } from '../ids.js';
+import { environment } from '../options.js';
 import { isTransient } from '../transport/sender.js';
 import { backoffMs, wait } from '../transport/waiting.js';
 import { OUTAGE_DELAYS, withClaimGrace } from '../work.js';
+import type { WorkerParts } from './attempt.js';
 import type { RunHandler } from './context.js';
 import { Outbox } from './outbox.js';
+import { OutcomeWatch } from './outcome-watch.js';
 import type { RunRoutes } from './routes.js';
 import { checkedName, checkedSeconds } from './run.js';
-import { causesOf, isErrorOf } from './stored-errors.js';
+import { Slots } from './slots.js';
 import { type ServeOptions, Turn } from './turn.js';
 
 const CLAIM_LIMIT = 100;
+const DRAIN_SECONDS = 20;
+const SUSPEND_AFTER_SECONDS = 60;
+const MAX_STAYING = 250;
 
-const IS_GUARDED = Symbol.for('agentstate.ignoresInterruptions');
-
-interface Process {
-  [IS_GUARDED]?: true;
-  emit?: (event: string, ...values: unknown[]) => boolean;
-}
-
-/**
- * An interruption can end a branch of a handler that nothing awaits yet. That must not end the process with all its runs,
- * neither by default nor through a listener of the application. All other events stay as they are.
- */
-function ignoreUnhandledInterruptions(): void {
-  const { process } = globalThis as { readonly process?: Process };
-  const emit = process?.emit;
-  if (!emit || process[IS_GUARDED]) return;
-  process[IS_GUARDED] = true;
-  process.emit = (event, ...values) =>
-    (event === 'unhandledRejection' && causesOf(values[0]).some((one) => isErrorOf(one, RunInterrupted))) ||
-    emit.call(process, event, ...values);
+function suspendAfterSecondsOf({ suspendAfterSeconds }: ServeOptions): number {
+  const variable = 'AGENTSTATE_SUSPEND_AFTER_SECONDS';
+  const text = environment(variable)?.trim();
+  return (
+    checkedSeconds('suspendAfterSeconds', suspendAfterSeconds) ??
+    checkedSeconds(variable, text ? Number(text) : undefined) ??
+    SUSPEND_AFTER_SECONDS
+  );
 }
 
 export class Worker {
@@ -40,9 +35,11 @@ export class Worker {
   /** Aborted when the running effects of a stopped worker have finished. */
   private readonly drained = new AbortController();
   private readonly owner: string;
-  private readonly outbox: Outbox;
-  /** The keys of runs. The request to stop one can overtake the response to its claim. */
-  private readonly stoppedDuringClaim = new Set<string>();
+  private readonly parts: WorkerParts;
+  private readonly outcomes: OutcomeWatch;
+  private listening: Promise<void> | undefined;
+  /** The news during a claim, with the keys of their runs. They can overtake its response. */
+  private newsDuringClaim: { readonly key: string; readonly apply: (turn: Turn) => void }[] | undefined;
   private isWatching = false;
   private onRoom = (): void => undefined;
 
@@ -51,7 +48,7 @@ export class Worker {
     private readonly handler: RunHandler,
     private readonly options: ServeOptions,
   ) {
-    for (const name of ['concurrency', 'maxAttempts'] as const) {
+    for (const name of ['concurrency', 'maxAttempts', 'maxStaying'] as const) {
       const value = options[name] ?? 1;
       if (!Number.isInteger(value) || value < 1)
         throw new ConfigurationError(`${name} is ${value}; use a whole number of 1 or more`);
@@ -60,9 +57,17 @@ export class Worker {
       throw new ConfigurationError('the handler is not a function; pass one');
     if (options.agent !== undefined) checkedName('agent', options.agent);
     checkedSeconds('timeoutSeconds', options.timeoutSeconds, 0.001);
-    checkedSeconds('drainSeconds', options.drainSeconds);
     this.owner = options.owner ?? `worker-${randomId().slice(0, 8)}`;
-    this.outbox = new Outbox(routes, this.drained.signal);
+    this.outcomes = new OutcomeWatch(routes.ns, (key, outcomes) =>
+      this.notify(key, (turn) => turn.receive(outcomes)),
+    );
+    this.parts = {
+      outbox: new Outbox(routes, this.drained.signal),
+      slots: new Slots(options.concurrency ?? 1, options.maxStaying ?? MAX_STAYING, () => this.onRoom()),
+      drainMs: (checkedSeconds('drainSeconds', options.drainSeconds) ?? DRAIN_SECONDS) * 1_000,
+      suspendAfterMs: suspendAfterSecondsOf(options) * 1_000,
+      listen: () => void (this.listening ??= this.listen()),
+    };
   }
 
   async serve(): Promise<void> {
@@ -75,7 +80,6 @@ export class Worker {
         this.drained.abort(),
       );
     };
-    ignoreUnhandledInterruptions();
     signal?.addEventListener('abort', stop);
     if (signal?.aborted) stop();
     const loops = [
@@ -89,6 +93,7 @@ export class Worker {
       stop();
       await Promise.allSettled(loops);
       await Promise.allSettled(this.turns.values());
+      await this.listening;
     }
   }
 
@@ -110,29 +115,41 @@ export class Worker {
   }
 
   private async claim(): Promise<void> {
+    const { ttlSeconds = 15, maxAttempts, retryDelayMs, agent, timeoutSeconds } = this.options;
     const {
-      concurrency = 1,
-      ttlSeconds = 15,
-      maxAttempts,
-      retryDelayMs,
-      agent,
-      timeoutSeconds,
-    } = this.options;
-    const limit = Math.min(concurrency - this.turns.size, CLAIM_LIMIT);
+      owner,
+      outcomes: { listener },
+    } = this;
+    const limit = Math.min(this.parts.slots.free, CLAIM_LIMIT);
     if (limit === 0 || !this.isWatching) return new Promise((resolve) => (this.onRoom = resolve));
-    const claim = { limit, ttlSeconds, owner: this.owner, maxAttempts, retryDelayMs, agent, timeoutSeconds };
-    this.stoppedDuringClaim.clear();
+    const claim = { limit, ttlSeconds, owner, listener, maxAttempts, retryDelayMs, agent, timeoutSeconds };
+    this.newsDuringClaim = [];
     for (const claimed of await withClaimGrace(this.ending.signal, (signal) =>
       this.routes.claim(claim, signal),
     )) {
-      const turn = new Turn(claimed, this.outbox, this.handler, this.options);
+      const turn = new Turn(claimed, this.parts, this.handler, this.options);
       if (this.ending.signal.aborted || claimed.isInDoubt) turn.interrupt('shutdown');
-      if (this.stoppedDuringClaim.has(claimed.key)) turn.interrupt('stopped');
-      const onEnd = (): void => {
-        this.turns.delete(turn);
-        this.onRoom();
-      };
-      this.turns.set(turn, turn.take().finally(onEnd));
+      for (const { key, apply } of this.newsDuringClaim) if (key === claimed.key) apply(turn);
+      this.turns.set(
+        turn,
+        turn.take().finally(() => this.turns.delete(turn)),
+      );
+    }
+    this.newsDuringClaim = undefined;
+  }
+
+  private notify(key: string, apply: (turn: Turn) => void): void {
+    this.newsDuringClaim?.push({ key, apply });
+    for (const turn of this.turns.keys()) if (turn.claimed.key === key) apply(turn);
+  }
+
+  /** Without this watch, a run continues only after its suspension. The next wait starts the watch again. */
+  private async listen(): Promise<void> {
+    try {
+      await this.repeat(() => this.outcomes.follow(this.drained.signal), this.drained);
+    } catch (error) {
+      this.listening = undefined;
+      this.options.onError?.(error);
     }
   }
 
@@ -149,8 +166,7 @@ export class Worker {
       this.isWatching = true;
       if (event.type !== 'PUT') continue;
       const { key } = Object(event.object.body) as { readonly key: string };
-      if (this.turns.size < (this.options.concurrency ?? 1)) this.stoppedDuringClaim.add(key);
-      for (const turn of this.turns.keys()) if (turn.claimed.key === key) turn.interrupt('stopped');
+      this.notify(key, (turn) => turn.interrupt('stopped'));
     }
   }
 }

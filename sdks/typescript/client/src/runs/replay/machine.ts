@@ -1,0 +1,322 @@
+// Decides the course of one attempt, from events to actions. It has no values, no clock and no I/O; see docs/adr/0220.
+//
+// One `once`: the event `call` opens it. Without a stored outcome, the action `start` calls its function, and `finish`
+// reports that the result is durable. The action `deliver` returns the result. That waits until the handler has settled
+// after the previous outcome, and in a replay for the events that the call's lane has recorded before it.
+import { type Blocked, Calls } from './calls.js';
+import type { Call, Moment } from './lane.js';
+import type { CallEvent, Closing, EndEvent, Note, ReplayAction, ReplayEvent } from './messages.js';
+
+/** A replay is stuck if a recorded event takes this much longer than it did. */
+const STUCK_FACTOR = 1.5;
+const STUCK_MARGIN_MS = 3_000;
+/** The first delay of the replay after an error that may be a timeout around a wait. */
+const TIMEOUT_REPLAY_MS = 1_000;
+/** The lane of the handler itself. */
+export const ROOT_LANE = '';
+
+export class ReplayMachine {
+  private actions: ReplayAction[] = [];
+  private readonly calls = new Calls((action) => this.actions.push(action));
+  private readonly unstartedHolds = new Set<number>();
+  private now: Moment = { ms: 0, tick: 0 };
+  /** The cause of the current tick; `undefined` while the handler is settled. */
+  private reactsTo: 'outcome' | 'other' | undefined;
+  /** Only a `running` handler has a slot. */
+  private status: 'running' | 'resting' | 'waking' | 'closed' = 'running';
+  /** The kinds of calls that have begun or closed since the last report, and whether an outcome has come. */
+  private readonly unpublished = new Set<Call['kind'] | 'outcome'>();
+  private timer: { readonly ms: number; readonly closing: Closing } | undefined;
+  /** Set once only running functions may start more work. */
+  private closing: Closing | undefined;
+  private result: EndEvent | undefined;
+  private hasRefusedCall = false;
+  /** The calls whose cancellation was no reaction to an outcome. */
+  private readonly timedOut = new Set<Call>();
+  /** One of them that had an outcome in an earlier attempt. The handler must not continue from that. */
+  private overtaken: Closing | undefined;
+
+  constructor(
+    notes: readonly Note[],
+    private readonly suspendAfterMs: number,
+  ) {
+    for (const note of notes) this.calls.lane(note.lane).recording.add(note);
+  }
+
+  get isEnding(): boolean {
+    return this.closing !== undefined;
+  }
+
+  /** `ms` is the time since the start of the attempt. It is only copied into notes. */
+  step(event: ReplayEvent, ms: number): readonly ReplayAction[] {
+    if (this.status === 'closed') return [];
+    this.actions = [];
+    this.now = { ms, tick: this.now.tick };
+    this.apply(event);
+    if (event.type !== 'output') this.advance();
+    return this.actions;
+  }
+
+  private apply(event: ReplayEvent): void {
+    switch (event.type) {
+      case 'call':
+        return this.onCall(event);
+      case 'hold':
+        if (!event.isStarted && !this.admits(event.parent)) return;
+        this.unsettle('other');
+        this.calls.work.add(event.id, event.parent);
+        if (event.isStarted) this.calls.work.start(event.id);
+        else this.unstartedHolds.add(event.id);
+        return;
+      case 'finish':
+        // The code after a block continues without a `deliver`.
+        if (!this.calls.open.has(event.id)) this.unsettle('other');
+        return this.calls.finish(event.id, event.outcome, event.causes ?? []);
+      case 'outcome':
+        if (this.calls.addOutcome(event)) this.clearTimer();
+        // The server has woken the run, even if no call waits for this outcome.
+        if (this.status === 'resting') this.unpublished.add('outcome');
+        return;
+      case 'cancel':
+        return this.onCancel(event.id);
+      case 'repeat':
+        for (const { call } of this.calls.setbacks)
+          if (call.id === event.id) this.calls.lane(call.lane).revoke(call);
+        return this.abandon({ as: 'handover' });
+      case 'settled':
+        this.reactsTo = undefined;
+        return;
+      case 'awake':
+        this.status = 'running';
+        return this.clearTimer();
+      case 'timer':
+        return this.onTimer();
+      case 'output':
+        if (this.timer) this.actions.push({ type: 'timer', ms: this.timer.ms });
+        return;
+      case 'leave':
+        this.closing ??= { as: 'handover', ...(event.delayMs !== undefined && { delayMs: event.delayMs }) };
+        return;
+      case 'fail':
+        return this.abandon({ as: 'failure' });
+      case 'end':
+        return this.onEnd(event);
+      case 'deadline':
+        return this.close(this.closing ?? { as: 'handover' });
+    }
+  }
+
+  private onCall(event: CallEvent): void {
+    if (this.overtaken) return this.abandon(this.overtaken);
+    const mayWait = event.kind !== 'once' && !this.result;
+    if (!mayWait && !this.admits(event.parent)) return;
+    this.unsettle('other');
+    this.calls.add(event, this.now);
+  }
+
+  /** A refused call stays pending until the attempt is closed. */
+  private admits(parent: number | undefined): boolean {
+    if (!this.closing || this.calls.work.isRunning(parent)) return true;
+    this.hasRefusedCall = true;
+    return false;
+  }
+
+  private onCancel(id: number): void {
+    const call = this.calls.open.get(id);
+    this.unstartedHolds.delete(id);
+    if (!call) return;
+    if (this.reactsTo !== 'outcome') {
+      const recorded = this.calls.lane(call.lane).recording.of(call.key)?.end?.note;
+      this.timedOut.add(call);
+      if (recorded?.type === 'outcome') this.overtaken = stuck({ call, note: recorded });
+    }
+    this.unsettle('other');
+    this.unpublished.add(call.kind);
+    this.calls.cancel(call, this.now);
+  }
+
+  private onTimer(): void {
+    if (!this.timer) return;
+    // While the handler waits for a slot, a block may already work.
+    if (this.status === 'waking') this.abandon(this.timer.closing);
+    else this.close(this.closing ?? this.timer.closing);
+  }
+
+  /** The handler's result no longer counts. */
+  private abandon(closing: Closing): void {
+    if (this.closing?.as !== 'failure') this.closing = closing;
+    this.result = { type: 'end' };
+  }
+
+  private onEnd(event: EndEvent): void {
+    if (this.result) return;
+    this.result = event;
+    if (event.causes) {
+      this.closing = (event.mayBeTimeout && this.afterTimeout(event.causes)) || { as: 'result' };
+    } else if (!this.hasRefusedCall) {
+      const required = this.calls.lane(ROOT_LANE).requiredBefore();
+      const divergence = required && ({ as: 'divergence', expected: nameOf(required.call) } as const);
+      this.closing = this.overtaken ?? divergence ?? { as: 'result' };
+      this.calls.abortAbandoned();
+    }
+  }
+
+  /** A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired. */
+  private afterTimeout(causes: readonly number[]): Closing | undefined {
+    const { calls } = this;
+    if (causes.length > 0) return undefined;
+    const cancelled = calls.setbacks
+      .filter(({ call, isFollowed }) => !isFollowed && this.timedOut.has(call))
+      .map(({ call }) => call);
+    const reopened = cancelled.filter(isWait);
+    const isAwaited = (call: Call): boolean => isWait(call) && !calls.mayHaveLostRace(call);
+    const wasWaiting = this.reactsTo === undefined && [...calls.open.values()].some(isAwaited);
+    if (reopened.length === 0 && !wasWaiting) return undefined;
+    for (const call of reopened) calls.start(call);
+    // Otherwise, the error may come from a parallel branch, which needs another attempt before the wait is over.
+    const hadOnlyWaits = reopened.length > 0 && reopened.length === cancelled.length;
+    if (hadOnlyWaits || this.suspendAfterMs === 0) return { as: 'suspension', eachAnswer: true };
+    return { as: 'handover', delayMs: TIMEOUT_REPLAY_MS };
+  }
+
+  private advance(): void {
+    const { calls, closing } = this;
+    if (this.status === 'closed') return;
+    const hasUnstartedWork = this.startWork();
+    if (this.reactsTo) return;
+    const ready = calls.nextReady();
+    if (ready && this.status === 'running') {
+      this.unsettle('outcome');
+      return calls.deliver(ready, this.now);
+    }
+    // An effect that the handler has called without `await` runs even after the handler has returned.
+    const mustFinish = calls.work.isUnderWay || (hasUnstartedWork && closing?.as === 'result');
+    if (closing && !mustFinish) return this.close(closing);
+    const isIdle = !ready && !hasUnstartedWork && !calls.work.isUnderWay && calls.open.size > 0;
+    if (isIdle) return this.idle();
+    if (this.status === 'resting') return this.wake();
+    if (this.mustPublish) this.report('publish');
+    if (!this.timer && !closing && !calls.hasWorkingEffect) this.limitBlockedCalls();
+  }
+
+  /** A block of `hold` may wait for a blocked call that isn't visibly inside it, as in a framework's callback. */
+  private limitBlockedCalls(): void {
+    const blocked = this.calls.blocked();
+    const failure = failureOf(blocked);
+    if (failure) this.setTimer(patienceMs(blocked) + this.suspendAfterMs, failure);
+  }
+
+  /** The handler may be idle once its new waits are durable. Its questions then open together with that status. */
+  private get mustPublish(): boolean {
+    const isWorking = this.status === 'running' && !this.result && !this.calls.isStartingWait;
+    return isWorking && this.unpublished.has('question');
+  }
+
+  /** Returns whether work is left that needs a slot. */
+  private startWork(): boolean {
+    const { calls, unstartedHolds } = this;
+    if (this.status !== 'running') return unstartedHolds.size > 0 || !calls.startable().next().done;
+    for (const id of unstartedHolds) {
+      calls.work.start(id);
+      this.actions.push({ type: 'start', id });
+    }
+    unstartedHolds.clear();
+    for (const call of calls.startable()) {
+      this.unpublished.add(call.kind);
+      calls.start(call);
+    }
+    return false;
+  }
+
+  private idle(): void {
+    if (this.status === 'waking') return;
+    if (this.timer) return this.rest();
+    const waits = [...this.calls.open.values()].filter(isWait);
+    const blocked = this.calls.blocked();
+    const failure = failureOf(blocked);
+    const stayMs = failure || waits.some(({ suspends }) => suspends) ? 0 : this.suspendAfterMs;
+    const ms = Math.max(stayMs, patienceMs(blocked));
+    const hasOnlyLosers = stayMs > 0 && waits.every((call) => this.calls.mayHaveLostRace(call));
+    const closing: Closing = failure ?? {
+      as: 'suspension',
+      eachAnswer: waits.some(({ suspends }) => !suspends),
+      ...(hasOnlyLosers && waits[0] && { lost: nameOf(waits[0].key) }),
+    };
+    if (ms === 0) return this.close(closing);
+    this.rest();
+    this.setTimer(ms, closing);
+  }
+
+  private rest(): void {
+    if (this.status !== 'resting' || this.unpublished.size > 0) this.report('rest');
+    this.status = 'resting';
+  }
+
+  /** If this worker has no slot for so long, another one can continue the run. */
+  private wake(): void {
+    this.status = 'waking';
+    this.report('wake');
+    this.setTimer(Math.max(this.suspendAfterMs, STUCK_MARGIN_MS), { as: 'handover' });
+  }
+
+  private close(closing: Closing): void {
+    const { calls, result } = this;
+    if (result?.causes) calls.revokeUnhandled(result.causes);
+    const keepsWaiting =
+      closing.as === 'handover' && (closing.delayMs !== undefined || [...calls.open.values()].some(isWait));
+    if (keepsWaiting && !calls.work.isUnderWay && this.status !== 'waking') this.rest();
+    this.closing = closing;
+    this.status = 'closed';
+    this.actions.push({ type: 'close', ...closing });
+  }
+
+  private report(type: 'publish' | 'rest' | 'wake'): void {
+    this.unpublished.clear();
+    this.actions.push({ type });
+  }
+
+  private unsettle(cause: 'outcome' | 'other'): void {
+    this.clearTimer();
+    if (this.reactsTo) return;
+    this.reactsTo = cause;
+    this.now = { ms: this.now.ms, tick: this.now.tick + 1 };
+    this.actions.push({ type: 'settle' });
+  }
+
+  private setTimer(ms: number, closing: Closing): void {
+    this.timer = { ms, closing };
+    this.actions.push({ type: 'timer', ms });
+  }
+
+  private clearTimer(): void {
+    if (this.status !== 'waking') this.timer = undefined;
+  }
+}
+
+const isWait = ({ kind }: Call): boolean => kind !== 'once';
+
+/** For example, `once "pay"`. */
+const nameOf = (key: string): string => key.replace(/^(\w+) ([^\n]*).*$/s, '$1 "$2"');
+
+function patienceMs(blocked: readonly Blocked[]): number {
+  let longestMs = 0;
+  for (const { note, state } of blocked) {
+    const recordedMs = (state === 'new' ? note.required?.ms : note.ms) ?? 0;
+    longestMs = Math.max(longestMs, Math.ceil(recordedMs * STUCK_FACTOR) + STUCK_MARGIN_MS);
+  }
+  return longestMs;
+}
+
+/** Returns the end of a replay that stays blocked in this way. */
+function failureOf(blocked: readonly Blocked[]): Closing | undefined {
+  const diverged = blocked.find(({ state }) => state === 'new');
+  if (diverged)
+    return { as: 'divergence', expected: nameOf(diverged.note.call), actual: nameOf(diverged.call.key) };
+  const ended = blocked.find(({ state }) => state === 'ended');
+  return ended && stuck(ended);
+}
+
+function stuck({ call, note }: Pick<Blocked, 'call' | 'note'>): Closing {
+  const event = note.type === 'cancel' ? 'cancellation' : note.type;
+  return { as: 'stuck', expected: `the ${event} of ${nameOf(note.call)}`, actual: nameOf(call.key) };
+}

@@ -1,0 +1,123 @@
+// The input and the output of the replay machine. A place names an outcome, such as `once pay`; its value stays outside.
+
+export type CallKind = 'once' | 'question' | 'sleep' | 'child';
+
+/** A fact about the order of an attempt; see sdks/runs/FORMAT.md, "Notes". */
+export interface Note {
+  readonly type: 'open' | 'call' | 'outcome' | 'cancel' | 'revoke';
+  readonly lane: string;
+  readonly call: string;
+  /** The time since the start of its attempt. */
+  readonly ms?: number;
+  /** A replay must make this call before a new one: always, or `after` the error or the cancellation of another call. */
+  readonly required?: { readonly after?: string; readonly ms: number };
+}
+
+/** The handler calls `once`, `ask`, `sleep` or `call`. */
+export interface CallEvent {
+  readonly type: 'call';
+  readonly id: number;
+  readonly kind: CallKind;
+  readonly name: string;
+  readonly place: string;
+  /** The place of this call's own error, which has priority. */
+  readonly errorPlace?: string;
+  readonly lane: string;
+  /** A replay repeats all calls of a `tool`. In a `resumed` lane, a framework can skip any call. */
+  readonly rule?: 'tool' | 'resumed' | undefined;
+  /** The running function of `once` or `hold` that makes the call. */
+  readonly parent?: number | undefined;
+  /** The task or the thread of the caller, if the language identifies it. */
+  readonly branch?: number;
+  /** Other threads make calls at any time, so a call right after this one's error is no evidence of a `catch`. */
+  readonly isInThread?: boolean;
+  /** A new answer to this question is left to a replay. */
+  readonly suspends?: boolean | undefined;
+  /** A stored error records that the call was cancelled after this time. */
+  readonly cancelledMs?: number;
+}
+
+/** The outcome at a place is durable. */
+export interface OutcomeEvent {
+  readonly type: 'outcome';
+  readonly place: string;
+  /** Its rank among the outcomes of the run. Default: the last one. */
+  readonly order?: number | undefined;
+  /** A failed attempt can revoke an error that is `new` or `tentative`. A `new` one is not stored yet. */
+  readonly error?: 'new' | 'tentative' | 'final' | undefined;
+}
+
+/** The handler has returned or thrown. */
+export interface EndEvent {
+  readonly type: 'end';
+  /** Set if it has thrown: the calls whose errors are among the causes. */
+  readonly causes?: readonly number[];
+  readonly mayBeTimeout?: boolean;
+}
+
+export type ReplayEvent =
+  | CallEvent
+  | OutcomeEvent
+  | EndEvent
+  /** The handler calls `hold`. With `isStarted`, the block can't wait for its `start`. */
+  | {
+      readonly type: 'hold';
+      readonly id: number;
+      readonly parent?: number | undefined;
+      readonly isStarted?: boolean;
+    }
+  /** The work of a `start` is over: a block has ended, a wait is durable, or a function has an `outcome`. */
+  | {
+      readonly type: 'finish';
+      readonly id: number;
+      readonly outcome?: Omit<OutcomeEvent, 'type'>;
+      readonly causes?: readonly number[];
+    }
+  | { readonly type: 'cancel'; readonly id: number }
+  /** A replayed error can't be rebuilt, and its function may be called again. */
+  | { readonly type: 'repeat'; readonly id: number }
+  /** The responses to `settle`, `wake` and `timer`. */
+  | { readonly type: 'settled' | 'awake' | 'timer' }
+  /** The handler has emitted output. */
+  | { readonly type: 'output' }
+  /** The worker stops, or has too many staying handlers. */
+  | { readonly type: 'leave'; readonly delayMs?: number }
+  /** The run must fail, even if the handler catches the error. */
+  | { readonly type: 'fail' }
+  /** The time for the running functions of an ending attempt is over. */
+  | { readonly type: 'deadline' };
+
+/** The way in which an attempt ends. */
+export type Closing =
+  /** With the handler's value or error; with the error of `fail`. */
+  | { readonly as: 'result' | 'failure' }
+  /** Until a wait is over. `lost`: all waits may be the losers of races, so other work may be cut off. */
+  | { readonly as: 'suspension'; readonly eachAnswer: boolean; readonly lost?: string }
+  /** With a replay, whether or not a wait is over. */
+  | { readonly as: 'handover'; readonly delayMs?: number }
+  /** The handler has made the call `actual`, or has returned, instead of a required call. */
+  | { readonly as: 'divergence'; readonly expected: string; readonly actual?: string }
+  /** The call `actual` has waited in vain for a recorded event. */
+  | { readonly as: 'stuck'; readonly expected: string; readonly actual: string };
+
+export type ReplayAction =
+  /** Store the notes and errors so far. Then call the function, enter the block or begin the wait, and send `finish`. */
+  | { readonly type: 'start'; readonly id: number }
+  /** Return or throw the outcome. */
+  | { readonly type: 'deliver'; readonly id: number; readonly place: string }
+  /** Cancel the function, or close the wait. */
+  | { readonly type: 'abort'; readonly id: number }
+  | { readonly type: 'note'; readonly note: Note }
+  /** Store or remove the error or the cancellation of a call of `once`. */
+  | { readonly type: 'keep'; readonly id: number; readonly isTentative: boolean }
+  | { readonly type: 'drop'; readonly id: number }
+  /** Send `settled` when the handler has run as far as it can without I/O or timers. */
+  | { readonly type: 'settle' }
+  /** Report the open questions. `rest` also reports the run as idle and frees its slot, and `wake` reverses that. */
+  | { readonly type: 'publish' | 'rest' | 'wake' }
+  /** Replaces the previous timer. */
+  | { readonly type: 'timer'; readonly ms: number }
+  /** The last action. Report the end, and then interrupt the handler. */
+  | ({ readonly type: 'close' } & Closing);
+
+export type Act = (action: ReplayAction) => void;

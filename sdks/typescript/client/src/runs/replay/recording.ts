@@ -1,0 +1,89 @@
+// The notes that earlier attempts have taken in one lane, and how far this attempt has repeated them.
+import type { Note } from './messages.js';
+
+export interface Entry {
+  readonly note: Note;
+  readonly position: number;
+  isRepeated: boolean;
+}
+
+/** The entries of one call. Its outcome waits for those from `since` up to its `end`. */
+interface RecordedCall {
+  since?: number | undefined;
+  call?: Entry;
+  end?: Entry | undefined;
+}
+
+export class Recording {
+  private readonly entries: Entry[] = [];
+  private readonly calls = new Map<string, RecordedCall>();
+  /** The required calls that this attempt has not made yet. */
+  private readonly required = new Set<Entry>();
+  /** These entries came after a revoked one, so the handler may not repeat them. */
+  private readonly optional = new Set<Entry>();
+  private repeatedCount = 0;
+
+  add(note: Note): void {
+    if (note.type === 'revoke') return this.revoke(note.call);
+    const recorded = this.calls.get(note.call) ?? {};
+    const entry = { note, position: this.entries.length, isRepeated: false };
+    this.calls.set(note.call, recorded);
+    if (note.type === 'open') {
+      recorded.since ??= entry.position;
+      return;
+    }
+    const field = note.type === 'call' ? 'call' : 'end';
+    this.repeat(recorded[field]);
+    recorded[field] = entry;
+    this.entries.push(entry);
+    if (note.required) this.required.add(entry);
+  }
+
+  of(key: string): Readonly<RecordedCall> | undefined {
+    return this.calls.get(key);
+  }
+
+  repeat(entry: Entry | undefined): void {
+    if (!entry) return;
+    entry.isRepeated = true;
+    this.required.delete(entry);
+    while (this.entries[this.repeatedCount]?.isRepeated) this.repeatedCount += 1;
+  }
+
+  /** Forgets how a call has ended, because it is made again. */
+  revoke(key: string): void {
+    const recorded = this.calls.get(key);
+    if (!recorded?.end) return;
+    for (const entry of this.entries.slice(recorded.end.position)) this.optional.add(entry);
+    for (const entry of this.followersOf(key)) this.required.delete(entry);
+    this.repeat(recorded.end);
+    recorded.since = undefined;
+    recorded.end = undefined;
+  }
+
+  /** Returns the calls that have followed an error or a cancellation, and that this attempt has not made yet. */
+  followersOf(key: string): readonly Entry[] {
+    return [...this.required].filter(({ note }) => note.required?.after === key);
+  }
+
+  /** Returns a call that must be made before any new one. */
+  firstRequired(): Note | undefined {
+    for (const { note } of this.required) {
+      const after = note.required?.after;
+      if (after === undefined || this.calls.get(after)?.end?.isRepeated) return note;
+    }
+    return undefined;
+  }
+
+  /** Returns an event that came while a call was open, and that this attempt has not repeated yet. */
+  firstBefore(key: string, open: ReadonlyMap<string, unknown>, maySkipCalls: boolean): Note | undefined {
+    const { since = Infinity, end } = this.calls.get(key) ?? {};
+    const until = end?.position ?? this.entries.length;
+    for (let position = Math.max(since, this.repeatedCount); position < until; position++) {
+      const entry = this.entries[position] as Entry;
+      const isSkipped = (maySkipCalls || this.optional.has(entry)) && !open.has(entry.note.call);
+      if (!entry.isRepeated && !isSkipped) return entry.note;
+    }
+    return undefined;
+  }
+}

@@ -1,0 +1,71 @@
+// Reports the open waits of a handler to the server, and exchanges its slot while it is idle.
+import type { AttemptEnd } from './outbox.js';
+import type { AttemptParts } from './parts.js';
+import type { Slots } from './slots.js';
+import type { Waits } from './waits.js';
+
+/** The first delay of the replay of a handler that had to make room. The server raises it with each repetition. */
+const EVICTION_DELAY_MS = 5_000;
+
+export class Stay {
+  isResting = false;
+  /** The last wait before which the output is marked as valid. */
+  private markedPlace: string | undefined;
+
+  constructor(
+    private readonly parts: AttemptParts,
+    private readonly waits: Waits,
+    private readonly slots: Slots,
+  ) {}
+
+  async publish(): Promise<void> {
+    await this.report(false);
+  }
+
+  async rest(): Promise<void> {
+    const { claimed, driver } = this.parts;
+    this.isResting = true;
+    await this.report(true);
+    // The slot is free only now, so that no more runs are `running` than there are slots.
+    if (this.isResting && !driver.isClosed)
+      this.slots.rest(claimed, () => driver.send({ type: 'leave', delayMs: EVICTION_DELAY_MS }));
+  }
+
+  async wake(): Promise<void> {
+    const { claimed, driver } = this.parts;
+    this.isResting = false;
+    await this.slots.take(claimed);
+    if (driver.isClosed) return;
+    await this.report(false);
+    driver.send({ type: 'awake' });
+  }
+
+  /** Returns the end of a suspended attempt. It closes the questions that the handler has not asked again. */
+  suspension(eachAnswer: boolean): AttemptEnd {
+    const { claimed, output } = this.parts;
+    const { waits } = this;
+    output.restart();
+    output.stopHolding();
+    return {
+      type: 'wait',
+      offset: output.events.length,
+      place: waits.lastPlace,
+      questions: waits.questions.announce(waits.namesOf('question')),
+      sleeps: waits.namesOf('sleep'),
+      children: waits.namesOf('child'),
+      ...(eachAnswer && claimed.listener !== undefined && { each_answer: true }),
+    };
+  }
+
+  private async report(idle: boolean): Promise<void> {
+    const { claimed, journal, output, reports } = this.parts;
+    const { questions, lastPlace: place } = this.waits;
+    if (claimed.listener === undefined) return;
+    output.restart();
+    const marksOutput = idle && place !== this.markedPlace && !output.isHolding;
+    const mark = marksOutput && { offset: output.events.length, place };
+    if (marksOutput) this.markedPlace = place;
+    const open = questions.announce([...questions.unreached, ...this.waits.namesOf('question')]);
+    await Promise.all([journal.save(), reports.stay({ idle, questions: open, ...mark })]);
+  }
+}
