@@ -56,7 +56,8 @@ export class Calls {
     return lane;
   }
 
-  add(event: CallEvent, now: Moment): void {
+  /** Returns whether the call can get an outcome. */
+  add(event: CallEvent, now: Moment, mayStart: boolean): boolean {
     const lane = this.lane(event.lane);
     const hasOutcome = this.outcomeOf(event) !== undefined;
     const call = lane.begin(event, now, hasOutcome);
@@ -66,7 +67,8 @@ export class Calls {
     this.work.count(call.id, 1);
     this.abortAbandoned(call);
     if (hasOutcome) this.addReady(call);
-    else if (!lane.recordedCancellation(call)) this.unstarted.add(call);
+    else if (mayStart && !lane.recordedCancellation(call)) this.unstarted.add(call);
+    return hasOutcome || mayStart;
   }
 
   /** Returns whether a call waits for the outcome. */

@@ -62,12 +62,7 @@ export class ReplayMachine {
       case 'call':
         return this.onCall(event);
       case 'hold':
-        if (!event.isStarted && !this.admits(event.parent)) return;
-        this.unsettle('other');
-        this.calls.work.add(event.id, event.parent);
-        if (event.isStarted) this.calls.work.start(event.id);
-        else this.unstartedHolds.add(event.id);
-        return;
+        return this.onHold(event);
       case 'finish':
         // The code after a block continues without a `deliver`.
         if (!this.calls.open.has(event.id)) this.unsettle('other');
@@ -108,17 +103,27 @@ export class ReplayMachine {
 
   private onCall(event: CallEvent): void {
     if (this.overtaken) return this.abandon(this.overtaken);
-    const mayWait = event.kind !== 'once' && !this.result;
-    if (!mayWait && !this.admits(event.parent)) return;
+    const isAdmitted = this.admits(event.parent);
+    if (this.result && !isAdmitted) return;
     this.unsettle('other');
-    this.calls.add(event, this.now);
+    // During a shutdown, waits still begin. A refused effect is noted, because it may follow from a race or an error.
+    if (!this.calls.add(event, this.now, isAdmitted || event.kind !== 'once')) this.hasRefusedCall = true;
+  }
+
+  private onHold({ id, parent, isStarted }: ReplayEvent & { readonly type: 'hold' }): void {
+    if (!isStarted && !this.admits(parent)) {
+      this.hasRefusedCall = true;
+      return;
+    }
+    this.unsettle('other');
+    this.calls.work.add(id, parent);
+    if (isStarted) this.calls.work.start(id);
+    else this.unstartedHolds.add(id);
   }
 
   /** A refused call stays pending until the attempt is closed. */
   private admits(parent: number | undefined): boolean {
-    if (!this.closing || this.calls.work.isRunning(parent)) return true;
-    this.hasRefusedCall = true;
-    return false;
+    return !this.closing || this.calls.work.isRunning(parent);
   }
 
   private onCancel(id: number): void {
@@ -169,14 +174,20 @@ export class ReplayMachine {
       .filter(({ call, isFollowed }) => !isFollowed && this.timedOut.has(call))
       .map(({ call }) => call);
     const reopened = cancelled.filter(isWait);
-    const isAwaited = (call: Call): boolean => isWait(call) && !calls.mayHaveLostRace(call);
-    const wasWaiting = this.reactsTo === undefined && [...calls.open.values()].some(isAwaited);
+    const wasWaiting = [...calls.open.values()].some((call) => this.mayHaveTimedOut(call));
     if (reopened.length === 0 && !wasWaiting) return undefined;
     for (const call of reopened) calls.start(call);
     // Otherwise, the error may come from a parallel branch, which needs another attempt before the wait is over.
     const hadOnlyWaits = reopened.length > 0 && reopened.length === cancelled.length;
     if (hadOnlyWaits || this.suspendAfterMs === 0) return { as: 'suspension', eachAnswer: true };
     return { as: 'handover', delayMs: TIMEOUT_REPLAY_MS };
+  }
+
+  /** Whether the error that has just ended the handler may be that of a timer which raced this open call. */
+  private mayHaveTimedOut(call: Call): boolean {
+    if (!isWait(call) || this.calls.mayHaveLostRace(call) || this.reactsTo === 'outcome') return false;
+    // Otherwise, the error has just ended a block. Only a block around the wait can have timed out for it.
+    return this.reactsTo === undefined || (call.parent !== undefined && call.tick < this.now.tick);
   }
 
   private advance(): void {
