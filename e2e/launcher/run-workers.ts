@@ -20,12 +20,16 @@ interface Options {
   readonly maxAttempts: number;
   readonly agent?: string;
   readonly slots?: number;
+  readonly suspendAfterSeconds?: number;
+  /** The SDKs of another release. Its processes and those of this checkout take turns. */
+  readonly otherSdks?: string;
 }
 
 /** A process with the scripted worker of sdks/runs. `async` and `sync` are the two clients of Python. */
 export class RunWorker {
   readonly effects: Effect[] = [];
   process: ChildProcess;
+  private starts = 0;
 
   constructor(
     readonly name: 'typescript' | 'async' | 'sync',
@@ -44,11 +48,21 @@ export class RunWorker {
   }
 
   private spawn(): ChildProcess {
-    const { endpoints, ns, ttlSeconds, maxAttempts, agent, slots = 3 } = this.options;
+    const {
+      endpoints,
+      ns,
+      ttlSeconds,
+      maxAttempts,
+      agent,
+      slots = 3,
+      suspendAfterSeconds = '',
+      otherSdks = SDKS,
+    } = this.options;
+    const sdks = this.starts++ % 2 === 0 ? otherSdks : SDKS;
     const [program, file] =
       this.name === 'typescript' ? [process.execPath, 'worker.mjs'] : [PYTHON, 'worker.py'];
     const args = [
-      path.join(SDKS, 'runs', file),
+      path.join(sdks, 'runs', file),
       endpoints.join(),
       ns,
       this.name,
@@ -57,7 +71,12 @@ export class RunWorker {
       ...(agent === undefined ? [] : [agent]),
     ];
     const child = spawn(program, args, {
-      env: { ...process.env, SLOTS: `${slots}` },
+      env: {
+        ...process.env,
+        SLOTS: `${slots}`,
+        AGENTSTATE_SUSPEND_AFTER_SECONDS: `${suspendAfterSeconds}`,
+        PYTHONPATH: path.join(sdks, 'python/client/src'),
+      },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     createInterface(child.stdout).on('line', (line) => this.effects.push(JSON.parse(line) as Effect));

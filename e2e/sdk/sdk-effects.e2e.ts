@@ -1,43 +1,18 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  Client,
-  type Run,
-  type RunEvent,
-  type RunHandler,
-  type ServeOptions,
-  validOutput,
-} from '../../sdks/typescript/client/src';
+import { Client, type RunHandler, type ServeOptions } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
+import { servedRun } from '../launcher/served-run';
 
-/** Goal: ordinary JavaScript keeps the rules of effects. Method: a worker in this process, on a real node. */
+/** Goal: ordinary JavaScript keeps the rules of effects in replays. Method: a worker in this process, on a real node. */
 const scratch = new Scratch();
 let client: Client;
-let namespaces = 0;
 beforeAll(async () => {
   client = new Client((await scratch.start({ dataDir: await scratch.folder() })).url, { token: null });
 });
 afterAll(() => scratch.clear());
 
-/** Serves one run, and approves its questions. */
-async function finished(handler: RunHandler, options?: ServeOptions): Promise<Run & { shown: unknown[] }> {
-  const [runs, stop] = [client.runs(`n${++namespaces}`), new AbortController()];
-  const served = runs.serve(handler, {
-    concurrency: 2,
-    retryDelayMs: 1,
-    signal: stop.signal,
-    onError: () => undefined,
-    ...options,
-  });
-  const { id } = await runs.send('t', null);
-  const events: RunEvent[] = [];
-  for await (const event of runs.events(id)) {
-    events.push(event);
-    if (event.type === 'waiting') await runs.answer(id, event.data.id, true);
-  }
-  stop.abort();
-  await served;
-  return { ...(await runs.get(id)), shown: validOutput(events).map(({ data }) => data) };
-}
+const finished = (handler: RunHandler, options?: ServeOptions) =>
+  servedRun(client, handler, { suspendAfterSeconds: 0, ...options });
 
 it.each([
   ['same', ['token 0', 'end']],
@@ -80,10 +55,44 @@ it.each<[string, Error, (error: Declined) => unknown, object]>([
   let calls = 0;
   const run = await finished(async ({ once, ask }) => {
     const seen = await once('card', () => Promise.reject((calls++, thrown))).catch(examine);
+    await once('wallet', () => 'paid');
     await ask('ok');
     return seen;
   });
   expect([run, calls]).toMatchObject([expected, 1]);
+});
+
+it.each([
+  ['calls a function again if no effect has followed an error that it needs', {}, 'done', 2],
+  ['does not call it again without repeat', { repeat: false }, 'failed', 1],
+  ['rebuilds a class of the option errors', { errors: [Ab] }, 'done', 1],
+])('%s', async (_, options, status, calls) => {
+  const keys: string[] = [];
+  const run = await finished(async ({ once, ask }) => {
+    const decline = (key: string) => Promise.reject((keys.push(key), new Ab()));
+    await ask('ok', await once('card', decline, options).catch((error: unknown) => error instanceof Ab));
+  });
+  expect(run).toMatchObject({ status, attempts: 1, answers: [{ data: true }] });
+  expect(keys).toEqual(Array(calls).fill(keys[0]));
+});
+
+it('fails a replay that takes another branch after an error, before its effect', async () => {
+  const taken: string[] = [];
+  const original = new Error('declined');
+  const run = await finished(async ({ once, ask }) => {
+    const branch = await once('card', () => Promise.reject(original)).catch((error: unknown) =>
+      error === original ? 'wallet' : 'cancel',
+    );
+    await once(branch, () => taken.push(branch));
+    await ask('ok');
+  });
+  expect([run.status, taken]).toEqual(['failed', ['wallet']]);
+  expect(run.error).toMatch(/once "cancel".*once "wallet"/);
+});
+
+it('fails a once within a function of the same name', async () => {
+  const run = await finished(({ once }) => once('pay', () => once('pay', () => 1)));
+  expect(run.error).toContain('within its own function');
 });
 
 it.each(['asks', 'goes on'])(
@@ -126,10 +135,13 @@ it.each(['once', 'timer', 'sleep'])('gives a race with a %s the same winner in a
 });
 
 it('finishes an answered run whose race has left a sleep open', async () => {
-  const run = await finished(async ({ ask, sleep }) => {
-    const answer = await Promise.race([ask('ok'), sleep('deadline', 86_400)]);
-    return delay(400, answer);
-  });
+  const run = await finished(
+    async ({ ask, sleep }) => {
+      const answer = await Promise.race([ask('ok'), sleep('deadline', 86_400)]);
+      return delay(400, answer);
+    },
+    { suspendAfterSeconds: 60 },
+  );
   expect(run.output).toBe(true);
 });
 

@@ -3,44 +3,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { SeededStream } from '#testkit';
 import { Client, type Run, type RunEvent, type Runs, validOutput } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
+import { type Constructs, generateHandler, type Steps } from '../launcher/generated-handlers';
+import { COMMIT_OF_0_3, hasCommit, unpackSdks } from '../launcher/released-sdks';
 import { type Effect, RunWorker } from '../launcher/run-workers';
 
 const SEED = Number(process.env['HANDLERS_SEED'] ?? 1);
 const HANDLERS = Number(process.env['HANDLERS'] ?? 12);
 const REPLACEMENTS = Math.ceil(HANDLERS / 4);
-
-type Steps = readonly object[];
-
-/** Returns a script for the workers of sdks/runs. Each name begins with the path of its branch. */
-function generate(
-  random: SeededStream,
-  branch: string,
-  depth: number,
-  may = { wait: true, loop: true },
-): Steps {
-  return Array.from({ length: 1 + random.below(depth > 0 ? 4 : 2) }, (_, at): Steps => {
-    const name = `${branch}:${random.below(1e6)}${may.loop ? '' : '-$'}`;
-    const inner = (path = branch, changes = {}): Steps =>
-      generate(random, path, depth - 1, { ...may, ...changes });
-    const effect = { name, ms: random.pick([0, 30, 120]) };
-    const simple = [[{ emit: name }], [{ emit: name }], [{ effect }]];
-    const waits = [
-      [{ question: { id: 'approve', data: name } }],
-      [{ nap: [name, 0.05] }],
-      [{ call: { name, input: [{ effect }] } }],
-    ];
-    const failing = [{ effect: { ...effect, fails: true } }];
-    const nested = (): Steps[] => [
-      [{ all: [inner(`${branch}.${at}a`), inner(`${branch}.${at}b`)] }],
-      [{ all: [[{ effect: { name, ms: 120 } }], inner(`${branch}.${at}c`)] }],
-      [{ effect: { ...effect, steps: inner(branch, { wait: false }) } }],
-      [{ attempt: [failing, inner()] }],
-      [{ attempt: [failing, []] }, { attempt: [failing, []] }, { effect }],
-      ...(may.loop ? [[{ loop: [2, inner(branch, { loop: false })] }]] : []),
-    ];
-    return random.pick([...simple, ...(may.wait ? waits : []), ...(depth > 0 ? nested() : [])]);
-  }).flat();
-}
 
 const scratch = new Scratch();
 let url: string;
@@ -54,11 +23,19 @@ async function outcomeOf(runs: Runs, { id }: Run): Promise<object> {
   const events: RunEvent[] = [];
   for await (const event of runs.events(id)) {
     events.push(event);
-    if (event.type === 'waiting') await runs.answer(id, event.data.id, event.data.data);
+    if (event.type === 'waiting' && !event.data.id.startsWith('never'))
+      await runs.answer(id, event.data.id, event.data.data);
   }
   const output: Record<string, unknown[]> = {};
   for (const { data } of validOutput(events)) (output[(data as string).split(':')[0]!] ??= []).push(data);
   return { end: events.at(-1)!.data, output };
+}
+
+interface Conditions {
+  readonly metadata?: string;
+  readonly signal?: 'SIGTERM' | 'SIGKILL';
+  readonly suspendAfterSeconds?: number;
+  readonly otherSdks?: string;
 }
 
 const namesOf = (effects: readonly Effect[]): string[] =>
@@ -70,21 +47,39 @@ const namesOf = (effects: readonly Effect[]): string[] =>
  */
 describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (seed ${SEED})`, (name) => {
   const random = new SeededStream(SEED).fork(name);
-  const scripts = Array.from({ length: HANDLERS }, (_, at) => generate(random, `${at}`, 2));
-  let expected: Awaited<ReturnType<typeof serveAll>>;
+  const generate = (changes: Partial<Constructs>): Steps[] => {
+    const may = {
+      waits: true,
+      loops: true,
+      unwinding: true,
+      races: name !== 'sync',
+      plainWork: false,
+      ...changes,
+    };
+    return Array.from({ length: HANDLERS }, (_, at) => generateHandler(random, `${at}`, 2, may));
+  };
+  const sets = {
+    replayable: generate({}),
+    staying: generate({ plainWork: true }),
+    released: generate({ unwinding: false, races: false }),
+  };
+  const passes = new Map<Steps[], ReturnType<typeof serveAll>>();
+  let namespaces = 0;
 
-  async function serveAll(metadata: string, signal?: 'SIGTERM' | 'SIGKILL') {
+  async function serveAll(scripts: Steps[], { metadata, signal, ...options }: Conditions) {
+    const ns = `${name}-${++namespaces}`;
     // A worker that stops during the response to its claim leaves those runs until their leases expire.
     const ttlSeconds = signal === 'SIGKILL' ? 3 : 20;
     const worker = new RunWorker(name, {
       endpoints: [url],
-      ns: name,
+      ns,
+      ...options,
       ttlSeconds,
       maxAttempts: 100,
       slots: HANDLERS,
     });
     scratch.keep({ stop: () => Promise.resolve(worker.process.kill('SIGKILL')) });
-    const runs = new Client(url, { token: null }).runs(name);
+    const runs = new Client(url, { token: null }).runs(ns);
     const sent = await Promise.all(scripts.map((script, at) => runs.send(`${at}`, script, { metadata })));
     let isOver = false;
     const all = Promise.all(sent.map((run) => outcomeOf(runs, run))).finally(() => (isOver = true));
@@ -100,18 +95,35 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
     return { outcomes, effects: worker.effects };
   }
 
-  beforeAll(async () => {
-    expected = await serveAll('one pass');
-  });
+  function onePass(scripts: Steps[]) {
+    if (!passes.has(scripts)) passes.set(scripts, serveAll(scripts, { metadata: 'one pass' }));
+    return passes.get(scripts)!;
+  }
 
-  test('waits and deploys repeat nothing', async () => {
-    const { outcomes, effects } = await serveAll('deploys', 'SIGTERM');
+  async function expectAsInOnePass(scripts: Steps[], conditions: Conditions) {
+    const expected = await onePass(scripts);
+    const { outcomes, effects } = await serveAll(scripts, conditions);
+    expect(expected.outcomes).toMatchObject(scripts.map(() => ({ end: { status: 'done' } })));
     expect(outcomes).toEqual(expected.outcomes);
     expect(namesOf(effects)).toEqual(namesOf(expected.effects));
-  });
+  }
+
+  test.each<[string, keyof typeof sets, Conditions]>([
+    ['waits in memory', 'replayable', {}],
+    ['replays after every wait', 'replayable', { suspendAfterSeconds: 0 }],
+    ['deploys', 'staying', { signal: 'SIGTERM' }],
+  ])('%s repeat nothing', (_, set, conditions) => expectAsInOnePass(sets[set], conditions));
+
+  if (hasCommit(COMMIT_OF_0_3))
+    test('workers of 0.3.0 take turns with these', async () => {
+      const otherSdks = unpackSdks(COMMIT_OF_0_3, await scratch.folder());
+      await expectAsInOnePass(sets.released, { signal: 'SIGTERM', otherSdks });
+    });
+  else test.skip('left out: this clone lacks the commit of 0.3.0', () => undefined);
 
   test('a kill repeats only an effect in flight, with its key', async () => {
-    const { outcomes, effects } = await serveAll('kills', 'SIGKILL');
+    const expected = await onePass(sets.staying);
+    const { outcomes, effects } = await serveAll(sets.staying, { signal: 'SIGKILL' });
     expect(outcomes).toEqual(expected.outcomes);
     const [keys, stored] = [new Map<string, string>(), new Set<string>()];
     for (const { name: effect, key } of effects) {

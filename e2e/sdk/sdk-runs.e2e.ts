@@ -16,6 +16,7 @@ import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
 import { RunWorker } from '../launcher/run-workers';
+import { whileServing } from '../launcher/served-run';
 
 interface Call {
   readonly thread?: string;
@@ -37,6 +38,7 @@ interface Call {
 }
 const CASES = parse(readFileSync(path.join(__dirname, '../../sdks/runs/cases.yaml'), 'utf8')) as readonly {
   readonly name: string;
+  readonly needs_suspension?: true;
   readonly calls: readonly Call[];
 }[];
 
@@ -68,10 +70,21 @@ async function approved(runs: Runs, id: string): Promise<Run> {
 }
 
 /** Goal: runs behave as in every other SDK. Method: the shared cases on a real node, with workers of both languages. */
-describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
+describe.each([
+  ['typescript', 0],
+  ['typescript', 600],
+  ['async', 600],
+] as const)('with the %s worker, which suspends after %i s', (language, suspendAfterSeconds) => {
+  const ns = `${language}-${suspendAfterSeconds}`;
   let worker: RunWorker;
   beforeAll(() => {
-    worker = new RunWorker(ns, { endpoints: [url], ns, ttlSeconds: 600, maxAttempts: 5 });
+    worker = new RunWorker(language, {
+      endpoints: [url],
+      ns,
+      ttlSeconds: 600,
+      maxAttempts: 5,
+      suspendAfterSeconds,
+    });
   });
   afterAll(() => worker.process.kill('SIGKILL'));
 
@@ -120,19 +133,22 @@ describe.each(['typescript', 'async'] as const)('with the %s worker', (ns) => {
     return calls[name]?.();
   }
 
-  test.each(CASES)('$name', async ({ name, calls }) => {
-    for (const call of calls) {
-      const { result, error, message = '' } = call;
-      const mentions: unknown = expect.stringContaining(message);
-      if (error) {
-        await expect(perform(name, call)).rejects.toMatchObject({ name: error, message: mentions });
-        continue;
+  test.each(CASES.filter((one) => suspendAfterSeconds === 0 || !one.needs_suspension))(
+    '$name',
+    async ({ name, calls }) => {
+      for (const call of calls) {
+        const { result, error, message = '' } = call;
+        const mentions: unknown = expect.stringContaining(message);
+        if (error) {
+          await expect(perform(name, call)).rejects.toMatchObject({ name: error, message: mentions });
+          continue;
+        }
+        const actual = snakeCase(await perform(name, call));
+        if (result) expect({ call, actual }).toMatchObject({ call, actual: result });
+        if (message) expect((actual as Run).error).toEqual(mentions);
       }
-      const actual = snakeCase(await perform(name, call));
-      if (result) expect({ call, actual }).toMatchObject({ call, actual: result });
-      if (message) expect((actual as Run).error).toEqual(mentions);
-    }
-  });
+    },
+  );
 });
 
 /** Goal: the parts of the stored format work together with the server. Method: workers in this process. */
@@ -143,10 +159,7 @@ describe('a worker', () => {
     test: () => Promise<unknown>,
     concurrency = 1,
   ): Promise<void> {
-    const stop = new AbortController();
-    const served = runs.serve(handler, { concurrency, signal: stop.signal, onError: () => undefined });
-    await test().finally(() => stop.abort());
-    await served;
+    await whileServing(runs, handler, { concurrency }, test);
   }
   const streamsOf = async (ns: string): Promise<unknown> =>
     (await client.request('GET', `/v1/${ns}/streams`)).json;

@@ -17,6 +17,7 @@
     - { objects: [{ type: runs.run, ttl_seconds: 604800 }] }
 
 - name: a waiting run blocks only its thread, and one answer counts
+  needs_suspension: true
   calls:
     - { send: b, input: [emit: before, once: look, ask: ok, emit: after] }
     - { send: b2, input: [] }
@@ -61,7 +62,7 @@
     - { send: c, input: [asks: [x, z], emit: between, ask: last] }
     - { wait: c, result: { questions: [{ id: x }, { id: z }] } }
     - { answer: c, question: z, value: 2, actor: ann, result: { status: waiting, questions: [{ id: x }] } }
-    - { answer: c, question: x, value: 1, actor: bob, result: { status: queued } }
+    - { answer: c, question: x, value: 1, actor: bob, result: { questions: [] } }
     - { wait: c, result: { questions: [{ id: last }] } }
     - { answer: c, question: last, value: 3 }
     - { wait: c, result: { output: [[1, 2], 3], answers: [{ by: ann }, { by: bob }, { by: null }] } }
@@ -126,7 +127,8 @@
     - { stop: h }
     - { events: h, result: [data: so far, { type: end, data: { status: stopped } }] }
     - { wait: h3, result: { status: waiting } }
-    - { stop: h3, result: { status: stopped, questions: [] } }
+    - { stop: h3 }
+    - { wait: h3, result: { status: stopped, questions: [] } }
     - { answer: h3, question: ok, value: true, error: NotFoundError }
     - { send: h4, input: [], if_busy: reject }
     - { wait: h4, result: { status: done } }
@@ -205,6 +207,7 @@
     - { wait: p, result: { output: [[true, ann], [true, ann], [false, bob]] } }
 
 - name: a question whose data keeps changing fails its run
+  needs_suspension: true
   calls:
     - { send: q, input: [varying: ok] }
     - {
@@ -298,6 +301,7 @@
     - { children: y, result: [{ parent: y }, { status: done }, { status: failed }] }
 
 - name: a stop reaches the descendants
+  needs_suspension: true
   calls:
     - {
         send: z,

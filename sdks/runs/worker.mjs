@@ -84,6 +84,54 @@ const STEPS = {
     return result;
   },
   all: (run, branches) => Promise.all(branches.map((steps) => perform(run, steps))),
+  async settled(run, branches) {
+    const results = await Promise.allSettled(branches.map((steps) => perform(run, steps)));
+    return results.map(({ value = 'failed' }) => value);
+  },
+  async cleanup(run, [steps, last]) {
+    try {
+      return await perform(run, steps);
+    } finally {
+      await perform(run, last);
+    }
+  },
+  /** An effect uses a resource, which the handler closes when a parallel branch throws. */
+  async resource(run, [{ name, ms }, steps]) {
+    let isOpen = true;
+    const use = async (key) => {
+      log(run, name, key);
+      await sleep(ms);
+      return isOpen;
+    };
+    try {
+      return await Promise.all([run.once(name, use), perform(run, steps)]);
+    } finally {
+      isOpen = false;
+    }
+  },
+  async background(run, [first, second]) {
+    const unawaited = perform(run, first);
+    return [await perform(run, second), await unawaited];
+  },
+  /** The loser waits indefinitely. */
+  race(run, [winner, loser, kind]) {
+    if (isOnePass(run)) return perform(run, winner);
+    const branches = [loser, winner].map((steps) => () => perform(run, steps));
+    return kind === 'closing' ? run.race(branches) : Promise.race(branches.map((branch) => branch()));
+  },
+  /** The steps win against an effect, which ends right after the next call. In a replay, its result is there first. */
+  async overtake(run, [name, steps]) {
+    let release;
+    const released = new Promise((resolve) => (release = resolve));
+    const slow = run.once(`${name} slow`, () => released.then(() => 'slow'));
+    const winner = await Promise.race([slow, perform(run, steps).then(() => 'fast')]);
+    const order = STEPS.effect(run, { name: `${name} from ${winner}`, ms: 30 });
+    release();
+    return [await order, await slow];
+  },
+  /** A timeout of the language ends steps that wait indefinitely. */
+  impatient: (run, steps) =>
+    isOnePass(run) ? 'late' : Promise.race([perform(run, steps), sleep(50, 'late')]),
   async loop(run, [count, steps]) {
     const results = [];
     for (let at = 0; at < count; at++)
