@@ -13,7 +13,7 @@ import { shortened } from '../cluster/table';
 import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { printJson, printObject, printTable } from './printing';
-import { bodyOf, jsonOf, seconds, wholeNumber } from './values';
+import { bodyOf, delaySeconds, jsonOf, seconds, wholeNumber } from './values';
 
 const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
 
@@ -110,7 +110,7 @@ function sendCommand(terminal: Terminal): Command {
     .addOption(ifBusy.choices(['queue', 'reject', 'interrupt']))
     .option('--agent <name>', 'agent whose workers serve the run (default: workers without an agent)')
     .option('--delay-seconds <seconds>', 'time before the run joins its thread', (text) =>
-      seconds(text, '--delay-seconds'),
+      delaySeconds(text, '--delay-seconds'),
     )
     .option(
       '--timeout-seconds <seconds>',

@@ -53,6 +53,11 @@ export function seconds(text: string, option: string): number {
   return Number(text);
 }
 
+/** A negative delay counts as 0. */
+export function delaySeconds(text: string, option: string): number {
+  return /^-\d+(\.\d+)?$/.test(text) ? 0 : seconds(text, option);
+}
+
 export interface MomentOptions {
   readonly atSeq?: string;
   readonly at?: string;
