@@ -17,22 +17,28 @@ const KINDS = new Map([
   ['child', 'Child run'],
 ]);
 
+/** The notes of an SDK and the times of closed sleeps are stored as results, too. */
+function isEffect({ body }: StoredObject): boolean {
+  return !/^(?:notes\.\d+|closed_sleep)$/.test(textAt(body, 'call') ?? '');
+}
+
 export function Effects({ ns, shown: { run, endSeq } }: { ns: string; shown: ShownRun }): ReactNode {
   const [rows, setRows] = useState(0);
   const atSeq = endSeq === undefined ? undefined : endSeq - 1;
   const key = [atSeq ?? LIVE, 'effects', ns, run.body.key];
-  const { data: effects = [], error } = useRead(key, async (client) => {
-    const query = { prefix: `runs/result/${run.body.key}/`, fields: [] };
+  const { data: results = [], error } = useRead(key, async (client) => {
+    const query = { prefix: `runs/result/${run.body.key}/`, fields: ['call'] };
     const all = await client.namespace(ns).query(query, { atSeq, limit: EFFECTS, pageSize: 1_000 }).all();
     return all.sort((a, b) => a.created_seq - b.created_seq);
   });
+  const effects = results.filter(isEffect);
   if (error instanceof CompactedError)
     return <small>The history of its effects is no longer retained.</small>;
   if (error || effects.length === 0) return <Problem error={error} />;
   return (
     <details className="effects" onToggle={({ currentTarget }) => setRows(currentTarget.open ? ROWS : 0)}>
       <summary className="muted">
-        {effects.length === EFFECTS && 'At least '}
+        {results.length === EFFECTS && 'At least '}
         {count(effects.length, 'stored effect')}
       </summary>
       <ul>
