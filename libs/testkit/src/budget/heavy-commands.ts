@@ -23,6 +23,7 @@ import {
 } from './crowded-state';
 import type { MeteredGroup, StoredObject } from './metered-group';
 import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
+import { STAY_USES } from './heavy-stays';
 
 export type Use = (group: MeteredGroup, crowded: CrowdedState) => void;
 type Uses = Readonly<Record<string, Use>>;
@@ -57,7 +58,7 @@ const RUN_USES: Readonly<Record<RunAction['type'], Use>> = {
 
 /** A new kind of command doesn't compile without a row. */
 export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
-  runs: RUN_USES,
+  runs: { ...RUN_USES, ...STAY_USES },
   write: {
     'deletes queues': (group) => write(group, ['long', 'lead-widest', 'journal'].map(deletionOfQueue)),
     'finishes parents': (group) => {

@@ -33,7 +33,7 @@ export function claimRuns(group: MeteredGroup, ns: string, threads: string, agen
     .slice(0, LIMITS.claimObjects)
     .map(({ id, commit_seq: commitSeq }) => ({ id, commitSeq: commitSeq as CommitSeq }));
   const settings = { owner: 'worker', ttlMs: LEASE_MS, maxAttempts: 5, retryDelayMs: 0, agent };
-  const results = group.runs(ns, { type: 'claim', candidates, ...settings });
+  const results = group.runs(ns, { type: 'claim', candidates, listener: 'worker', ...settings });
   return results.flatMap((result, at) => {
     const next = results[at + 1];
     if (result.kind !== 'object' || next?.kind !== 'lease') return [];

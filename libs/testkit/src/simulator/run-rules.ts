@@ -18,6 +18,7 @@ export interface RunBody {
   readonly answers: readonly { readonly id: string }[];
   readonly unanswered?: readonly { readonly id: string }[];
   readonly last_wait?: { readonly offset: number; readonly place: string };
+  readonly stay?: { readonly listener?: string; readonly replay?: boolean };
   readonly root?: string;
   readonly paused?: boolean;
   readonly start_at?: string;
@@ -55,6 +56,8 @@ export function checkQueues(ns: string, objects: readonly RunObject[]): void {
     const first = runs.find(({ id }) => id === idsOf(queue)[0]);
     if (queue.tags['state'] !== 'ready' && first?.status !== 'waiting' && first?.paused !== true)
       throw new SimulationFailure(`${queue.id} of ${ns} waits, but its first run doesn't`);
+    if (queue.tags['state'] !== 'ready' && (first?.stay?.listener ?? first?.stay?.replay))
+      throw new SimulationFailure(`${queue.id} of ${ns} waits, but its first run was not suspended`);
   }
 }
 
@@ -68,6 +71,7 @@ export function checkFinished(
   const name = `run ${run.id} of ${ns}`;
   if (run.status === 'failed' && !run.error)
     throw new SimulationFailure(`${name} has failed without a reason`);
+  if (run.stay) throw new SimulationFailure(`${name} has finished, but still has a stay`);
   if (run.status !== 'done') return;
   let output: { readonly offset: number; readonly data: unknown }[] = [];
   for (const [at, { type, data }] of events.entries()) {

@@ -22,8 +22,8 @@ export interface RunningOptions {
 
 /** Runs with dying workers, while an operator moves, forks, merges, erases and limits their namespace. */
 export class Running {
-  /** Runs that were checked as done, and the disturbances that succeeded. */
-  readonly sights = { doneRuns: 0, disturbedRuns: 0 };
+  /** Runs that were checked as done, those that continued in their worker after a wait, and the disturbances that succeeded. */
+  readonly sights = { doneRuns: 0, resumedRuns: 0, disturbedRuns: 0 };
   isDone = false;
   private isSending = true;
   private isServing = true;
@@ -78,7 +78,8 @@ export class Running {
         throw new SimulationFailure(`${name} has repeated the stored effect ${effect} in ${ns}`);
       this.acknowledged.set(`${ns} ${key}`, results.set(effect, value));
     };
-    const worker = new RunWorker({ name, client: this.client(name), random, onStored });
+    const onResumed = (): void => void this.sights.resumedRuns++;
+    const worker = new RunWorker({ name, client: this.client(name), random, onStored, onResumed });
     while (this.isServing) await worker.takeTurn(random.pick([...this.namespaces]));
   }
 

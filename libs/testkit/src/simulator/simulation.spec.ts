@@ -8,7 +8,7 @@ import { simulate, type SimulationOutcome } from './simulate';
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
 const SEEDS = Number(process.env['SEEDS'] ?? 10);
 const STEPS = 10_000;
-const NO_RUNS = { doneRuns: 0, disturbedRuns: 0 };
+const NO_RUNS = { doneRuns: 0, resumedRuns: 0, disturbedRuns: 0 };
 
 function failureOf(outcome: SimulationOutcome): string | undefined {
   if (outcome.passed) return undefined;
