@@ -1,5 +1,5 @@
 import { until } from '../../../tools/launcher/until';
-import { RunsApi } from './runs-api';
+import { RunsApi, stay } from './runs-api';
 import { startTestServer } from './test-server';
 
 const HOUR_SECONDS = 3_600;
@@ -31,16 +31,21 @@ it('reports the backlog and the outcomes of runs', async () => {
   await api.report(await api.start('done', { thread: 'd' }), { end: { type: 'done' } });
   await api.report(await api.start('fails', { thread: 'f' }), { end: { type: 'fail', error: 'no' } });
   await api.object('PATCH', 'run/done', { tags: { seen: 'true' } });
+  const long = { ttl: 24 * HOUR_SECONDS };
+  await api.in('c').staying('asks', ['ok'], long);
+  const other = api.in('d');
+  const starts = [{ type: 'sleep', name: 'nap', seconds: 99 * HOUR_SECONDS }];
+  await other.report(await other.staying('sleeps', [], long), { starts, ...stay(true) });
   // More than a page, in a namespace whose counts are kept.
   const large = api.in('b');
   const delayed = { delay_seconds: 99 * HOUR_SECONDS };
   await Promise.all(Array.from({ length: 201 }, (_, n) => large.send(`d${n}`, delayed)));
   await skipHours(2);
-  await expectMetrics({ queued: 2, waiting: 1, paused: 202, age: 0, done: 1, failed: 1, stopped: 0 });
+  await expectMetrics({ queued: 2, waiting: 2, paused: 203, age: 0, done: 1, failed: 1, stopped: 0 });
 
   await large.call('POST', 'runs/d0/stop');
   await skipHours(2);
-  await expectMetrics({ paused: 201, stopped: 1, age: 1 });
+  await expectMetrics({ paused: 202, stopped: 1, age: 1 });
 
   await api.claim({ ttl: 2 * HOUR_SECONDS });
   await skipHours(1);

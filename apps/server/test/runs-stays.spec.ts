@@ -1,4 +1,5 @@
 import { LIMITS } from '#contracts';
+import { Directory } from '../../../libs/replication/src/cluster/directory';
 import { until } from '../../../tools/launcher/until';
 import { type Claimed, output, RunsApi, stay } from './runs-api';
 import { startTestServer, type TestServer } from './test-server';
@@ -98,6 +99,13 @@ it('refuses a stay without a listener, with an end, or with too much data', asyn
     await api.report(claimed, { ...stay(true), end: { type: 'done' } }),
     await api.report(claimed, stay(true, [], { questions })),
   ]).toMatchObject([{ status: 400 }, { status: 400 }, { status: 413 }]);
+});
+
+it('ignores the listener while a node has the previous release', async () => {
+  await api.send('a');
+  const level = jest.spyOn(Directory.prototype, 'commandLevel', 'get').mockReturnValue(9);
+  const claimed = await next('ear').finally(() => level.mockRestore());
+  expect([claimed.run.id, claimed.listener]).toEqual(['a', undefined]);
 });
 
 it('keeps the time of a closed sleep, which does not count to the limit', async () => {
@@ -215,9 +223,10 @@ describe('a stop of an idle run', () => {
 });
 
 it('finds a free thread behind a thousand staying runs', async () => {
-  for (let part = 0; part < 10; part++) {
-    const ids = Array.from({ length: 100 }, (_, at) => `a${part}-${at}`);
-    await Promise.all(ids.map((id) => api.send(id, { thread: id })));
+  const parent = await api.staying('a');
+  for (let part = 0; part < 4; part++) {
+    const starts = Array.from({ length: 250 }, (_, at) => ({ type: 'child', name: `${part}-${at}` }));
+    expect(await api.report(parent, { starts })).toMatchObject({ status: 200 });
     for (let claimed; (claimed = await api.claim({ limit: 100 }, 'ear')).length > 0;) {
       const reports = claimed.map(({ run, lease }) => ({
         run: run.id,
@@ -228,7 +237,7 @@ it('finds a free thread behind a thousand staying runs', async () => {
       await api.call('POST', 'runs/reports', { reports });
     }
   }
-  await api.send('last');
+  await api.send('last', { thread: 'z' });
   expect((await api.call('GET', 'runs?status=running')).json()).toEqual([]);
   expect(await api.claim()).toMatchObject([{ run: { id: 'last' } }]);
 });

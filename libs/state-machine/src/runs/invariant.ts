@@ -35,30 +35,29 @@ export function restoreTimers(
 ): StoredRun | undefined {
   const run = threads.run(id);
   if (!run) return undefined;
-  const hasWaits = run.needsLaterWorker || run.alarmMs < Infinity;
+  const hasWaits = run.needsLaterWorker || run.alarmMs < Infinity || run.isIdle;
   if (hasWaits && !threads.commit.hasChanged(RUN_IDS.run + id)) restoreWaits(threads, run, wasRunning);
   if (run.isFinished && run.alarmMs > threads.commit.tsMs) endFamily(threads, run);
   else ringAlarm(threads, id);
   return threads.run(id);
 }
 
-/** Acts on a direct write of a run with a stay. An SDK of 0.2 keeps that field when it starts, answers or stops the run. */
+/** Acts on a direct write. An SDK of 0.2 keeps the fields of a stay when it stops, answers or starts a run. */
 export function restoreStay(threads: Threads, id: string, { wasRunning = false, wasStopping = false }): void {
   const run = threads.run(id);
-  if (!run?.stay) return;
+  if (!run || !(run.stay ?? run.fields.has('last_wait'))) return;
   const hasListener = threads.hasListener(run);
+  const isLeased = threads.lease(run.thread) !== undefined;
   if (run.isFinished) {
     if (hasListener) threads.release(run.thread);
     // The tag `stopping` makes the worker end the handler.
-    return void threads.save(run.withoutStay().with({}, run.listener !== undefined));
-  }
-  const isLeased = threads.lease(run.thread) !== undefined;
-  if (run.answers.length > (run.stay.answers ?? Infinity)) {
+    if (run.stay) threads.save(run.withoutStay().with({}, run.listener !== undefined));
+  } else if (run.answers.length > (run.stay?.answers ?? Infinity)) {
     // The last answer has queued the run, and each answer has replaced its tags.
     const current = wasRunning && isLeased ? after(run, 'start') : run;
     threads.save(withAnswer(current).with({}, run.isStopping || wasStopping));
   } else if (run.status === 'running' && isLeased && !hasListener && !run.needsLaterWorker) {
-    // A worker of 0.2 has started it, and marks its waits only with events.
+    // A worker of 0.2 marks its waits only with events.
     threads.save(run.withoutStay().without('last_wait'));
   }
 }

@@ -5,6 +5,9 @@ import type { RunsCommit } from './runs-commit';
 import { jsonOfFields } from './run-fields';
 import { resultsOf, type Sleep, type StoredRun, untilMs } from './stored-run';
 
+/** A client can replace the object of a closed sleep, and one report can read hundreds of them. */
+const CLOSED_SLEEP_BYTES = 16_384;
+
 /** Returns 32 hex digits. Names have no line breaks, so those can separate the parts of a text. */
 export const digestOf = ({ state }: RunsCommit, text: string): string =>
   state.digest(encodeUtf8(text)).slice(0, 32);
@@ -44,7 +47,10 @@ export function storeClosedSleep(commit: RunsCommit, run: StoredRun, { id, until
 /** Returns the time that a sleep had when it was closed; `undefined` if it never was. */
 export function closedSleepMs(commit: RunsCommit, run: StoredRun, name: string): number | undefined {
   if (!commit.hasBudget) return undefined;
-  const body = commit.body(resultsOf(run.key) + digestOf(commit, `\nclosed_sleep\n${name}`));
+  const body = commit.body(
+    resultsOf(run.key) + digestOf(commit, `\nclosed_sleep\n${name}`),
+    CLOSED_SLEEP_BYTES,
+  );
   return body === undefined ? undefined : untilMs(Object(JSON.parse(body)) as Sleep);
 }
 

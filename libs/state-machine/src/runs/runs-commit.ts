@@ -100,12 +100,12 @@ export class RunsCommit {
     return changed ? changed !== 'delete' : this.head(id) !== undefined;
   }
 
-  /** Returns the JSON of an object's body, also with the changes of this commit. */
-  body(id: string): string | undefined {
+  /** Returns the JSON of an object's body, also with the changes of this commit. Skips a stored one above a size. */
+  body(id: string, limitBytes: number): string | undefined {
     const changed = this.objects.get(id);
     if (changed) return changed === 'delete' ? undefined : changed().bodyJson;
     const head = this.head(id);
-    return head && fieldsAt(this.json(head)).get('body');
+    return head && head.jsonBytes <= limitBytes ? fieldsAt(this.json(head)).get('body') : undefined;
   }
 
   hasChanged(id: string): boolean {
