@@ -24,7 +24,7 @@ interface Input {
 
 /** Measures timers and children on one node, with a worker in this process. A tenth of `sleeping` become due at once. */
 export async function runWaitsBench(sleeping: number, print: (line: string) => void): Promise<void> {
-  const [scratch, stop] = [new Scratch(), new AbortController()];
+  const scratch = new Scratch();
   const node = await scratch.start({ dataDir: await scratch.folder() });
   const client = new Client(node.url, { token: null });
   const runs = client.runs<Input, number>('waits');
@@ -34,14 +34,22 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
     sleep,
     call,
   }: RunContext<Input>): Promise<number> => {
-    if (untilMs > 0) await sleep('pause', Math.max(0, untilMs - Date.now()) / 1_000);
+    if (untilMs > 0) await sleep('pause', (untilMs - Date.now()) / 1_000);
     if (children > 0) parentStarts += 1;
     await Promise.all(
       Array.from({ length: children }, (_, at) => call(`${at}`, { untilMs: Date.now() + 100 * at })),
     );
     return Date.now() - untilMs;
   };
-  const served = runs.serve(handle, { concurrency: 500, signal: stop.signal });
+  const serve = (suspendAfterSeconds?: number): (() => Promise<void>) => {
+    const stop = new AbortController();
+    const served = runs.serve(handle, { concurrency: 500, suspendAfterSeconds, signal: stop.signal });
+    return () => {
+      stop.abort();
+      return served;
+    };
+  };
+  let stopWorker = serve();
   const count = (tags: Record<string, string>): Promise<number> => client.count('waits', { tags });
   const turn = async (): Promise<unknown> => runs.wait((await runs.send('turn', {})).id);
   const idle = async (): Promise<string> => {
@@ -64,6 +72,9 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
     print(`a handler continues after its timer: median ${median(late)} ms, longest ${Math.max(...late)} ms`);
     await runs.wait((await runs.send('parent', { children: CHILDREN })).id);
     print(`a parent of ${CHILDREN} children starts ${parentStarts} times`);
+    // So many handlers don't fit into one worker, so they are suspended at once.
+    await stopWorker();
+    stopWorker = serve(0);
     print(`without sleeping runs: ${await idle()}`);
     await sendAll(runs, 'sleeping', sleeping, () => ({ untilMs: Date.now() + 86_400_000 }));
     const isAsleep = async (): Promise<boolean> => (
@@ -74,8 +85,7 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
     print(`with ${sleeping} sleeping runs: ${await idle()}`);
     print(await burst(client, sleeping / 10));
   } finally {
-    stop.abort();
-    await served;
+    await stopWorker();
     await scratch.clear();
   }
 }
