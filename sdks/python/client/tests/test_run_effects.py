@@ -5,32 +5,14 @@ from __future__ import annotations
 import asyncio
 import sqlite3
 import threading
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pydantic
 import pytest
+from serving import finished
 
 import agentstate
-
-
-def finished(url, handle, **options):
-    """Serves one run, and answers its questions with ``False``."""
-
-    async def main():
-        async with agentstate.AsyncClient(url) as client:
-            runs = client.runs(uuid.uuid4().hex)
-            serving = asyncio.create_task(runs.serve(handle, retry_delay=0, on_error=lambda *_: None, **options))
-            id = (await runs.send("thread", None)).id
-            while (run := await runs.wait(id)).status == "waiting":
-                await runs.answer(id, run.questions[0].id, False)
-            output = agentstate.valid_output([event async for event in runs.events(id)])
-            serving.cancel()
-            await asyncio.wait({serving})
-            return run, [event.data for event in output]
-
-    return asyncio.run(main())
 
 
 def test_a_plain_tool_in_a_thread_blocks(url):

@@ -6,6 +6,7 @@ import asyncio
 import random
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timezone
@@ -14,6 +15,7 @@ from typing import TypeVar
 
 from . import _calls
 from ._answers import Urgency
+from ._concurrency.alarms import Alarms
 from ._concurrency.per_loop import Background, Signal, has_running_loop
 from ._concurrency.per_process import current_process
 from ._concurrency.runtimes import complete, result_of
@@ -44,6 +46,8 @@ class _Held:
         self._last_duration = 0.0
         self.lost: AgentStateError | None = None
         self.is_released = False
+        self.on_end: Callable[[], object] = lambda: None
+        """Called in any thread, after the loss or the release."""
         self._process = current_process()
 
     @property
@@ -148,6 +152,7 @@ class _LeaseView:
                 held.renewal_failed(error)
         if held.lost is not None:
             self._transport.leases.discard(held)
+            held.on_end()
 
     async def _send_release(self) -> None:
         try:
@@ -156,6 +161,7 @@ class _LeaseView:
                     await result_of(self._transport.run(_calls.release(self._ns, self._held.record)))
         finally:
             self._transport.leases.discard(self._held)
+            self._held.on_end()
 
 
 class Lease(_LeaseView):
@@ -168,8 +174,7 @@ class Lease(_LeaseView):
         super().__init__(transport, ns, held, ttl_seconds)
         self._released = threading.Event()
         self._lost = threading.Event()
-        self._thread = threading.Thread(target=self._renew, name=f"agentstate lease {held.record.key}", daemon=True)
-        self._thread.start()
+        self._start_renewals()
 
     def wait_lost(self, timeout: float | None = None) -> bool:
         """Waits until the lease is lost. Returns ``False`` if the timeout, in seconds, ends first."""
@@ -181,8 +186,7 @@ class Lease(_LeaseView):
         if self._held.is_released or self._held.is_inherited:
             return
         self._held.is_released = True
-        self._released.set()
-        self._thread.join()
+        self._stop_renewals()
         complete(self._send_release())
 
     def __enter__(self) -> Lease:
@@ -193,6 +197,14 @@ class Lease(_LeaseView):
     ) -> None:
         self.release()
 
+    def _start_renewals(self) -> None:
+        self._thread = threading.Thread(target=self._renew, name=f"agentstate lease {self.key}", daemon=True)
+        self._thread.start()
+
+    def _stop_renewals(self) -> None:
+        self._released.set()
+        self._thread.join()
+
     def _renew(self) -> None:
         held = self._held
         while not self._released.wait(held.until_renewal()):
@@ -200,6 +212,29 @@ class Lease(_LeaseView):
             if held.lost is not None:
                 self._lost.set()
                 return
+
+
+class _RunLease(Lease):
+    """A worker holds hundreds of leases, so this one has a thread only during a renewal."""
+
+    def __init__(self, transport: Transport, ns: str, held: _Held, ttl_seconds: float, alarms: Alarms) -> None:
+        self._alarms = alarms
+        super().__init__(transport, ns, held, ttl_seconds)
+
+    def _start_renewals(self) -> None:
+        self._cancel = self._alarms.set(self._held.until_renewal(), self._renew)
+
+    def _stop_renewals(self) -> None:
+        self._cancel()
+
+    def _renew(self) -> None:
+        if self._held.is_released:
+            return
+        complete(self._renew_once())
+        if self._held.lost is None:
+            self._start_renewals()
+        else:
+            self._lost.set()
 
 
 class AsyncLease(_LeaseView):
@@ -341,13 +376,18 @@ def _held_after_wait(record: LeaseRecord, ttl_seconds: float, requested: float) 
 
 
 def claimed_lease(
-    transport: Transport | AsyncTransport, ns: str, record: LeaseRecord, ttl_seconds: float, requested: float
+    transport: Transport | AsyncTransport,
+    ns: str,
+    record: LeaseRecord,
+    ttl_seconds: float,
+    requested: float,
+    alarms: Alarms,
 ) -> Lease | AsyncLease:
     """Renews the lease that a waiting request has returned."""
     held = _held_after_wait(record, ttl_seconds, requested)
     if isinstance(transport, AsyncTransport):
         return AsyncLease(transport, ns, held, ttl_seconds)
-    return Lease(transport, ns, held, ttl_seconds)
+    return _RunLease(transport, ns, held, ttl_seconds, alarms)
 
 
 async def _claim(

@@ -17,7 +17,7 @@ from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
 from ..options import ChildOptions, ServeOptions
 from ._routes import Routes
-from ._run import Run, RunEvent, RunStatus, checked_name, checked_seconds, child_fields
+from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
 from ._worker import Worker
 from .context import AsyncRunContext, RunContext
 
@@ -50,7 +50,7 @@ class _Runs:
             "if_busy": if_busy,
             "retention_seconds": self._retention,
             "retry_of": None if retry_of is None else checked_name("id of a run", retry_of),
-            "delay_seconds": checked_seconds("delay_seconds", delay),
+            "delay_seconds": seconds_from_now("delay_seconds", delay),
             **child_fields(options),
         }
         return await self._routes.send(fields)

@@ -23,6 +23,7 @@ from ._past import Past
 from ._routes import ClaimedRun
 from ._run import RunEvent
 from ._stored_errors import causes_of
+from ._thread_fallback import THREAD_HINT
 from ._waits import Waits
 
 _ERROR_CHARACTERS = 16_384
@@ -136,6 +137,8 @@ class Attempt:
         is_unstorable = any(one is other for one in causes for other in refused)
         text = "".join(traceback.format_exception(error))
         text += STORE_A_FILE if is_unstorable and not is_full and STORE_A_FILE not in text else ""
+        if any(cause is other for cause in causes for other in self.effects.thread_errors):
+            text += THREAD_HINT
         # The server counts UTF-16 code units and keeps the beginning, but a traceback ends with its message.
         text = text.encode("utf-16-le", "replace")[-2 * _ERROR_CHARACTERS :].decode("utf-16-le", "ignore")
         # Another attempt would get these errors again. A handler can wrap the last two to request a retry.

@@ -22,10 +22,9 @@ from ._jobs import Flag, caller, pause, start_task
 from ._outbox import Reports, is_refused_content
 from ._output import Output
 from ._past import RACE_MARGIN_SECONDS, Past, place_of
-from ._plain_functions import call_plain
 from ._routes import ClaimedRun
-from ._run import checked_name
-from ._stored_errors import rebuilt_error, stored_error
+from ._step import Step
+from ._stored_errors import Rebuilder, stored_error
 
 STORE_A_FILE = (
     "Use a smaller JSON value. Store a file as a stream, in parts of up to 1 MiB, and return its reference: "
@@ -55,8 +54,7 @@ class _Call:
     name: str
     key: str
     number: str
-    function: Callable[[str], Any]
-    repeat: bool
+    step: Step
     effect: Effect
     started: float
     reached_before: int
@@ -70,12 +68,14 @@ class Effects:
         self._parts = parts
         self._lock = parts.reports.lock
         self._running: dict[str, Flag] = {}
+        self.thread_errors: list[Exception] = []
         self._calls = Counter[str]()
         self._returned: set[str] = set()
         self._abandoned: dict[_Call, float] = {}
 
-    async def once(self, is_async: bool, name: str, function: Callable[[str], Any], repeat: bool) -> Any:
-        checked_name("name of a step", name)
+    async def once(self, is_async: bool, step: Step) -> Any:
+        step.check()
+        name = step.name
         own = Flag()
         while (running := self._running.setdefault(name, own)) is not own:
             self.cancel_abandoned(name)
@@ -87,7 +87,7 @@ class Effects:
 
         task = None
         try:
-            call = await self._prepared(is_async, name, function, repeat)
+            call = await self._prepared(is_async, step)
             if not isinstance(call, _Call):
                 return call["value"]
             performing = self._perform(is_async, call, scope := self._parts.activity.open(call.effect))
@@ -121,10 +121,9 @@ class Effects:
                 self.cancel_abandoned()
         await self._parts.errors.confirm(is_async)
 
-    async def _prepared(
-        self, is_async: bool, name: str, function: Callable[[str], Any], repeat: bool
-    ) -> _Call | Mapping[str, Any]:
+    async def _prepared(self, is_async: bool, step: Step) -> _Call | Mapping[str, Any]:
         """Returns the stored result, or the call that must be made."""
+        name = step.name
         activity, past = self._parts.activity, self._parts.past
         activity.raise_if_interrupted()
         self._parts.output.restart()
@@ -135,7 +134,7 @@ class Effects:
         number = f"{path}{self._calls[path + name]}"
         past.reach(place_of("once", name))
         if "value" in (error := past.results.get(place_of("error", name, number), {})):
-            await self._raise_again(is_async, error)
+            await self._raise_again(is_async, step, error)
         if "value" in (known := past.results.get(place_of("once", name), {})):
             if name in self._returned:
                 self._parts.warn(f"once({name!r}) returns its first result again; give each effect its own name")
@@ -143,14 +142,14 @@ class Effects:
                 self._returned.add(name)
                 await self._replay(is_async, known)
             return known
-        if known and not repeat:
+        if known and not step.repeat:
             raise OnceInterruptedError(name, key)
         if activity.may_start():
             await self.go_on(is_async)
         if not activity.may_start():
             await activity.refuse_work(is_async)
         effect, is_main = Effect(f"{number}.{key[:8]}."), caller(is_async) is activity.main
-        return _Call(name, key, number, function, repeat, effect, time.monotonic(), len(past.reached), is_main)
+        return _Call(name, key, number, step, effect, time.monotonic(), len(past.reached), is_main)
 
     async def _replay(self, is_async: bool, result: Mapping[str, Any]) -> None:
         """Repeats the output and the nested steps of a function that is not called again."""
@@ -161,7 +160,7 @@ class Effects:
             self._parts.past.reach(place)
         await output.reach(is_async, notes.get("nested", ()))
 
-    async def _raise_again(self, is_async: bool, stored: Mapping[str, Any]) -> None:
+    async def _raise_again(self, is_async: bool, step: Step, stored: Mapping[str, Any]) -> None:
         def on_missing(missing: str) -> Exception:
             problem = f"step {stored['name']!r} has failed in an earlier attempt, and {missing} can't be rebuilt"
             advice = "catch the error within the function, and return a JSON value"
@@ -174,7 +173,7 @@ class Effects:
                 await self._parts.activity.ended.wait(is_async, value["cancelled_after"] + RACE_MARGIN_SECONDS)
             return await self._parts.activity.refuse(is_async) if self._parts.activity.ending else None
         await self._replay(is_async, stored)
-        error = rebuilt_error(value, on_missing) or on_missing(f"its class {value.get('class')}")
+        error = Rebuilder(step.errors, on_missing).error(value) or on_missing(f"its class {value.get('class')}")
         if stored.get("replay", {}).get("tentative"):
             self._parts.errors.add(stored, error, False)
         raise error
@@ -183,7 +182,7 @@ class Effects:
         activity = self._parts.activity
         SCOPE.set(scope)
         try:
-            if not call.repeat:
+            if not call.step.repeat:
                 await self._store(is_async, {"name": call.name})
                 activity.raise_if_interrupted()
             try:
@@ -202,8 +201,8 @@ class Effects:
             activity.close(scope)
 
     async def _value_of(self, is_async: bool, call: _Call) -> Any:
-        function, key, loop = call.function, call.key, self._parts.loop
-        value = await call_plain(function, key, self._parts.activity.fail) if is_async else function(key)
+        function, key, loop = call.step.function, call.key, self._parts.loop
+        value = await call.step.call_from_loop(key, self.thread_errors.append) if is_async else function(key)
         if not inspect.isawaitable(value):
             return value
         if is_async or not loop:

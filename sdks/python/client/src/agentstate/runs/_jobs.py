@@ -6,6 +6,7 @@ import asyncio
 import contextvars
 import threading
 from collections.abc import AsyncGenerator, Callable, Coroutine
+from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -94,6 +95,23 @@ def start_task(work: Coroutine[Any, Any, Any], *on_end: Callable[[Any], object])
 def start_thread(function: Callable[[], None]) -> None:
     context = contextvars.copy_context()
     threading.Thread(target=context.run, args=[function], name="agentstate-runs", daemon=True).start()
+
+
+async def in_thread(function: Callable[[], Any]) -> Any:
+    """Unlike an executor, it has no limit of threads, and a hung function doesn't block the exit of the program."""
+    future = Future[Any]()
+    ended = Flag()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:
+            future.set_exception(error)
+        ended.set()
+
+    start_thread(run)
+    await ended.wait(True)
+    return future.result()
 
 
 class Job:

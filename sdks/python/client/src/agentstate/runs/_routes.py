@@ -11,6 +11,7 @@ from urllib.parse import quote, urlencode
 
 from .._answers import Answer, Request, Urgency
 from .._calls import json_of, ns_path, random_name
+from .._concurrency.alarms import Alarms
 from .._concurrency.runtimes import result_of
 from .._retries.attempts import backoff, is_transient
 from .._transport import AsyncTransport, Transport
@@ -150,14 +151,14 @@ class Routes:
                     raise
             await self.transport.runtime.sleep(backoff(failures := failures + 1, self.reconnects))
 
-    async def claim(self, fields: Mapping[str, Any]) -> Sequence[ClaimedRun]:
+    async def claim(self, fields: Mapping[str, Any], alarms: Alarms) -> Sequence[ClaimedRun]:
         requested, timeouts = time.monotonic(), list[None]()
         request = self._write("/claim", json_of({**fields, "wait_seconds": _WAIT_SECONDS}))
         response = await self._send(request._replace(wait=_WAIT_SECONDS, on_timeout=lambda: timeouts.append(None)))
         claimed = []
         for one in [] if response.status == 204 else _parsed(response.content, list):
             run, record = Run.model_validate(one["run"]), LeaseRecord.model_validate(one["lease"])
-            lease = claimed_lease(self.transport, self.ns.name, record, fields["ttl"], requested)
+            lease = claimed_lease(self.transport, self.ns.name, record, fields["ttl"], requested, alarms)
             claimed.append(ClaimedRun(run, one["key"], one["once_key"], one, lease, bool(timeouts)))
         return claimed
 

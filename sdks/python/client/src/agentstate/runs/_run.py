@@ -119,6 +119,11 @@ def checked_seconds(option: str, seconds: float | None, least: float = 0) -> flo
     raise ConfigurationError(f"{option} is {seconds!r}; use {least} seconds to 100 years")
 
 
+def seconds_from_now(option: str, seconds: float | None) -> float | None:
+    """A time in the past means now, so that ``due - now`` stays valid after an outage."""
+    return 0 if isinstance(seconds, (int, float)) and seconds < 0 else checked_seconds(option, seconds)
+
+
 def child_fields(options: ChildOptions) -> dict[str, Any]:
     if unknown := options.keys() - ChildOptions.__annotations__.keys():
         raise TypeError(f"unknown option {min(unknown)!r}")

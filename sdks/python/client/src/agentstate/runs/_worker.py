@@ -11,12 +11,14 @@ from contextlib import aclosing
 from typing import Any
 
 from .._calls import ttl_of
+from .._concurrency.alarms import Alarms
 from .._concurrency.runtimes import result_of
 from .._retries.attempts import backoff, is_transient
 from ..errors import ConfigurationError
 from ..options import Retry, ServeOptions
 from ._attempt import Attempt
 from ._jobs import Flag, Job, each
+from ._lease_loop import LeaseLoop
 from ._outbox import Outbox
 from ._routes import ClaimedRun, Routes
 from ._run import checked_seconds, child_fields
@@ -58,6 +60,8 @@ class Worker:
         self._error: Exception | None = None
         self._watch: Any = None
         self._is_watching = False
+        self._alarms = Alarms()
+        self._lease_loop = LeaseLoop() if routes.is_async and not routes.transport.is_borrowed else None
 
     async def serve(self, is_stopped: Callable[[], bool] | None = None) -> None:
         """Serves until it is cancelled, or ``is_stopped`` returns true."""
@@ -96,6 +100,8 @@ class Worker:
             self._interrupt_turns()
             watching.cancel()
             claiming.cancel()
+            if self._lease_loop:
+                await self._lease_loop.close(_CLAIM_GRACE)
         if self._is_async:
             await watching.ended.wait(self._is_async, _CLAIM_GRACE)
         elif self._watch:
@@ -144,7 +150,8 @@ class Worker:
             "max_attempts": options.get("max_attempts"),
             "retry_delay_ms": None if delay is None else math.ceil(max(0.0, min(delay, _MAX_RETRY_DELAY)) * 1_000),
         }
-        for claimed in await self._routes.claim(claim):
+        claiming = self._routes.claim(claim, self._alarms)
+        for claimed in await (self._lease_loop.run(claiming) if self._lease_loop else claiming):
             self._start(claimed)
 
     def _start(self, claimed: ClaimedRun) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
+import sys
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
@@ -10,12 +10,15 @@ from typing import Any, cast
 
 from typing_extensions import Unpack
 
+from .._concurrency.per_loop import has_running_loop
 from .._concurrency.runtimes import complete
 from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
 from ..options import ChildOptions
 from ._attempt import Attempt
-from ._run import RunAnswer, RunEvent, checked_name, checked_seconds, child_fields, valid_output
+from ._coroutine_fallback import coroutine_function, is_submitted
+from ._run import RunAnswer, RunEvent, checked_name, child_fields, seconds_from_now, valid_output
+from ._step import Step
 
 _Result = Coroutine[Any, Any, Any]
 _Work = Callable[[bool], Coroutine[Any, Any, Any]]
@@ -101,17 +104,18 @@ class _Context:
             return lambda is_async: attempt.reports.stored(is_async, item)
         return _nothing
 
-    def _once(self, name: str, function: Callable[[str], Any], repeat: bool) -> _Work:
-        return lambda is_async: self._attempt.effects.once(is_async, name, function, repeat)
+    def _once(self, step: Step) -> _Work:
+        return lambda is_async: self._attempt.effects.once(is_async, step)
 
     def _ask(self, name: str, data: Any, timeout_seconds: float | None) -> _Work:
         checked = checked_name("id of a question", name), self._attempt.captured(data)
-        seconds = checked_seconds("timeout_seconds", timeout_seconds)
+        seconds = seconds_from_now("timeout_seconds", timeout_seconds)
         return lambda is_async: self._attempt.waits.ask(is_async, *checked, seconds)
 
     def _sleep(self, name: str, seconds: float) -> _Work:
         start = {"type": "sleep", "name": checked_name("name of a sleep", name)}
-        checked = checked_seconds("seconds", -1 if seconds is None else seconds)
+        if (checked := seconds_from_now("seconds", seconds)) is None:
+            raise ConfigurationError("seconds is None; use a number")
         return lambda is_async: self._attempt.waits.sleep(is_async, {**start, "seconds": checked})
 
     def _call_many(self, inputs: Mapping[str, Any], options: ChildOptions) -> _Work:
@@ -181,16 +185,13 @@ class AsyncRunContext(_Context):
     """
 
     def _start(self, work: _Work, description: str | None = None) -> Any:
-        try:
-            asyncio.get_running_loop()
-        except RuntimeError:
-            pass
-        else:
+        if has_running_loop() or is_submitted(sys._getframe(2)):
             return _Call(self._attempt, work, description)
         value = complete(work(False))
         # A thread may pass the result to ``run_coroutine_threadsafe``.
         return value if description else _Call(self._attempt, _nothing, None)
 
+    @coroutine_function
     def emit(self, data: Any, *, step: str | None = None, wait: bool = True) -> Coroutine[Any, Any, None]:
         """Appends an ``output`` event, and returns once it is durable. Concurrent calls share a request, in order.
 
@@ -213,18 +214,33 @@ class AsyncRunContext(_Context):
         """Like ``emit(wait=False)``, for callbacks that can't await, in any thread. It exceeds a full buffer."""
         self._attempt.buffer(data, step)
 
+    @coroutine_function
     def flush(self) -> Coroutine[Any, Any, None]:
         """Returns once all output so far is durable. Call it before you store a step that emitted without waiting."""
         return cast(_Result, self._start(self._attempt.reports.flush))
 
-    def once(self, name: str, function: Callable[[str], Any], *, repeat: bool = True) -> _Result:
+    @coroutine_function
+    def once(
+        self,
+        name: str,
+        function: Callable[[str], Any],
+        *,
+        repeat: bool = True,
+        errors: Sequence[type[Exception]] = (),
+        thread: bool | None = None,
+    ) -> _Result:
         """Calls a function or coroutine with an idempotency key, and stores its JSON result for calls with that name.
 
         If an attempt ends before the result is stored, the next one calls the function again with the same key. With
-        ``repeat=False``, it raises ``OnceInterruptedError`` instead. A plain function is called in a thread.
-        """
-        return cast(_Result, self._start(self._once(name, function, repeat), f"once({name!r})"))
+        ``repeat=False``, it raises ``OnceInterruptedError`` instead.
 
+        ``errors`` lists the classes from which a replay rebuilds a handled error, such as one that the handler defines.
+        A plain function runs in its own thread with ``thread=True``, and in the event loop with ``thread=False``. By
+        default, it gets a thread unless its code uses asyncio or SQLite.
+        """
+        return cast(_Result, self._start(self._once(Step(name, function, repeat, errors, thread)), f"once({name!r})"))
+
+    @coroutine_function
     def ask(self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None) -> _Result:
         """Returns the answer to a question with this id and data, or raises ``QuestionTimeoutError``.
 
@@ -233,10 +249,12 @@ class AsyncRunContext(_Context):
         """
         return cast(_Result, self._start(self._ask(question_id, data, timeout_seconds), f"ask({question_id!r})"))
 
+    @coroutine_function
     def sleep(self, name: str, seconds: float) -> Coroutine[Any, Any, None]:
         """Waits without a worker, like ``ask``. The time counts from the first call with this name."""
         return cast(_Result, self._start(self._sleep(name, seconds), f"sleep({name!r})"))
 
+    @coroutine_function
     def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> _Result:
         """Sends a child run, once for each name, and waits without a worker, like ``ask``.
 
@@ -244,10 +262,12 @@ class AsyncRunContext(_Context):
         """
         return cast(_Result, self._start(self._call(name, input, options), f"call({name!r})"))
 
+    @coroutine_function
     def call_many(self, inputs: Mapping[str, Any], **options: Unpack[ChildOptions]) -> _Result:
         """Like ``call``, for parallel children. Takes their inputs by name, and returns their outputs by name."""
         return cast(_Result, self._start(self._call_many(inputs, options), "call_many()"))
 
+    @coroutine_function
     def resume(
         self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None = None
     ) -> Coroutine[Any, Any, None]:
@@ -269,9 +289,17 @@ class RunContext(_Context):
         """Like ``AsyncRunContext.flush``."""
         complete(self._attempt.reports.flush(False))
 
-    def once(self, name: str, function: Callable[[str], Any], *, repeat: bool = True) -> Any:
-        """Like ``AsyncRunContext.once``."""
-        return complete(self._once(name, function, repeat)(False))
+    def once(
+        self,
+        name: str,
+        function: Callable[[str], Any],
+        *,
+        repeat: bool = True,
+        errors: Sequence[type[Exception]] = (),
+        thread: bool | None = None,
+    ) -> Any:
+        """Like ``AsyncRunContext.once``. The function always runs in the thread of its caller."""
+        return complete(self._once(Step(name, function, repeat, errors, thread))(False))
 
     def ask(self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None) -> Any:
         """Like ``AsyncRunContext.ask``."""

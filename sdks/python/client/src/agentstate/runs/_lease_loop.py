@@ -1,0 +1,44 @@
+"""The event loop in which an ``AsyncClient`` claims runs and renews their leases. No handler can block it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from concurrent.futures import Future
+from typing import Any, TypeVar
+
+from ._jobs import Flag, start_thread
+
+Value = TypeVar("Value")
+
+
+class LeaseLoop:
+    """An ``AsyncLease`` is renewed in the loop that has received it."""
+
+    def __init__(self) -> None:
+        self._loop = Future[asyncio.AbstractEventLoop]()
+        self._closing = Flag()
+        self._closed = Flag()
+        start_thread(self._run)
+
+    async def run(self, work: Coroutine[Any, Any, Value]) -> Value:
+        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._loop.result()))
+
+    async def close(self, seconds: float) -> None:
+        """Ends the renewals, and waits until the connections are closed."""
+        self._closing.set()
+        await self._closed.wait(True, seconds)
+
+    def _run(self) -> None:
+        try:
+            asyncio.run(self._until_closed())
+        except Exception as error:
+            if self._loop.done():
+                raise
+            self._loop.set_exception(error)
+        finally:
+            self._closed.set()
+
+    async def _until_closed(self) -> None:
+        self._loop.set_result(asyncio.get_running_loop())
+        await self._closing.wait(True)
