@@ -1,6 +1,7 @@
 """Like worker.mjs. A name that starts with "sync" selects ``Client``, and any other ``AsyncClient``."""
 
 import asyncio
+import concurrent.futures
 import contextvars
 import inspect
 import json
@@ -9,8 +10,8 @@ import signal
 import sys
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import agentstate
@@ -29,6 +30,43 @@ def blocking(coroutine: Any) -> Any:
         coroutine.send(None)
     except StopIteration as end:
         return end.value
+
+
+def plain(function: Any) -> Any:
+    """``Client`` takes no coroutine functions."""
+    return (lambda *values: blocking(function(*values))) if IS_SYNC else function
+
+
+def branch(coroutine: Any) -> Any:
+    """Starts a task or a thread, and returns its future."""
+    if not IS_SYNC:
+        return asyncio.ensure_future(coroutine)
+    pool = concurrent.futures.ThreadPoolExecutor(1)
+    future = pool.submit(contextvars.copy_context().run, blocking, coroutine)
+    pool.shutdown(wait=False)
+    return future
+
+
+async def joined(future: Any) -> Any:
+    return future.result() if IS_SYNC else await future
+
+
+async def done_among(futures: list[Any], **options: Any) -> list[Any]:
+    done, _ = await result((concurrent.futures if IS_SYNC else asyncio).wait(futures, **options))
+    return [future for future in futures if future in done]
+
+
+async def first_of(futures: list[Any]) -> Any:
+    """Like ``Promise.race``, it leaves the losers running."""
+    return (await done_among(futures, return_when=asyncio.FIRST_COMPLETED))[0].result()
+
+
+async def all_of(futures: list[Any]) -> list[Any]:
+    return [future.result() for future in await done_among(futures)] if IS_SYNC else await asyncio.gather(*futures)
+
+
+async def pause(ms: float) -> None:
+    await result((time.sleep if IS_SYNC else asyncio.sleep)(ms / 1000))
 
 
 class Declined(Exception):
@@ -69,10 +107,7 @@ class Steps:
     def asks(self, ids: list[str]) -> Any:
         if not IS_SYNC:
             return asyncio.gather(*map(self.ask, ids))
-        for id in ids:
-            with suppress(agentstate.RunInterrupted):
-                self.ask(id)
-        return [self.ask(id) for id in ids]
+        return [*self.run.ask_many({id: {"about": id} for id in ids}).values()]
 
     def sleep(self, ms: int) -> Any:
         if not IS_SYNC:
@@ -148,23 +183,78 @@ class Steps:
         async def function(key: str) -> Any:
             self.log(given["name"], key)
             results = await self.perform(given.get("steps", []))
-            await result((time.sleep if IS_SYNC else asyncio.sleep)(given.get("ms", 0) / 1000))
+            await pause(given.get("ms", 0))
             if given.get("fails"):
                 raise Declined(given["name"])
             return [given["name"], *results]
 
-        value = await result(
-            self.run.once(given["name"], (lambda key: blocking(function(key))) if IS_SYNC else function)
-        )
+        value = await result(self.run.once(given["name"], plain(function)))
         self.log(given["name"], "stored")
         return value
 
     def all(self, branches: Any) -> Any:
-        if not IS_SYNC:
-            return asyncio.gather(*map(self.perform, branches))
-        with ThreadPoolExecutor(len(branches)) as pool:
-            futures = [pool.submit(contextvars.copy_context().run, blocking, self.perform(one)) for one in branches]
-        return [future.result() for future in futures]
+        return all_of([branch(self.perform(steps)) for steps in branches])
+
+    async def settled(self, branches: Any) -> Any:
+        futures = await done_among([branch(self.perform(steps)) for steps in branches])
+        return ["failed" if future.exception() else future.result() for future in futures]
+
+    async def cleanup(self, given: Any) -> Any:
+        try:
+            return await self.perform(given[0])
+        finally:
+            await self.perform(given[1])
+
+    async def step(self, name: str, function: Any) -> Any:
+        return await result(self.run.once(name, plain(function)))
+
+    async def resource(self, given: Any) -> Any:
+        effect, steps = given
+        is_open = True
+
+        async def use(key: str) -> bool:
+            self.log(effect["name"], key)
+            await pause(effect["ms"])
+            return is_open
+
+        try:
+            return await all_of([branch(self.step(effect["name"], use)), branch(self.perform(steps))])
+        finally:
+            is_open = False
+
+    async def background(self, given: Any) -> Any:
+        unawaited = branch(self.perform(given[0]))
+        return [await self.perform(given[1]), await joined(unawaited)]
+
+    def race(self, given: Any) -> Any:
+        winner, loser, *kind = given
+        if self.is_one_pass:
+            return self.perform(winner)
+        if kind == ["closing"]:
+            return self.run.race(*(plain(partial(self.perform, steps)) for steps in (loser, winner)))
+        return first_of([branch(self.perform(steps)) for steps in (loser, winner)])
+
+    async def overtake(self, given: Any) -> Any:
+        name, steps = given
+        released = threading.Event() if IS_SYNC else asyncio.Event()
+
+        async def slow(key: str) -> str:
+            await result(released.wait())
+            return "slow"
+
+        async def fast() -> str:
+            await self.perform(steps)
+            return "fast"
+
+        overtaken = branch(self.step(f"{name} slow", slow))
+        winner = await first_of([overtaken, branch(fast())])
+        order = branch(self.effect({"name": f"{name} from {winner}", "ms": 30}))
+        released.set()
+        return [await joined(order), await joined(overtaken)]
+
+    async def impatient(self, steps: Any) -> Any:
+        done = [] if self.is_one_pass else await done_among([branch(self.perform(steps))], timeout=0.05)
+        return done[0].result() if done else "late"
 
     async def loop(self, given: Any) -> Any:
         return [await self.perform(json.loads(json.dumps(given[1]).replace("$", str(at)))) for at in range(given[0])]
@@ -182,7 +272,7 @@ async def handle(run: Any) -> list[Any]:
 
 def serve(handler: Any, **more: Any) -> Any:
     more["concurrency"] = int(os.environ.get("SLOTS", 3))
-    limits = {"ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001}
+    limits = {"ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001, "drain_seconds": 5}
     return client.runs(namespace).serve(
         handler, owner=owner, agent=next(iter(agent), None), on_error=lambda *_: None, **limits, **more
     )
@@ -198,6 +288,6 @@ async def main() -> None:
 if IS_SYNC:
     stop = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
-    serve(lambda run: blocking(handle(run)), stop=stop)
+    serve(plain(handle), stop=stop)
 else:
     asyncio.run(main())

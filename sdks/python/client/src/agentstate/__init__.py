@@ -111,7 +111,7 @@ from .options import (
 )
 from .pages import AsyncPages, Pages
 from .runs import AsyncRuns, Runs
-from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, RunWait, valid_output
+from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, RunTask, RunWait, valid_output
 from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
@@ -235,6 +235,7 @@ __all__ = [
     "RunInterrupted",
     "RunQuestion",
     "RunStatus",
+    "RunTask",
     "Runs",
     "SearchHit",
     "SearchOptions",

@@ -239,7 +239,7 @@ class ChildRunError(AgentStateError):
 
 
 class RunInterrupted(BaseException):
-    """Ends the attempt of a run: it waits, was stopped, or continues on another worker. Don't catch it."""
+    """Unwinds a handler that was suspended or stopped, or that continues on another worker. Don't catch it."""
 
 
 class ResyncRequired(AgentStateError):

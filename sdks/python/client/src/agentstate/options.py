@@ -229,7 +229,12 @@ class ServeOptions(TypedDict, total=False):
     timeout_seconds: float | None
     """A run fails after this much time as ``running``, or after its own limit if that is lower. Default: none."""
     drain_seconds: float
-    """The longest wait for running effects and steps, after a shutdown, a question or an error. Default 20."""
+    """The longest wait for running effects and steps, after a shutdown or the end of their handler. Default 20."""
+    suspend_after_seconds: float | None
+    """A handler that waits this long without a new call is suspended, and replayed after its wait. With 0, every wait
+    causes a replay, which is useful in tests. Default: ``AGENTSTATE_SUSPEND_AFTER_SECONDS``, or 60."""
+    max_staying: int
+    """The number of waiting handlers in memory. Beyond it, the oldest leaves, and is replayed later. Default 250."""
     ttl_seconds: float
     """Seconds after which another worker continues the runs of a worker that died. Default 15."""
     max_attempts: int

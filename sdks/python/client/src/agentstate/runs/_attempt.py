@@ -7,59 +7,107 @@ from __future__ import annotations
 
 import json
 import logging
-import traceback
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
-from typing import Any
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
+from typing import Any, NamedTuple
 
 from .._calls import json_of
-from ..errors import ApiError, ChildRunError, QuestionTimeoutError, RetryLater, RunFailed, RunInterrupted
-from ._activity import SCOPE, Activity
-from ._effects import STORE_A_FILE, Effects, Parts
-from ._handled_errors import HandledErrors
+from .._concurrency.per_loop import has_running_loop
+from .._concurrency.runtimes import complete
+from ..errors import RunFailed, RunInterrupted
+from ._attempt_end import end_after, may_be_timeout, replay_error
+from ._callers import Callers
+from ._driver import Driver, DriverSettings
+from ._effects import Effects
+from ._fallbacks.overtaken_results import OvertakenResults
+from ._fallbacks.thread_choice import THREAD_HINT
+from ._journal import Journal
 from ._outbox import Item, Outbox, Reports, is_refused_content
 from ._output import Output
-from ._past import Past
-from ._routes import ClaimedRun
+from ._parts import Parts
+from ._replay.messages import Abort, Action, Close, Deliver, Drop, End, Keep, Start, TakeNote
+from ._routes import ClaimedRun, Outcomes
 from ._run import RunEvent
+from ._scopes import Scope
+from ._slots import Slots
+from ._stay import Stay
 from ._stored_errors import causes_of
-from ._thread_fallback import THREAD_HINT
 from ._waits import Waits
 
-_ERROR_CHARACTERS = 16_384
 LOG = logging.getLogger("agentstate")
 
 
+class WorkerParts(NamedTuple):
+    """The things that the attempts of a worker share."""
+
+    outbox: Outbox
+    slots: Slots
+    settings: DriverSettings
+    listen: Callable[[], None]
+    """Starts the watch of outcomes. A worker whose handlers never wait needs none."""
+
+
 class Attempt:
-    def __init__(self, claimed: ClaimedRun, outbox: Outbox) -> None:
+    def __init__(self, claimed: ClaimedRun, worker: WorkerParts) -> None:
+        outbox = worker.outbox
+        settings = worker.settings if claimed.may_stay else worker.settings._replace(suspend_after_seconds=0)
+        overtaken = OvertakenResults()
         self.claimed = claimed
         self.routes = outbox.routes
-        self.activity = Activity(claimed, outbox.lock)
-        self.reports = Reports(outbox, claimed, self.activity.interrupt)
+        self.lock = outbox.lock
+        self.driver = Driver(claimed, outbox, settings, self._perform)
+        self.callers = Callers(self.driver)
+        self.reports = Reports(outbox, claimed, self.driver.interrupt)
         self.output = Output(self.reports)
-        self.past = Past(claimed, self.activity, self.reports, outbox.loop)
-        self._errors = HandledErrors(self.activity, self.reports)
-        parts = Parts(
-            claimed, self.activity, self.reports, self.output, self.past, self._errors, self._warn, outbox.loop
+        self.journal = Journal(claimed, self.reports, overtaken.reach)
+        self.parts = Parts(
+            claimed,
+            self.driver,
+            self.callers,
+            self.journal,
+            self.output,
+            self.reports,
+            self.warn,
+            self.lock,
+            outbox.timers.loop,
         )
-        self.effects = Effects(parts)
-        self.waits = Waits(parts, self.effects)
+        self.effects = Effects(self.parts, overtaken)
+        self.waits = Waits(self.parts, worker.listen)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
+        self._stay = Stay(self.parts, self.waits, worker.slots)
+        self._early_outcomes: list[Outcomes] = []
+        """The outcomes that have arrived before the journal was complete."""
+        self._result: Any = None
+        self._error: BaseException | None = None
         self._unencodable: list[BaseException] = []
         self._warnings: set[str] = set()
 
     async def load(self) -> None:
         """Reads the events and results of earlier attempts. The claim usually has them all."""
-        page, messages = self.claimed.fields, list[Mapping[str, Any]]()
+        page = self.claimed.fields
+        messages: list[Mapping[str, Any]] = []
         while True:
             messages += page["events"]
             for result in page["results"]:
-                self.past.load(result)
-            if page["next"] is None or self.activity.reason:
+                self.journal.load(result)
+            if page["next"] is None or self.driver.reason:
                 break
             page = await self.routes.journal(self.claimed.run.id, page["next"])
-        self.output.begin(messages, self.claimed)
+        self.output.begin(messages, self.claimed, self.journal.notes)
+        with self.lock:
+            self.driver.begin(self.journal.order_notes)
+            self.effects.begin()
+            self.waits.begin()
+            for outcomes in self._early_outcomes:
+                self.waits.receive(outcomes)
+
+    def receive(self, outcomes: Outcomes) -> None:
+        """The caller holds the lock."""
+        if not self.driver.has_begun:
+            self._early_outcomes.append(outcomes)
+        else:
+            self.waits.receive(outcomes)
 
     def captured(self, value: Any) -> Any:
         """Returns a copy, as the server would return it."""
@@ -70,91 +118,149 @@ class Attempt:
             raise
 
     def buffer(self, data: Any, step: str | None, *, is_awaited: bool = False) -> Item | None:
-        """Adds an ``output`` event to the next report, unless an earlier attempt has emitted it."""
-        activity = self.activity
-        activity.raise_if_interrupted()
-        self.reports.raise_if_incomplete()
-        scope = activity.scope
-        try:
-            if self.output.is_repeated(data, scope):
+        """Adds an ``output`` event to the next report, unless it is repeated or the attempt is closed."""
+        driver = self.driver
+        effects = driver.scopes.effects
+        with self.lock:
+            driver.raise_if_interrupted()
+            if driver.is_closed:
                 return None
-            if not activity.may_emit():
-                raise activity.interruption()
-            return self.output.emit(data, step, scope, is_awaited)
-        except Exception:
-            self.captured(data)
-            raise
+            self.reports.raise_if_incomplete()
+            if driver.pending:
+                driver.send("output")
+            try:
+                if self.output.is_repeated(data, effects):
+                    return None
+                is_parallel = not effects and driver.pending and not self.callers.is_resumed
+                if is_parallel and (note := self.output.begin_parallel()):
+                    self.journal.add_note(note)
+                return self.output.emit(data, step, effects, is_awaited)
+            except Exception:
+                self.captured(data)
+                raise
 
-    def raise_unless_may_start(self) -> None:
-        self.activity.raise_if_interrupted()
-        if not self.activity.may_start():
-            raise self.activity.interruption()
+    async def committed(self, commit: Awaitable[None]) -> None:
+        """A branch that waits for a commit keeps its handler from becoming idle."""
+        with nullcontext() if self._stay.is_resting or self.driver.is_ending else self.driver.working():
+            await commit
+
+    async def flush(self, is_async: bool) -> None:
+        await self.committed(self.reports.flush(is_async))
 
     @contextmanager
     def hold(self) -> Iterator[None]:
-        self.raise_unless_may_start()
-        SCOPE.set(scope := self.activity.open(None))
+        id = complete(self.driver.enter_hold(may_block=not has_running_loop()))
         try:
-            yield
+            with self.driver.scopes.within(Scope(id)):
+                yield
         finally:
-            self.activity.close(scope)
+            self.driver.finish(id)
 
     async def resume(self, is_async: bool, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> None:
-        self.raise_unless_may_start()
-        await self.output.resume(is_async, kept, step_of)
+        with self.lock:
+            self.driver.raise_if_interrupted()
+            self.callers.is_resumed = True
+            has_restarted = not self.driver.is_closed and self.output.resume(kept, step_of)
+        if self.driver.is_closed:
+            await self.driver.until_interrupted(is_async)
+        if has_restarted:
+            await self.flush(is_async)
 
-    def end_of(self, outcome: Mapping[str, Any]) -> Mapping[str, Any] | BaseException:
-        """Returns the end of the attempt, or its error. Without ``output`` or ``error``, it was interrupted."""
-        activity, error = self.activity, outcome.get("error")
-        kinds = [type(one) for one in causes_of(error)] if error else []
-        if activity.fatal:
-            return activity.fatal
-        # A handler that catches its interruption may have stopped halfway.
-        is_cut = not outcome or (activity.ending == "shutdown" and (activity.has_raised or RunInterrupted in kinds))
-        is_final = any(issubclass(kind, RunFailed) for kind in kinds)
-        waits = self.waits.end if activity.ending == "waits" and not is_final else None
-        if is_cut or waits:
-            self._errors.keep(is_waiting=not is_cut)
-        elif error:
-            self._errors.revoke(causes_of(error))
-        # The next attempt gives a slow branch more time.
-        if is_cut or (waits and self.waits.was_impatient and (activity.has_refused_work or not error)):
-            return {"type": "hand_over"}
-        if isinstance(error, BaseException) and not waits:
-            return error
-        if self.unawaited and not waits:
-            call = next(iter(self.unawaited.values()))
-            return RunFailed(f"{call} was never awaited, so it had no effect; await it, or call it from a thread")
-        self.output.restart()
-        self.output.end_replay()
-        return {**waits, "offset": self.output.count} if waits else {"type": "done", **outcome}
+    def finish(self, result: Any, error: BaseException | None) -> None:
+        """The handler has returned or raised."""
+        driver = self.driver
+        with self.lock:
+            if driver.is_closed:
+                return
+            self._result = result
+            self._error = error
+            if error is None:
+                return driver.send(End())
+            # An adapter leaves between two steps when its worker stops.
+            is_leaving = driver.is_ending and any(isinstance(cause, RunInterrupted) for cause in causes_of(error))
+            if not is_leaving:
+                driver.send(End(self.effects.calls_behind(error), may_be_timeout(error)))
+
+    def end_of(self, closing: Close) -> Mapping[str, Any] | BaseException:
+        """Returns the end of a closed attempt, or its error. The caller holds the lock."""
+        match closing.as_:
+            case "failure":
+                assert self.driver.fatal
+                return self.driver.fatal
+            case "divergence" | "stuck":
+                return replay_error(closing)
+            case "handover":
+                if closing.delay_ms is None or not self.claimed.may_stay:
+                    return {"type": "hand_over"}
+                if self._error is not None:
+                    self.warn(f"its waits stay open, and it is replayed after this error: {self._error!r}")
+                return {"type": "hand_over", "delay_seconds": closing.delay_ms / 1_000}
+            case "suspension":
+                if self.effects.has_late_result:
+                    return {"type": "hand_over"}
+                if closing.lost is not None:
+                    self.warn(
+                        f"it is suspended for {closing.lost}, which may have lost a race; "
+                        "close such waits with race, and keep slow work within once or hold"
+                    )
+                self._warn_of_unreached_effects()
+                return self._stay.suspension(bool(closing.each_answer))
+            case "result":
+                return self._done() if self._error is None else self._error
 
     def failure(self, error: BaseException) -> Mapping[str, Any]:
-        causes = causes_of(error)
-        # A full namespace would refuse the same write again, after its work was repeated.
-        is_full = any(isinstance(one, ApiError) and one.code == "quota_exceeded" for one in causes)
-        refused = [*self._unencodable, *filter(is_refused_content, self.reports.refusals)]
-        is_unstorable = any(one is other for one in causes for other in refused)
-        text = "".join(traceback.format_exception(error))
-        text += STORE_A_FILE if is_unstorable and not is_full and STORE_A_FILE not in text else ""
-        if any(cause is other for cause in causes for other in self.effects.thread_errors):
-            text += THREAD_HINT
-        # The server counts UTF-16 code units and keeps the beginning, but a traceback ends with its message.
-        text = text.encode("utf-16-le", "replace")[-2 * _ERROR_CHARACTERS :].decode("utf-16-le", "ignore")
-        # Another attempt would get these errors again. A handler can wrap the last two to request a retry.
-        unwrapped = [one for one in causes if not any(one is other.__cause__ for other in causes)]
-        is_final = any(isinstance(one, RunFailed) for one in causes) and not isinstance(error, RetryLater)
-        if (
-            is_full
-            or is_unstorable
-            or is_final
-            or any(isinstance(one, (ChildRunError, QuestionTimeoutError)) for one in unwrapped)
-        ):
-            return {"type": "fail", "error": text}
-        delay = next((one.seconds for one in causes if isinstance(one, RetryLater)), None)
-        return {"type": "retry", "error": text, "delay_seconds": delay}
+        with self.lock:
+            refused = [*self._unencodable, *filter(is_refused_content, self.reports.refusals)]
+            hint = THREAD_HINT if self.effects.may_have_wrong_thread(error) else ""
+        return end_after(error, any(cause is other for cause in causes_of(error) for other in refused), hint)
 
-    def _warn(self, text: str) -> None:
+    async def report(self, end: Mapping[str, Any]) -> None:
+        # Without its notes, the next attempt could take another path.
+        with self.lock:
+            saving = [] if end["type"] in ("done", "fail") else self.journal.save()
+        await self.reports.stored(self.routes.is_async, *saving)
+        await self.reports.stored(self.routes.is_async, self.reports.end(end))
+
+    def warn(self, text: str) -> None:
         if text not in self._warnings:
             self._warnings.add(text)
             LOG.warning("run %r: %s", self.claimed.run.id, text)
+
+    def _perform(self, action: Action) -> None:
+        match action:
+            case Start():
+                self.waits.start(action.id)
+            case Deliver():
+                self.waits.end(action.id)
+            case TakeNote():
+                self.journal.add_note(action.note)
+            case Keep():
+                self.effects.keep_error(action.id, action.is_tentative)
+            case Drop():
+                self.effects.drop_error(action.id)
+            case Abort():
+                self.effects.abort(action.id)
+                self.waits.close(action.id)
+            case "publish":
+                self._stay.publish()
+            case "rest":
+                self._stay.rest()
+            case "wake":
+                self._stay.wake()
+
+    def _done(self) -> Mapping[str, Any] | BaseException:
+        if self.unawaited:
+            call = next(iter(self.unawaited.values()))
+            return RunFailed(f"{call} was never awaited, so it had no effect; await it, or call it from a thread")
+        self._warn_of_unreached_effects()
+        self.output.restart()
+        self.output.stop_holding()
+        return {"type": "done", "output": self._result}
+
+    def _warn_of_unreached_effects(self) -> None:
+        """The steps behind a framework's checkpoint count as reached."""
+        if not self.callers.is_resumed and (names := self.journal.unreached_effects):
+            self.warn(
+                f"the handler has not reached {len(names)} of its stored steps, such as {names[0]!r}; "
+                "a renamed step runs again with another key"
+            )

@@ -1,252 +1,325 @@
-"""The calls of ``once``: their results, and the errors that the handler has handled."""
+"""The calls of ``once``: their functions, and their stored results and errors."""
 
 from __future__ import annotations
 
 import asyncio
 import hashlib
-import inspect
+import itertools
 import json
 import math
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Any
 
 from .._calls import json_of
-from ..errors import OnceInterruptedError, RunFailed
-from ._activity import SCOPE, Activity, Effect, Scope, effects_of, settle_seconds
-from ._handled_errors import HandledErrors
-from ._jobs import Flag, caller, pause, start_task
-from ._outbox import Reports, is_refused_content
-from ._output import Output
-from ._past import RACE_MARGIN_SECONDS, Past, place_of
-from ._routes import ClaimedRun
+from ..errors import OnceInterruptedError, RunFailed, RunInterrupted
+from ._driver import Pending
+from ._fallbacks.overtaken_results import OvertakenResults
+from ._jobs import start_task
+from ._journal import Result, hints_of, place_of
+from ._parts import Parts
+from ._replay.messages import CallEvent, ErrorState, Finish, Outcome, Repeat
+from ._run import RunTask
+from ._scopes import Effect, Scope
 from ._step import Step
-from ._stored_errors import Rebuilder, stored_error
+from ._stored_errors import Rebuilder, causes_of, stored_error
 
 STORE_A_FILE = (
     "Use a smaller JSON value. Store a file as a stream, in parts of up to 1 MiB, and return its reference: "
     'ns.stream(id).create(content_type=…), then ns.stream(id).append(part) for each part, and return {"file": id}'
 )
-# A function whose caller was cancelled runs on for this time, because a parallel branch may be ending the attempt.
-_ABANDONED_SECONDS = 1.0
-
-
-@dataclass
-class Parts:
-    """The objects that the parts of an attempt share."""
-
-    claimed: ClaimedRun
-    activity: Activity
-    reports: Reports
-    output: Output
-    past: Past
-    errors: HandledErrors
-    warn: Callable[[str], None]
-    loop: asyncio.AbstractEventLoop | None
-    """The event loop of the worker."""
 
 
 @dataclass(eq=False)
 class _Call:
-    name: str
+    step: Step
+    event: CallEvent
     key: str
     number: str
-    step: Step
+    """Identifies it among the calls with its name."""
+    task: RunTask | None
     effect: Effect
-    started: float
-    reached_before: int
-    is_main: bool
-    """The handler itself has called it, and not one of its parallel branches."""
-    is_abandoned: bool = False
+    stored_error: Result | None
+    """Its error or cancellation, as it is stored."""
+    error: BaseException | None = None
+    """The error of its function in this attempt."""
+    started: float = field(default_factory=time.monotonic)
+
+
+def _cancelled_after(result: Result | None) -> float | None:
+    if not result or "call" not in result:
+        return None
+    seconds: float | None = result.get("value", {}).get("cancelled_after")
+    return seconds
 
 
 class Effects:
-    def __init__(self, parts: Parts) -> None:
+    def __init__(self, parts: Parts, overtaken: OvertakenResults) -> None:
+        self.has_late_result = False
+        """A result was stored after the close, so its caller has not continued."""
         self._parts = parts
-        self._lock = parts.reports.lock
-        self._running: dict[str, Flag] = {}
-        self.thread_errors: list[Exception] = []
-        self._calls = Counter[str]()
+        self._overtaken = overtaken
+        self._calls: dict[int, _Call] = {}
+        """The calls that have not returned a value."""
+        self._counts = Counter[str]()
         self._returned: set[str] = set()
-        self._abandoned: dict[_Call, float] = {}
+        self._called: set[str] = set()
+        """The names of the functions that this attempt has called."""
+
+    def begin(self) -> None:
+        """Passes the outcomes of earlier attempts to the replay machine."""
+        for place, result in self._parts.journal.results.items():
+            kind = result.get("kind")
+            if "value" in result and kind in (None, "error") and _cancelled_after(result) is None:
+                state: ErrorState = "tentative" if hints_of(result).get("tentative") else "final"
+                self._parts.driver.send(Outcome(place, result.get("order", 0), state if kind else None))
 
     async def once(self, is_async: bool, step: Step) -> Any:
+        parts = self._parts
+        driver = parts.driver
         step.check()
-        name = step.name
-        own = Flag()
-        while (running := self._running.setdefault(name, own)) is not own:
-            self.cancel_abandoned(name)
-            await running.wait(is_async)
-
-        def release(_: object = None) -> None:
-            del self._running[name]
-            own.set()
-
-        task = None
-        try:
-            call = await self._prepared(is_async, step)
-            if not isinstance(call, _Call):
-                return call["value"]
-            performing = self._perform(is_async, call, scope := self._parts.activity.open(call.effect))
-            if not is_async:
-                return await performing
-            # The function may have had its effect, so the cancellation of its caller must not drop its result.
-            task = start_task(performing, release, lambda _: self._parts.activity.close(scope))
-            return await asyncio.shield(task)
-        except asyncio.CancelledError:
-            if task and isinstance(call, _Call):
-                call.is_abandoned = True
-                self._abandoned[call] = time.monotonic() - call.started
-                task.get_loop().call_later(_ABANDONED_SECONDS, self._cancel_unless_ending, call)
-            raise
-        finally:
-            if not task:
-                release()
-
-    def cancel_abandoned(self, name: str | None = None) -> None:
-        """The handler has continued after a cancellation, as with ``asyncio.timeout``. A replay must do that, too."""
-        for call in [one for one in self._abandoned if name in (None, one.name)]:
-            self._note_error(call, {"cancelled_after": self._abandoned.pop(call)}, None)
-            if call.effect.cancel:
-                call.effect.cancel()
-
-    async def go_on(self, is_async: bool) -> None:
-        """The handler continues with another effect, or past a wait."""
-        if self._abandoned:
-            await pause(is_async, settle_seconds(is_async))
-            if not self._parts.activity.ending:
-                self.cancel_abandoned()
-        await self._parts.errors.confirm(is_async)
-
-    async def _prepared(self, is_async: bool, step: Step) -> _Call | Mapping[str, Any]:
-        """Returns the stored result, or the call that must be made."""
-        name = step.name
-        activity, past = self._parts.activity, self._parts.past
-        activity.raise_if_interrupted()
-        self._parts.output.restart()
-        key = hashlib.sha256(f"{self._parts.claimed.once_key}/{name}".encode()).hexdigest()[:32]
-        # Nested calls are numbered within their function, because a replay can skip that.
-        path = next((effect.path for effect in effects_of(activity.scope)), "")
-        self._calls[path + name] += 1
-        number = f"{path}{self._calls[path + name]}"
-        past.reach(place_of("once", name))
-        if "value" in (error := past.results.get(place_of("error", name, number), {})):
-            await self._raise_again(is_async, step, error)
-        if "value" in (known := past.results.get(place_of("once", name), {})):
-            if name in self._returned:
-                self._parts.warn(f"once({name!r}) returns its first result again; give each effect its own name")
-            else:
-                self._returned.add(name)
-                await self._replay(is_async, known)
-            return known
-        if known and not step.repeat:
-            raise OnceInterruptedError(name, key)
-        if activity.may_start():
-            await self.go_on(is_async)
-        if not activity.may_start():
-            await activity.refuse_work(is_async)
-        effect, is_main = Effect(f"{number}.{key[:8]}."), caller(is_async) is activity.main
-        return _Call(name, key, number, step, effect, time.monotonic(), len(past.reached), is_main)
-
-    async def _replay(self, is_async: bool, result: Mapping[str, Any]) -> None:
-        """Repeats the output and the nested steps of a function that is not called again."""
-        output, notes = self._parts.output, result.get("replay") or {}
-        await self._parts.past.turn_of(is_async, result)
-        output.repeat(notes.get("output", ()), self._parts.activity.scope)
-        for place in notes.get("nested", ()):
-            self._parts.past.reach(place)
-        await output.reach(is_async, notes.get("nested", ()))
-
-    async def _raise_again(self, is_async: bool, step: Step, stored: Mapping[str, Any]) -> None:
-        def on_missing(missing: str) -> Exception:
-            problem = f"step {stored['name']!r} has failed in an earlier attempt, and {missing} can't be rebuilt"
-            advice = "catch the error within the function, and return a JSON value"
-            return self._parts.activity.fail(RunFailed(f"{problem}; {advice}"))
-
-        value = stored["value"]
-        if "cancelled_after" in value:
-            # The handler's timeout ends this wait, unless the handler has changed.
-            with self._parts.past.replaying():
-                await self._parts.activity.ended.wait(is_async, value["cancelled_after"] + RACE_MARGIN_SECONDS)
-            return await self._parts.activity.refuse(is_async) if self._parts.activity.ending else None
-        await self._replay(is_async, stored)
-        error = Rebuilder(step.errors, on_missing).error(value) or on_missing(f"its class {value.get('class')}")
-        if stored.get("replay", {}).get("tentative"):
-            self._parts.errors.add(stored, error, False)
+        task = parts.callers.task_of()
+        with parts.lock:
+            call = None if driver.is_closed else self._new_call(is_async, step, task)
+            stored = (call.stored_error or parts.journal.results.get(call.event.place)) if call else None
+            turn = self._overtaken.turn_of(hints_of(stored)) if _cancelled_after(stored) is None else None
+        if not call:
+            return await driver.until_interrupted(is_async)
+        if turn:
+            with driver.working():
+                await turn[0].wait(is_async, turn[1])
+        with parts.lock:
+            driver.raise_if_interrupted()
+            [pending] = driver.open(call.event)
+        await self._until_delivered(is_async, call, pending)
+        with parts.lock:
+            if pending.place == call.event.place:
+                del self._calls[pending.id]
+                return self._value_of(parts.journal.results[call.event.place])
+            error = parts.callers.errors[call.event] = self._rebuild(call) if call.error is None else call.error
         raise error
 
-    async def _perform(self, is_async: bool, call: _Call, scope: Scope) -> Any:
-        activity = self._parts.activity
-        SCOPE.set(scope)
+    def calls_behind(self, error: BaseException) -> list[int]:
+        """Returns the calls whose errors have caused an error."""
+        causes = {id(cause) for cause in causes_of(error)}
+        return [event.id for event, raised in self._parts.callers.errors.items() if id(raised) in causes]
+
+    def may_have_wrong_thread(self, error: BaseException) -> bool:
+        return any(self._calls[id].step.may_have_wrong_thread for id in self.calls_behind(error))
+
+    def keep_error(self, id: int, is_tentative: bool) -> None:
+        if error := self._calls[id].stored_error:
+            fields = {name: error[name] for name in ("name", "call", "value")}
+            self._parts.journal.set_error({**fields, "replay": {**hints_of(error), "tentative": is_tentative}})
+
+    def drop_error(self, id: int) -> None:
+        call = self._calls[id]
+        self._parts.journal.set_error({"name": call.step.name, "call": call.number})
+
+    def abort(self, id: int) -> None:
+        if call := self._calls.get(id):
+            call.step.cancel()
+
+    def _new_call(self, is_async: bool, step: Step, task: RunTask | None) -> _Call:
+        parts = self._parts
+        name = step.name
+        effects = parts.driver.scopes.effects
+        parts.driver.raise_if_interrupted()
+        parts.driver.raise_if_lost_race(is_wait=False)
+        if any(effect.name == name for effect in effects):
+            problem = f"once({name!r}) is called within its own function"
+            raise parts.driver.fail(RunFailed(f"{problem}; give each effect its own name"))
+        key = hashlib.sha256(f"{parts.claimed.once_key}/{name}".encode()).hexdigest()[:32]
+        number = self._next_number(name, effects[-1].path if effects else "", task)
+        event = parts.callers.event(is_async, task, "once", name, place_of("once", name))
+        event.error_place = place_of("error", name, number)
+        error = parts.journal.results.get(event.error_place, {})
+        if (seconds := _cancelled_after(error)) is not None:
+            event.cancelled_ms = math.ceil(seconds * 1_000)
+        parts.output.restart()
+        parts.journal.reach(event.place, effects)
+        effect = Effect(name, f"{number}.{key[:8]}.")
+        self._calls[event.id] = _Call(step, event, key, number, task, effect, error if "value" in error else None)
+        return self._calls[event.id]
+
+    async def _until_delivered(self, is_async: bool, call: _Call, pending: Pending) -> None:
+        driver = self._parts.driver
+        working = None
         try:
-            if not call.step.repeat:
-                await self._store(is_async, {"name": call.name})
-                activity.raise_if_interrupted()
-            try:
-                value = await self._value_of(is_async, call)
-            except Exception as error:
-                if not call.effect.is_cut and not activity.reason and not call.is_abandoned:
-                    self._note_error(call, stored_error(error), error)
-                raise
-            if call.effect.is_cut and not activity.reason:
-                await activity.refuse(is_async)
-            stored = await self._store(is_async, {"name": call.name, "value": value, **self._notes_of(call)})
-            self._returned.add(call.name)
-            self._parts.past.note_news()
-            return stored["value"]
+            await driver.wait(is_async, pending, until_start=True)
+            if pending.is_started and is_async:
+                # The function may have had its effect, so the cancellation of its caller must not drop its result.
+                working = start_task(self._perform(True, call))
+            elif pending.is_started:
+                await self._perform(False, call)
+            await driver.wait(is_async, pending)
+        except asyncio.CancelledError:
+            self._cancel(call, pending, is_performed=working is not None)
+            raise
+        except RunInterrupted:
+            # A function is unwound before its caller, whose resources it may use.
+            if working:
+                await asyncio.wait({working})
+            raise
+
+    def _cancel(self, call: _Call, pending: Pending, is_performed: bool) -> None:
+        driver = self._parts.driver
+        with self._parts.lock:
+            if driver.is_closed:
+                return
+            if call.event.cancelled_ms is not None:
+                self._skip(hints_of(call.stored_error))
+            elif call.error is not None or not call.stored_error:
+                value = {"cancelled_after": time.monotonic() - call.started}
+                call.stored_error = self._error_result(call, value, self._hints_of(call.effect))
+            driver.cancel([pending])
+            if pending.is_started and not is_performed:
+                driver.send(Finish(pending.id))
+
+    async def _perform(self, is_async: bool, call: _Call) -> None:
+        driver = self._parts.driver
+        finish = Finish(call.event.id)
+        try:
+            with driver.scopes.within(Scope(call.event.id, call.effect, cancel=call.step.cancel)):
+                finish = await self._finish_of(is_async, call)
+        except Exception as cause:
+            failure = RunFailed(f"the result of step {call.step.name!r} can't be stored. {STORE_A_FILE}")
+            failure.__cause__ = cause
+            driver.fail(failure)
         finally:
-            activity.close(scope)
+            driver.send(finish)
 
-    async def _value_of(self, is_async: bool, call: _Call) -> Any:
-        function, key, loop = call.step.function, call.key, self._parts.loop
-        value = await call.step.call_from_loop(key, self.thread_errors.append) if is_async else function(key)
-        if not inspect.isawaitable(value):
-            return value
-        if is_async or not loop:
-            return await self._cancellable(call.effect, value) if is_async else await value
-        return asyncio.run_coroutine_threadsafe(self._cancellable(call.effect, value), loop).result()
-
-    async def _cancellable(self, effect: Effect, value: Awaitable[Any]) -> Any:
-        task: Any = asyncio.current_task()
-        effect.cancel = partial(task.get_loop().call_soon_threadsafe, lambda: effect.cancel and task.cancel())
-        if self._parts.activity.reason:
-            effect.cancel()
+    async def _finish_of(self, is_async: bool, call: _Call) -> Finish:
+        """Calls the function, and stores its result."""
+        parts = self._parts
+        step = call.step
+        overtaking = self._overtaken.observe(call.effect.nested)
+        if not step.repeat and call.event.place in parts.journal.results:
+            return self._failed(call, OnceInterruptedError(step.name, call.key), {})
+        with parts.lock:
+            if parts.driver.is_closed:
+                return Finish(call.event.id)
+            self._called.add(step.name)
+            saving = parts.journal.save()
+        await parts.reports.stored(is_async, *saving)
+        if not step.repeat:
+            await self._store(is_async, {"name": step.name})
         try:
-            return await value
-        finally:
-            effect.cancel = None
+            parts.driver.raise_if_interrupted()
+            if parts.driver.is_closed:
+                return Finish(call.event.id)
+            value = await step.call(is_async, call.key, parts.loop)
+        except BaseException as error:
+            with parts.lock:
+                return self._failed(call, error, overtaking())
+        with parts.lock:
+            # The function may have caught its interruption, so its result doesn't count.
+            if parts.driver.is_closed and not call.effect.may_finish_late:
+                return Finish(call.event.id)
+            hints = self._hints_of(call.effect) | overtaking()
+        await self._store(is_async, {"name": step.name, "value": value, **({"replay": hints} if hints else {})})
+        with parts.lock:
+            self.has_late_result |= call.effect.may_finish_late
+            parts.journal.note_news()
+        return Finish(call.event.id, Outcome(call.event.place))
 
-    def _cancel_unless_ending(self, call: _Call) -> None:
-        if call in self._abandoned and not self._parts.activity.ending:
-            self.cancel_abandoned(call.name)
+    def _failed(self, call: _Call, error: BaseException, overtaking: Mapping[str, Any]) -> Finish:
+        with self._parts.lock:
+            is_cancelled = call.stored_error is not None
+            if self._parts.driver.is_closed or is_cancelled:
+                return Finish(call.event.id)
+            call.error = error
+            if isinstance(error, Exception):
+                hints = {**self._hints_of(call.effect), **overtaking}
+                call.stored_error = self._error_result(call, stored_error(error), hints)
+            outcome = Outcome(place_of("error", call.step.name, call.number), error="new")
+            return Finish(call.event.id, outcome, self.calls_behind(error))
 
-    def _note_error(self, call: _Call, value: Mapping[str, Any], error: BaseException | None) -> None:
-        failed = {"name": call.name, "call": call.number, "value": value, **self._notes_of(call)}
-        self._parts.errors.add(failed, error, call.is_main)
+    def _error_result(self, call: _Call, value: Mapping[str, Any], hints: Mapping[str, Any]) -> Result:
+        replay = {**hints, "task": call.task.id} if call.task else hints
+        return {"name": call.step.name, "call": call.number, "value": value, "replay": replay}
 
-    def _notes_of(self, call: _Call) -> dict[str, Any]:
-        output, effect = self._parts.output, call.effect
-        self._parts.errors.forget(effect.path)
-        with self._lock:
-            output.release_held()
-            notes: dict[str, Any] = {"output": output.ranges_of(effect), "nested": [*effect.nested]}
-        if after := self._parts.past.last_reached(call.reached_before, effect.nested):
-            notes |= {"after": after, "ms": math.ceil((time.monotonic() - call.started) * 1_000)}
-        return {"replay": notes} if any(notes.values()) else {}
+    async def _store(self, is_async: bool, result: Result) -> None:
+        """The handler gets the value as a later attempt will."""
+        reports = self._parts.reports
+        await reports.stored(is_async, reports.result(content := json_of(result)))
+        with self._parts.lock:
+            self._parts.journal.results[place_of("once", result["name"])] = json.loads(content)
 
-    async def _store(self, is_async: bool, result: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Returns the result as a later attempt will get it."""
-        reports, content = self._parts.reports, None
-        try:
-            await reports.stored(is_async, reports.result(content := json_of(result)))
-        except Exception as error:
-            if content and not is_refused_content(error):
-                raise
-            problem = f"the result of step {result['name']!r} can't be stored. {STORE_A_FILE}"
-            raise self._parts.activity.fail(RunFailed(problem)) from error
-        stored: Mapping[str, Any] = json.loads(content)
-        self._parts.past.results[place_of("once", result["name"])] = stored
-        return stored
+    def _hints_of(self, effect: Effect) -> dict[str, Any]:
+        self._parts.output.release_held()
+        hints = {"output": self._parts.output.ranges_of(effect), "nested": [*effect.nested]}
+        return {name: hint for name, hint in hints.items() if hint}
+
+    def _value_of(self, result: Result) -> Any:
+        name = result["name"]
+        if name in self._returned:
+            self._parts.warn(f"once({name!r}) returns its first result again; give each effect its own name")
+        elif name not in self._called:
+            self._skip(hints_of(result))
+        self._returned.add(name)
+        return result["value"]
+
+    def _skip(self, hints: Mapping[str, Any]) -> None:
+        """Repeats the output and the nested steps of a function that is not called again."""
+        parts = self._parts
+        if parts.driver.is_closed:
+            return
+        effects = parts.driver.scopes.effects
+        parts.output.repeat(hints.get("output", ()), effects)
+        for place in hints.get("nested", ()):
+            parts.journal.skipped.add(place)
+            parts.journal.reach(place, effects)
+            if parts.output.reach(place):
+                parts.output.pass_last_wait()
+
+    def _rebuild(self, call: _Call) -> BaseException:
+        driver = self._parts.driver
+        stored = call.stored_error
+        assert stored
+
+        def on_missing(missing: str) -> BaseException:
+            problem = f"step {call.step.name!r} has failed in an earlier attempt, and {missing} can't be rebuilt"
+            advice = "pass its class in the option errors, or catch it within the function and return a JSON value"
+            with self._parts.lock:
+                if driver.is_closed:
+                    return LookupError(problem)
+                if not call.step.repeat or self._has_effect_after(stored):
+                    return driver.fail(RunFailed(f"{problem}; {advice}"))
+                self._parts.warn(f"{problem}, so its function is called again with the same key; {advice}")
+                driver.send(Repeat(call.event.id))
+            return driver.interruption(problem)
+
+        self._skip(hints_of(stored))
+        error = Rebuilder(call.step.errors, on_missing).error(stored["value"])
+        return on_missing(f"its class {stored['value'].get('class')}") if error is None else error
+
+    def _has_effect_after(self, error: Result) -> bool:
+        """Whether an effect or a child may have started because of an error."""
+        journal = self._parts.journal
+
+        def is_later(result: Result) -> bool:
+            is_effect = "value" in result if result.get("kind") == "error" else result.get("kind") != "sleep"
+            is_own = result["name"] == error["name"] and result.get("call") == error["call"]
+            return is_effect and not is_own and result.get("order", math.inf) > error.get("order", 0)
+
+        required = [note for note in journal.order_notes if "required" in note]
+        place = place_of("once", error["name"])
+        followers = [note["call"] for note in required if note["required"].get("after", "").split("\n")[0] == place]
+        return (
+            bool(self._called)
+            or any(wait.type == "child" for wait in self._parts.claimed.run.waits_for)
+            or any(call.startswith(("once ", "child ")) for call in followers)
+            or any(map(is_later, journal.results.values()))
+        )
+
+    def _next_number(self, name: str, path: str, task: RunTask | None) -> str:
+        """A replay can skip a function or a task, so numbers count within a function and omit other tasks' errors."""
+        for count in itertools.count(self._counts[path + name] + 1):
+            owner = hints_of(self._parts.journal.results.get(place_of("error", name, f"{path}{count}"))).get("task")
+            if owner is None or (task and owner == task.id):
+                break
+        self._counts[path + name] = count
+        return f"{path}{count}"

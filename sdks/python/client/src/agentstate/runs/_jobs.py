@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from .._concurrency.alarms import Alarms
 from .._concurrency.runtimes import complete, result_of
 
 # The event loop keeps only weak references to its tasks.
@@ -48,11 +49,6 @@ class Flag:
                 self._waiters.remove(wake)
         return self.is_set
 
-    async def take(self, is_async: bool, seconds: float | None = None) -> None:
-        """Waits, and resets the flag."""
-        await self.wait(is_async, seconds)
-        self.is_set = False
-
 
 class _TaskWaiter:
     def __init__(self) -> None:
@@ -76,18 +72,10 @@ class _TaskWaiter:
                 timer.cancel()
 
 
-async def pause(is_async: bool, seconds: float) -> None:
-    await Flag().wait(is_async, seconds)
-
-
-def caller(is_async: bool) -> object:
-    return asyncio.current_task() if is_async else threading.current_thread()
-
-
-def start_task(work: Coroutine[Any, Any, Any], *on_end: Callable[[Any], object]) -> asyncio.Task[Any]:
+def start_task(work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
     """Starts a task whose error may have no reader."""
     _TASKS.add(task := asyncio.create_task(work))
-    for callback in (_TASKS.discard, *on_end, lambda _: task.cancelled() or task.exception()):
+    for callback in (_TASKS.discard, lambda _: task.cancelled() or task.exception()):
         task.add_done_callback(callback)
     return task
 
@@ -150,25 +138,57 @@ class Timers:
     """Calls functions in an event loop or, without one, in threads. Any thread can use it."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
-        self._loop = loop
+        self.loop = loop
+        self.alarms = Alarms()
         self._thread = threading.get_ident()
 
     def call_soon(self, function: Callable[[], object]) -> None:
         """Without a loop, it calls the function at once."""
-        if self._loop is None:
+        if self.loop is None:
             function()
+        elif self.loop.is_closed():
+            return
         elif threading.get_ident() == self._thread:
-            self._loop.call_soon(function)
+            self.loop.call_soon(function)
         else:
-            self._loop.call_soon_threadsafe(function)
+            self.loop.call_soon_threadsafe(function)
 
-    def call_later(self, seconds: float, function: Callable[[], None]) -> None:
-        if self._loop is None:
-            timer = threading.Timer(seconds, function)
-            timer.name, timer.daemon = "agentstate-runs", True
-            timer.start()
-        else:
-            self.call_soon(partial(self._loop.call_later, seconds, function))
+    def call_later(self, seconds: float, function: Callable[[], None]) -> Callable[[], None]:
+        """Returns a function that cancels the call, unless that is already due."""
+        if (loop := self.loop) is None:
+            return self.alarms.set(seconds, function)
+        handles: list[asyncio.TimerHandle] = []
+        self.call_soon(lambda: handles.append(loop.call_later(seconds, function)))
+        return partial(self.call_soon, lambda: handles[0].cancel())
+
+
+class Alarm:
+    """A timer that can be set again. Its callers and its function hold the lock."""
+
+    def __init__(self, timers: Timers, lock: threading.RLock, function: Callable[[], None]) -> None:
+        self._timers = timers
+        self._lock = lock
+        self._function = function
+        self._cancel: Callable[[], None] | None = None
+
+    @property
+    def is_set(self) -> bool:
+        return self._cancel is not None
+
+    def set(self, seconds: float) -> None:
+        def ring() -> None:
+            with self._lock:
+                if self._cancel is cancel:
+                    self._cancel = None
+                    self._function()
+
+        self.clear()
+        cancel = self._cancel = self._timers.call_later(seconds, ring)
+
+    def clear(self) -> None:
+        if self._cancel:
+            self._cancel()
+            self._cancel = None
 
 
 async def each(source: Any) -> AsyncGenerator[Any, None]:

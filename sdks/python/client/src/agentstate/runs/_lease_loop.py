@@ -1,4 +1,7 @@
-"""The event loop in which an ``AsyncClient`` claims runs and renews their leases. No handler can block it."""
+"""The event loop in which an ``AsyncClient`` claims runs, renews their leases and watches them.
+
+No handler can block it, or occupy its default executor.
+"""
 
 from __future__ import annotations
 

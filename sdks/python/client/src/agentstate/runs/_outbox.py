@@ -8,7 +8,8 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Any, Literal
 
 from .._calls import json_of
@@ -29,7 +30,7 @@ _REQUESTS_IN_FLIGHT = 4
 _BUFFER_BYTES = 1_048_576
 _MAX_BACKOFF_STEPS = 4
 
-Field = Literal["events", "results", "starts", "progress", "end"]
+Field = Literal["events", "results", "starts", "progress", "stay", "end"]
 
 
 def is_refused_content(error: BaseException | None) -> bool:
@@ -68,6 +69,7 @@ class Reports:
     ) -> None:
         self.lease = claimed.lease
         self.lock = outbox.lock
+        self.together = outbox.together
         self.refusals: list[Exception] = []
         self.is_urgent = False
         self.suspects = 0
@@ -85,14 +87,11 @@ class Reports:
         self._sent: list[Item] = []
         self._last: Item | None = None
         self._has_output = False
+        self._callbacks: list[tuple[Sequence[Item], Callable[[], None]]] = []
 
     @property
     def is_ready(self) -> bool:
         return not self._sent and bool(self._waiting)
-
-    @property
-    def is_busy(self) -> bool:
-        return bool(self._sent or self._waiting)
 
     @property
     def has_room(self) -> bool:
@@ -115,17 +114,48 @@ class Reports:
     def start(self, json: bytes) -> Item:
         return self._add(Item("starts", json, needs_output=False), True)
 
+    def stay(self, stay: Mapping[str, Any]) -> Item:
+        return self._add(Item("stay", json_of(stay), needs_output=True), True)
+
     def progress(self) -> None:
         self._add(Item("progress", b"true", needs_output=False), True)
 
     def end(self, end: Mapping[str, Any]) -> Item:
         return self._add(Item("end", json_of(end), needs_output=end["type"] in ("done", "wait")), True)
 
-    async def stored(self, is_async: bool, item: Item) -> None:
-        """Waits for the commit of an item, or raises its error."""
-        await self._settled(is_async, item)
-        if item.error:
-            raise item.error
+    async def stored(self, is_async: bool, *items: Item) -> None:
+        """Waits for the commit of some items, or raises the first error."""
+        for item in items:
+            await self._settled(is_async, item)
+            if item.error:
+                raise item.error
+
+    def store(self, add: Callable[[], Sequence[Item] | None], on_end: Callable[[Exception | None], None]) -> None:
+        """Like ``stored``, with a callback, for callers that hold the lock. If ``add`` returns ``None``, it flushes."""
+        try:
+            with self.together():
+                items = add()
+        except Exception as error:
+            return on_end(error)
+
+        def end() -> None:
+            on_end(self._gap if items is None else next((item.error for item in items if item.error), None))
+
+        awaited = [self._last] if items is None and self._last else items or []
+        if all(item.is_settled for item in awaited):
+            return end()
+        self._callbacks.append((awaited, end))
+        if self._waiting:
+            self._outbox.schedule(self, True)
+
+    def call_back(self) -> None:
+        callbacks = self._callbacks
+        self._callbacks = []
+        for items, callback in callbacks:
+            if all(item.is_settled for item in items):
+                callback()
+            else:
+                self._callbacks.append((items, callback))
 
     async def flush(self, is_async: bool) -> None:
         if self._last:
@@ -141,12 +171,15 @@ class Reports:
             fields.setdefault(item.field, []).append(item.json)
             room -= item.size
             self._waiting_bytes -= item.size
+            # The server applies it last, and appends the events of its questions.
+            if item.field == "stay":
+                break
         if not sent:
             return None
         self.is_urgent = self.is_urgent and bool(waiting)
         report = b'{%b,"seq":%d' % (self._head, self._seq)
         for field, items in fields.items():
-            form = b',"%b":%b' if field in ("progress", "end") else b',"%b":[%b]'
+            form = b',"%b":%b' if field in ("progress", "stay", "end") else b',"%b":[%b]'
             report += form % (field.encode(), b",".join(items))
         return report + b"}"
 
@@ -217,11 +250,11 @@ class Outbox:
         self.routes = routes
         self.lock = threading.RLock()
         self._ending = ending
-        self.loop = asyncio.get_running_loop() if routes.is_async else None
-        self._timers = Timers(self.loop)
+        self.timers = Timers(asyncio.get_running_loop() if routes.is_async else None)
         self._pending: dict[Reports, None] = {}
         """The attempts with items that are not sent yet, in the order of their turns."""
         self._requests = 0
+        self._groups = 0
         self._is_lingering = False
         self._is_scheduled = False
 
@@ -231,11 +264,24 @@ class Outbox:
         reports.is_urgent |= is_urgent
         if not is_urgent and not self._is_lingering:
             self._is_lingering = True
-            self._timers.call_later(_LINGER_SECONDS, self._on_lingered)
+            self.timers.call_later(_LINGER_SECONDS, self._on_lingered)
         elif is_urgent and not self._is_scheduled:
             # The calls of one iteration of the event loop share a request.
             self._is_scheduled = True
-            self._timers.call_soon(self._send_urgent)
+            if not self._groups:
+                self.timers.call_soon(self._send_urgent)
+
+    @contextmanager
+    def together(self) -> Iterator[None]:
+        """The items that a block adds share a request. The caller holds the lock."""
+        was_scheduled = self._is_scheduled
+        self._groups += 1
+        try:
+            yield
+        finally:
+            self._groups -= 1
+            if self._is_scheduled and not was_scheduled and not self._groups:
+                self.timers.call_soon(self._send_urgent)
 
     def _on_lingered(self) -> None:
         with self.lock:
@@ -312,4 +358,7 @@ class Outbox:
                 else:
                     self._pending.pop(reports, None)
             self._requests -= 1
+            with self.together():
+                for reports in senders:
+                    reports.call_back()
             self._send_urgent()

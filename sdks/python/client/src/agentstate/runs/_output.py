@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import json
-import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+import math
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from ..streams._content import json_bytes
-from ._activity import Effect, Scope, effects_of
-from ._jobs import Flag
+from ._journal import place_of
 from ._outbox import Item, Reports, is_refused_content
-from ._past import place_of
 from ._routes import ClaimedRun
 from ._run import RunEvent, valid_output
-
-# Parallel branches have this long between two repeated events.
-_CATCH_UP_SECONDS = 0.1
+from ._scopes import Effect
 
 
 def _number(text: str) -> float:
@@ -43,30 +39,21 @@ class _Event:
         return self.message
 
 
-@dataclass
-class _Replay:
-    """Recognizes repeated output by its content, because parallel branches can change the order.
-
-    Other output is held back. It is new, unless the handler reaches its last wait without having repeated everything:
-    then it stands for the missing output, as the tokens of a model do.
-    """
-
-    places: set[str]
-    earlier: dict[str, list[_Event]] = field(default_factory=dict)
-    held: list[tuple[bytes, Scope | None]] = field(default_factory=list)
-    variants: int | None = None
-    """The number of held events when the handler reached the wait."""
-    until: float = 0.0
-    ended: Flag = field(default_factory=Flag)
-
-
 class Output:
+    """Callers that change it hold the lock."""
+
     def __init__(self, reports: Reports) -> None:
         self._reports = reports
-        self._lock = reports.lock
         self._all: list[_Event] = []
         self._step_of: Callable[[], str | None] = lambda: None
-        self._replay: _Replay | None = None
+        self._unrepeated: dict[str, list[int]] = {}
+        """The offsets of valid output that the handler has not repeated. By content, as branches can change order."""
+        self._held: list[tuple[bytes, Sequence[Effect]]] | None = None
+        """Other output, until the handler reaches its last wait. If it has not repeated everything by then, this output
+        stands for the missing part, as the tokens of a model do. Otherwise, it is new."""
+        self._last_places: set[str] = set()
+        self._parallel_offset = math.inf
+        """A parallel branch may repeat the output after this offset at any time."""
         self._restart_offset: int | None = None
         """Set until the ``restart`` is appended. Not before the handler acts, because it may call ``resume``."""
 
@@ -79,64 +66,79 @@ class Output:
     def count(self) -> int:
         return len(self._stored())
 
-    def begin(self, messages: Sequence[Mapping[str, Any]], claimed: ClaimedRun) -> None:
+    @property
+    def is_holding(self) -> bool:
+        return self._held is not None
+
+    def begin(self, messages: Sequence[Mapping[str, Any]], claimed: ClaimedRun, notes: Sequence[Any]) -> None:
         self._all = [_Event(message) for message in messages]
-        events, last_wait = self.events, claimed.fields["last_wait"] or {}
-        last_question = max((event.offset for event in events if event.type == "waiting"), default=0)
-        offset = min(max(last_question, last_wait.get("offset", 0)), len(events))
-        replay = _Replay({last_wait.get("place", "")})
+        events = self.events
+        last_wait = claimed.fields["last_wait"] or {"offset": 0}
+        early = {question["id"] for question in claimed.questions if question.get("early")}
+        marks = [event.offset for event in events if event.type == "waiting" and event.data["id"] not in early]
+        offset = min(max([*marks, last_wait["offset"]]), len(events))
+        if last_wait.get("place") and last_wait["offset"] >= offset:
+            self._last_places.add(str(last_wait["place"]))
         for event in reversed(events[:offset]):
             if event.type != "waiting":
                 break
-            replay.places.add(place_of("question", event.data["id"]))
+            self._last_places.add(place_of("question", event.data["id"]))
+        self._restart_offset = offset if claimed.fields["restart"] else None
+        self._parallel_offset = next((note["offset"] for note in notes if note["type"] == "output"), math.inf)
         for event in reversed(valid_output(events)):
             if event.offset <= offset:
-                (kept := self._all[event.offset - 1]).is_kept = True
-                replay.earlier.setdefault(canonical_json(event.data), []).append(kept)
-        self._replay = replay if replay.earlier else None
-        self._restart_offset = offset if claimed.fields["restart"] else None
+                self._all[event.offset - 1].is_kept = True
+                self._unrepeated.setdefault(canonical_json(event.data), []).append(event.offset)
+        self._held = [] if self._unrepeated else None
 
     def restart(self) -> None:
-        with self._lock:
-            offset, self._restart_offset = self._restart_offset, None
-            if offset is not None:
-                self._append(json_bytes({"type": "restart", "data": {"offset": offset}}), is_output=False)
+        if (offset := self._restart_offset) is not None:
+            self._restart_offset = None
+            self._append(json_bytes({"type": "restart", "data": {"offset": offset}}), is_output=False)
 
-    def is_repeated(self, data: Any, scope: Scope | None) -> bool:
+    def begin_parallel(self) -> Mapping[str, Any] | None:
+        """The handler emits while a call is open. Returns a note for later attempts, the first time."""
+        if self._parallel_offset < math.inf:
+            return None
+        self._parallel_offset = self.count
+        return {"type": "output", "offset": self._parallel_offset}
+
+    def is_repeated(self, data: Any, effects: Sequence[Effect]) -> bool:
         """Whether an earlier attempt has emitted this value. That event then counts as emitted."""
-        with self._lock:
-            if not (replay := self._replay) or not (same := replay.earlier.get(text := canonical_json(data))):
-                return False
-            event = same.pop()
-            for effect in effects_of(scope):
-                effect.output.append(event)
-            replay.until = time.monotonic() + _CATCH_UP_SECONDS
-            if not same:
-                del replay.earlier[text]
-            if not replay.earlier:
-                self.end_replay()
-            return True
+        if not self._unrepeated or not (same := self._unrepeated.get(text := canonical_json(data))):
+            return False
+        event = self._all[same.pop() - 1]
+        for effect in effects:
+            effect.output.append(event)
+        if not same:
+            del self._unrepeated[text]
+        if not self._unrepeated:
+            self.stop_holding()
+        return True
 
-    def emit(self, data: Any, step: str | None, scope: Scope | None, is_awaited: bool) -> Item | None:
+    def emit(self, data: Any, step: str | None, effects: Sequence[Effect], is_awaited: bool) -> Item | None:
         """Returns ``None`` if the event is held back."""
         step = step or self._step_of()
         content = json_bytes({"type": "output", "data": data, **({"step": step} if step else {})})
-        with self._lock:
-            self.restart()
-            if not self._replay:
-                return self._append(content, scope, is_awaited)
-            self._replay.held.append((content, scope))
-            return None
+        self.restart()
+        if self._held is None:
+            return self._append(content, effects, is_awaited)
+        self._held.append((content, effects))
+        return None
 
-    def repeat(self, ranges: Sequence[Sequence[int]], scope: Scope | None) -> None:
+    def add_question(self, id: str, data: Any) -> None:
+        """The server appends this event itself."""
+        self._all.append(_Event({"type": "waiting", "data": {"id": id, "data": data}}))
+
+    def repeat(self, ranges: Sequence[Sequence[int]], effects: Sequence[Effect]) -> None:
         """Stands in for a function of ``once`` that is not called again."""
         for event in [event for first, last in ranges for event in self._all[first - 1 : last]]:
             message = event.parsed()
-            if message["type"] != "output" or self.is_repeated(message.get("data"), scope):
+            if message["type"] != "output" or self.is_repeated(message.get("data"), effects):
                 continue
             if not event.is_kept:
-                self.emit(message.get("data"), self._step_of() or message.get("step"), scope, False)
-            for effect in effects_of(scope) if event.is_kept else ():
+                self.emit(message.get("data"), self._step_of() or message.get("step"), effects, False)
+            for effect in effects if event.is_kept else ():
                 effect.output.append(event)
 
     def ranges_of(self, effect: Effect) -> list[list[int]]:
@@ -149,60 +151,63 @@ class Output:
                 ranges.append([offset, offset])
         return ranges
 
-    async def reach(self, is_async: bool, places: Iterable[str]) -> None:
-        """The handler has reached some waits. If one was its last, this returns when the replay is over."""
-        with self._lock:
-            if not (replay := self._replay) or replay.places.isdisjoint(places):
-                return
-            if replay.variants is None:
-                replay.variants, replay.until = len(replay.held), time.monotonic() + _CATCH_UP_SECONDS
-        while self._replay is replay and (seconds := replay.until - time.monotonic()) > 0:
-            await replay.ended.wait(is_async, seconds)
-        self.end_replay()
+    def reach(self, place: str) -> bool:
+        """The handler has reached a wait. Returns whether that was its last one."""
+        if place not in self._last_places:
+            return False
+        has_varied = bool(self._held)
+        self._held = None
+        if has_varied:
+            self.pass_last_wait()
+        return True
+
+    def pass_last_wait(self) -> None:
+        """From here on, output that equals an earlier event is new, unless a parallel branch has emitted that."""
+        if self.is_holding:
+            return
+        for text, offsets in [*self._unrepeated.items()]:
+            offsets[:] = [offset for offset in offsets if offset > self._parallel_offset]
+            if not offsets:
+                del self._unrepeated[text]
 
     def release_held(self) -> None:
         """A new effect has ended, so the handler is on a new path, and the held output is new."""
-        with self._lock:
-            if (replay := self._replay) and replay.variants is None:
-                held, replay.held = replay.held, []
-                for content, scope in held:
-                    self._append(content, scope)
-            else:
-                self.end_replay()
+        if held := self._held:
+            self._held = []
+            for content, effects in held:
+                self._append(content, effects)
 
-    def end_replay(self) -> None:
-        with self._lock:
-            replay, self._replay = self._replay, None
-            if replay:
-                replay.ended.set()
-                for content, scope in replay.held[replay.variants if replay.earlier else 0 :]:
-                    self._append(content, scope)
+    def stop_holding(self) -> None:
+        self.release_held()
+        self._held = None
 
-    async def resume(self, is_async: bool, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> None:
-        with self._lock:
-            self._step_of, self._replay = step_of or self._step_of, None
-            events, offsets = self.events, {event.offset for event in kept}
-            for offset, stored in enumerate(self._stored(), 1):
-                stored.is_kept = offset in offsets
-            voided = [event.offset for event in valid_output(events) if event.offset not in offsets]
-            if not voided and self._restart_offset is None:
-                return
-            offset = self._restart_offset = voided[0] - 1 if voided else len(events)
-            self.restart()
-            for event in kept:
-                if event.offset > offset:
-                    self._append(json_bytes({"type": "output", "data": event.data, "step": event.step}))
-        await self._reports.flush(is_async)
+    def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> bool:
+        """Returns whether it has appended events."""
+        self._step_of = step_of or self._step_of
+        self._held = None
+        self._unrepeated.clear()
+        events = self.events
+        offsets = {event.offset for event in kept}
+        for offset, stored in enumerate(self._stored(), 1):
+            stored.is_kept = offset in offsets
+        voided = [event.offset for event in valid_output(events) if event.offset not in offsets]
+        if not voided and self._restart_offset is None:
+            return False
+        offset = self._restart_offset = voided[0] - 1 if voided else len(events)
+        self.restart()
+        for event in kept:
+            if event.offset > offset:
+                self._append(json_bytes({"type": "output", "data": event.data, "step": event.step}))
+        return True
 
     def _stored(self) -> list[_Event]:
         return [event for event in self._all if not (event.item and is_refused_content(event.item.error))]
 
     def _append(
-        self, content: bytes, scope: Scope | None = None, is_awaited: bool = False, *, is_output: bool = True
+        self, content: bytes, effects: Sequence[Effect] = (), is_awaited: bool = False, *, is_output: bool = True
     ) -> Item:
-        """The caller holds the lock."""
         item = self._reports.event(content, is_output=is_output, is_awaited=is_awaited)
         self._all.append(event := _Event(content, item))
-        for effect in effects_of(scope):
+        for effect in effects:
             effect.output.append(event)
         return item

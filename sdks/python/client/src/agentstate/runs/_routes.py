@@ -47,6 +47,23 @@ class ClaimedRun(NamedTuple):
     is_in_doubt: bool
     """An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it."""
 
+    @property
+    def may_stay(self) -> bool:
+        """False if the server can't let handlers stay, because some node has not been upgraded."""
+        return "listener" in self.fields
+
+    @property
+    def questions(self) -> list[Mapping[str, Any]]:
+        """The answered, closed and open questions of earlier attempts."""
+        return [*self.fields["run"]["answers"], *self.fields["unanswered"], *self.fields["run"]["questions"]]
+
+
+class Outcomes(NamedTuple):
+    """Questions and results among which waits may have their outcomes."""
+
+    questions: Sequence[Mapping[str, Any]] = ()
+    results: Sequence[Mapping[str, Any]] = ()
+
 
 class Routes:
     """With ``Client``, its coroutines complete without an event loop."""
@@ -151,9 +168,10 @@ class Routes:
                     raise
             await self.transport.runtime.sleep(backoff(failures := failures + 1, self.reconnects))
 
-    async def claim(self, fields: Mapping[str, Any], alarms: Alarms) -> Sequence[ClaimedRun]:
+    async def claim(self, fields: Mapping[str, Any], listener: str, alarms: Alarms) -> Sequence[ClaimedRun]:
         requested, timeouts = time.monotonic(), list[None]()
         request = self._write("/claim", json_of({**fields, "wait_seconds": _WAIT_SECONDS}))
+        request.headers["run-listener"] = listener
         response = await self._send(request._replace(wait=_WAIT_SECONDS, on_timeout=lambda: timeouts.append(None)))
         claimed = []
         for one in [] if response.status == 204 else _parsed(response.content, list):

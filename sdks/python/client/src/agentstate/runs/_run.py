@@ -17,6 +17,8 @@ RunStatus = Literal["queued", "running", "waiting", "done", "stopped", "failed"]
 STATUSES: tuple[RunStatus, ...] = get_args(RunStatus)
 # A thread's name is also the value of a tag.
 _NAME_BYTES = 256
+# The name of a repeated question or sleep has room for its suffix.
+_REPEATED_NAME_BYTES = 240
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 
 
@@ -99,6 +101,19 @@ class RunEvent(NamedTuple):
     """The number of the event, from 1."""
     step: str | None = None
     """The step of a framework that has emitted the output."""
+
+
+class RunTask(NamedTuple):
+    """A unit of a framework's work that a replay either runs from its start or skips, such as a node or a tool call."""
+
+    id: str
+    """Unique within the run, and the same in every attempt."""
+    is_tool: bool = False
+    """A replay of a tool must repeat all its recorded calls before it starts a new one."""
+
+
+def with_suffix(name: str, suffix: str) -> str:
+    return name.encode()[:_REPEATED_NAME_BYTES].decode(errors="ignore") + suffix
 
 
 def checked_name(kind: str, name: object) -> str:

@@ -33,12 +33,13 @@ _OnMissing = Callable[[str], BaseException]
 """Returns the error that ends an attempt whose handler needs something that was not stored."""
 
 
-def causes_of(error: BaseException) -> list[BaseException]:
+def causes_of(error: BaseException, *, with_contexts: bool = False) -> list[BaseException]:
     """Returns an error, its causes, and the members of a group."""
     found = [error]
     for one in found:
         members = getattr(one, "exceptions", ())
-        for cause in (one.__cause__, *(members if isinstance(members, tuple) else ())):
+        context = one.__context__ if with_contexts else None
+        for cause in (one.__cause__, context, *(members if isinstance(members, tuple) else ())):
             if isinstance(cause, BaseException) and not any(cause is known for known in found):
                 found.append(cause)
     return found

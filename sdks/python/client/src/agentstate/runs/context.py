@@ -16,8 +16,9 @@ from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
 from ..options import ChildOptions
 from ._attempt import Attempt
-from ._coroutine_fallback import coroutine_function, is_submitted
-from ._run import RunAnswer, RunEvent, checked_name, child_fields, seconds_from_now, valid_output
+from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
+from ._race import Competitor, race
+from ._run import RunAnswer, RunEvent, RunTask, checked_name, child_fields, seconds_from_now, valid_output
 from ._step import Step
 
 _Result = Coroutine[Any, Any, Any]
@@ -45,7 +46,7 @@ class _Context:
         """The id of the run that has called this one."""
         self.attempt: int = run.attempts
         """The number of this attempt, from 1."""
-        self.answers: dict[str, Any] = {one.id: one.value for one in run.answers}
+        self.answers: dict[str, Any] = attempt.waits.answers
         """The answers so far, by the ids of their questions."""
         self.namespace: str = attempt.routes.ns.name
         """The namespace of the runs."""
@@ -63,60 +64,75 @@ class _Context:
     @property
     def is_stopped(self) -> bool:
         """Whether a client has stopped the run. The handler then has 3 seconds to save its work."""
-        return self._attempt.activity.reason == "stopped"
+        return self._attempt.driver.reason == "stopped"
 
     @property
     def is_ending(self) -> bool:
-        """Whether the attempt starts no new outermost ``once`` or ``hold``: its worker stops, it waits, or is over."""
-        return self._attempt.activity.ending is not None
+        """Whether the attempt starts no new outermost ``once`` or ``hold``: its worker stops, or it is over."""
+        return self._attempt.driver.is_ending
 
     @property
     def is_replaying(self) -> bool:
         """Whether earlier attempts have left answers or results of ``once`` that this one has not reached yet."""
-        return bool(self._attempt.past.unreached)
+        return self._attempt.journal.is_replaying
 
     def raise_if_interrupted(self) -> None:
         """Raises ``RunInterrupted`` if the caller must end. ``emit`` and ``once`` call it."""
-        self._attempt.raise_unless_may_start()
+        self._attempt.driver.raise_if_interrupted()
 
     def answer_of(self, question_id: str) -> RunAnswer | None:
         """Returns the answer that ``ask`` has last returned for this id, with its author; otherwise the stored one."""
-        return self._attempt.waits.answer_of(question_id)
+        return self._attempt.waits.returned.get(question_id)
 
     def hold(self) -> AbstractContextManager[None]:
-        """Use it in ``with``: a shutdown or a wait lets the block finish, as it does a function of ``once``."""
+        """Use it in ``with``: a shutdown or a suspension lets the block finish, as it does a function of ``once``."""
         return self._attempt.hold()
 
     def progressed(self) -> None:
         """For frameworks that have stored a step: earlier failures no longer count towards ``max_attempts``."""
-        self._attempt.past.progress()
+        with self._attempt.lock:
+            if not self._attempt.driver.is_closed:
+                self._attempt.journal.progress()
+
+    def adapt(
+        self,
+        task_of: Callable[[], RunTask | None] | None = None,
+        around_wait: Callable[[], AbstractContextManager[object]] | None = None,
+    ) -> None:
+        """For frameworks: sets their hook. Call it at the start of the handler. Both run in the context of the caller.
+
+        ``task_of`` returns the task that calls ``once``, ``ask``, ``sleep`` or ``call``. A replay keeps the order of
+        calls within each task. ``around_wait`` returns a context manager that surrounds one wait.
+        """
+        callers = self._attempt.callers
+        callers.task_of = task_of or callers.task_of
+        callers.around_wait = around_wait or callers.around_wait
 
     def _emit(self, data: Any, step: str | None, wait: bool) -> _Work:
         """Like the following methods, it captures its values at once."""
         attempt = self._attempt
-        if attempt.activity.ending == "waits" and not attempt.activity.may_emit():
-            attempt.activity.raise_if_interrupted()
-            if not attempt.output.is_repeated(data, attempt.activity.scope):
-                return attempt.activity.refuse
-            return _nothing
         item = attempt.buffer(data, step, is_awaited=wait)
         if item and (wait or not attempt.reports.has_room):
-            return lambda is_async: attempt.reports.stored(is_async, item)
-        return _nothing
+            return lambda is_async: attempt.committed(attempt.reports.stored(is_async, item))
+        return attempt.driver.until_interrupted if not item and attempt.driver.is_closed else _nothing
 
     def _once(self, step: Step) -> _Work:
         return lambda is_async: self._attempt.effects.once(is_async, step)
 
-    def _ask(self, name: str, data: Any, timeout_seconds: float | None) -> _Work:
-        checked = checked_name("id of a question", name), self._attempt.captured(data)
-        seconds = seconds_from_now("timeout_seconds", timeout_seconds)
-        return lambda is_async: self._attempt.waits.ask(is_async, *checked, seconds)
+    def _ask_many(self, questions: Mapping[str, Any], timeout_seconds: float | None, suspend: bool) -> _Work:
+        limit = {"timeout_seconds": seconds_from_now("timeout_seconds", timeout_seconds)}
+        asked = [{"id": checked_name("id of a question", id), "data": data, **limit} for id, data in questions.items()]
+        captured = self._attempt.captured(asked)
+        return lambda is_async: self._attempt.waits.ask(is_async, captured, suspend)
+
+    def _ask(self, id: str, data: Any, timeout_seconds: float | None, suspend: bool) -> _Work:
+        return _only(self._ask_many({checked_name("id of a question", id): data}, timeout_seconds, suspend), id)
 
     def _sleep(self, name: str, seconds: float) -> _Work:
-        start = {"type": "sleep", "name": checked_name("name of a sleep", name)}
+        checked_name("name of a sleep", name)
         if (checked := seconds_from_now("seconds", seconds)) is None:
             raise ConfigurationError("seconds is None; use a number")
-        return lambda is_async: self._attempt.waits.sleep(is_async, {**start, "seconds": checked})
+        return lambda is_async: self._attempt.waits.sleep(is_async, name, checked)
 
     def _call_many(self, inputs: Mapping[str, Any], options: ChildOptions) -> _Work:
         fields = {"type": "child", **child_fields(options)}
@@ -125,12 +141,14 @@ class _Context:
         return lambda is_async: self._attempt.waits.call(is_async, captured)
 
     def _call(self, name: str, input: Any, options: ChildOptions) -> _Work:
-        work = self._call_many({name: input}, options)
+        return _only(self._call_many({name: input}, options), name)
 
-        async def output(is_async: bool) -> Any:
-            return (await work(is_async))[name]
 
-        return output
+def _only(work: _Work, name: str) -> _Work:
+    async def value(is_async: bool) -> Any:
+        return (await work(is_async))[name]
+
+    return value
 
 
 async def _nothing(is_async: bool) -> None:
@@ -179,7 +197,7 @@ class _Call(Coroutine[Any, Any, Any]):
 
 
 class AsyncRunContext(_Context):
-    """One attempt of a run. The handler is cancelled if the run is stopped, the worker stops, or the lease is lost.
+    """One attempt of a run. The handler is cancelled if the run is stopped, or if it outlives its attempt.
 
     In a thread without an event loop, such as that of a tool that is a plain function, the methods block instead.
     """
@@ -217,7 +235,7 @@ class AsyncRunContext(_Context):
     @coroutine_function
     def flush(self) -> Coroutine[Any, Any, None]:
         """Returns once all output so far is durable. Call it before you store a step that emitted without waiting."""
-        return cast(_Result, self._start(self._attempt.reports.flush))
+        return cast(_Result, self._start(self._attempt.flush))
 
     @coroutine_function
     def once(
@@ -241,22 +259,34 @@ class AsyncRunContext(_Context):
         return cast(_Result, self._start(self._once(Step(name, function, repeat, errors, thread)), f"once({name!r})"))
 
     @coroutine_function
-    def ask(self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None) -> _Result:
+    def ask(
+        self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None, suspend: bool = False
+    ) -> _Result:
         """Returns the answer to a question with this id and data, or raises ``QuestionTimeoutError``.
 
-        Until then, it ends the attempt with ``RunInterrupted``. After the answer, the handler starts again, and its
-        output before this call is not repeated.
+        The handler frees its slot while it waits. If it is suspended first, it starts again after the answer, and its
+        output before this call is not repeated. ``suspend=True`` is for frameworks that have stored their state: it
+        suspends the handler once it is idle, and leaves the answer to a replay.
         """
-        return cast(_Result, self._start(self._ask(question_id, data, timeout_seconds), f"ask({question_id!r})"))
+        return cast(
+            _Result, self._start(self._ask(question_id, data, timeout_seconds, suspend), f"ask({question_id!r})")
+        )
+
+    @coroutine_function
+    def ask_many(
+        self, questions: Mapping[str, Any], *, timeout_seconds: float | None = None, suspend: bool = False
+    ) -> _Result:
+        """Like ``ask``, for questions that open together. Takes their data by id, and returns their answers by id."""
+        return cast(_Result, self._start(self._ask_many(questions, timeout_seconds, suspend), "ask_many()"))
 
     @coroutine_function
     def sleep(self, name: str, seconds: float) -> Coroutine[Any, Any, None]:
-        """Waits without a worker, like ``ask``. The time counts from the first call with this name."""
+        """Waits like ``ask``. The time counts from the first call with this name, until a call has returned."""
         return cast(_Result, self._start(self._sleep(name, seconds), f"sleep({name!r})"))
 
     @coroutine_function
     def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> _Result:
-        """Sends a child run, once for each name, and waits without a worker, like ``ask``.
+        """Sends a child run, once for each name, and waits like ``ask``.
 
         Returns its output, or raises ``ChildRunError``. Concurrent calls run in parallel.
         """
@@ -266,6 +296,15 @@ class AsyncRunContext(_Context):
     def call_many(self, inputs: Mapping[str, Any], **options: Unpack[ChildOptions]) -> _Result:
         """Like ``call``, for parallel children. Takes their inputs by name, and returns their outputs by name."""
         return cast(_Result, self._start(self._call_many(inputs, options), "call_many()"))
+
+    @coroutine_function
+    def race(self, *branches: Competitor) -> _Result:
+        """Returns or raises the first outcome of some coroutines or functions, and closes the waits of the others.
+
+        A branch that has lost gets ``RunInterrupted`` from its wait or its next call. Its effects and children run on.
+        A task that has lost is cancelled instead.
+        """
+        return cast(_Result, self._start(lambda is_async: race(is_async, self._attempt.parts, branches), "race()"))
 
     @coroutine_function
     def resume(
@@ -287,7 +326,7 @@ class RunContext(_Context):
 
     def flush(self) -> None:
         """Like ``AsyncRunContext.flush``."""
-        complete(self._attempt.reports.flush(False))
+        complete(self._attempt.flush(False))
 
     def once(
         self,
@@ -301,9 +340,17 @@ class RunContext(_Context):
         """Like ``AsyncRunContext.once``. The function always runs in the thread of its caller."""
         return complete(self._once(Step(name, function, repeat, errors, thread))(False))
 
-    def ask(self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None) -> Any:
+    def ask(
+        self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None, suspend: bool = False
+    ) -> Any:
         """Like ``AsyncRunContext.ask``."""
-        return complete(self._ask(question_id, data, timeout_seconds)(False))
+        return complete(self._ask(question_id, data, timeout_seconds, suspend)(False))
+
+    def ask_many(
+        self, questions: Mapping[str, Any], *, timeout_seconds: float | None = None, suspend: bool = False
+    ) -> dict[str, Any]:
+        """Like ``AsyncRunContext.ask_many``."""
+        return dict(complete(self._ask_many(questions, timeout_seconds, suspend)(False)))
 
     def sleep(self, name: str, seconds: float) -> None:
         """Like ``AsyncRunContext.sleep``."""
@@ -316,6 +363,10 @@ class RunContext(_Context):
     def call_many(self, inputs: Mapping[str, Any], **options: Unpack[ChildOptions]) -> dict[str, Any]:
         """Like ``AsyncRunContext.call_many``."""
         return dict(complete(self._call_many(inputs, options)(False)))
+
+    def race(self, *branches: Callable[[], Any]) -> Any:
+        """Like ``AsyncRunContext.race``, for functions. Each runs in its own thread."""
+        return complete(race(False, self._attempt.parts, branches))
 
     def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None = None) -> None:
         """Like ``AsyncRunContext.resume``."""

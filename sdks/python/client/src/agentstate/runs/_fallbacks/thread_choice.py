@@ -16,7 +16,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from ._jobs import in_thread
+from .._jobs import in_thread
 
 THREAD_HINT = "This function of once ran in a thread. If it needs the thread of the event loop, pass thread=False"
 # Their functions and objects work only in the thread of the event loop, or in the one that has created them.

@@ -1,0 +1,1 @@
+"""Support for released programs and workers. docs/reference/runs.md names each fallback."""

@@ -1,0 +1,198 @@
+"""The open calls of an attempt: which of them may start, and which gets its outcome next."""
+
+from __future__ import annotations
+
+import bisect
+import math
+from collections.abc import Iterator, Sequence
+from typing import Literal, NamedTuple
+
+from .lane import Call, Lane, Moment, Setback
+from .messages import Abort, Act, CallEvent, CallKind, Deliver, Note, Outcome, Start
+from .work import Work
+
+# The kinds of outcomes after which a wait may be the loser of a race.
+_RIVALS: dict[CallKind, Sequence[CallKind]] = {
+    "once": (),
+    "sleep": ("once", "question", "sleep", "child"),
+    "question": ("question", "sleep", "child"),
+    "child": ("question", "sleep"),
+}
+
+
+class Blocked(NamedTuple):
+    """A call that waits for a recorded event."""
+
+    call: Call
+    note: Note
+    state: Literal["new", "ended", "waiting"]
+    """The call is new, has an outcome or a recorded cancellation, or would wait anyway."""
+
+
+class Calls:
+    def __init__(self, act: Act) -> None:
+        self.open: dict[int, Call] = {}
+        self.work = Work()
+        self._act = act
+        self._lanes: dict[str, Lane] = {}
+        self._outcomes: dict[str, Outcome] = {}
+        self._open_by_place: dict[str, list[Call]] = {}
+        self._unstarted: dict[Call, None] = {}
+        self._ready: list[Call] = []
+        """The calls with an outcome, in its order."""
+        self._effects: dict[str, Call] = {}
+        """The running functions of ``once`` by their places."""
+        self._abandoned: dict[Call, None] = {}
+        """Those whose callers were cancelled."""
+        self._started: dict[int, Call] = {}
+        self._last_delivery_ticks: dict[CallKind, int] = {}
+
+    @property
+    def setbacks(self) -> list[Setback]:
+        return [setback for lane in self._lanes.values() for setback in lane.setbacks.values()]
+
+    @property
+    def waits(self) -> list[Call]:
+        return [call for call in self.open.values() if call.is_wait]
+
+    @property
+    def is_starting_wait(self) -> bool:
+        return len(self._started) > len(self._effects)
+
+    @property
+    def has_working_effect(self) -> bool:
+        return self.work.includes_any(self._started)
+
+    def lane(self, name: str) -> Lane:
+        if name not in self._lanes:
+            self._lanes[name] = Lane(name, self._act)
+        return self._lanes[name]
+
+    def add(self, event: CallEvent, now: Moment) -> None:
+        lane = self.lane(event.lane)
+        has_outcome = self._outcome_of(event) is not None
+        call = lane.begin(event, now, has_outcome)
+        self.open[call.id] = call
+        self._open_by_place.setdefault(call.place, []).append(call)
+        self.work.add(call.id, call.parent, call.possible_parents)
+        self.work.count(call.id, 1)
+        self.abort_abandoned(call)
+        if has_outcome:
+            self._add_ready(call)
+        elif not lane.recorded_cancellation(call):
+            self._unstarted[call] = None
+
+    def add_outcome(self, outcome: Outcome) -> bool:
+        """Returns whether a call waits for the outcome."""
+        if outcome.place in self._outcomes:
+            return False
+        at_place = self._open_by_place.get(outcome.place, ())
+        calls = [call for call in at_place if not call.suspends and not self._outcome_of(call)]
+        self._outcomes[outcome.place] = outcome
+        for call in calls:
+            self._add_ready(call)
+        return bool(calls)
+
+    def startable(self) -> Iterator[Call]:
+        """Calls of ``once`` with the same name take turns."""
+        for call in [*self._unstarted]:
+            if call.place not in self._effects and not self.lane(call.lane).required_before(call):
+                yield call
+
+    def start(self, call: Call) -> None:
+        self._unstarted.pop(call, None)
+        self._started[call.id] = call
+        if call.kind == "once":
+            self._effects[call.place] = call
+        self.work.start(call.id)
+        self._act(Start(call.id))
+
+    def finish(self, id: int, outcome: Outcome | None, causes: Sequence[int]) -> None:
+        self.work.finish(id)
+        if not (call := self._started.pop(id, None)):
+            return
+        self._effects.pop(call.place, None)
+        self._abandoned.pop(call, None)
+        if not outcome:
+            return
+        if outcome.error:
+            self._revoke_within(id, causes)
+        self.add_outcome(outcome)
+        if outcome.place == call.error_place and id in self.open:
+            self._add_ready(call)
+
+    def next_ready(self) -> Call | None:
+        return next((call for call in self._ready if not self.lane(call.lane).blocker_of(call)), None)
+
+    def deliver(self, call: Call, now: Moment) -> None:
+        outcome = self._outcome_of(call)
+        assert outcome
+        self._remove(call)
+        self._last_delivery_ticks[call.kind] = now.tick
+        self.lane(call.lane).deliver(call, now, outcome.error)
+        self._act(Deliver(call.id, outcome.place))
+
+    def cancel(self, call: Call, now: Moment) -> None:
+        self._remove(call)
+        self.lane(call.lane).cancel(call, now)
+        if self._effects.get(call.place) is call:
+            self._abandoned[call] = None
+        if call.is_wait and call.place not in self._open_by_place:
+            self._act(Abort(call.id))
+
+    def abort_abandoned(self, next_call: Call | None = None) -> None:
+        """The handler continues or returns after it has cancelled calls of ``once``.
+
+        Until then their functions run on, because the cancellation may come from an error that fails the attempt, and
+        the next attempt needs their results.
+        """
+        ancestors = self.work.ancestors_of(next_call.id) if next_call else ()
+        is_in_effect = any(id in self._started for id in ancestors)
+        for call in [*self._abandoned]:
+            if next_call and is_in_effect and call.lane != next_call.lane:
+                continue
+            del self._abandoned[call]
+            self._act(Abort(call.id))
+
+    def revoke_unhandled(self, causes: Sequence[int]) -> None:
+        for lane in self._lanes.values():
+            lane.revoke_unhandled(causes)
+
+    def blocked(self) -> Iterator[Blocked]:
+        for call in self.open.values():
+            lane = self.lane(call.lane)
+            if call in self._unstarted and (required := lane.required_before(call)):
+                yield Blocked(call, required, "new")
+            elif note := lane.blocker_of(call):
+                has_ended = self._outcome_of(call) or lane.recorded_cancellation(call)
+                yield Blocked(call, note, "ended" if has_ended else "waiting")
+
+    def may_have_lost_race(self, call: Call) -> bool:
+        return any(self._last_delivery_ticks.get(rival, 0) > call.at.tick for rival in _RIVALS[call.kind])
+
+    def _revoke_within(self, id: int, causes: Sequence[int]) -> None:
+        """A function that has failed is called again, like a handler."""
+        inner = [setback.call for setback in self.setbacks if id in self.work.ancestors_of(setback.call.id)]
+        for name in dict.fromkeys(call.lane for call in inner):
+            self.lane(name).revoke_unhandled(causes)
+
+    def _outcome_of(self, call: CallEvent) -> Outcome | None:
+        return self._outcomes.get(call.error_place or call.place) or self._outcomes.get(call.place)
+
+    def _order_of(self, call: Call) -> float:
+        outcome = self._outcome_of(call)
+        return math.inf if not outcome or outcome.order is None else outcome.order
+
+    def _add_ready(self, call: Call) -> None:
+        bisect.insort(self._ready, call, key=self._order_of)
+        self._unstarted.pop(call, None)
+
+    def _remove(self, call: Call) -> None:
+        self._open_by_place[call.place].remove(call)
+        if not self._open_by_place[call.place]:
+            del self._open_by_place[call.place]
+        if call in self._ready:
+            self._ready.remove(call)
+        del self.open[call.id]
+        self._unstarted.pop(call, None)
+        self.work.count(call.id, -1)

@@ -1,0 +1,362 @@
+"""Decides the course of one attempt, from events to actions. It has no values, no clock and no I/O; see docs/adr/0220.
+
+One ``once``: a ``CallEvent`` opens it. Without a stored outcome, the action ``Start`` calls its function, and
+``Finish`` reports that the result is durable. The action ``Deliver`` returns the result. That waits until the handler
+has settled after the previous outcome, and in a replay for the events that the call's lane has recorded before it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from typing import Literal, NamedTuple
+
+from .calls import Blocked, Calls
+from .lane import Call, Moment
+from .messages import (
+    Action,
+    CallEvent,
+    CallKind,
+    Cancel,
+    Close,
+    End,
+    Event,
+    Finish,
+    Hold,
+    Leave,
+    Note,
+    Outcome,
+    Repeat,
+    Start,
+    Timer,
+)
+
+# A replay is stuck if a recorded event takes this much longer than it did.
+_STUCK_FACTOR = 1.5
+_STUCK_MARGIN_MS = 3_000
+# The first delay of the replay after an error that may be a timeout around a wait.
+_TIMEOUT_REPLAY_MS = 1_000
+ROOT_LANE = ""
+"""The lane of the handler itself."""
+
+
+class _Countdown(NamedTuple):
+    ms: float
+    closing: Close
+
+
+class ReplayMachine:
+    def __init__(self, notes: Iterable[Note], suspend_after_ms: float) -> None:
+        self._suspend_after_ms = suspend_after_ms
+        self._actions: list[Action] = []
+        self._calls = Calls(self._actions.append)
+        self._unstarted_holds: dict[int, None] = {}
+        self._now = Moment(0, 0)
+        self._reacts_to: Literal["outcome", "other"] | None = None
+        """The cause of the current tick; ``None`` while the handler is settled."""
+        self._status: Literal["running", "resting", "waking", "closed"] = "running"
+        """Only a ``running`` handler has a slot."""
+        self._unpublished: set[CallKind | Literal["outcome"]] = set()
+        """The kinds of calls that have begun or closed since the last report, and whether an outcome has come."""
+        self._timer: _Countdown | None = None
+        self._closing: Close | None = None
+        """Set once only running functions may start more work."""
+        self._result: End | None = None
+        self._has_refused_call = False
+        self._timed_out: set[Call] = set()
+        """The calls whose cancellation was no reaction to an outcome."""
+        self._overtaken: Close | None = None
+        """One of them that had an outcome in an earlier attempt. The handler must not continue from that."""
+        for note in notes:
+            self._calls.lane(note["lane"]).recording.add(note)
+
+    @property
+    def is_ending(self) -> bool:
+        return self._closing is not None
+
+    @property
+    def is_held_up(self) -> bool:
+        """Whether a caller waits only for ``settled``, to get its outcome or a slot."""
+        needs_slot = self._status == "resting" and (bool(self._unstarted_holds) or any(self._calls.startable()))
+        return needs_slot or self._calls.next_ready() is not None
+
+    def step(self, event: Event, ms: int) -> list[Action]:
+        """``ms`` is the time since the start of the attempt. It is only copied into notes."""
+        if self._status == "closed":
+            return []
+        self._actions.clear()
+        self._now = Moment(ms, self._now.tick)
+        self._apply(event)
+        if event != "output":
+            self._advance()
+        return self._actions.copy()
+
+    def _apply(self, event: Event) -> None:
+        match event:
+            case "settled":
+                self._reacts_to = None
+            case "output" if self._timer:
+                self._actions.append(Timer(self._timer.ms))
+            case CallEvent():
+                self._on_call(event)
+            case Hold():
+                self._on_hold(event)
+            case Finish():
+                # The code after a block continues without a ``Deliver``.
+                if event.id not in self._calls.open:
+                    self._unsettle("other")
+                self._calls.finish(event.id, event.outcome, event.causes)
+            case Outcome():
+                if self._calls.add_outcome(event):
+                    self._clear_timer()
+                # The server has woken the run, even if no call waits for this outcome.
+                if self._status == "resting":
+                    self._unpublished.add("outcome")
+            case Cancel():
+                self._on_cancel(event.id)
+            case Repeat():
+                for setback in self._calls.setbacks:
+                    if setback.call.id == event.id:
+                        self._calls.lane(setback.call.lane).revoke(setback.call)
+                self._abandon(Close("handover"))
+            case "awake":
+                self._status = "running"
+                self._clear_timer()
+            case "timer":
+                self._on_timer()
+            case Leave():
+                self._closing = self._closing or Close("handover", delay_ms=event.delay_ms)
+            case "fail":
+                self._abandon(Close("failure"))
+            case End():
+                self._on_end(event)
+            case "deadline":
+                self._close(self._closing or Close("handover"))
+
+    def _on_call(self, event: CallEvent) -> None:
+        if self._overtaken:
+            return self._abandon(self._overtaken)
+        may_wait = event.kind != "once" and not self._result
+        if may_wait or event.possible_parents or self._admits(event.parent):
+            self._unsettle("other")
+            self._calls.add(event, self._now)
+
+    def _on_hold(self, event: Hold) -> None:
+        if not event.is_started and not self._admits(event.parent):
+            return
+        self._unsettle("other")
+        self._calls.work.add(event.id, event.parent)
+        if event.is_started:
+            self._calls.work.start(event.id)
+        else:
+            self._unstarted_holds[event.id] = None
+
+    def _admits(self, parent: int | None) -> bool:
+        """A refused call stays pending until the attempt is closed."""
+        if not self._closing or self._calls.work.is_running(parent):
+            return True
+        self._has_refused_call = True
+        return False
+
+    def _on_cancel(self, id: int) -> None:
+        self._unstarted_holds.pop(id, None)
+        if not (call := self._calls.open.get(id)):
+            return
+        if self._reacts_to != "outcome":
+            recorded = self._calls.lane(call.lane).recording.of(call.key).end
+            self._timed_out.add(call)
+            if recorded and recorded.note["type"] == "outcome":
+                self._overtaken = _stuck(call, recorded.note)
+        self._unsettle("other")
+        self._unpublished.add(call.kind)
+        self._calls.cancel(call, self._now)
+
+    def _on_timer(self) -> None:
+        # While the handler waits for a slot, a block may already work.
+        if self._timer and self._status == "waking":
+            self._abandon(self._timer.closing)
+        elif self._timer:
+            self._close(self._closing or self._timer.closing)
+
+    def _abandon(self, closing: Close) -> None:
+        """The handler's result no longer counts."""
+        if not self._closing or self._closing.as_ != "failure":
+            self._closing = closing
+        self._result = End()
+
+    def _on_end(self, event: End) -> None:
+        if self._result:
+            return
+        self._result = event
+        if event.causes is not None:
+            after_timeout = self._after_timeout(event.causes) if event.may_be_timeout else None
+            self._closing = after_timeout or Close("result")
+        elif not self._has_refused_call:
+            required = self._calls.lane(ROOT_LANE).required_before()
+            divergence = Close("divergence", expected=_name_of(required["call"])) if required else None
+            self._closing = self._overtaken or divergence or Close("result")
+            self._calls.abort_abandoned()
+
+    def _after_timeout(self, causes: Sequence[int]) -> Close | None:
+        """A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired."""
+        calls = self._calls
+        if causes:
+            return None
+        unfollowed = [setback.call for setback in calls.setbacks if not setback.is_followed]
+        cancelled = [call for call in unfollowed if call in self._timed_out]
+        reopened = [call for call in cancelled if call.is_wait]
+        was_waiting = any(map(self._may_have_timed_out, calls.waits))
+        if not reopened and not was_waiting:
+            return None
+        for call in reopened:
+            calls.start(call)
+        # Otherwise, the error may come from a parallel branch, which needs another attempt before the wait is over.
+        had_only_waits = bool(reopened) and len(reopened) == len(cancelled)
+        if had_only_waits or self._suspend_after_ms == 0:
+            return Close("suspension", each_answer=True)
+        return Close("handover", delay_ms=_TIMEOUT_REPLAY_MS)
+
+    def _may_have_timed_out(self, wait: Call) -> bool:
+        """Whether the error that has just ended the handler may be that of a timer which raced this open wait."""
+        if self._calls.may_have_lost_race(wait) or self._reacts_to == "outcome":
+            return False
+        # Otherwise, the error has just ended a block. Only a block around the wait can have timed out for it.
+        return self._reacts_to is None or (wait.parent is not None and wait.at.tick < self._now.tick)
+
+    def _advance(self) -> None:
+        if self._status == "closed":
+            return
+        calls = self._calls
+        has_unstarted_work = self._start_work()
+        if self._reacts_to:
+            return
+        ready = calls.next_ready()
+        if ready and self._status == "running":
+            self._unsettle("outcome")
+            return calls.deliver(ready, self._now)
+        if closing := self._closing:
+            # An effect that the handler has called without ``await`` runs even after the handler has returned.
+            must_finish = calls.work.is_under_way or (has_unstarted_work and closing.as_ == "result")
+            if not must_finish:
+                return self._close(closing)
+        is_idle = not ready and not has_unstarted_work and not calls.work.is_under_way and bool(calls.open)
+        if is_idle:
+            return self._idle()
+        if self._status == "resting":
+            return self._wake()
+        if self._must_publish:
+            self._report("publish")
+        if not self._timer and not closing and not calls.has_working_effect:
+            self._limit_blocked_calls()
+
+    def _limit_blocked_calls(self) -> None:
+        """A ``hold`` may wait for a blocked call that isn't visibly inside it, as in a framework's callback."""
+        blocked = [*self._calls.blocked()]
+        if failure := _failure_of(blocked):
+            self._set_timer(_patience_ms(blocked) + self._suspend_after_ms, failure)
+
+    @property
+    def _must_publish(self) -> bool:
+        """The handler may be idle once its new waits are durable. Its questions then open together with that status."""
+        is_working = self._status == "running" and not self._result and not self._calls.is_starting_wait
+        return is_working and "question" in self._unpublished
+
+    def _start_work(self) -> bool:
+        """Returns whether work is left that needs a slot."""
+        calls = self._calls
+        if self._status != "running":
+            return bool(self._unstarted_holds) or any(calls.startable())
+        for id in self._unstarted_holds:
+            calls.work.start(id)
+            self._actions.append(Start(id))
+        self._unstarted_holds.clear()
+        for call in calls.startable():
+            self._unpublished.add(call.kind)
+            calls.start(call)
+        return False
+
+    def _idle(self) -> None:
+        if self._status == "waking":
+            return
+        if self._timer:
+            return self._rest()
+        waits = self._calls.waits
+        blocked = [*self._calls.blocked()]
+        failure = _failure_of(blocked)
+        stay_ms = 0 if failure or any(call.suspends for call in waits) else self._suspend_after_ms
+        ms = max(stay_ms, _patience_ms(blocked))
+        has_only_losers = stay_ms > 0 and all(map(self._calls.may_have_lost_race, waits))
+        closing = failure or Close(
+            "suspension",
+            each_answer=any(not call.suspends for call in waits),
+            lost=_name_of(waits[0].key) if has_only_losers and waits else None,
+        )
+        if ms == 0:
+            return self._close(closing)
+        self._rest()
+        self._set_timer(ms, closing)
+
+    def _rest(self) -> None:
+        if self._status != "resting" or self._unpublished:
+            self._report("rest")
+        self._status = "resting"
+
+    def _wake(self) -> None:
+        """If this worker has no slot for so long, another one can continue the run."""
+        self._status = "waking"
+        self._report("wake")
+        self._set_timer(max(self._suspend_after_ms, _STUCK_MARGIN_MS), Close("handover"))
+
+    def _close(self, closing: Close) -> None:
+        calls = self._calls
+        if self._result and self._result.causes is not None:
+            calls.revoke_unhandled(self._result.causes)
+        keeps_waiting = closing.as_ == "handover" and (closing.delay_ms is not None or bool(calls.waits))
+        if keeps_waiting and not calls.work.is_under_way and self._status != "waking":
+            self._rest()
+        self._closing = closing
+        self._status = "closed"
+        self._actions.append(closing)
+
+    def _report(self, action: Literal["publish", "rest", "wake"]) -> None:
+        self._unpublished.clear()
+        self._actions.append(action)
+
+    def _unsettle(self, cause: Literal["outcome", "other"]) -> None:
+        self._clear_timer()
+        if not self._reacts_to:
+            self._reacts_to = cause
+            self._now = Moment(self._now.ms, self._now.tick + 1)
+            self._actions.append("settle")
+
+    def _set_timer(self, ms: float, closing: Close) -> None:
+        self._timer = _Countdown(ms, closing)
+        self._actions.append(Timer(ms))
+
+    def _clear_timer(self) -> None:
+        if self._status != "waking":
+            self._timer = None
+
+
+def _name_of(key: str) -> str:
+    """For example, ``once "pay"``."""
+    kind, _, name = key.partition("\n")[0].partition(" ")
+    return f'{kind} "{name}"'
+
+
+def _patience_ms(blocked: Sequence[Blocked]) -> int:
+    recorded = [note["required"]["ms"] if state == "new" else note.get("ms", 0) for _, note, state in blocked]
+    return math.ceil(max(recorded) * _STUCK_FACTOR) + _STUCK_MARGIN_MS if recorded else 0
+
+
+def _failure_of(blocked: Sequence[Blocked]) -> Close | None:
+    """Returns the end of a replay that stays blocked in this way."""
+    for call, note, state in blocked:
+        if state == "new":
+            return Close("divergence", expected=_name_of(note["call"]), actual=_name_of(call.key))
+    return next((_stuck(call, note) for call, note, state in blocked if state == "ended"), None)
+
+
+def _stuck(call: Call, note: Note) -> Close:
+    event = "cancellation" if note["type"] == "cancel" else note["type"]
+    return Close("stuck", expected=f"the {event} of {_name_of(note['call'])}", actual=_name_of(call.key))

@@ -1,0 +1,105 @@
+"""The notes that earlier attempts have taken in one lane, and how far this attempt has repeated them."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import dataclass
+
+from .messages import Note
+
+
+@dataclass(eq=False)
+class Entry:
+    note: Note
+    position: int
+    is_repeated: bool = False
+
+
+@dataclass
+class RecordedCall:
+    """The entries of one call. Its outcome waits for those from ``since`` up to its ``end``."""
+
+    since: int | None = None
+    call: Entry | None = None
+    end: Entry | None = None
+
+
+class Recording:
+    def __init__(self) -> None:
+        self._entries: list[Entry] = []
+        self._calls: dict[str, RecordedCall] = {}
+        self._required: dict[Entry, None] = {}
+        """The required calls that this attempt has not made yet."""
+        self._optional: set[Entry] = set()
+        """These entries came after a revoked one, so the handler may not repeat them."""
+        self._repeated_count = 0
+
+    def add(self, note: Note) -> None:
+        if note["type"] == "revoke":
+            return self.revoke(note["call"])
+        recorded = self._calls.setdefault(note["call"], RecordedCall())
+        entry = Entry(note, len(self._entries))
+        if note["type"] == "open":
+            if recorded.since is None:
+                recorded.since = entry.position
+            return
+        if note["type"] == "call":
+            self.repeat(recorded.call)
+            recorded.call = entry
+        else:
+            self.repeat(recorded.end)
+            recorded.end = entry
+        self._entries.append(entry)
+        if "required" in note:
+            self._required[entry] = None
+
+    def has(self, key: str) -> bool:
+        return key in self._calls
+
+    def of(self, key: str) -> RecordedCall:
+        return self._calls.get(key) or RecordedCall()
+
+    def repeat(self, entry: Entry | None) -> None:
+        if not entry:
+            return
+        entry.is_repeated = True
+        self._required.pop(entry, None)
+        while self._repeated_count < len(self._entries) and self._entries[self._repeated_count].is_repeated:
+            self._repeated_count += 1
+
+    def revoke(self, key: str) -> None:
+        """Forgets how a call has ended, because it is made again."""
+        recorded = self.of(key)
+        if not recorded.end:
+            return
+        self._optional.update(self._entries[recorded.end.position :])
+        for entry in self.followers_of(key):
+            del self._required[entry]
+        self.repeat(recorded.end)
+        recorded.since = None
+        recorded.end = None
+
+    def followers_of(self, key: str) -> list[Entry]:
+        """Returns the calls that have followed an error or a cancellation, and that this attempt has not made yet."""
+        return [entry for entry in self._required if entry.note["required"].get("after") == key]
+
+    def first_required(self) -> Note | None:
+        """Returns a call that must be made before any new one."""
+        for entry in self._required:
+            after = entry.note["required"].get("after")
+            if after is None or ((end := self.of(after).end) and end.is_repeated):
+                return entry.note
+        return None
+
+    def first_before(self, key: str, open: Container[str], may_skip_calls: bool) -> Note | None:
+        """Returns an event that came while a call was open, and that this attempt has not repeated yet."""
+        recorded = self.of(key)
+        if recorded.since is None:
+            return None
+        until = recorded.end.position if recorded.end else len(self._entries)
+        for position in range(max(recorded.since, self._repeated_count), until):
+            entry = self._entries[position]
+            is_skipped = (may_skip_calls or entry in self._optional) and entry.note["call"] not in open
+            if not entry.is_repeated and not is_skipped:
+                return entry.note
+        return None

@@ -1,0 +1,63 @@
+"""The watches of a worker: for requests to stop a run, and for the answers, timers and children of its runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import aclosing
+from typing import Any
+
+from .._calls import random_name
+from .._concurrency.runtimes import result_of
+from ._jobs import each
+from ._routes import Outcomes, Routes
+
+
+class Watches:
+    """Its callbacks get the keys of runs."""
+
+    def __init__(self, routes: Routes) -> None:
+        self.listener = random_name()
+        """The server tags the outcomes with this name of the claim."""
+        self._routes = routes
+        self._open: set[Any] = set()
+        self._is_closed = False
+
+    async def follow_stops(self, on_event: Callable[[], None], on_stop: Callable[[str], None]) -> None:
+        def receive(event: Any) -> None:
+            on_event()
+            if event.type == "PUT" and isinstance(event.body, dict):
+                on_stop(str(event.body.get("key")))
+
+        await self._follow(receive, type="runs.run", tags={"stopping": "true"}, bookmarks=True)
+
+    async def follow_outcomes(self, on_outcomes: Callable[[str, Outcomes], None]) -> None:
+        """Begins with the stored outcomes, so it can start late and start again."""
+
+        def receive(event: Any) -> None:
+            if event.type != "PUT" or not isinstance(body := event.body, dict):
+                return
+            if event.object.type == "runs.result":
+                on_outcomes(event.id.split("/")[2], Outcomes(results=[body]))
+            else:
+                # An SDK of 0.2 leaves the author in the object.
+                signed = [{"by": event.object.by, **answer} for answer in body.get("answers", ())]
+                on_outcomes(str(body.get("key")), Outcomes(questions=[*signed, *body.get("unanswered", ())]))
+
+        await self._follow(receive, prefix="runs/", tags={"listener": self.listener}, initial=True)
+
+    def close(self) -> None:
+        """Ends the watches of ``Client``, whose threads can't be cancelled."""
+        self._is_closed = True
+        for watch in () if self._routes.is_async else self._open.copy():
+            watch.close()
+
+    async def _follow(self, receive: Callable[[Any], None], **options: Any) -> None:
+        self._open.add(watch := self._routes.ns.watch(resync="continue", **options))
+        try:
+            if not self._is_closed:
+                async with aclosing(each(watch)) as events:
+                    async for event in events:
+                        receive(event)
+        finally:
+            self._open.discard(watch)
+            await result_of(watch.aclose() if self._routes.is_async else watch.close())
