@@ -44,7 +44,7 @@ describe.each([DAY, 0])('with a suspension after %i s', (suspendAfterSeconds) =>
 
   it('gives allSettled the results of children', async () => {
     const run = await finished(
-      async ({ call, input }) => input ?? Promise.allSettled([call('a', 1), call('b', 2)]),
+      async ({ call, input }) => input ?? (await Promise.allSettled([call('a', 1), call('b', 2)])),
     );
     expect(run.output).toMatchObject([{ value: 1 }, { value: 2 }]);
   });
