@@ -3,6 +3,7 @@
 # Each attempt gets the notes of the earlier ones. A line is `events => actions`, and ends with the event `settled`.
 # An event is `TYPE [ID] [KIND NAME] [FIELD=JSON]…`. KIND and NAME are the place of a call or an outcome. The error of the
 # call `once pay` has the place `error pay`. `ms` is the time of the event, by default 0.
+# The default `batch` of a call is the number of its line, from 0.
 # An action is its type and its values, without places and quotes. `settle` and `note` are left out.
 - name: sequential steps need no notes, and a deploy may add and remove them
   notes: []
@@ -77,6 +78,11 @@
       - awake => start 2; deliver 1
     - - outcome once slow; call 1 once slow => rest; timer 6000
       - timer => close stuck the call of once fallback once slow
+
+- name: a timer can overtake a call before the handler has settled
+  notes: [open once slow, call once fallback]
+  attempts:
+    - - call 1 once slow; call 2 once fallback batch=1 => start 1; start 2
 
 - name: a cancelled call stays pending until it is cancelled again
   suspend_after_ms: 0

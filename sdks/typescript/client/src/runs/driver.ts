@@ -53,6 +53,8 @@ export class Driver {
   private machine: ReplayMachine | undefined;
   private startMs = 0;
   private lastId = 0;
+  private batch = 0;
+  private isBatchOpen = false;
   private readonly pending = new Map<number, Pending>();
   private readonly controller = new AbortController();
   private timer: ReturnType<typeof setTimeout> | undefined;
@@ -110,7 +112,10 @@ export class Driver {
   }
 
   /** Returns the place of a call's outcome. If it has none yet, `start` runs in the caller's asynchronous context. */
-  async call(call: Omit<CallEvent, 'type' | 'parent'>, start: () => Promise<void>): Promise<string> {
+  async call(
+    call: Omit<CallEvent, 'type' | 'parent' | 'batch'>,
+    start: () => Promise<void>,
+  ): Promise<string> {
     let working: Promise<void> | undefined;
     this.throwIfInterrupted();
     this.joinBranches(call);
@@ -118,7 +123,7 @@ export class Driver {
       return await new Promise<string>((deliver, reject) => {
         const started = new Promise<void>((go) => this.pending.set(call.id, { start: go, deliver, reject }));
         started.then(() => (working = start())).catch(reject);
-        this.send({ type: 'call', parent: this.scopes.parent, ...call });
+        this.send({ type: 'call', parent: this.scopes.parent, batch: this.currentBatch(), ...call });
       });
     } catch (error) {
       // A function is unwound before its caller, whose resources it may use.
@@ -186,6 +191,14 @@ export class Driver {
     const { lease } = this.claimed;
     if (!this.isClosed && (!lease.isHeld || lease.isOverdue)) this.interrupt('lost');
     if (this.reason) throw ignoreIfUnhandled(this.signal.reason as Error);
+  }
+
+  /** No timer fires before the next microtask. */
+  private currentBatch(): number {
+    if (this.isBatchOpen) return this.batch;
+    this.isBatchOpen = true;
+    queueMicrotask(() => (this.isBatchOpen = false));
+    return ++this.batch;
   }
 
   /** A function of `once` finishes with its nested effects, even if its branch has lost. */

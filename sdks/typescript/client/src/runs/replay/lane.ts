@@ -57,10 +57,10 @@ export class Lane {
 
     const [oldest] = this.open.values();
     const required = this.requirementOf(call);
-    const isParallel = oldest !== undefined && oldest.tick < now.tick;
+    const isParallel = oldest !== undefined && oldest.batch < call.batch;
     const isUnrecorded = required ? !recorded?.call?.note.required : isParallel && !recorded?.call;
     if (isUnrecorded && !this.isHeldBack(call)) {
-      this.noteOpenCalls(now.tick);
+      this.noteOpenCalls(call.batch);
       this.note('call', call, { ms: now.ms, ...(required && { required }) });
     }
     this.followSetbacks(call);
@@ -175,9 +175,9 @@ export class Lane {
     this.note(type, call, { ms });
   }
 
-  private noteOpenCalls(beforeTick: number): void {
+  private noteOpenCalls(beforeBatch: number): void {
     for (const call of this.unnoted) {
-      if (call.tick >= beforeTick) return;
+      if (call.batch >= beforeBatch) return;
       if (this.isHeldBack(call)) continue;
       this.unnoted.delete(call);
       this.note('open', call);

@@ -14,7 +14,7 @@ const CASES = parse(
   readFileSync(path.join(__dirname, '../../../../../runs/replay-cases.yaml'), 'utf8'),
 ) as Case[];
 
-function eventOf(text: string): ReplayEvent & { ms?: number } {
+function eventOf(text: string, batch: number): ReplayEvent & { ms?: number } {
   const [type, ...words] = text.split(' ');
   const id = /^\d/.test(words[0] ?? '') ? Number(words.shift()) : undefined;
   const [kind, name] = words.filter((word) => !word.includes('='));
@@ -22,7 +22,7 @@ function eventOf(text: string): ReplayEvent & { ms?: number } {
   const fields = Object.fromEntries(pairs.map(([field, json]) => [field!, JSON.parse(json!) as unknown]));
   const place = `${kind} ${name}`;
   if (type === 'call')
-    return { type, id, kind, name, place, errorPlace: `error ${name}`, lane: '', ...fields } as never;
+    return { type, id, kind, name, place, errorPlace: `error ${name}`, lane: '', batch, ...fields } as never;
   if (type === 'finish' && kind) return { type, id, outcome: { place, ...fields }, ...fields } as never;
   return { type, id, place, ...fields } as never;
 }
@@ -37,9 +37,9 @@ test.each(CASES)('$name', ({ attempts, notes: expectedNotes, suspend_after_ms: s
   const notes: Note[] = [];
   for (const lines of attempts) {
     const machine = new ReplayMachine([...notes], suspendAfterMs);
-    const actual = lines.map((line) => {
+    const actual = lines.map((line, batch) => {
       const input = line.split('=>')[0]!.trim();
-      const events = [...input.split('; ').filter(Boolean), 'settled'].map(eventOf);
+      const events = [...input.split('; ').filter(Boolean), 'settled'].map((text) => eventOf(text, batch));
       const actions = events.flatMap(({ ms = 0, ...event }) => machine.step(event, ms));
       notes.push(...actions.flatMap((action) => (action.type === 'note' ? action.note : [])));
       const shown = actions.filter(({ type }) => type !== 'note' && type !== 'settle');

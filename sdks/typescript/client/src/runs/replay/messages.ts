@@ -23,6 +23,8 @@ export interface CallEvent {
   /** The place of this call's own error, which has priority. */
   readonly errorPlace?: string;
   readonly lane: string;
+  /** Grows whenever a timer of the handler can have fired since the previous call. Within a batch, no call overtakes another. */
+  readonly batch: number;
   /** A replay repeats all calls of a `tool`. In a `resumed` lane, a framework can skip any call. */
   readonly rule?: 'tool' | 'resumed' | undefined;
   /** The running function of `once` or `hold` that makes the call. */
