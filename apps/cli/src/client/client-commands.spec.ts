@@ -312,3 +312,8 @@ test.each([
   await node.run(['delete', 'n', '--all'], { person: { ask: () => Promise.resolve(reply) } });
   expect(node.received).toHaveLength(requests);
 });
+
+test('runs send counts a negative delay as 0', async () => {
+  await run(['runs', 'send', 'agent://demo', 'thread-7', '1', '--delay-seconds', '-1.5']);
+  expect(JSON.parse(node.received[0]?.body ?? '')).toMatchObject({ delay_seconds: 0 });
+});
