@@ -2,7 +2,8 @@ export { type CopiedItems, copyItems, type CopyItemsOptions } from './copy-items
 export { CopyError } from './copy-report.js';
 export { type CopiedThreads, copyThreads, type CopyThreadsOptions } from './copy-threads.js';
 export { StaleWriteOwnerError } from './ownership.js';
-export { type Graph, runGraph, type RunGraphOptions } from './serving/run-graph.js';
+export type { Graph } from './serving/graph.js';
+export { runGraph, type RunGraphOptions } from './serving/run-graph.js';
 export { AgentStateSaver, type SaverOptions } from './saver.js';
 export { AgentStateStore, type StoreOptions, type TtlOptions } from './store.js';
 export type { MessagePreview, ThreadMetadata, ThreadStatus } from './summaries.js';

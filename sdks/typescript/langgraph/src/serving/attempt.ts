@@ -7,9 +7,9 @@ import { asJson, isRecord, plain } from '../json.js';
 import type { AgentStateSaver } from '../saver.js';
 import { textsOf } from '../summaries.js';
 import { closeTurn, messagesIn } from './closing.js';
+import type { Graph } from './graph.js';
 import { Output } from './output.js';
-import type { Position } from './position.js';
-import type { Graph } from './run-graph.js';
+import { Position } from './position.js';
 import { RUN, Steps } from './steps.js';
 import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
 
@@ -72,7 +72,7 @@ export class Attempt {
       if (answers) input = new Command({ resume: answers });
       const { interrupts, values } = await this.stream(input, config, fork);
       if (interrupts.length === 0) return this.outputOf(values);
-      const reached = await thread.position(await thread.state());
+      const reached = await Position.at(thread, await thread.state());
       answers = await this.ask(interrupts, reached);
       if (given.some((one) => isDeepStrictEqual(one, answers)))
         throw new RunFailed(
@@ -88,7 +88,7 @@ export class Attempt {
     const hasBegun = run.isReplaying || run.output.some(({ step }) => step);
     const state = await thread.state().catch(UnreadableState.ignore);
     if (state) {
-      const position = await thread.ownPosition(state, hasBegun);
+      const position = await Position.own(thread, state, hasBegun);
       position?.checkNodes();
       if (position) return position;
       if (hasBegun && !state.metadata?.[RUN] && !isEdit(state.metadata))
@@ -187,7 +187,7 @@ export class Attempt {
     this.steps.end();
     const state = await thread.state();
     if (state.tasks.length === 0 || !thread.isOwn(state.metadata)) return;
-    const unfinished = await (await thread.position(state)).unfinished();
+    const unfinished = await (await Position.at(thread, state)).unfinished();
     await closeTurn(thread, state, { said: run.output.filter(({ step }) => unfinished.has(step)) });
   }
 }

@@ -5,7 +5,7 @@ import type { OutputEvent } from '@agentstate/client';
 import { AIMessage, ToolMessage } from '@langchain/core/messages';
 import type { BaseChannel } from '@langchain/langgraph';
 import { isRecord } from '../json.js';
-import { taskOf } from './position.js';
+import { Position, taskOf } from './position.js';
 import { type State, type Thread, UnreadableState } from './thread.js';
 
 /** LangGraph stores the update of a `Command` under this task. Unlike `updateState`, that calls no conditional edge. */
@@ -47,7 +47,7 @@ export function messagesIn(values: unknown): readonly unknown[] {
 }
 
 async function messagesOfSubgraphs(thread: Thread, state: State): Promise<(readonly unknown[])[]> {
-  const { subgraphs, finishedTasks } = await thread.position(state);
+  const { subgraphs, finishedTasks } = await Position.at(thread, state);
   const open = [...subgraphs.keys()].filter((ns) => !finishedTasks.has(taskOf(ns)));
   const states = open.map((ns) => thread.state(thread.configOf(ns)).catch(UnreadableState.ignore));
   return (await Promise.all(states)).map((one) => messagesIn(one?.values));

@@ -2,7 +2,7 @@
 import { RunFailed } from '@agentstate/client';
 import type { CheckpointPendingWrite, CheckpointTuple } from '@langchain/langgraph-checkpoint';
 import { TURN } from './steps.js';
-import type { Interrupt, Pregel, State, Thread } from './thread.js';
+import { type Interrupt, isEdit, type Pregel, type State, type Thread } from './thread.js';
 
 const NO_RESULT = ['__error__', '__error_source_node__', '__interrupt__', '__resume__'];
 
@@ -19,7 +19,7 @@ export class Position {
   private readonly unedited: State;
   private readonly writes: readonly CheckpointPendingWrite[];
 
-  constructor(
+  private constructor(
     private readonly thread: Thread,
     readonly state: State,
     /** If `state` is an edit: the earlier edits, newest first, and then the state that the graph has left. */
@@ -39,6 +39,30 @@ export class Position {
       const graph = known.get(ns.replace(/:[^|]*|\|\d+(?=\||$)/g, ''));
       if (graph) this.subgraphs.set(ns, graph);
     }
+  }
+
+  /** Returns `undefined` unless this run, or the one that it retries, has written the thread's last step. */
+  static async own(thread: Thread, state: State, hasBegun: boolean): Promise<Position | undefined> {
+    const states = [state];
+    let last = state;
+    while (isEdit(last.metadata) && !thread.isOwn(last.metadata) && last.parentConfig)
+      states.push((last = await thread.state(last.parentConfig)));
+    // With `keepLast`, an edit replaces the checkpoints of the run.
+    if (thread.isOwn(last.metadata) || (hasBegun && !last.metadata && last !== state))
+      return Position.at(thread, state, ...states.slice(1).filter(({ metadata }) => metadata));
+    if (last.tasks.length === 0 || !(await thread.retries(last.metadata))) return undefined;
+    if (state.tasks.length > 0) return Position.at(thread, state, ...states.slice(1));
+    // A stop has dropped the tasks of the retried run.
+    return Object.assign(await Position.at(thread, last), { fork: last.config.configurable });
+  }
+
+  static async at(thread: Thread, state: State, ...earlier: State[]): Promise<Position> {
+    const latest = new Map<string, CheckpointTuple>();
+    for (const ns of await thread.saver.namespacesOfStep(thread.run.thread)) {
+      const found = await thread.read(thread.configOf(ns));
+      if (found) latest.set(ns, found);
+    }
+    return new Position(thread, state, earlier, latest);
   }
 
   /** As for a caller of the graph, each answer starts a new count towards `recursionLimit`. */

@@ -2,14 +2,7 @@
 import type { RunContext, RunHandler } from '@agentstate/client';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import { AgentStateSaver } from '../saver.js';
-
-/** The parts of a compiled graph that `runGraph` uses. */
-export interface Graph {
-  /** Must be an `AgentStateSaver`. */
-  readonly checkpointer?: unknown;
-  /** Returns a copy of the graph. */
-  withConfig(config: RunnableConfig): unknown;
-}
+import type { Graph } from './graph.js';
 
 type PerRun<Value> = Value | ((run: RunContext) => Value | Promise<Value>);
 

@@ -5,8 +5,7 @@ import type { RunnableConfig } from '@langchain/core/runnables';
 import type { BaseChannel } from '@langchain/langgraph';
 import type { CheckpointTuple } from '@langchain/langgraph-checkpoint';
 import type { AgentStateSaver } from '../saver.js';
-import { Position } from './position.js';
-import type { Graph } from './run-graph.js';
+import type { Graph } from './graph.js';
 import { type Metadata, RUN, TURN } from './steps.js';
 
 export interface Interrupt {
@@ -88,30 +87,6 @@ export class Thread {
     return this.state();
   }
 
-  /** Returns `undefined` unless this run, or the one that it retries, has written the thread's last step. */
-  async ownPosition(state: State, hasBegun: boolean): Promise<Position | undefined> {
-    const states = [state];
-    let last = state;
-    while (isEdit(last.metadata) && !this.isOwn(last.metadata) && last.parentConfig)
-      states.push((last = await this.state(last.parentConfig)));
-    // With `keepLast`, an edit replaces the checkpoints of the run.
-    if (this.isOwn(last.metadata) || (hasBegun && !last.metadata && last !== state))
-      return this.position(state, ...states.slice(1).filter(({ metadata }) => metadata));
-    if (last.tasks.length === 0 || !(await this.retries(last.metadata))) return undefined;
-    if (state.tasks.length > 0) return this.position(state, ...states.slice(1));
-    // A stop has dropped the tasks of the retried run.
-    return Object.assign(await this.position(last), { fork: last.config.configurable });
-  }
-
-  async position(state: State, ...earlier: State[]): Promise<Position> {
-    const latest = new Map<string, CheckpointTuple>();
-    for (const ns of await this.saver.namespacesOfStep(this.run.thread)) {
-      const found = await this.read(this.configOf(ns));
-      if (found) latest.set(ns, found);
-    }
-    return new Position(this, state, earlier, latest);
-  }
-
   async read(config: RunnableConfig | undefined): Promise<CheckpointTuple | undefined> {
     return config && this.saver.getTuple(config);
   }
@@ -121,7 +96,7 @@ export class Thread {
   }
 
   /** Whether this run repeats the one that wrote a checkpoint, with the same input. */
-  private async retries(metadata: Metadata | undefined): Promise<boolean> {
+  async retries(metadata: Metadata | undefined): Promise<boolean> {
     const writer = metadata?.[TURN]?.run;
     const seen = new Set<string>();
     for (let id: string | null = this.run.id; writer && id && !seen.has(id);) {
