@@ -1,7 +1,8 @@
 // The readable fields of a thread: its summary for lists, and the text of its messages for searches.
-import type { PendingWrite } from '@langchain/langgraph-checkpoint';
+import { type PendingWrite, TASKS } from '@langchain/langgraph-checkpoint';
 import { digest, type Scope } from './ids.js';
 import { isRecord, isWellFormed, wellFormed } from './json.js';
+import { EDGE_PREFIX, JOIN_PREFIX, NO_TASK } from './private-names.js';
 
 const PREVIEW_CHARACTERS = 200;
 const TEXT_CHARACTERS = 32_768;
@@ -17,7 +18,6 @@ const ROLES = new Map([
   ['assistant', 'ai'],
 ]);
 const REMOVE_ALL = '__remove_all__';
-const NULL_TASK = '00000000-0000-0000-0000-000000000000';
 
 /**
  * `waiting`: a node has called `interrupt`. `failed`: a node has thrown an error. `unfinished`: nodes are running, or their
@@ -69,11 +69,11 @@ export function statusOf({ pause, unfinished, checkpoint_id = '' }: News): Threa
 /** Whether a channel of a checkpoint triggers a node. The saver lacks the graph, and relies on their names. */
 export function hasNextNodes(values: Readonly<Record<string, unknown>>): boolean {
   return Object.entries(values).some(([name, value]) => {
-    if (name === '__start__' || name.startsWith('branch:to:')) return true;
+    if (name === '__start__' || name.startsWith(EDGE_PREFIX)) return true;
     if (!Array.isArray(value)) return false;
-    if (name === '__pregel_tasks') return value.flat().length > 0;
+    if (name === TASKS) return value.flat().length > 0;
     return (
-      name.startsWith('join:') &&
+      name.startsWith(JOIN_PREFIX) &&
       value.filter((one) => typeof one === 'string').length >= name.split('+').length
     );
   });
@@ -99,7 +99,7 @@ export function newsOfWrites(checkpointId: string, taskId: string, writes: reado
     return isAborted ? {} : { pause: [checkpointId, 'failed'] };
   }
   if (channels.includes('__interrupt__')) return { pause: [checkpointId, 'waiting'] };
-  return channels.includes('__resume__') && taskId === NULL_TASK ? { pause: [checkpointId, 'idle'] } : {};
+  return channels.includes('__resume__') && taskId === NO_TASK ? { pause: [checkpointId, 'idle'] } : {};
 }
 
 /** Returns the last message, and the user's metadata that JSON can hold. */

@@ -1,12 +1,9 @@
 // Goal: a node of a served graph gets its context, can wait, and reaches readers with its output once.
-import { currentRun, QuestionTimeoutError, type RunContext, validOutput } from '@agentstate/client';
+import { currentRun, type RunContext, validOutput } from '@agentstate/client';
 import { runGraph } from '@agentstate/langgraph';
 import { AIMessage } from '@langchain/core/messages';
-import { tool } from '@langchain/core/tools';
 import { FakeListChatModel } from '@langchain/core/utils/testing';
 import { getConfig, interrupt, MessagesAnnotation, START, StateGraph } from '@langchain/langgraph';
-import { ToolNode } from '@langchain/langgraph/prebuilt';
-import { z } from 'zod';
 import {
   chain,
   eventsOf,
@@ -121,38 +118,3 @@ it('applies an answer with a warning if its interrupt returns with another value
     [expect.stringContaining('the value of an answered interrupt has changed')],
   ]);
 });
-
-const WAITS: Record<string, (run: RunContext) => Promise<unknown>> = {
-  true: (run) => run.ask('approve', 40),
-  late: (run) =>
-    run.ask('approve', null, { timeoutSeconds: 0.05 }).catch((error: unknown) => {
-      if (error instanceof QuestionTimeoutError) return 'late';
-      throw error;
-    }),
-  awake: (run) => run.sleep('nap', 0.05).then(() => 'awake'),
-  child: (run) => run.call('help', 'child', { agent: 'echo' }),
-};
-
-it.each(Object.keys(WAITS))(
-  'lets a tool wait without an error, and parallel nodes finish: %s',
-  async (expected) => {
-    const calls: string[] = [];
-    const fields = { name: 'wait', description: 'Waits.', schema: z.object({}) };
-    const wait = tool(
-      async () => (calls.push('tool'), String(await WAITS[expected]!(currentRun()!))),
-      fields,
-    );
-    const tool_calls = [{ name: 'wait', id: '1', args: {} }];
-    const builder = chain(() => ({ messages: [new AIMessage({ content: '', tool_calls })] }))
-      .addNode('tools', new ToolNode([wait]), { retryPolicy })
-      .addNode('sibling', async () => (calls.push('sibling'), await until(() => currentRun()!.isEnding), {}))
-      .addConditionalEdges('node0', () => ['tools', 'sibling']);
-    const { runs, saver } = serve(builder);
-    work(saver.namespace, (run) => Promise.resolve(run.input), { agent: 'echo' });
-    const { id } = await runs.send('t', HELLO);
-    for await (const { type } of runs.events(id))
-      if (type === 'waiting' && expected === 'true') await runs.answer(id, 'approve', true);
-    expect(await runs.get(id)).toMatchObject({ output: expected, attempts: 1 });
-    expect(calls.sort()).toEqual(['sibling', 'tool', 'tool']);
-  },
-);

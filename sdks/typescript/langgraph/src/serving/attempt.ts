@@ -1,6 +1,7 @@
 // One attempt of a run: it starts or resumes the graph, and returns a result or questions.
 import { isDeepStrictEqual } from 'node:util';
 import { AgentStateError, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
+import { WorkUnit } from '@agentstate/client/session-log';
 import { mergeConfigs, type RunnableConfig } from '@langchain/core/runnables';
 import { Command, GraphDrained, isGraphDrained } from '@langchain/langgraph';
 import { asJson, isRecord, plain } from '../json.js';
@@ -11,7 +12,9 @@ import type { Graph } from './graph.js';
 import { Output } from './output.js';
 import { Position } from './position.js';
 import { RUN, Steps } from './steps.js';
+import { Tasks } from './tasks.js';
 import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
+import { Timeouts } from './timeouts.js';
 
 type Config = RunnableConfig & { readonly context: unknown };
 
@@ -24,9 +27,13 @@ const SAFE_PATTERN =
   'LangGraph applies the answer even then; compute the value in an earlier node, or use currentRun().ask';
 
 export class Attempt {
+  private readonly root = new WorkUnit();
   private readonly steps: Steps;
   private readonly output: Output;
   private readonly thread: Thread;
+  private readonly tasks: Tasks;
+  private readonly timeouts: Timeouts;
+  private readonly questions = new Map<string, Promise<unknown>>();
 
   constructor(
     graph: Graph,
@@ -41,19 +48,23 @@ export class Attempt {
     const fenced = saver.fencedBy(run.thread, run.lease);
     // The claim is later than all writes of earlier attempts and runs.
     fenced.readFrom(run.lease.token);
-    this.steps = new Steps(run, modes.length > 0);
+    this.tasks = new Tasks(run, this.root);
+    this.steps = new Steps(run, this.tasks, modes.length > 0);
     this.output = new Output(run, this.steps);
     this.thread = new Thread(graph, this.steps.observe(fenced), run);
-    suspendOnWaits(run);
+    this.timeouts = new Timeouts(this.thread.graph, this.tasks, this.steps);
   }
 
   advance(config: Config): Promise<unknown> {
     // A stopped worker waits for this function, which `Steps` ends after the next stored step.
-    return this.run.hold(() =>
-      this.runTurn(config).catch(async (error: unknown) => {
-        if (this.run.isStopped) await this.keepPartialResponse();
-        throw error;
-      }),
+    return this.root.hold(
+      this.run,
+      () =>
+        this.runTurn(config).catch(async (error: unknown) => {
+          if (this.run.isStopped) await this.keepPartialResponse();
+          throw error;
+        }),
+      () => this.askBesideWaits(),
     );
   }
 
@@ -70,7 +81,9 @@ export class Attempt {
     for (let fork = position?.fork; ; fork = undefined) {
       given.push(answers);
       if (answers) input = new Command({ resume: answers });
-      const { interrupts, values } = await this.stream(input, config, fork);
+      const { interrupts, values } = await this.timeouts.around(config, (limited) =>
+        this.stream(input, limited, fork),
+      );
       if (interrupts.length === 0) return this.outputOf(values);
       const reached = await Position.at(thread, await thread.state());
       answers = await this.ask(interrupts, reached);
@@ -101,13 +114,13 @@ export class Attempt {
   /** Runs the graph, and returns its interrupts and its output. */
   private async stream(
     input: unknown,
-    given: Config,
+    given: RunnableConfig,
     fork: object | undefined,
   ): Promise<{ interrupts: Interrupt[]; values: unknown }> {
     const { run, modes, steps, thread } = this;
     const configurable = { thread_id: run.thread, ...fork };
     const config = {
-      ...mergeConfigs(given, { configurable, callbacks: [this.output], signal: run.signal }),
+      ...mergeConfigs(given, { configurable, callbacks: [this.tasks, this.output], signal: run.signal }),
       ...(modes.includes('custom') && { writer: this.output.writer }),
       streamMode: [...new Set(['values', ...modes])],
       subgraphs: modes.length > 0,
@@ -167,9 +180,28 @@ export class Attempt {
       const answer = run.answerOf(question);
       if (answer && !isDeepStrictEqual(asJson(answer.data), asJson(data ?? null)))
         warn('the value of an answered interrupt has changed');
-      return [id, answer ? answer.value : await run.ask(question, data)] as const;
+      return [id, answer ? answer.value : await this.question(question, data)] as const;
     });
     return Object.fromEntries(await Promise.all(entries));
+  }
+
+  /** LangGraph reports interrupts at the end of their step, which a waiting node can delay for days. */
+  private async askBesideWaits(): Promise<void> {
+    const { run, thread } = this;
+    if (!this.steps.hasInterrupts || !this.tasks.hasOpen) return;
+    const position = await Position.at(thread, await thread.state());
+    const ids = position.questionIds();
+    for (const { id, value } of position.openInterrupts()) {
+      const question = ids.get(id) ?? id;
+      if (!run.answers.has(question)) this.question(question, plain(value)).catch(() => undefined);
+    }
+  }
+
+  /** LangGraph runs an interrupted node again, and only a replay gives that node its earlier errors and sleeps. */
+  private question(id: string, data: unknown): Promise<unknown> {
+    const answer = this.questions.get(id) ?? this.run.ask(id, data, { suspend: true });
+    this.questions.set(id, answer);
+    return answer;
   }
 
   private outputOf(values: unknown): unknown {
@@ -201,27 +233,4 @@ function isFinal(error: unknown, depth = 0): boolean {
     FINAL_ERRORS.includes(error.name) ||
     causes.some((one) => isFinal(one, depth + 1))
   );
-}
-
-/**
- * Makes the interruption of a wait look like LangGraph's `GraphDrained`. LangGraph neither stores nor retries that, passes
- * it to no model as a tool's error, and lets parallel tasks finish.
- */
-function suspendOnWaits(run: RunContext): void {
-  const mark = (error: unknown): void => {
-    if (error instanceof RunInterrupted)
-      Object.defineProperties(error, {
-        name: { value: GraphDrained.unminifiable_name, configurable: true },
-        is_bubble_up: { value: true },
-      });
-  };
-  for (const name of ['ask', 'sleep', 'call'] as const) {
-    const wait = run[name] as (...args: unknown[]) => Promise<unknown>;
-    const marking = (...args: unknown[]): Promise<unknown> => {
-      const result = wait(...args);
-      result.catch(mark);
-      return result;
-    };
-    Object.assign(run, { [name]: marking });
-  }
 }

@@ -5,11 +5,10 @@ import type { OutputEvent } from '@agentstate/client';
 import { AIMessage, ToolMessage } from '@langchain/core/messages';
 import type { BaseChannel } from '@langchain/langgraph';
 import { isRecord } from '../json.js';
+import { NO_TASK } from '../private-names.js';
 import { Position, taskOf } from './position.js';
 import { type State, type Thread, UnreadableState } from './thread.js';
 
-/** LangGraph stores the update of a `Command` under this task. Unlike `updateState`, that calls no conditional edge. */
-const NO_TASK = '00000000-0000-0000-0000-000000000000';
 const UNFINISHED_CALL =
   'The run ended before this tool call had a result. It may or may not have had an effect.';
 
@@ -38,6 +37,7 @@ export async function closeTurn(
   const added = messages.slice(history.length);
   if (added.length === 0) return;
   const update = appends(thread.graph.channels['messages'], history, added) ? added : messages;
+  // Unlike `updateState`, this write calls no conditional edge.
   await thread.saver.putWrites(state.config, [['messages', update]], NO_TASK);
   await thread.update(thread.config, '__end__');
 }

@@ -5,6 +5,7 @@ import type { LLMResult } from '@langchain/core/outputs';
 import { ensureConfig } from '@langchain/core/runnables';
 import { GraphInterrupt, isGraphDrained } from '@langchain/langgraph';
 import { plain } from '../json.js';
+import { disguise, TASK_TAG_PREFIX } from '../private-names.js';
 import { taskOf } from './position.js';
 import type { Steps } from './steps.js';
 
@@ -68,7 +69,7 @@ export class Output extends BaseCallbackHandler {
 
   override async handleChainStart(...[, , , , tags, metadata]: Arguments<'handleChainStart'>): Promise<void> {
     this.hasStarted = true;
-    const step = tags?.some((tag) => tag.startsWith('graph:step:')) && stepOf(metadata);
+    const step = tags?.some((tag) => tag.startsWith(TASK_TAG_PREFIX)) && stepOf(metadata);
     if (!step) return;
     if (!this.started.has(step)) return void this.started.add(step);
     // A retry policy runs the task again, with all its subgraphs and subtasks.
@@ -80,10 +81,7 @@ export class Output extends BaseCallbackHandler {
   override handleToolError(error: unknown): void {
     if (!isGraphDrained(error)) return;
     this.hasDrainedTool = true;
-    Object.defineProperties(error, {
-      name: { value: GraphInterrupt.unminifiable_name },
-      interrupts: { value: [], configurable: true },
-    });
+    disguise(error, new GraphInterrupt());
   }
 
   override handleChatModelStart(

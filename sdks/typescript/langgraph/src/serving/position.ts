@@ -1,10 +1,18 @@
 // A turn between two steps: its open tasks and interrupts.
 import { RunFailed } from '@agentstate/client';
-import type { CheckpointPendingWrite, CheckpointTuple } from '@langchain/langgraph-checkpoint';
+import {
+  type CheckpointPendingWrite,
+  type CheckpointTuple,
+  ERROR,
+  INTERRUPT,
+  RESUME,
+  TASKS,
+} from '@langchain/langgraph-checkpoint';
+import { EDGE_PREFIX, ERROR_SOURCE, JOIN_PREFIX } from '../private-names.js';
 import { TURN } from './steps.js';
 import { type Interrupt, isEdit, type Pregel, type State, type Thread } from './thread.js';
 
-const NO_RESULT = ['__error__', '__error_source_node__', '__interrupt__', '__resume__'];
+const NO_RESULT = [ERROR, ERROR_SOURCE, INTERRUPT, RESUME];
 
 /** Returns the task id at the end of a step or a path. */
 export const taskOf = (path: string): string => path.slice(path.lastIndexOf(':') + 1);
@@ -32,7 +40,7 @@ export class Position {
     const tasksWith = (matches: (channel: string) => boolean): string[] =>
       this.writes.filter(([, channel]) => matches(channel)).map(([task]) => task);
     this.finishedTasks = new Set(tasksWith((channel) => !NO_RESULT.includes(channel)));
-    const interrupted = tasksWith((channel) => channel === '__interrupt__');
+    const interrupted = tasksWith((channel) => channel === INTERRUPT);
     this.interruptedTasks = new Set(interrupted.filter((task) => !this.finishedTasks.has(task)));
     const known = new Map(latest.size > 1 ? thread.graph.getSubgraphs(undefined, true) : []);
     for (const ns of [...latest.keys()].sort()) {
@@ -80,9 +88,11 @@ export class Position {
       const versionOf = (name: string): number => parseInt(String(versions[name] ?? 0));
       // A channel that the graph no longer has keeps its value, also in later turns.
       const names = Object.keys(values).filter((name) => versionOf(name) >= versionOf('__start__'));
-      const sends = [values['__pregel_tasks'] ?? []].flat(2) as { readonly node: string }[];
-      const edges = names.filter((name) => name.startsWith('branch:to:')).map(taskOf);
-      const joins = names.filter((name) => name.startsWith('join:') && [values[name]].flat(2).some(Boolean));
+      const sends = [values[TASKS] ?? []].flat(2) as { readonly node: string }[];
+      const edges = names.filter((name) => name.startsWith(EDGE_PREFIX)).map(taskOf);
+      const joins = names.filter(
+        (name) => name.startsWith(JOIN_PREFIX) && [values[name]].flat(2).some(Boolean),
+      );
       const gone =
         [...sends.map(({ node }) => node), ...edges].find((node) => !(node in graph.nodes)) ??
         joins.find((name) => !(name in graph.channels));
@@ -102,6 +112,13 @@ export class Position {
     return matches(interruptAfter, await this.thread.state(parentConfig));
   }
 
+  openInterrupts(): Interrupt[] {
+    const open = this.writes.filter(
+      ([task, channel]) => channel === INTERRUPT && this.interruptedTasks.has(task),
+    );
+    return open.flatMap(([, , value]) => value as Interrupt | Interrupt[]);
+  }
+
   /**
    * Names the open interrupts, with the number of answers that their tasks have used. After an error, a task has both its
    * interrupt and the answer. Giving it again would answer the next question.
@@ -109,8 +126,8 @@ export class Position {
   questionIds(): Map<string, string> {
     const used = new Map<string, number>();
     for (const [task, channel, value] of this.writes) {
-      if (channel !== '__interrupt__' || !this.interruptedTasks.has(task)) continue;
-      const answers = this.writes.find(([id, name]) => id === task && name === '__resume__')?.[2] ?? [];
+      if (channel !== INTERRUPT || !this.interruptedTasks.has(task)) continue;
+      const answers = this.writes.find(([id, name]) => id === task && name === RESUME)?.[2] ?? [];
       for (const { id } of [value].flat() as Interrupt[])
         used.set(id, (used.get(id) ?? 0) + [answers].flat().length);
     }

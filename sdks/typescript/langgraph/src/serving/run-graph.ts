@@ -31,7 +31,9 @@ export function runGraph(
       'the graph has no AgentStateSaver; use builder.compile({ checkpointer: new AgentStateSaver(client) })',
     );
   // The saver and the store work without the package @langchain/langgraph.
-  const loaded = import('./attempt.js');
+  const loaded = import('./version-check.js')
+    .then(({ checked }) => checked)
+    .then(() => import('./attempt.js'));
   return async (run) => {
     const given = { ...(typeof config === 'function' ? await config(run) : config), ...options };
     const context = typeof given.context === 'function' ? await given.context(run) : given.context;

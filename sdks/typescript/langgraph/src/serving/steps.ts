@@ -1,10 +1,12 @@
 // Follows the steps that a graph stores, and stops the graph between two of them when its attempt must end.
 import { type RunContext, RunFailed } from '@agentstate/client';
 import type { RunnableConfig } from '@langchain/core/runnables';
-import { RunControl } from '@langchain/langgraph';
+import { INTERRUPT, RunControl } from '@langchain/langgraph';
 import type { CheckpointMetadata, CheckpointTuple } from '@langchain/langgraph-checkpoint';
+import { RESUMING, RETURN } from '../private-names.js';
 import type { AgentStateSaver } from '../saver.js';
 import { hasNextNodes } from '../summaries.js';
+import type { Tasks } from './tasks.js';
 
 /** The metadata of a checkpoint has the key of the run that wrote it, and that run's id and first step. */
 export const RUN = 'agentstate_run';
@@ -18,12 +20,17 @@ export class Steps {
   readonly control: RunControl = new RunControl();
   /** The number of the root graph's current step. */
   number = -1;
+  /** Whether a task has stored an interrupt in this attempt. */
+  hasInterrupts = false;
+  /** Called when the root graph begins a step. */
+  onStep: (() => void) | undefined;
   private isRunning = false;
   private first: number | undefined;
   private exceededLimit: number | undefined;
 
   constructor(
     private readonly run: RunContext,
+    private readonly tasks: Tasks,
     private readonly emitsChunks: boolean,
   ) {}
 
@@ -46,9 +53,10 @@ export class Steps {
 
   /** Returns a checkpointer that reports to this object. */
   observe(saver: AgentStateSaver): AgentStateSaver {
-    const { run } = this;
+    const { run, tasks } = this;
     const observed = Object.create(saver) as AgentStateSaver;
     observed.getTuple = async (config) => {
+      tasks.addStoredGraph(config);
       const found = await saver.getTuple(config);
       if (this.isRunning) saver.readFrom(undefined);
       if (this.isRunning && found) this.onLoad(config, found);
@@ -61,15 +69,18 @@ export class Steps {
       const stored = await saver.put(config, checkpoint, this.marked(config, metadata), versions);
       if (metadata.source !== 'loop') return stored;
       run.progressed();
+      if (!config.configurable?.['checkpoint_ns']) this.onStep?.();
       if (run.isEnding || this.exceededLimit !== undefined) this.control.requestDrain();
       return stored;
     };
-    observed.putWrites = async (config, writes, task, path) => {
-      if (this.emitsChunks) await run.flush();
-      await saver.putWrites(config, writes, task, path);
-      // All tasks of an entrypoint belong to one step.
-      if (writes.some(([channel]) => channel === '__return__')) run.progressed();
-    };
+    observed.putWrites = (config, writes, task, path) =>
+      tasks.hold(async () => {
+        if (this.emitsChunks) await run.flush();
+        await saver.putWrites(config, writes, task, path);
+        // All tasks of an entrypoint belong to one step.
+        if (writes.some(([channel]) => channel === RETURN)) run.progressed();
+        this.hasInterrupts ||= writes.some(([channel]) => channel === INTERRUPT);
+      });
     return observed;
   }
 
@@ -94,6 +105,6 @@ export class Steps {
     const ancestors = Object.entries((configurable['checkpoint_map'] ?? {}) as Record<string, string>);
     const isOfThisStep = ancestors.every(([ns, id]) => metadata.parents[ns] === id);
     const isUnfinished = metadata[RUN] === this.run.key && hasNextNodes(found.checkpoint.channel_values);
-    if (!isOfThisStep && !isUnfinished) delete configurable['__pregel_resuming'];
+    if (!isOfThisStep && !isUnfinished) delete configurable[RESUMING];
   }
 }

@@ -4,6 +4,7 @@ import { AgentStateError, NotFoundError, type Run, type RunContext, RunFailed } 
 import type { RunnableConfig } from '@langchain/core/runnables';
 import type { BaseChannel } from '@langchain/langgraph';
 import type { CheckpointTuple } from '@langchain/langgraph-checkpoint';
+import { COPY } from '../private-names.js';
 import type { AgentStateSaver } from '../saver.js';
 import type { Graph } from './graph.js';
 import { type Metadata, RUN, TURN } from './steps.js';
@@ -71,8 +72,8 @@ export class Thread {
     });
   }
 
-  /** `__end__` drops the unfinished tasks. `__copy__` makes a checkpoint the latest, without its writes. */
-  async update(config: RunnableConfig, asNode: '__end__' | '__copy__'): Promise<State> {
+  /** `__end__` drops the unfinished tasks. */
+  async update(config: RunnableConfig, asNode: '__end__' | typeof COPY): Promise<State> {
     await this.graph.updateState(config, null, asNode);
     return this.state();
   }
@@ -83,7 +84,7 @@ export class Thread {
     if (this.isOwn(found?.metadata)) found = undefined;
     for (; found; found = await this.read(found.parentConfig))
       if (await this.state(found.config).catch(UnreadableState.ignore))
-        return this.update(found.config, '__copy__');
+        return this.update(found.config, COPY);
     return this.state();
   }
 
