@@ -6,10 +6,13 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { RetryLater, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
+import { WorkUnit } from '@agentstate/client/session-log';
 import * as sdk from '@openai/agents-core';
 import type { HeldSession, Write } from './held-session.js';
-import { type AnyAgent, intercept, interceptWaits } from './interception.js';
+import { intercept } from './interception.js';
+import { type AnyAgent, isPaused, type State, withoutResponse } from './private-names.js';
 import { Progress } from './progress.js';
+import { ToolCalls } from './tool-calls.js';
 
 const REJECTED_STATUSES: unknown[] = [400, 404, 413, 422];
 const FINAL_ERRORS = [
@@ -30,7 +33,7 @@ interface Fields {
   readonly state: unknown;
   readonly context: unknown;
   readonly write: Write;
-  /** The write of the last wait, which the next attempt undoes. */
+  /** The write of the last wait, which is undone before the next write. */
   readonly provisional: { readonly id: string; readonly write: Write };
   readonly output: unknown;
   readonly response: sdk.StreamEventResponseCompleted;
@@ -48,7 +51,10 @@ export class Attempt {
   private readonly progress: Progress<Fields>;
   private readonly runner: sdk.Runner;
   private readonly agent: AnyAgent;
-  private readonly waits = new Map<string, Error>();
+  private readonly root = new WorkUnit();
+  private readonly calls: ToolCalls;
+  /** A wait can end while its provisional write is under way. */
+  private writingProvisional: Promise<void> | undefined;
   private context: unknown;
   private result: Promise<sdk.StreamedRunResult<unknown, AnyAgent>> | undefined;
   /** Whether the SDK is past the last checkpoint. */
@@ -62,13 +68,17 @@ export class Attempt {
     config: Partial<sdk.RunConfig>,
   ) {
     this.progress = new Progress(run);
-    const intercepted = intercept(agent, config, {
-      stream: (model, request) => this.callModel(model, request),
+    this.calls = new ToolCalls(run, this.root, {
+      step: () => this.step,
+      stored: () => this.progress.fields.results ?? [],
       // The next checkpoint throws the error.
-      onResult: (call, text) => void this.saveResult(call, text).catch(() => undefined),
+      store: (call, text) => this.saveResult(call, text).catch(() => undefined),
     });
-    [this.runner, this.agent] = [intercepted.runner, intercepted.agent];
-    interceptWaits(run, (callId, wait) => this.waits.set(callId, wait));
+    const intercepted = intercept(agent, config, this.calls, (model, request) =>
+      this.callModel(model, request),
+    );
+    this.runner = intercepted.runner;
+    this.agent = intercepted.agent;
   }
 
   private get step(): number {
@@ -76,7 +86,16 @@ export class Attempt {
   }
 
   /** Returns the final output. */
-  async finish(context: unknown, options: object): Promise<unknown> {
+  advance(context: unknown, options: object): Promise<unknown> {
+    const beforeIdle = async (): Promise<void> => {
+      if (!this.calls.hasOpen || this.run.signal.aborted) return;
+      this.writingProvisional = this.writeProvisional();
+      await this.writingProvisional;
+    };
+    return this.root.hold(this.run, () => this.finish(context, options), beforeIdle);
+  }
+
+  private async finish(context: unknown, options: object): Promise<unknown> {
     const { run, progress } = this;
     await progress.load();
     await this.voidUnstoredOutput();
@@ -96,7 +115,7 @@ export class Attempt {
     } catch (error) {
       await progress.flush().catch(() => undefined);
       if (run.isStopped && this.result) await this.writeLast(await this.unsavedItems());
-      else if (this.waits.size > 0 && !run.signal.aborted) await this.writeProvisional();
+      else if (!run.signal.aborted) await this.undoProvisional();
       throw run.signal.aborted ? error : await this.failure(error);
     }
   }
@@ -110,7 +129,7 @@ export class Attempt {
       input = await sdk.RunState.fromStringWithContext(agent, JSON.stringify(state), context);
       this.hasAdvanced = input.getInterruptions().length > 0;
       await this.decide(input);
-      if (this.hasAdvanced) this.skipFinished(input);
+      if (this.hasAdvanced) this.approveFinished(input);
     }
     const session = await this.session.load(state ? [] : run.input);
     this.result = this.runner.run(agent, input, {
@@ -128,31 +147,32 @@ export class Attempt {
     return result;
   }
 
-  private async decide(state: sdk.RunState<unknown, AnyAgent>): Promise<void> {
+  private async decide(state: State): Promise<void> {
     const decisions = state.getInterruptions().map(async (item, index) => {
       const data = { tool: item.name, arguments: parsed(item.arguments) ?? item.rawItem };
-      const answer = await this.run.ask(`approve-${this.step}-${index}`, data);
+      const answer = await this.run.ask(`approve-${this.step}-${index}`, data, { suspend: true });
       if (answer === true) state.approve(item);
       else state.reject(item, typeof answer === 'string' ? { message: answer } : {});
     });
     await Promise.all(decisions);
   }
 
-  /** A rejection is the SDK's only way to give a call its result without running the tool. */
-  private skipFinished(state: sdk.RunState<unknown, AnyAgent>): void {
-    for (const { call, text } of this.progress.fields.results ?? [])
-      state.reject(new sdk.RunToolApprovalItem(call, state.currentAgent), { message: text });
+  /** A call that has run needs no approval, even if `needsApproval` has another result this time. */
+  private approveFinished(state: State): void {
+    for (const { call } of this.progress.fields.results ?? [])
+      state.approve(new sdk.RunToolApprovalItem(call, state.currentAgent));
   }
 
-  private async *callModel(model: sdk.Model, request: sdk.ModelRequest): AsyncIterable<sdk.StreamEvent> {
+  private async *callModel(
+    model: sdk.Model,
+    request: sdk.ModelRequest,
+  ): AsyncGenerator<sdk.StreamEvent, void> {
     const { run, progress } = this;
     const { state } = await this.result!;
-    // The SDK no longer needs its processed response, and can't load it after a handoff.
-    if (this.hasAdvanced)
-      await this.checkpoint({ state: { ...state.toJSON(), lastProcessedResponse: undefined } });
+    if (this.hasAdvanced) await this.checkpoint({ state: withoutResponse(state) });
     this.throwIfEnding();
     if (progress.fields.response) {
-      this.skipFinished(state);
+      this.approveFinished(state);
       yield progress.fields.response;
     } else {
       // The SDK may have retried a call that has failed after its first tokens.
@@ -175,9 +195,7 @@ export class Attempt {
 
   private async saveResult(call: sdk.FunctionCallItem, text: string): Promise<void> {
     const { state } = await this.result!;
-    // The SDK also reports the end of a tool that waits, and of an agent inside it that needs an approval.
-    const isPaused = this.waits.has(call.callId) || state.hasPendingAgentToolRun(call.name, call.callId);
-    if (isPaused || this.run.signal.aborted) return;
+    if (isPaused(state, call) || this.run.signal.aborted) return;
     const context = jsonOf(this.context);
     await this.progress.save((fields) => ({
       ...fields,
@@ -195,8 +213,7 @@ export class Attempt {
   }
 
   private async checkpoint(fields: Partial<Fields>): Promise<void> {
-    const [wait] = this.waits.values();
-    if (wait) throw wait;
+    await this.undoProvisional();
     const write = await this.session.change();
     const [step, events, context] = [this.step + 1, this.run.output.length, jsonOf(this.context)];
     await this.progress.save(() => ({ ...fields, step, events, context, write }));
@@ -209,19 +226,22 @@ export class Attempt {
   }
 
   private async writeLast(others: sdk.AgentInputItem[]): Promise<void> {
+    await this.undoProvisional();
     // A stop may have interrupted a checkpoint.
     await this.write();
     await this.session.apply(`${this.run.key}/${this.step + 1}`, await this.session.change(others));
   }
 
-  /** A run that waits is stopped without its handler, so the session needs the turn so far. */
+  /** A suspended run is stopped without its handler, so the session needs the turn so far. */
   private async writeProvisional(): Promise<void> {
+    await this.undoProvisional();
     const provisional = { id: randomUUID(), write: await this.session.change(await this.unsavedItems()) };
     await this.progress.save((fields) => ({ ...fields, provisional }));
     await this.session.apply(provisional.id, provisional.write);
   }
 
   private async undoProvisional(): Promise<void> {
+    await this.writingProvisional?.catch(() => undefined);
     if (!this.progress.fields.provisional) return;
     const { id, write } = this.progress.fields.provisional;
     // A crash may have prevented the write.
@@ -261,7 +281,7 @@ export class Attempt {
       return new RunFailed(`the provider rejected the request: ${String(error)}`, { cause: error });
     const isReplayed = error instanceof sdk.ModelBehaviorError && this.progress.fields.response;
     if (!isReplayed && !FINAL_ERRORS.some((type) => error instanceof type)) return error;
-    // The SDK saves the result of an approved tool at once, but not if `skipFinished` has supplied it.
+    // The SDK saves the result of an approved tool at once, but not that of a rejected one.
     const results = (await this.result?.catch(() => undefined))?.output.filter(
       ({ type }) => type === 'function_call_result',
     );

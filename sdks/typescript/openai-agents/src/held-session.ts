@@ -12,7 +12,7 @@ export class HeldSession {
   private loaded = '';
   private stored: AgentInputItem[] = [];
   private input: AgentInputItem[] = [];
-  private last: { readonly operationId: string; readonly done: Promise<void> } | undefined;
+  private readonly operations = new Map<string, Promise<void>>();
 
   constructor(private readonly session: AgentStateSession) {}
 
@@ -51,9 +51,9 @@ export class HeldSession {
 
   /** Ignores a repeated operation, also while it is under way. */
   apply(operationId: string, write: Write | undefined): Promise<void> {
-    if (this.last?.operationId !== operationId)
-      this.last = { operationId, done: this.replace(operationId, write) };
-    return this.last.done;
+    const done = this.operations.get(operationId) ?? this.replace(operationId, write);
+    this.operations.set(operationId, done);
+    return done;
   }
 
   private async replace(operationId: string, write: Write | undefined): Promise<void> {

@@ -3,7 +3,7 @@ import { type Client, type RunContext, RunFailed, type RunHandler } from '@agent
 import type { AgentInputItem, RunConfig, StreamRunOptions } from '@openai/agents-core';
 import { Attempt } from './attempt.js';
 import { HeldSession } from './held-session.js';
-import type { AnyAgent } from './interception.js';
+import type { AnyAgent } from './private-names.js';
 import { AgentStateSession } from './session.js';
 
 type Input = string | AgentInputItem[];
@@ -40,6 +40,6 @@ export function runAgent<Context = unknown>(
       ttlMinutes,
     });
     const attempt = new Attempt(run as RunContext<Input>, agent, new HeldSession(session), runConfig);
-    return run.hold(() => attempt.finish(value, options));
+    return attempt.advance(value, options);
   };
 }

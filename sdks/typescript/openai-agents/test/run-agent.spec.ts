@@ -1,11 +1,14 @@
 // Goal: a served agent reaches the session, the result, the effects and the model requests of the SDK's `run`. Method: call
 // and serve the same agents with a scripted model, and disturb their workers.
+import { randomUUID } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
 import { currentRun, RunFailed } from '@agentstate/client';
 import { AgentStateSession, runAgent } from '@agentstate/openai-agents';
 import * as sdk from '@openai/agents-core';
 import { removeAllTools } from '@openai/agents-core/extensions';
 import fc from 'fast-check';
-import { client, type Disturbance, type Question, until, World } from './world.js';
+import { z } from 'zod';
+import { client, type Disturbance, type Question, World } from './world.js';
 
 sdk.setTracingDisabled(true);
 // The clients of killed workers report their outage.
@@ -78,6 +81,9 @@ interface ToolOptions {
   readonly result?: (cart: Cart) => unknown;
   readonly needsApproval?: boolean | ((context: unknown, values: unknown) => Promise<boolean>);
   readonly errorFunction?: null;
+  readonly timeoutMs?: number;
+  readonly timeoutErrorFunction?: () => string;
+  readonly outputGuardrails?: sdk.ToolOutputGuardrailDefinition[];
 }
 
 function tool(world: World, name: string, { before, result, ...options }: ToolOptions = {}): sdk.Tool {
@@ -275,23 +281,6 @@ test('a thread continues after a stop during an approval', async () => {
   expect(JSON.stringify(world.steps.at(-1))).toContain('look done');
 });
 
-test('a stop while a tool waits keeps the turn', async () => {
-  const world = new World();
-  const tools = [tool(world, 'pay', { before: () => currentRun()!.ask('sure', {}) })];
-  const turns = shop(
-    world,
-    [
-      ['One.', LOOK],
-      ['Two.', ['pay', {}]],
-    ],
-    { tools },
-  );
-  await serve(world, turns, MESSAGES, false);
-  expect(world.results).toEqual(['stopped', 'Hello again.']);
-  for (const text of ['first', 'One.', 'look done', 'Two.'])
-    expect(JSON.stringify(world.steps.at(-1))).toContain(`"${text}"`);
-});
-
 test('a stop keeps the text so far', async () => {
   const world = new World('stop', 1);
   await serve(world, shop(world, [DONE]), ['first']);
@@ -309,20 +298,6 @@ test('bad input fails only its run', async () => {
     'the provider rejected the request',
   ];
   expect(world.results).toEqual([...reasons, 'Hello again.']);
-});
-
-test.each(['ask', 'sleep'])('a tool can %s without repeating a running one', async (wait) => {
-  const world = new World();
-  const pause = () =>
-    wait === 'ask' ? currentRun()!.ask('sure', { arguments: {} }) : currentRun()!.sleep('nap', 1);
-  // A sleep can also end within the attempt.
-  const outlast = () => until(() => currentRun()!.isEnding || world.steps.length > 1);
-  const tools = [tool(world, 'slow', { before: outlast }), tool(world, 'pay', { before: pause })];
-  await serve(world, shop(world, [['Both.', ['slow', {}], ['pay', {}]], DONE], { tools }), ['first']);
-  expect([namesOf(world).sort(), world.text]).toEqual([['model', 'model', 'pay', 'slow'], 'Both.All done.']);
-  expect(JSON.stringify(world.steps.at(-1))).toContain('pay done');
-  const stored = JSON.stringify(await sessionOf(world).getItems());
-  for (const text of ['first', 'Both.', 'slow done']) expect(stored.split(`"${text}"`)).toHaveLength(2);
 });
 
 test.each([
@@ -345,4 +320,138 @@ test('the history and results can exceed a request', async () => {
   await serve(world, shop(world, [['One.', ['read', {}]], ['Two.', REFUND], DONE], { tools }), ['first']);
   expect(namesOf(world)).toEqual(['model', 'read', 'model', 'refund', 'model']);
   expect(JSON.stringify(await sessionOf(world).getItems()).includes(JSON.stringify(large))).toBe(true);
+});
+
+test('needsApproval gets the parsed input', async () => {
+  const world = new World();
+  const pay = sdk.tool({
+    name: 'pay',
+    description: 'Pays.',
+    parameters: z.object({ amount: z.number().default(50) }),
+    needsApproval: (_, { amount }) => Promise.resolve(amount > 10),
+    execute: () => 'paid',
+  });
+  await serve(world, shop(world, [['Paying.', ['pay', {}]], DONE], { tools: [pay] }), ['first']);
+  expect(world.questions).toHaveLength(1);
+});
+
+describe.each([60, 0])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
+  const PAY: Call = ['pay', {}];
+  const TIMEOUT_MS = 1_000;
+  const ask = (id = 'sure') => currentRun()!.ask(id, { arguments: {} });
+  const lastRequest = ({ steps }: World) => JSON.stringify(steps.at(-1));
+  let world: World;
+  beforeEach(() => {
+    world = new World();
+    world.suspendAfterSeconds = suspendAfterSeconds;
+    world.beforeAnswer = (id) => world.runs.wait(id);
+  });
+
+  /** Continues only after the question of another tool is open. */
+  async function outlastQuestion(): Promise<void> {
+    for await (const { type } of world.runs.events(currentRun()!.id)) if (type === 'waiting') break;
+    expect(await world.runs.get(currentRun()!.id)).toMatchObject({ status: 'running' });
+  }
+
+  test('a tool works beside one that waits, and the session equals that of a called agent', async () => {
+    const check = vi.fn(() => Promise.resolve({ behavior: { type: 'allow' } } as const));
+    const outputGuardrails = [sdk.defineToolOutputGuardrail({ name: 'check', run: check })];
+    const pause = vi.fn(() =>
+      ask()
+        .then(() => ask('again'))
+        .then(() => currentRun()!.sleep('nap', 0.05)),
+    );
+    const tools = [
+      tool(world, 'slow', { before: outlastQuestion, outputGuardrails }),
+      tool(world, 'pay', { before: pause }),
+    ];
+    const turns: Turn[] = [['One.', LOOK], ['Both.', ['slow', {}], PAY], DONE];
+    await serve(world, shop(world, turns, { tools }), ['first']);
+    const called = new World();
+    await call(called, shop(called, turns, { tools: [tool(called, 'slow'), tool(called, 'pay')] }), 'first');
+    expect(await outcomeOf(world)).toMatchObject({
+      steps: called.steps,
+      text: called.text,
+      items: await sessionOf(called).getItems(),
+    });
+    expect([check.mock.calls.length, pause.mock.calls.length > 1]).toEqual([1, suspendAfterSeconds === 0]);
+  });
+
+  test('a finished call of an agent is not repeated beside one that needs an approval', async () => {
+    const clerk = shop(world, [], {
+      name: 'clerk',
+      model: script(undefined, [['', REFUND], ['refund done']]),
+    }).agent;
+    const ends = vi.fn();
+    clerk.on('agent_end', ends);
+    const tools = [clerk.asTool({}), tool(world, 'pay', { before: ask })];
+    const turn: Turn = ['All.', ['clerk', { input: 'next' }], ['clerk', { input: 'first' }], PAY];
+    await serve(world, shop(world, [turn, DONE], { tools }), ['first']);
+    expect([namesOf(world), ends.mock.calls.length]).toEqual([['model', 'pay', 'refund', 'model'], 2]);
+    for (const text of ['Hello again.', 'refund done']) expect(lastRequest(world)).toContain(text);
+  });
+
+  test('a stop while a tool waits keeps the turn', async () => {
+    const tools = [tool(world, 'pay', { before: ask }), tool(world, 'slow', { before: outlastQuestion })];
+    await serve(
+      world,
+      shop(
+        world,
+        [
+          ['One.', LOOK],
+          ['Two.', PAY, ['slow', {}]],
+        ],
+        { tools },
+      ),
+      MESSAGES,
+      false,
+    );
+    expect(world.results).toEqual(['stopped', 'Hello again.']);
+    for (const text of ['first', 'One.', 'look done', 'Two.', 'slow done'])
+      expect(lastRequest(world).split(`"${text}"`)).toHaveLength(2);
+  });
+
+  test('the timeout of a tool counts its work, but not its question', async () => {
+    const before = () => ask('hang').then(() => new Promise(() => undefined));
+    const tools = [
+      tool(world, 'pay', { before: ask, timeoutMs: TIMEOUT_MS }),
+      tool(world, 'hang', { before, timeoutMs: 50 }),
+      tool(world, 'stall', { before, timeoutMs: 50, timeoutErrorFunction: () => 'stalled' }),
+    ];
+    world.beforeAnswer = () => setTimeout(world.questions.length === 0 ? TIMEOUT_MS * 1.2 : 0);
+    await serve(world, shop(world, [['All.', PAY, ['hang', {}], ['stall', {}]], DONE], { tools }), ['first']);
+    for (const text of ['pay done', "Tool 'hang' timed out after 50ms.", 'stalled'])
+      expect(lastRequest(world)).toContain(text);
+  });
+
+  test('allSettled gets the results of children', async () => {
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    void world.runs.serve(() => Promise.resolve(42), { agent: 'shop', signal: stop.signal });
+    const result = async () => {
+      const calls = ['north', 'south'].map((name) => currentRun()!.call(name, null, { agent: 'shop' }));
+      return (await Promise.allSettled(calls)).map(({ status }) => status).join();
+    };
+    await serve(world, shop(world, [['Paying.', PAY], DONE], { tools: [tool(world, 'pay', { result })] }), [
+      'first',
+    ]);
+    expect(lastRequest(world)).toContain('fulfilled,fulfilled');
+  });
+
+  test('an agent inside a tool orders once, although its calls get new ids', async () => {
+    const order = vi.fn();
+    const before = () =>
+      currentRun()!
+        .once(`order/${randomUUID()}`, order)
+        .then(() => ask());
+    const model = script(undefined, [['', PAY], ['ordered']]);
+    const { agent } = shop(world, [], { name: 'clerk', model, tools: [tool(world, 'pay', { before })] });
+    await serve(
+      world,
+      shop(world, [['Asking.', ['clerk', { input: 'first' }]], DONE], { tools: [agent.asTool({})] }),
+      ['first'],
+    );
+    expect(world.results[0]).toMatch(suspendAfterSeconds > 0 ? DONE[0] : /once "order.*once "order/);
+    expect(order).toHaveBeenCalledOnce();
+  });
 });

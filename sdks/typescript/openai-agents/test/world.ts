@@ -35,8 +35,11 @@ export class World {
   readonly steps: unknown[][] = [];
   readonly questions: Question[] = [];
   text = '';
+  suspendAfterSeconds: number | undefined;
+  /** Delays each answer or stop. */
+  beforeAnswer: ((runId: string) => Promise<unknown>) | undefined;
   isDisturbed = false;
-  private readonly runs = client.runs(this.namespace);
+  readonly runs = client.runs(this.namespace);
   private readonly relay = createServer((worker) => this.forward(worker));
   private readonly sockets: Socket[] = [];
   private readonly workers: AbortController[] = [];
@@ -78,7 +81,8 @@ export class World {
   async after(tool: string): Promise<void> {
     const run = currentRun();
     await until(() => this.steps.some(([name]) => name === tool) || run?.signal.aborted === true);
-    for (const name of [randomUUID(), randomUUID()]) await run?.once(name, () => null);
+    for (const id of ['first', 'second'])
+      await client.namespace(this.namespace).put({ id, type: 'mark', body: {} });
   }
 
   /** Without `answers`, it stops each run that waits. */
@@ -99,6 +103,7 @@ export class World {
     for await (const event of this.runs.events(id)) {
       events.push(event);
       if (event.type !== 'waiting') continue;
+      await this.beforeAnswer?.(id);
       if (answers) await this.runs.answer(id, event.data.id, this.answer(event.data.data as Question));
       else await this.runs.stop(id);
     }
@@ -122,9 +127,12 @@ export class World {
       return handler(run);
     };
     const options = { ttlSeconds: LONG_SECONDS, drainSeconds: LONG_SECONDS, retryDelayMs: 0 };
-    void own
-      .runs(this.namespace)
-      .serve(handle, { ...options, signal: worker.signal, onError: () => undefined });
+    void own.runs(this.namespace).serve(handle, {
+      ...options,
+      suspendAfterSeconds: this.suspendAfterSeconds,
+      signal: worker.signal,
+      onError: () => undefined,
+    });
   }
 
   /** The worker loses its connections, and its steps never end. A release saves the wait for its lease's expiry. */
