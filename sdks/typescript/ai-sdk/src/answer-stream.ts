@@ -1,11 +1,10 @@
 // Turns the events of a run into the response that `useChat` reads.
-import type { OutputEvent, Runs } from '@agentstate/client';
+import type { OutputEvent, RunEvent } from '@agentstate/client';
 import { createUIMessageStream, createUIMessageStreamResponse, type UIMessageChunk } from 'ai';
 import { chunksOf, isBoundary } from './chunks.js';
 import { endingOf } from './ending.js';
-import type { Files } from './files.js';
-import { HIDDEN_ERROR } from './history.js';
-import { answerIdOf, type ChatInput, type ChatOutput, isAsleep } from './turns.js';
+import { HIDDEN_ERROR, type History } from './history.js';
+import { answerIdOf, type ChatOutput, isAsleep } from './turns.js';
 
 /** Proxies close connections that are silent for a minute or less. */
 const KEEP_ALIVE_MS = 15_000;
@@ -15,8 +14,7 @@ const SILENCE_MS = 3_000;
 export const LAST_ON_CONNECTION = { connection: 'close' } as const;
 
 export interface AnswerRequest {
-  readonly runs: Runs<ChatInput, ChatOutput>;
-  readonly files: Files;
+  readonly history: History;
   readonly runId: string;
   /** The browser already has the answer up to this question. */
   readonly afterQuestion?: string | undefined;
@@ -56,7 +54,7 @@ export function chunkResponse(chunk: UIMessageChunk): Response {
 
 /** No event marks the beginning of a sleep. */
 async function unlessAsleep<Next>(
-  { runs, runId }: AnswerRequest,
+  { history: { runs }, runId }: AnswerRequest,
   next: Promise<Next>,
 ): Promise<Next | undefined> {
   for (;;) {
@@ -70,17 +68,42 @@ async function unlessAsleep<Next>(
   }
 }
 
-async function* chunksFor({
-  runs,
-  files,
-  runId,
-  afterQuestion,
-  signal,
-}: AnswerRequest): AsyncGenerator<UIMessageChunk, void> {
+/** Ends when the run waits for an answer. After the question of a tool, the other tools of its step still have output. */
+async function* eventsUntilWait({ history, runId, signal }: AnswerRequest): AsyncGenerator<RunEvent, void> {
+  const { runs } = history;
+  const events = runs.events(runId, { signal });
+  const offsetAtWait = async (): Promise<number> => {
+    const run = await runs.wait(runId, { signal });
+    return run.status === 'waiting' ? history.offsetOf(run) : Infinity;
+  };
+  let waiting: Promise<number> | undefined;
+  let lastOffset = Infinity;
+  let next: ReturnType<typeof events.next> | undefined;
+  for (let offset = 0; offset < lastOffset;) {
+    next ??= events.next();
+    const found = await Promise.race(waiting ? [waiting, next] : [next]);
+    if (typeof found === 'number') {
+      lastOffset = found;
+      waiting = undefined;
+      continue;
+    }
+    if (found.done) return;
+    const event = found.value;
+    next = undefined;
+    offset = event.offset;
+    yield event;
+    if (event.type !== 'waiting' || waiting || lastOffset < Infinity) continue;
+    if ((await runs.get(runId)).questions.some(({ id }) => id === event.data.id)) waiting = offsetAtWait();
+  }
+}
+
+async function* chunksFor(request: AnswerRequest): AsyncGenerator<UIMessageChunk, void> {
+  const { runId, afterQuestion } = request;
+  const files = request.history.files();
   yield { type: 'start', messageId: answerIdOf(runId) };
   let output: OutputEvent[] = [];
   let isKnown = afterQuestion !== undefined;
-  for await (const event of runs.events(runId, { signal })) {
+  for await (const event of eventsUntilWait(request)) {
     if (event.type === 'output') {
       output.push(event);
       const chunk = event.data as UIMessageChunk;
@@ -95,7 +118,6 @@ async function* chunksFor({
         yield { type: 'reset-step' };
     } else if (event.type === 'waiting') {
       if (event.data.id === afterQuestion) isKnown = false;
-      if ((await runs.get(runId)).questions.some(({ id }) => id === event.data.id)) return;
     } else {
       const { status, output: result } = event.data;
       yield* endingOf(chunksOf(output));

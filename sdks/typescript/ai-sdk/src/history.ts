@@ -58,6 +58,8 @@ export interface ChatUpdate extends ChatState {
 interface Head extends HeadBody, ChatOutput {
   /** The run of the last turn. */
   readonly run?: Pick<ChatRun, 'id' | 'createdAt'> & { readonly hasEnded: boolean };
+  /** The offset of the last event that an unfinished answer includes. */
+  readonly offset?: number;
   /** If the last answer has failed, the attachment with the chunks from which a retry continues. */
   readonly keptSteps?: string;
   /** The ids of the messages whose files the model no longer gets. */
@@ -191,7 +193,7 @@ export class History {
 
   /** Stores the turn of a run, or a later state of it, and returns all turns. */
   async store(
-    run: ChatRun,
+    run: ChatRun & Pick<Head, 'offset'>,
     chunks: readonly UIMessageChunk[],
     state: 'answering' | 'waiting' | Ending,
     isExpected: (head: Head | undefined) => boolean = () => true,
@@ -220,12 +222,19 @@ export class History {
         tags: { thread: this.chatId },
         fields: {
           run: { id: run.id, createdAt: run.createdAt, hasEnded },
+          ...(!hasEnded && { offset: run.offset }),
           ...(error !== undefined && { error, keptSteps }),
           withoutFiles: withoutFiles ?? head?.withoutFiles,
         },
       });
       return [...turns.slice(0, -1), turn];
     });
+  }
+
+  /** Returns the offset of the last output of a run that waits. Workers of 0.3 store none, and emit none after a question. */
+  async offsetOf(run: ChatRun): Promise<number> {
+    const head = await this.transact<Head | undefined>(undefined, (log) => Promise.resolve(log.head?.body));
+    return isLast(run, head) && !head?.run?.hasEnded ? (head?.offset ?? 0) : Infinity;
   }
 
   async unfinished(): Promise<ChatRun[]> {

@@ -1,7 +1,7 @@
 // Stores the model calls and tool calls of one `streamText`. After a takeover, the same `streamText` gets the stored results
 // up to the interrupted call. Its `stopWhen` and `prepareStep` therefore see the same steps as in the first attempt.
 import { type RunContext, RunInterrupted } from '@agentstate/client';
-import { segment } from '@agentstate/client/session-log';
+import { type WorkUnit, segment } from '@agentstate/client/session-log';
 import {
   gateway,
   type LanguageModel,
@@ -11,6 +11,8 @@ import {
   wrapLanguageModel,
 } from 'ai';
 import type { Files } from './files.js';
+import type { Timeouts } from './timeouts.js';
+import type { Work } from './work.js';
 
 type ModelResponse = Awaited<ReturnType<ReturnType<typeof wrapLanguageModel>['doStream']>>;
 type ModelPart = ModelResponse['stream'] extends ReadableStream<infer Part> ? Part : never;
@@ -19,9 +21,6 @@ type ToolOutcome = { readonly output: unknown } | { readonly error: Pick<Error, 
 export type Progress = Extract<TextStreamPart<ToolSet>, { type: 'tool-result' }>;
 
 const MAX_RESULT_CHARACTERS = 32 * 2 ** 20;
-
-/** The results of each attempt. One can repeat a request or a round, and `once` warns about a repeated name. */
-const RESULTS = new WeakMap<RunContext, Map<string, Promise<string>>>();
 
 export class Recorder {
   /** Whether a tool has started since the last request to the model. */
@@ -32,12 +31,13 @@ export class Recorder {
   private readonly calls: Promise<unknown>[] = [];
   /** Approved tools run before the first step. */
   private step = -1;
-  /** Whether the attempt was ending when the model had responded. The question of one tool doesn't stop the others. */
+  /** Whether the attempt was ending when the model had responded. The tools of a step start together, or not at all. */
   private isTooLateForTools = false;
 
   /** `round` numbers the calls of `streamText` in a run. `ended` is aborted if this call has failed or timed out. */
   constructor(
     private readonly run: RunContext,
+    private readonly work: Work,
     private readonly files: Files,
     private readonly round: number,
     private readonly ended: AbortSignal,
@@ -65,16 +65,19 @@ export class Recorder {
     });
   }
 
-  tools<Tools extends ToolSet>(tools: Tools): Tools {
+  tools<Tools extends ToolSet>(tools: Tools, timeouts: Timeouts): Tools {
     const entries = Object.entries(tools).map(([name, tool]) => {
       const execute = tool.execute?.bind(tool) as Execute | undefined;
       if (!execute) return [name, tool];
       const recorded: Execute = (input, options) => {
         const { toolCallId } = options;
         const call = { type: 'tool-result', toolCallId, toolName: name, input, preliminary: true } as const;
-        return this.call(toolCallId, () =>
-          outputOf(execute(input, options), (output) => this.onProgress({ ...call, output })),
-        );
+        return this.call(toolCallId, (unit) => {
+          const abortSignal = timeouts.signalOf(name, unit, options.abortSignal);
+          return outputOf(execute(input, { ...options, abortSignal }), (output) =>
+            this.onProgress({ ...call, output }),
+          );
+        });
       };
       return [name, { ...tool, execute: recorded }];
     });
@@ -134,15 +137,15 @@ export class Recorder {
     }
   }
 
-  private async call(toolCallId: string, execute: () => Promise<unknown>): Promise<unknown> {
+  private async call(toolCallId: string, execute: (unit: WorkUnit) => Promise<unknown>): Promise<unknown> {
     const name = `tool/${this.round}/${this.step}/${segment(toolCallId)}`;
     let thrown: unknown;
     const outcome = await this.once<ToolOutcome>(name, this.isTooLateForTools, async () => {
       this.hasStartedTools = true;
       try {
-        return { output: await this.unlessEnded(execute()) };
+        return { output: await this.work.inTool(name, (unit) => this.unlessEnded(execute(unit))) };
       } catch (error) {
-        // The next attempt repeats an interrupted call. If the tool waits, `once` discards this outcome.
+        // The next attempt repeats an interrupted call.
         this.signal.throwIfAborted();
         const { name, message } =
           (thrown = error) instanceof Error ? (error as Error) : new Error(String(error));
@@ -169,13 +172,13 @@ export class Recorder {
     const { run, files } = this;
     const store = async (): Promise<unknown> => {
       if (isTooLate) throw new RunInterrupted(`run ${JSON.stringify(run.id)} continues in another attempt`);
-      const results = RESULTS.get(run) ?? new Map<string, Promise<string>>();
+      const { results } = this.work;
       const text =
         results.get(name) ?? run.once(name, async () => JSON.stringify(await files.shrink(await work())));
-      RESULTS.set(run, results.set(name, text));
+      results.set(name, text);
       return files.expand(JSON.parse(await text));
     };
-    const call = store();
+    const call = this.work.hold(store);
     this.calls.push(call);
     try {
       return (await call) as Result;

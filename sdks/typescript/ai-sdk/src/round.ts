@@ -17,7 +17,9 @@ import { answerOf, chunksOf, isBoundary } from './chunks.js';
 import { type Files, filesPathOf, isFilePart, noteOf } from './files.js';
 import { HIDDEN_ERROR } from './history.js';
 import { type Progress, Recorder } from './recorder.js';
+import { Timeouts } from './timeouts.js';
 import type { ChatInput } from './turns.js';
+import type { Work } from './work.js';
 
 /** A route of 0.2 resolves no references, so its pages get the chunks that fit into a request unchanged. */
 const INLINE_CHARACTERS = 900_000;
@@ -58,6 +60,7 @@ export class Round {
   private readonly ended = new AbortController();
   private readonly signal: AbortSignal;
   private readonly recorder: Recorder;
+  private readonly timeouts: Timeouts;
   /** The chunks of the earlier rounds. */
   private readonly before: readonly UIMessageChunk[];
   /** The recorder repeats the steps that the output already has. */
@@ -68,6 +71,7 @@ export class Round {
 
   constructor(
     private readonly run: RunContext<ChatInput>,
+    private readonly work: Work,
     private readonly files: Files,
     private readonly answer: AnswerOptions | ChatAgent,
     private readonly options: RunChatOptions,
@@ -81,7 +85,10 @@ export class Round {
       : chunks;
     this.knownBoundaries = chunks.slice(this.before.length).filter(isBoundary).length;
     const number = this.before.filter(({ type }) => type === 'finish').length;
-    this.recorder = new Recorder(run, files, number, this.ended.signal, (one) => this.showProgress(one));
+    this.timeouts = new Timeouts(work.root);
+    this.recorder = new Recorder(run, work, files, number, this.ended.signal, (one) =>
+      this.showProgress(one),
+    );
     this.signal = AbortSignal.any([this.recorder.signal, this.ended.signal]);
   }
 
@@ -110,6 +117,7 @@ export class Round {
       if (!signal.aborted) recorder.fail(error);
     }
     signal.removeEventListener('abort', release);
+    this.timeouts.end();
     await run.flush().catch((error: unknown) => recorder.fail(error));
     // A tool that is about to return still stores its result.
     if (!run.isStopped) await recorder.settle();
@@ -164,7 +172,8 @@ export class Round {
   }
 
   private async start(messages: ModelMessage[]): Promise<ReadableStream<StreamPart>> {
-    const { answer, signal: abortSignal } = this;
+    const { answer } = this;
+    const abortSignal = AbortSignal.any([this.signal, this.timeouts.signal]);
     if (!('version' in answer)) return streamText({ ...this.recorded(answer), messages, abortSignal }).stream;
     const { settings } = answer as ToolLoopAgent<unknown, ToolSet>;
     if (settings === undefined) throw new TypeError('runChat supports no other agents than ToolLoopAgent');
@@ -179,13 +188,15 @@ export class Round {
   }
 
   private recorded(call: AnswerOptions): AnswerOptions {
-    const { recorder } = this;
+    const { recorder, timeouts } = this;
     return {
       ...call,
       // Signatures protect a history that comes from the browser, and the calls that a retry restarts have none.
       experimental_toolApprovalSecret: undefined,
-      tools: call.tools && recorder.tools(call.tools),
+      tools: call.tools && recorder.tools(call.tools, timeouts),
+      timeout: timeouts.begin(call.timeout),
       async prepareStep(step) {
+        timeouts.beginStep();
         const changes = await call.prepareStep?.(step);
         return { ...changes, model: recorder.model(changes?.model ?? step.model, step.stepNumber) };
       },
@@ -200,7 +211,7 @@ export class Round {
     }
     // With other options, such as after a deployment, the call can end before the known steps do.
     if (chunk.type === 'finish') [this.error, this.knownBoundaries] = [undefined, 0];
-    if (this.knownBoundaries === 0) await this.emit(chunk);
+    if (this.knownBoundaries === 0) await this.work.hold(() => this.emit(chunk));
     else if (isBoundary(chunk)) this.knownBoundaries--;
   }
 

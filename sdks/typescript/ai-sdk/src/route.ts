@@ -293,8 +293,7 @@ class Route {
   private stream({ signal }: Request, history: History, runId: string, afterQuestion?: string): Response {
     const onError = (error: unknown): string => this.report(error).message;
     return answerResponse({
-      runs: history.runs,
-      files: history.files(),
+      history,
       runId,
       afterQuestion,
       signal,

@@ -1,5 +1,6 @@
 // The worker: answers the message of one run.
 import type { Client, RunContext, RunHandler } from '@agentstate/client';
+import { CallOrder } from '@agentstate/client/session-log';
 import type { ToolSet, UIMessage, UIMessageChunk } from 'ai';
 import { answerOf, chunksOf, isBoundary } from './chunks.js';
 import { type Files, isFilePart, unpacked } from './files.js';
@@ -15,6 +16,7 @@ import {
   toolsOf,
 } from './round.js';
 import { answerIdOf, type ChatInput, type ChatOutput, isChatInput, messagesOf } from './turns.js';
+import { Work } from './work.js';
 
 type Answer<Tools extends ToolSet = ToolSet> = AnswerOptions<Tools> | ChatAgent;
 type ChatContext = RunContext<ChatInput>;
@@ -36,7 +38,6 @@ export function runChat<Tools extends ToolSet, Context = unknown>(
     const context = Object.create(run, { input: shown }) as RunContext<ChatInput<Context>>;
     const answerFor = async (): Promise<Answer> =>
       (typeof answer === 'function' ? await answer(context) : answer) as Answer;
-    // During a shutdown, the recorder ends this hold before the next call of the model or of tools.
     return run.hold(() => answerTurn(client, run as ChatContext, answerFor, options));
   };
 }
@@ -54,37 +55,56 @@ async function answerTurn(
   // An earlier attempt has stored the whole turn.
   if (!own) return { error: head?.error };
   const chunks = (): UIMessageChunk[] => chunksOf(run.output);
-  try {
+  const work = new Work(run);
+  // A wait can end while the answer before it is being stored.
+  const order = new CallOrder();
+  let hasEnded = false;
+  const store = (state: 'answering' | 'waiting' | Ending): ReturnType<History['store']> => {
+    hasEnded ||= typeof state === 'object';
+    return order.run(run.id, () =>
+      history.store({ ...own, offset: run.output.at(-1)?.offset }, chunks(), state),
+    );
+  };
+  // While a tool waits, a page that loads the chat shows the answer so far.
+  const beforeIdle = async (): Promise<unknown> => !hasEnded && isInRound(chunks()) && store('answering');
+  const respond = async (): Promise<ChatOutput> => {
     const hasBegun = isLast(own, head);
     await run.resume(run.output.slice(0, hasBegun ? chunks().findLastIndex(isBoundary) + 1 : 0));
     if (!hasBegun) await emitKeptSteps(run, files);
-    const turns = await history.store(own, chunks(), 'answering');
+    const turns = await store('answering');
     const earlier = messagesOf(turns).filter(({ id }) => id !== answerIdOf(run.id));
     const withoutFiles = new Set(head?.withoutFiles?.filter((id) => id !== earlier.at(-1)?.id));
     const answer = await answerFor();
-    const round: StreamRound = (omitted) => new Round(run, files, answer, options).stream(earlier, omitted);
+    const round: StreamRound = (omitted) =>
+      new Round(run, work, files, answer, options).stream(earlier, omitted);
     let failure: RoundFailure | undefined;
     while (!failure) {
       if (!isInRound(chunks())) {
         const questions = questionsOf(await answerOf('', chunks()), toolsOf(answer));
         if (questions.length === 0 && chunks().some(({ type }) => type === 'finish')) break;
-        if (questions.some(({ id }) => !run.answers.has(id))) await history.store(own, chunks(), 'waiting');
-        const values = await Promise.all(questions.map(({ id, data }) => run.ask(id, data)));
+        if (questions.some(({ id }) => !run.answers.has(id))) await store('waiting');
+        const values = await Promise.all(
+          questions.map(({ id, data }) => run.ask(id, data, { suspend: true })),
+        );
         await Promise.all(questions.map(({ chunkOf }, at) => run.emit(chunkOf(values[at]))));
       }
       failure = await avoidingRefusedFiles(run, round, earlier, withoutFiles);
     }
     const ending: Ending = { ...failure, withoutFiles: [...withoutFiles] };
-    await history.store(own, chunks(), ending);
+    await store(ending);
     return { error: failure?.error };
+  };
+  try {
+    // During a shutdown, the recorder ends this hold before the next call of the model or of tools.
+    return await work.root.hold(run, respond, beforeIdle);
   } catch (error) {
     if (run.isStopped) {
-      await history.store(own, chunks(), {});
+      await store({});
       // Stores the queued messages that were stopped with this run.
       await history.read();
     } else if (run.isEnding && !run.signal.aborted && isInRound(chunks())) {
-      // While a tool waits, a page that loads the chat shows the answer so far.
-      await history.store(own, chunks(), 'answering');
+      // Until the next worker continues, a page that loads the chat shows the answer so far.
+      await store('answering');
     }
     throw error;
   }

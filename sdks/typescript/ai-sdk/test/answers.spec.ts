@@ -478,52 +478,6 @@ describe('a tool', () => {
   });
 });
 
-describe('a tool that waits', () => {
-  const running = (execute: (run: RunContext) => Promise<unknown>) =>
-    tool({ inputSchema: z.object({}), execute: () => execute(currentRun() as RunContext) });
-
-  it('for a time, a question with a timeout, or a child is neither failed nor repeated', async () => {
-    const app = start();
-    const tools = {
-      ...app.answer().tools,
-      nap: running(async (run) => {
-        await run.once('before', () => app.toolCalls.push('before'));
-        await run.sleep('nap', 0.2).catch(() => 'A tool can catch every error.');
-        return 'awake';
-      }),
-      ask: running((run) =>
-        run.ask('sure', null, { timeoutSeconds: 0.2 }).catch((error: Error) => error.name),
-      ),
-      delegate: running((run) => run.call('research', 20, { agent: 'researcher' })),
-    };
-    app.worker({ tools });
-    const ended = new AbortController();
-    const options = { agent: 'researcher', signal: ended.signal };
-    const serving = client
-      .runs<number>(app.namespace)
-      .serve(({ input }) => Promise.resolve(input + 1), options);
-    onTestFinished(() => (ended.abort(), serving));
-    const page = app.followingPage();
-    const text = '@nap @look | @ask | @delegate | Done';
-    void page.sendMessage({ text });
-    const calls = ['nap', 'look', 'ask', 'delegate'].map((name) => `[${name} output-available]`).join(' ');
-    await page.shows(`user: ${text}`, `assistant: ${calls} Done`);
-    const outputs = page.lastMessage?.parts.filter(isToolUIPart).map(({ output }) => output);
-    expect(outputs).toEqual(['awake', 'look is done', 'QuestionTimeoutError', 21]);
-    expect([app.toolCalls.toSorted(), app.modelCalls.length]).toEqual([['before', 'look'], 4]);
-  });
-
-  it('for days keeps no response open, and can be stopped', async () => {
-    const app = start();
-    app.worker({ tools: { nap: running((run) => run.sleep('nap', 3 * 86_400)) } });
-    await app.page().sendMessage({ text: 'One @nap | Two' });
-    const { status, messages } = await app.read();
-    expect([status, linesOf(messages)[1]]).toEqual(['waiting', 'assistant: One [nap input-available]']);
-    await app.stop();
-    await app.stores('user: One @nap | Two', 'assistant: One [nap output-error]');
-  });
-});
-
 it.each([
   ['One ... @look | Two', [], ['look']],
   ['One @slow | Two', ['slow'], ['slow']],

@@ -99,6 +99,7 @@ export class Application {
   readonly errors: unknown[] = [];
   /** Whether the model ignores `!`. */
   isRepaired = false;
+  suspendAfterSeconds: number | undefined;
   /** Aborted while the web server is down. */
   web = new AbortController();
   private gate = gate();
@@ -164,6 +165,7 @@ export class Application {
     const answer = 'version' in changes ? changes : { ...this.answer(), ...changes };
     const serving = this.runs.serve(runChat(client, answer, options), {
       drainSeconds,
+      suspendAfterSeconds: this.suspendAfterSeconds,
       signal: AbortSignal.any([stopped.signal, this.ending.signal]),
       ttlSeconds: 60,
       maxAttempts: 2,
