@@ -236,10 +236,10 @@ class Steps:
 
     async def overtake(self, given: Any) -> Any:
         name, steps = given
-        released = threading.Event() if IS_SYNC else asyncio.Event()
+        released = asyncio.Event()
 
         async def slow(key: str) -> str:
-            await result(released.wait())
+            await released.wait()
             return "slow"
 
         async def fast() -> str:
@@ -253,8 +253,10 @@ class Steps:
         return [await joined(order), await joined(overtaken)]
 
     async def impatient(self, steps: Any) -> Any:
-        done = [] if self.is_one_pass else await done_among([branch(self.perform(steps))], timeout=0.05)
-        return done[0].result() if done else "late"
+        with suppress(asyncio.TimeoutError):
+            if not self.is_one_pass:
+                return await asyncio.wait_for(self.perform(steps), 0.05)
+        return "late"
 
     async def loop(self, given: Any) -> Any:
         return [await self.perform(json.loads(json.dumps(given[1]).replace("$", str(at)))) for at in range(given[0])]

@@ -26,8 +26,8 @@ def url(node: Node) -> str:
 
 @pytest.fixture(autouse=True)
 def clean_environment(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Removes the shell's endpoints and tokens, which would affect the tests."""
-    for name in ("AGENTSTATE_ENDPOINT", "AGENTSTATE_TOKEN", "AGENTSTATE_API_KEY"):
+    """Removes the shell's endpoints, tokens and settings, which would affect the tests."""
+    for name in ("AGENTSTATE_ENDPOINT", "AGENTSTATE_TOKEN", "AGENTSTATE_API_KEY", "AGENTSTATE_SUSPEND_AFTER_SECONDS"):
         monkeypatch.delenv(name, raising=False)
 
 

@@ -15,6 +15,11 @@ from serving import finished
 import agentstate
 
 
+@pytest.fixture(autouse=True)
+def replay_after_every_wait(clean_environment, monkeypatch):
+    monkeypatch.setenv("AGENTSTATE_SUSPEND_AFTER_SECONDS", "0")
+
+
 def test_a_plain_tool_in_a_thread_blocks(url):
     def tool():
         run = agentstate.current_run()
@@ -119,33 +124,39 @@ def test_a_handled_error_is_rebuilt(url, error):
     assert finished(url, handle)[0].output == [False, str(error), getattr(error, "code", None), "TimeoutError('slow')"]
 
 
-def test_an_error_whose_class_is_ambiguous_fails_the_run(url):
-    classes = []
+@pytest.mark.parametrize(
+    "is_listed, has_effect, expected",
+    [(True, True, ("done", 1)), (False, True, ("failed", 1)), (False, False, ("done", 2))],
+)
+def test_an_error_of_a_local_class_needs_the_option_unless_no_effect_has_followed(url, is_listed, has_effect, expected):
+    classes, keys = [], []
 
     async def handle(run):
         class Local(Exception):
             pass
 
         async def card(key):
+            keys.append(key)
             raise Local
 
         classes.append(Local)
         try:
-            await run.once("card", card)
+            await run.once("card", card, errors=[Local] if is_listed else [])
         except Local:
-            await run.ask("wallet")
+            if has_effect:
+                await run.once("wallet", len)
+            await run.ask("ok")
 
     run, _ = finished(url, handle)
-    assert (run.status, run.attempts) == ("failed", 1) and "can't be rebuilt" in run.error
+    assert (run.status, len(keys)) == expected and len(set(keys)) == 1
+    assert run.status == "done" or "option errors" in run.error
 
 
-def test_a_hung_effect_delays_a_question_only_for_the_time_limit(url):
+def test_a_hung_effect_delays_the_end_only_for_the_time_limit(url):
     async def handle(run):
-        return await asyncio.gather(
-            run.once("hung", lambda key: asyncio.sleep(0 if run.answers else 600)), run.ask("ok")
-        )
+        return await run.race(run.once("hung", lambda key: asyncio.sleep(600)), run.once("quick", len))
 
-    assert finished(url, handle, drain_seconds=0.1)[0].output == [None, False]
+    assert finished(url, handle, drain_seconds=0.1)[0].output == 32
 
 
 @pytest.mark.parametrize("member, status", [("status", "done"), ("text", "failed")])
@@ -159,7 +170,7 @@ def test_a_replayed_error_has_the_numbers_of_its_response_and_fails_for_the_rest
         except pydantic.ValidationError as invalid:
             assert invalid.errors()[0]["type"] == "int_parsing"
         try:
-            await run.once("card", card)
+            await run.once("card", card, repeat=False)
         except Declined as error:
             return [getattr(error.response, member, None), await run.ask("wallet")]
 
@@ -206,7 +217,8 @@ def test_a_running_effect_can_use_an_executor_beside_a_question(url):
 
         await asyncio.gather(run.once("pay", pay), run.ask("ok"))
 
-    assert (finished(url, handle)[1], len(calls)) == (["paid"], 1)
+    run, output = finished(url, handle)
+    assert (run.status, output, len(calls)) == ("done", ["paid"], 1)
 
 
 def test_an_interruption_that_is_taken_for_a_failure_asks_no_question(url):

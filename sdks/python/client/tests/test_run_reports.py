@@ -172,7 +172,7 @@ def test_tokens_keep_half_of_a_character_and_a_replay_is_visible(runs, serving):
         replaying.append(run.is_replaying)
         return [ascii(event.data) for event in run.output]
 
-    with serving(handle):
+    with serving(handle, suspend_after_seconds=0):
         run = runs.wait(runs.send("thread", None).id)
         runs.answer(run.id, "ok", True)
         assert data_of(runs, run) == ["\ud83d", "\ude00"]

@@ -22,7 +22,8 @@ CASES = yaml.safe_load((RUNS / "cases.yaml").read_text("utf-8"))
 
 
 class Worker:
-    def __init__(self, url, name):
+    def __init__(self, url, name, suspend_after_seconds):
+        self.suspend_after_seconds = suspend_after_seconds
         self.ns = uuid.uuid4().hex
         program = ["node", RUNS / "worker.mjs"] if name == "typescript" else [sys.executable, RUNS / "worker.py"]
         self.command = [*program, url, self.ns, name, "600", "5"]
@@ -30,6 +31,7 @@ class Worker:
 
     def start(self):
         environment = {**os.environ, "PYTHONPATH": os.path.dirname(agentstate.__path__[0])}
+        environment["AGENTSTATE_SUSPEND_AFTER_SECONDS"] = str(self.suspend_after_seconds)
         self.process = subprocess.Popen(self.command, env=environment, stdout=subprocess.DEVNULL)
 
     def replace(self):
@@ -38,9 +40,9 @@ class Worker:
         self.start()
 
 
-@pytest.fixture(scope="module", params=["typescript", "sync"])
+@pytest.fixture(scope="module")
 def worker(request, url):
-    running = Worker(url, request.param)
+    running = Worker(url, *request.param)
     yield running
     running.process.kill()
     running.process.wait()
@@ -86,7 +88,17 @@ def perform(client, worker, thread, call):
     }[name]()
 
 
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
+@pytest.mark.parametrize(
+    "worker, case",
+    [
+        pytest.param(worker, case, id=f"{worker[0]}-{worker[1]}-{case['name']}")
+        for worker in [("typescript", 0), ("sync", 0), ("sync", 600)]
+        for case in CASES
+        if worker[1] == 0 or not case.get("needs_suspension")
+    ],
+    indirect=["worker"],
+    scope="module",
+)
 def test_case(url, worker, case):
     kind = "AsyncClient" if "sync" in worker.command else "Client"
     for call in case["calls"]:

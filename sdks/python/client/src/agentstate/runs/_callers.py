@@ -13,8 +13,11 @@ from ._driver import Driver
 from ._replay.machine import ROOT_LANE
 from ._replay.messages import CallEvent, CallKind, Rule
 from ._run import RunTask
+from ._scopes import HAS_CONTEXT
 
 _MAIN_BRANCH = 0
+# A thread without the context may belong to a function of ``once``, so a replay can skip any of its calls.
+_STRAY_LANE = "threads"
 
 
 class Callers:
@@ -30,7 +33,8 @@ class Callers:
 
     def lane_of(self, task: RunTask | None) -> str:
         effects = self._driver.scopes.effects
-        path = effects[-1].path if effects else ROOT_LANE
+        outermost = ROOT_LANE if HAS_CONTEXT.get() else _STRAY_LANE
+        path = effects[-1].path if effects else outermost
         return f"{path}/{task.id}" if task else path
 
     def event(self, is_async: bool, task: RunTask | None, kind: CallKind, name: str, place: str) -> CallEvent:
@@ -38,7 +42,8 @@ class Callers:
         driver = self._driver
         id = driver.next_id()
         lane = self.lane_of(task)
-        rule: Rule | None = "resumed" if self.is_resumed and lane == ROOT_LANE else None
+        may_skip_calls = lane == _STRAY_LANE or (self.is_resumed and lane == ROOT_LANE)
+        rule: Rule | None = "resumed" if may_skip_calls else None
         return CallEvent(
             id=id,
             kind=kind,

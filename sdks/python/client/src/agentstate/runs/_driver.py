@@ -151,11 +151,12 @@ class Driver:
                     return
             await call.changed.wait(is_async)
 
-    def cancel(self, calls: Iterable[Pending]) -> None:
+    def cancel(self, calls: Sequence[Pending]) -> None:
         with self._lock:
-            if cancelled := [Cancel(call.id) for call in calls if self.pending.pop(call.id, None)]:
-                self._settling.expect_tasks()
-                self.send(*cancelled)
+            for call in calls:
+                self.pending.pop(call.id, None)
+            self._settling.expect_tasks()
+            self.send(*(Cancel(call.id) for call in calls))
 
     async def enter_hold(self, may_block: bool) -> int:
         """Returns the number for ``finish``. In the event loop, the block proceeds while the slot is regained."""
@@ -207,9 +208,8 @@ class Driver:
             for call in lost:
                 call.has_lost = True
                 call.changed.set()
-            self.cancel(lost)
             self._racer = ()
-            self.send()
+            self.cancel(lost)
 
     def raise_if_lost_race(self, is_wait: bool) -> None:
         """A function of ``once`` finishes with its nested effects, even if its branch has lost."""

@@ -185,8 +185,9 @@ class Waits:
                     await driver.wait(is_async, call)
                     if wait.refusal:
                         raise wait.refusal
-            finally:
+            except BaseException:
                 driver.cancel(calls)
+                raise
         return waits
 
     def _open_calls(self, is_async: bool, task: RunTask | None, waits: Sequence[_Wait]) -> list[Pending]:

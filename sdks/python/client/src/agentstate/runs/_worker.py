@@ -139,10 +139,12 @@ class Worker:
         for job in jobs:
             job.cancel()
         self._watches.close()
-        if self._lease_loop:
-            await self._lease_loop.close(_CLAIM_GRACE)
-        for job in jobs if self._is_async else ():
-            await job.ended.wait(True, _CLAIM_GRACE)
+        try:
+            for job in jobs if self._is_async else ():
+                await job.ended.wait(True, _CLAIM_GRACE)
+        finally:
+            if self._lease_loop:
+                await self._lease_loop.close(_CLAIM_GRACE)
 
     async def _turns_ended(self, deadline: float) -> None:
         for turn in self._turns.copy():

@@ -45,6 +45,7 @@ class Calls:
         self._abandoned: dict[Call, None] = {}
         """Those whose callers were cancelled."""
         self._started: dict[int, Call] = {}
+        self._last_returned: Call | None = None
         self._last_delivery_ticks: dict[CallKind, int] = {}
 
     @property
@@ -68,7 +69,8 @@ class Calls:
             self._lanes[name] = Lane(name, self._act)
         return self._lanes[name]
 
-    def add(self, event: CallEvent, now: Moment) -> None:
+    def add(self, event: CallEvent, now: Moment, may_start: bool) -> bool:
+        """Returns whether the call can get an outcome."""
         lane = self.lane(event.lane)
         has_outcome = self._outcome_of(event) is not None
         call = lane.begin(event, now, has_outcome)
@@ -79,8 +81,9 @@ class Calls:
         self.abort_abandoned(call)
         if has_outcome:
             self._add_ready(call)
-        elif not lane.recorded_cancellation(call):
+        elif may_start and not lane.recorded_cancellation(call):
             self._unstarted[call] = None
+        return has_outcome or may_start
 
     def add_outcome(self, outcome: Outcome) -> bool:
         """Returns whether a call waits for the outcome."""
@@ -128,6 +131,7 @@ class Calls:
         outcome = self._outcome_of(call)
         assert outcome
         self._remove(call)
+        self._last_returned = None if outcome.error else call
         self._last_delivery_ticks[call.kind] = now.tick
         self.lane(call.lane).deliver(call, now, outcome.error)
         self._act(Deliver(call.id, outcome.place))
@@ -139,6 +143,12 @@ class Calls:
             self._abandoned[call] = None
         if call.is_wait and call.place not in self._open_by_place:
             self._act(Abort(call.id))
+
+    def cancel_delivered(self, id: int, now: Moment) -> None:
+        """A task can be cancelled between the delivery of its value and its next step. It then never gets the value."""
+        if (call := self._last_returned) and call.id == id:
+            self._last_returned = None
+            self.lane(call.lane).cancel(call, now)
 
     def abort_abandoned(self, next_call: Call | None = None) -> None:
         """The handler continues or returns after it has cancelled calls of ``once``.

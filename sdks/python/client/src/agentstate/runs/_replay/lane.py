@@ -98,6 +98,8 @@ class Lane:
 
     def cancel(self, call: Call, now: Moment) -> None:
         state: ErrorState = "tentative" if self.recorded_cancellation(call) else "new"
+        if not call.is_duplicate:
+            self._delivered.discard(call.place)
         self._end(call, "cancel", now, True)
         self._add_setback(call, now, state)
 

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from typing import Literal, NamedTuple
 
 from .calls import Blocked, Calls
-from .lane import Call, Moment
+from .lane import Call, Moment, Setback
 from .messages import (
     Action,
     CallEvent,
@@ -63,8 +63,8 @@ class ReplayMachine:
         """Set once only running functions may start more work."""
         self._result: End | None = None
         self._has_refused_call = False
-        self._timed_out: set[Call] = set()
-        """The calls whose cancellation was no reaction to an outcome."""
+        self._timed_out: list[Setback] = []
+        """The cancellations that were no reaction to an outcome."""
         self._overtaken: Close | None = None
         """One of them that had an outcome in an earlier attempt. The handler must not continue from that."""
         for note in notes:
@@ -136,13 +136,17 @@ class ReplayMachine:
     def _on_call(self, event: CallEvent) -> None:
         if self._overtaken:
             return self._abandon(self._overtaken)
-        may_wait = event.kind != "once" and not self._result
-        if may_wait or event.possible_parents or self._admits(event.parent):
-            self._unsettle("other")
-            self._calls.add(event, self._now)
+        is_admitted = self._admits(event.parent) or bool(event.possible_parents)
+        if self._result and not is_admitted:
+            return
+        self._unsettle("other")
+        # During a shutdown, waits still begin. A refused effect is noted, as it may follow from a race or an error.
+        if not self._calls.add(event, self._now, is_admitted or event.kind != "once"):
+            self._has_refused_call = True
 
     def _on_hold(self, event: Hold) -> None:
         if not event.is_started and not self._admits(event.parent):
+            self._has_refused_call = True
             return
         self._unsettle("other")
         self._calls.work.add(event.id, event.parent)
@@ -153,23 +157,22 @@ class ReplayMachine:
 
     def _admits(self, parent: int | None) -> bool:
         """A refused call stays pending until the attempt is closed."""
-        if not self._closing or self._calls.work.is_running(parent):
-            return True
-        self._has_refused_call = True
-        return False
+        return not self._closing or self._calls.work.is_running(parent)
 
     def _on_cancel(self, id: int) -> None:
         self._unstarted_holds.pop(id, None)
         if not (call := self._calls.open.get(id)):
-            return
-        if self._reacts_to != "outcome":
-            recorded = self._calls.lane(call.lane).recording.of(call.key).end
-            self._timed_out.add(call)
-            if recorded and recorded.note["type"] == "outcome":
-                self._overtaken = _stuck(call, recorded.note)
+            return self._calls.cancel_delivered(id, self._now)
+        lane = self._calls.lane(call.lane)
+        is_timeout = self._reacts_to != "outcome"
+        recorded = lane.recording.of(call.key).end
+        if is_timeout and recorded and recorded.note["type"] == "outcome":
+            self._overtaken = _stuck(call, recorded.note)
         self._unsettle("other")
         self._unpublished.add(call.kind)
         self._calls.cancel(call, self._now)
+        if is_timeout and id in lane.setbacks:
+            self._timed_out.append(lane.setbacks[id])
 
     def _on_timer(self) -> None:
         # While the handler waits for a slot, a block may already work.
@@ -200,11 +203,17 @@ class ReplayMachine:
     def _after_timeout(self, causes: Sequence[int]) -> Close | None:
         """A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired."""
         calls = self._calls
-        if causes:
-            return None
-        unfollowed = [setback.call for setback in calls.setbacks if not setback.is_followed]
-        cancelled = [call for call in unfollowed if call in self._timed_out]
+        # A function of ``once`` that has failed has revoked the setbacks inside it.
+        current = {*calls.setbacks}
+        cancelled = [
+            setback.call
+            for setback in self._timed_out
+            if not setback.is_followed
+            and (setback in current or {*causes} & {*calls.work.ancestors_of(setback.call.id)})
+        ]
         reopened = [call for call in cancelled if call.is_wait]
+        if not {*causes} <= {id for call in reopened for id in calls.work.ancestors_of(call.id)}:
+            return None
         was_waiting = any(map(self._may_have_timed_out, calls.waits))
         if not reopened and not was_waiting:
             return None

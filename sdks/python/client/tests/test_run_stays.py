@@ -1,0 +1,284 @@
+"""Goal: a wait is an ordinary await, in memory and in a replay. Method: a worker in this process, on a real node."""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+
+import pytest
+from nodes import until
+from serving import finished, serving
+
+import agentstate
+
+DAY = 86_400
+
+
+@pytest.fixture(params=[600, 0], ids=["staying", "replayed"])
+def stay(request, monkeypatch):
+    monkeypatch.setenv("AGENTSTATE_SUSPEND_AFTER_SECONDS", str(request.param))
+    return request.param
+
+
+async def read_until(runs, id, condition):
+    for _ in range(3_000):
+        if condition(run := await runs.get(id)):
+            return run
+        await asyncio.sleep(0.01)
+    raise AssertionError(run)
+
+
+def test_a_handler_starts_again_only_after_a_suspension(url, stay):
+    starts = []
+
+    async def handle(run):
+        if run.parent:
+            return "child"
+        starts.append(run.attempt)
+        await run.emit("before")
+        return [await run.ask("ok"), await run.sleep("past", -5), await run.call("child"), run.answers]
+
+    run, output = finished(url, handle)
+    assert (run.output, output) == ([False, None, "child", {"ok": False}], ["before"])
+    assert set(starts) == {1} and (len(starts) == 1) is bool(stay)
+
+
+def test_cleanup_follows_the_effects_and_the_fence_and_can_await(url):
+    log = []
+
+    async def handle(run):
+        async def pay(key):
+            for _ in range(3):
+                await run.emit("paying")
+            log.append("paid")
+
+        try:
+            await asyncio.gather(run.once("pay", pay), run.ask("ok"))
+        except agentstate.RunInterrupted:
+            async with agentstate.AsyncClient(url) as client:
+                with pytest.raises(agentstate.ConflictError):
+                    await client.put(run.namespace, {"id": "late"}, lease=run.lease)
+            with pytest.raises(agentstate.RunInterrupted):
+                await run.once("late", log.append)
+            log.append("closed")
+            return "ignored"
+
+    assert (finished(url, handle, suspend_after_seconds=0)[0].output, log) == (None, ["paid", "closed"])
+
+
+def test_an_interruption_of_unawaited_tasks_logs_no_error(url, caplog):
+    async def handle(run):
+        async def remind():
+            await asyncio.gather(run.sleep("reminder", DAY))
+
+        tasks = [asyncio.ensure_future(remind()), asyncio.gather(run.sleep("other", DAY))]
+        gc.collect()
+        return [await run.ask("ok"), len(tasks)]
+
+    assert finished(url, handle, suspend_after_seconds=0)[0].status == "done"
+    gc.collect()
+    assert caplog.records == []
+
+
+def test_a_branch_continues_through_nested_combinators_before_a_suspension(url):
+    async def handle(run):
+        async def nested(depth):
+            return await (asyncio.wait_for(asyncio.gather(nested(depth - 1)), 600) if depth else run.once("a", len))
+
+        async def steps():
+            await nested(3)
+            return await run.once("mail", lambda key: len(run.answers))
+
+        return await asyncio.gather(run.ask("ok"), steps())
+
+    assert finished(url, handle, suspend_after_seconds=0)[0].output == [False, 0]
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_a_race_closes_its_losers_and_keeps_its_winner(url, stay, in_thread):
+    async def handle(run):
+        branches = [lambda: run.ask("cancel"), lambda: run.sleep("late", DAY), lambda: run.once("export", len)]
+        winner = await (asyncio.to_thread(run.race, *branches) if in_thread else run.race(*branches))
+        await run.ask("received")
+        return winner
+
+    async def main():
+        async with serving(url, handle) as runs:
+            id = (await runs.send("thread", None)).id
+            await read_until(runs, id, lambda run: [wait.name for wait in run.waits_for] == ["received"])
+            await runs.answer(id, "received", True)
+            return await runs.wait(id)
+
+    assert asyncio.run(main()).output == 32
+
+
+def test_a_deadline_that_has_lost_does_not_park_the_run(url):
+    async def handle(run):
+        waits = [asyncio.ensure_future(wait) for wait in (run.ask("ok"), run.sleep("deadline", DAY))]
+        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        async with agentstate.AsyncClient(url) as client:
+            await read_until(client.runs(run.namespace), run.id, lambda stored: stored.status == "queued")
+
+    assert finished(url, handle)[0].status == "done"
+
+
+def test_a_repeated_sleep_waits_again(url, stay):
+    async def handle(run):
+        for seconds in (0, 0, DAY):
+            await run.sleep("poll", seconds)
+
+    async def main():
+        async with serving(url, handle) as runs:
+            id = (await runs.send("thread", None, delay_seconds=-1)).id
+            await read_until(runs, id, lambda run: [wait.name for wait in run.waits_for] == ["poll (round 3)"])
+
+    asyncio.run(main())
+
+
+TIMEOUTS = {
+    "wait": lambda run, limited: limited(run.ask("ok")),
+    "around once": lambda run, limited: limited(run.once("step", lambda key: run.ask("ok"), thread=False)),
+    "within once": lambda run, limited: run.once("step", lambda key: limited(run.ask("ok")), thread=False),
+    "thread": lambda run, limited: limited(asyncio.to_thread(run.ask, "ok")),
+}
+
+
+@pytest.mark.parametrize("shape", TIMEOUTS)
+def test_an_uncaught_timeout_leaves_its_question_open(url, shape):
+    async def main():
+        contexts = []
+
+        async def handle(run):
+            async def limited(call):
+                if run.answers:
+                    return await call
+                task = asyncio.ensure_future(call)
+                await runs.wait(run.id)
+                return await asyncio.wait_for(task, 0)
+
+            contexts.append(run)
+            return await TIMEOUTS[shape](run, limited)
+
+        async with serving(url, handle, max_attempts=1) as runs:
+            id = (await runs.send("thread", None)).id
+            await read_until(runs, id, lambda _: contexts and not contexts[0].lease.is_held)
+            await runs.answer(id, "ok", "yes")
+            return await runs.wait(id)
+
+    assert asyncio.run(main()).output == "yes"
+
+
+def test_a_replay_that_takes_another_path_after_an_error_fails_the_run(url):
+    effects = []
+
+    async def handle(run):
+        with suppress(ZeroDivisionError):
+            await run.once("card", lambda key: 1 / 0)
+        if not run.answers:
+            await run.once("wallet", effects.append)
+        await run.ask("ok")
+
+    run, _ = finished(url, handle, suspend_after_seconds=0)
+    assert (run.status, len(effects)) == ("failed", 1) and 'once "wallet"' in run.error
+
+
+def test_a_nested_once_with_the_same_name_fails_the_run(url):
+    run, _ = finished(url, lambda run: run.once("pay", lambda key: run.once("pay", len)))
+    assert "within its own function" in run.error
+
+
+def test_a_thread_without_the_context_can_wait_within_an_effect_and_cuts_off_no_other(url, stay):
+    payments = []
+
+    async def handle(run):
+        async def approve(key):
+            return await asyncio.get_running_loop().run_in_executor(None, run.ask, "ok")
+
+        async def pay(key):
+            payments.append(key)
+            await asyncio.to_thread(until, "the end of the wait", lambda: run.is_ending or run.answers)
+
+        return await asyncio.gather(run.once("pay", pay), run.once("approve", approve))
+
+    assert (finished(url, handle, drain_seconds=600)[0].output, len(payments)) == ([None, False], 1)
+
+
+def test_a_waiting_thread_can_occupy_the_default_executor(url):
+    async def main():
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+        async with serving(url.replace("127.0.0.1", "localhost"), lambda run: asyncio.to_thread(run.ask, "ok")) as runs:
+            run = await runs.wait((await runs.send("thread", None)).id)
+            await runs.answer(run.id, "ok", "yes")
+            return await runs.wait(run.id, timeout_seconds=40)
+
+    assert asyncio.run(main()).output == "yes"
+
+
+def test_the_hook_surrounds_waits_and_the_approvals_of_a_framework_need_a_replay(url):
+    log = []
+
+    @contextmanager
+    def around_wait():
+        try:
+            yield
+            log.append("answered")
+        except agentstate.RunInterrupted:
+            log.append("interrupted")
+            raise
+
+    async def handle(run):
+        run.adapt(lambda: agentstate.RunTask("tool", is_tool=True), around_wait)
+        return await run.ask_many({"a": 1, "b": 2}, suspend=True)
+
+    assert (finished(url, handle)[0].output, sorted(log)) == ({"a": False, "b": False}, ["answered", "interrupted"])
+
+
+def test_the_end_of_the_event_loop_cancels_no_wait(url):
+    namespace = uuid.uuid4().hex
+
+    async def handle(run):
+        return await asyncio.gather(*map(run.ask, "abc"))
+
+    async def first():
+        runs = agentstate.AsyncClient(url).runs(namespace)
+        worker = asyncio.create_task(runs.serve(handle))
+        await runs.wait((await runs.send("thread", None, id="run")).id)
+        assert not worker.done()
+
+    async def second():
+        async with serving(url, handle, namespace, max_attempts=1) as runs:
+            for id in "abc":
+                await runs.answer("run", id, id)
+            return await runs.wait("run")
+
+    asyncio.run(first())
+    assert asyncio.run(second()).output == ["a", "b", "c"]
+
+
+def test_waiting_handlers_share_one_slot_and_the_oldest_makes_room(url):
+    evicted = []
+    stop = threading.Event()
+
+    def handle(run):
+        try:
+            return run.ask("ok")
+        except agentstate.RunInterrupted:
+            evicted.append(run.id)
+            raise
+
+    with agentstate.Client(url) as client, ThreadPoolExecutor(1) as pool:
+        runs = client.runs(uuid.uuid4().hex)
+        pool.submit(runs.serve, handle, stop=stop, max_staying=2)
+        try:
+            for id in "abc":
+                runs.wait(runs.send(id, None, id=id).id)
+            until("an eviction", lambda: evicted)
+            for id in "abc":
+                runs.answer(id, "ok", id)
+            assert ([runs.wait(id).output for id in "abc"], evicted[0]) == (["a", "b", "c"], "a")
+        finally:
+            stop.set()
